@@ -1,6 +1,7 @@
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
 import type { ApiCaller } from '../model/access.js'
+import { oldestFirst, printable } from '../model/audit.js'
 import type { AuditRecord } from '../model/objects.js'
 import type { Tx } from './transaction.js'
 
@@ -21,10 +22,6 @@ const trimStep = 100
 const mergeMs = 3_600_000
 const maxDistinctRefusals = 20
 export const furtherRefusals = { action: 'further requests', result: 'refused or failed' }
-
-const maxTextLength = 200
-
-export const oldestFirst = (a: AuditRecord, b: AuditRecord): number => a.version - b.version
 
 /** Adds a record to the audit log. Call it in the transaction of the write that it describes. */
 export function addAuditRecord(env: Env, tx: Tx, { name: user, from }: ApiCaller, given: AuditEntry): void {
@@ -55,9 +52,4 @@ export function addAuditRecord(env: Env, tx: Tx, { name: user, from }: ApiCaller
       tx.remove('audit', id)
   }
   tx.create('audit', { id: newId(env), log, user, from, count: 1, ...entry })
-}
-
-/** Callers choose parts of these texts, and administrators read them in a terminal. */
-export function printable(text: string): string {
-  return text.slice(0, maxTextLength).replace(/\p{C}/gu, '?')
 }

@@ -13,10 +13,11 @@ const shared = [
   /^src\/manager\/control\/(lookup|volume-moves|stack-history)\./,
   /^src\/manager\/dispatcher\/(assignment-set|volume-assignment|networks\/rows)\./,
   /^src\/manager\/events\/(event|event-log)\./,
-  /^src\/manager\/orchestrator\/(status\/|(completion|equal|node|slot|spec|restart-policy|dirty)\.)/,
+  /^src\/manager\/forwarding-control\./,
+  /^src\/manager\/orchestrator\/(status\/|(equal|node|slot|spec|restart-policy|dirty)\.)/,
   /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
-  /^src\/manager\/policy\/(backups|cluster-volumes|local-images|local-volumes|revisions|stickiness|stop-task|volume-moves)\./,
+  /^src\/manager\/policy\/(backups|cluster-volumes|completion|local-images|local-volumes|revisions|stickiness|stop-task|volume-moves)\./,
 ]
 
 /** Returns the source files of a bundle and of its static imports. */

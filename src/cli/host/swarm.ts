@@ -6,7 +6,7 @@ import { systemEnv } from '../../env/system.js'
 import { errorText } from '../../model/errors.js'
 import { parseHostPort } from '../../node/cluster-port/addresses.js'
 import type { NodeResponse, SwarmState } from '../../routes/schema/types.js'
-import { printable } from '../../store/audit.js'
+import { printable } from '../../model/audit.js'
 
 /** The label of a node that says how `ssh` reaches it. */
 export const sshLabel = 'skep.ssh'

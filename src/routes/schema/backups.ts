@@ -92,6 +92,8 @@ export const backupOperations = {
     tag: 'Skep',
     id: 'BackupList',
     summary: 'List the local data and its backups',
+    description:
+      'Has an entry for each replica with local data, even without a backup, and for the jobs of the swarm itself.',
     responses: { 200: { description: 'The backups.', schema: BackupListSchema } },
     errors: [500, 503],
   }),
@@ -108,6 +110,7 @@ export const backupOperations = {
     tag: 'Skep',
     id: 'BackupTargetDelete',
     summary: 'End all backups',
+    description: 'A running backup ends too, and the tasks that it has stopped start again.',
     responses: { 204: 'The swarm has forgotten the target and its key. The backups there stay.' },
     errors: [500, 503],
   }),
@@ -115,6 +118,7 @@ export const backupOperations = {
     tag: 'Skep',
     id: 'BackupRun',
     summary: 'Start backups now',
+    description: 'Does not wait for them. `BackupList` shows their progress and results.',
     query: {
       name: text('Name of a service or stack. If absent, all backups start.'),
       check: flagArgument('Checks the repositories and deletes old backups instead.'),
@@ -126,6 +130,7 @@ export const backupOperations = {
     tag: 'Skep',
     id: 'BackupSnapshotList',
     summary: 'List the backups of a volume',
+    description: 'This manager reads the list from the target. Unfinished copies are left out.',
     query: { name: text('Name of a volume, a host path, or `(swarm)`.'), replica },
     required: ['name'],
     responses: {
