@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { before, describe, test } from 'node:test'
 import { dockerVersions, type DockerVersion } from '../lib/docker-versions.js'
 import { needs } from '../lib/needs.js'
+import { isSoak } from '../sim/seeds.js'
 import { acceptedFrom, acceptedAs, acceptedDifferences } from './accepted-differences.js'
 import { compareRuns, formatDifference, type Difference } from './compare.js'
 import { readRecording } from './recording.js'
@@ -52,9 +53,12 @@ describe('skepd on the simulated engine responds as dockerd did', () => {
   }
 })
 
-describe('skepd on a real engine responds as dockerd did', { skip: needs('engine') }, () => {
-  compareWith(openSkepd)
-})
+// In the short form, `scenarios.test.ts` compares skepd on a real engine with a live dockerd.
+if (isSoak) {
+  describe('skepd on a real engine responds as dockerd did', { skip: needs('engine') }, () => {
+    compareWith(openSkepd)
+  })
+}
 
 for (const version of dockerVersions) {
   test(`the recording of dockerd ${version} covers the script`, () => {
