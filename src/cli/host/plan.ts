@@ -3,7 +3,7 @@ import { table } from '../table.js'
 
 export interface SshStep {
   readonly destination: string
-  /** What the step does, for people. */
+  /** Describes the step in the plan and in the progress lines. */
   readonly text: string
 }
 
