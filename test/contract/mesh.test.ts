@@ -397,13 +397,24 @@ describe('published ports', { skip: needs('nftables') }, () => {
     assert.ok((await send('docker', 4097)) > 0)
   })
 
-  test('published ports refuse clients while their nftables rules are missing', async () => {
+  test('published ports disconnect clients while their nftables rules are missing', async () => {
     bed.run(1, 'nft delete table inet skep')
     for (const target of ['127.0.0.1', address4(1)]) {
-      assert.deepEqual(await ask('node1', 'tcp', target, 8080, 1), ['ECONNRESET'], target)
+      assert.deepEqual(await ask('node1', 'tcp', target, 8080, 1), ['closed'], target)
       assert.equal(await client('node1').ask(target, 8080, 'udp', 200), undefined, target)
     }
     await bed.repair(1)
+  })
+
+  test('a client that came before the rules reaches a container from the same source port', async () => {
+    const request = async () => {
+      const [response = ''] = await client('outside').call('requestsFromPort', 25001, [address4(1)], 8080)
+      return response
+    }
+    bed.run(1, 'nft delete table inet skep')
+    assert.doesNotMatch(await request(), /^task/)
+    await bed.repair(1)
+    assert.match(await request(), /^task/)
   })
 
   test('rules that other programs delete are restored', async () => {

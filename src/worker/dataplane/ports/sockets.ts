@@ -35,19 +35,26 @@ export const bindProblem = (error: unknown): string =>
 
 /**
  * Reserves a port on an IPv4 address. nftables translates connections before they reach the socket. If the rules are
- * missing, the socket refuses its clients.
+ * missing, the socket disconnects its clients.
  * @throws the system's error, such as `EADDRINUSE`.
  */
 export async function reserve(
   env: Env,
   { protocol, address, port }: Omit<Forwarding, 'to'>,
 ): Promise<{ close(): void }> {
-  const socket =
-    protocol === 'udp' ? createSocket('udp4') : createServer((client) => client.resetAndDestroy())
+  const socket = protocol === 'udp' ? createSocket('udp4') : createServer(hangUp)
   if (socket instanceof Server) socket.listen({ host: address, port })
   else socket.bind({ address, port, exclusive: true })
   await listening(env, socket, port)
   return { close: () => socket.close() }
+}
+
+/**
+ * Ends a connection with a FIN. After a mere reset, conntrack would reuse the untranslated entry for the next connection
+ * from the same source port. That connection would then bypass rules that have arrived in between.
+ */
+function hangUp(client: Socket): void {
+  client.on('error', () => client.destroy()).destroySoon()
 }
 
 async function listening(env: Env, socket: Server | UdpSocket, port: number): Promise<void> {
