@@ -17,8 +17,10 @@ export class DaemonClient extends DockerClient {
    */
   constructor(url: string | undefined, environment: NodeJS.ProcessEnv = process.env) {
     const endpoint = findEndpoint(url, environment)
-    const unreachable = (cause: Error) =>
-      new Error(`Cannot connect to the daemon at ${endpoint.url}: ${cause.message}`, { cause })
+    const unreachable = (cause: NodeJS.ErrnoException) => {
+      const reason = cause.code === 'ECONNRESET' ? 'the connection ended without a response' : cause.message
+      return new Error(`Cannot connect to the daemon at ${endpoint.url}: ${reason}`, { cause })
+    }
     super(new DaemonConnection(endpoint, unreachable))
     this.#url = endpoint.url
   }

@@ -238,7 +238,10 @@ function summarise(
     ...others.map(({ name, count }) => `${count} ${name}`),
     ...nodeTexts(downNodes, 'down'),
     ...nodeTexts(disconnectedNodes, 'disconnected'),
-    `managers ${managers.reachable} of ${managers.total}${hasLeader ? `, ${spareText(managers.spare)}` : ''}`,
+    // Only a leader knows which managers respond.
+    ...(hasLeader
+      ? [`managers ${managers.reachable} of ${managers.total}, ${spareText(managers.spare)}`]
+      : []),
   ].join(' · ')
 }
 

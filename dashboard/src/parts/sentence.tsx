@@ -32,7 +32,9 @@ export function Sentence() {
       ))}
       {nodeParts(downNodes, 'down')}
       {nodeParts(disconnectedNodes, 'disconnected')}
-      <Part href="/ui/swarm">{`managers ${managers.reachable} of ${managers.total}, ${spareText(managers.spare)}`}</Part>
+      {hasLeader && (
+        <Part href="/ui/swarm">{`managers ${managers.reachable} of ${managers.total}, ${spareText(managers.spare)}`}</Part>
+      )}
     </p>
   )
 }

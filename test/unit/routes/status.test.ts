@@ -145,9 +145,9 @@ test("without a leader, the status reports that and shows this manager's last kn
   tested.swarm.refusal = new SwarmError('Unknown', 'The swarm does not have a leader.')
   const { converged, summary, services } = await statusOf(tested)
   assert.equal(converged, false)
-  assert.match(
+  assert.equal(
     summary,
-    /^1 problem · the swarm has no leader, and accepts no changes · 2 of 2 services converged · /,
+    '1 problem · the swarm has no leader, and accepts no changes · 2 of 2 services converged',
   )
   assert.equal(services.length, 2)
 })
