@@ -5,7 +5,6 @@ import { cp, rm } from 'node:fs/promises'
 import { skepPath } from '../lib/programs.js'
 import type { Lab, Place } from './lab.js'
 import type { Server } from './server.js'
-import { labelCommand } from './settle.js'
 import { images, scripts, type Service, type Stack } from './stack.js'
 
 /** What the seed has chosen for an event. */
@@ -295,7 +294,9 @@ const renamed = (name: string) => (name.endsWith('2') ? name.slice(0, -1) : `${n
 
 async function labelForBackups({ lab, service }: Scene): Promise<void> {
   await lab.ensureBucket()
-  await lab.ok(labelCommand(service.name))
+  service.labels = { 'skep.backup': '@yearly', 'skep.backup.mode': 'stop' }
+  const flags = Object.entries(service.labels).map(([key, value]) => `--label-add ${key}=${value}`)
+  await lab.ok(`docker service update --detach ${flags.join(' ')} ${service.name}`)
 }
 
 function untilStatusFails(lab: Lab): Promise<void> {

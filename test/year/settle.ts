@@ -10,9 +10,6 @@ const cureAfterMs = 1500
 
 const onlyShows = /^(skep (explain|history)|docker service logs) /
 
-export const labelCommand = (service: string): string =>
-  `docker service update --detach --label-add skep.backup=@yearly --label-add skep.backup.mode=stop ${service}`
-
 type Problem = Status['problems'][number]
 
 /**
@@ -110,9 +107,7 @@ class Administrator {
   }
 
   /** The first advice. If the event has destroyed the data, the advice that accepts what is left of it. */
-  #cureOf({ text, advice }: Problem): Cure | undefined {
-    const [, unlabelled] = /^([\w-]+)\S* had backups, but has lost the label/.exec(text) ?? []
-    if (unlabelled !== undefined) return { command: labelCommand(unlabelled) }
+  #cureOf({ advice }: Problem): Cure | undefined {
     const { services, servers } = this.#lab
     for (const lost of services.filter(({ ledger }) => ledger.loss !== undefined)) {
       const word = `skep volume ${lost.ledger.loss?.kept === 0 ? 'forget' : 'use'} ${lost.source} `

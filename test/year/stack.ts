@@ -24,6 +24,8 @@ export class Service {
   source: string
   /** Raising it changes the service in the Compose file. */
   release = 1
+  /** Its labels in the Compose file. */
+  labels: Readonly<Record<string, string>> = {}
 
   constructor(stack: Stack, role: Role, source: string) {
     this.stack = stack
@@ -68,6 +70,8 @@ export class Stack {
     this.db = new Service(this, 'db', `${name}-db`)
     this.app = new Service(this, 'app', tool === 'skep' ? `${this.folder}/data` : `/srv/${name}`)
     this.backup = new Service(this, 'backup', `${name}-dumps`)
+    // The test starts each run itself.
+    this.backup.labels = { 'skep.cron': '0 0 29 2 *' }
   }
 
   get services(): readonly Service[] {
@@ -93,7 +97,7 @@ export class Stack {
       },
       labels: { ledger: service.ledger.name },
       volumes: [`${source}:${service.target}`],
-      deploy,
+      deploy: { labels: service.labels, ...deploy },
     })
     const server = {
       update_config: { monitor: '100ms' },
@@ -109,11 +113,7 @@ export class Stack {
           configs: [{ source: 'schema', target: '/docker-entrypoint-initdb.d/schema.sql' }],
         },
         [app.key]: define(app, this.tool === 'skep' ? './data' : app.source, server),
-        // The test starts each run itself.
-        [backup.key]: define(backup, 'dumps', {
-          mode: 'replicated-job',
-          labels: { 'skep.cron': '0 0 29 2 *' },
-        }),
+        [backup.key]: define(backup, 'dumps', { mode: 'replicated-job' }),
       },
       configs: { schema: { file: './schema.sql' } },
       volumes: { db: { name: db.source }, dumps: { name: backup.source } },
