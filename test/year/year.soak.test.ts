@@ -42,7 +42,11 @@ for (let seed = firstSeed; seed < firstSeed + seedCount; seed++) {
 
     await t.test('the checker notices a database that starts without its data', async () => {
       const { db } = lab.stacks[1]
-      const flags = `--label-add skep.sticky=off --constraint-add node.hostname!=${lab.homeOf(db).name}`
+      const flags = [
+        // Skep refuses backups of a service that does not follow its data.
+        ...Object.keys(db.labels).map((key) => `--label-rm ${key}`),
+        `--label-add skep.sticky=off --constraint-add node.hostname!=${lab.homeOf(db).name}`,
+      ].join(' ')
       for (const server of lab.servers.filter((one) => one !== lab.homeOf(db)))
         await server.host.docker.run(['volume', 'rm', db.source])
       await lab.ok(`docker service update --detach ${flags} ${db.name}`)
