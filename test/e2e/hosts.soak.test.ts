@@ -89,7 +89,8 @@ suite(
 
     test('engines and the daemons beside them see the same named network namespaces', async () => {
       const host = hosts.host(2)
-      await host.exec('ip', 'netns', 'add', 'made-here')
+      // A current `ip netns add` would first cut `/run/netns` off from other mount namespaces.
+      await host.exec('sh', '-euc', 'touch "$0"; unshare --net="$0" true', '/run/netns/made-here')
       const inode = (root: string) => host.exec('sh', '-c', `stat -c %i ${root}/run/netns/made-here`)
       assert.equal(await inode('/proc/$(cat /run/docker.pid)/root'), await inode(''))
     })
