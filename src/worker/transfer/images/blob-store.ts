@@ -26,7 +26,7 @@ export class BlobStore {
   readonly #env: ImageEnv
   readonly #blobs: string
   readonly #held: string
-  readonly #collections = new SerialQueue()
+  readonly #changes = new SerialQueue()
   /** The monotonic time at which each blob was last hashed, by digest. */
   readonly #hashedAtMs = new Map<string, number>()
   #additions = 0
@@ -119,14 +119,16 @@ export class BlobStore {
     const { files } = this.#env
     this.#additions++
     try {
-      await this.#collections.idle()
+      await this.#changes.idle()
       for (const folder of [this.#blobs, this.#held]) files.makeFolder(folder)
       const manifest = await fill()
       const missing = blobsOf(manifest).find((blob) => !this.has(blob))
       if (missing !== undefined) throw new Error(`the blob ${missing.digest} has not arrived intact`)
       await this.put([manifest.bytes])
       await files.syncFolder(this.#blobs)
-      await replaceFile(files, join(this.#held, hexOf(manifest.config.digest)), manifest.digest, 0o600)
+      // Two deployments may add the same image at once.
+      const path = join(this.#held, hexOf(manifest.config.digest))
+      await this.#changes.run(() => replaceFile(files, path, manifest.digest, 0o600))
       return manifest
     } finally {
       this.#additions--
@@ -164,7 +166,7 @@ export class BlobStore {
 
   /** Leaves the work to the last running addition, because its blobs belong to no image yet. */
   #collect(): Promise<void> {
-    return this.#collections.run(async () => {
+    return this.#changes.run(async () => {
       if (this.#additions > 0) return
       const { files } = this.#env
       const used = this.#blobsOf(this.list())

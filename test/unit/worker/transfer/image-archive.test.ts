@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemFiles } from '../../../../src/env/system-files.js'
@@ -50,10 +50,22 @@ test("an engine's archive gives its layers with their compression, and a known b
   )
 })
 
-test('an upload must have the layers that its config names', async (context) => {
+function newStore(context: TestContext): BlobStore {
   const folder = mkdtempSync(join(tmpdir(), 'skep-upload-'))
   context.after(() => rmSync(folder, { recursive: true }))
-  const blobs = new BlobStore({ ...systemEnv(silentLog), files: systemFiles }, folder)
+  return new BlobStore({ ...systemEnv(silentLog), files: systemFiles }, folder)
+}
+
+test('several deployments can add the same image at once', async (context) => {
+  const blobs = newStore(context)
+  const fill = async () =>
+    writeManifest({ config: { mediaType: '', ...(await blobs.put([Buffer.from('{}')])) }, layers: [] }, [])
+  await Promise.all(Array.from({ length: 8 }, () => blobs.add(fill)))
+  assert.deepEqual(blobs.list(), [digestOf(Buffer.from('{}'))])
+})
+
+test('an upload must have the layers that its config names', async (context) => {
+  const blobs = newStore(context)
   const upload = (config: object, layers = [Buffer.from('own')]) =>
     blobs.add(() => receiveUpload(saved(Buffer.from(JSON.stringify(config)), layers), blobs))
   const [own, foreign] = [digestOf(Buffer.from('own')), digestOf(Buffer.from('foreign'))]
