@@ -7,6 +7,8 @@ import { eventually } from '../lib/eventually.js'
 import { request } from '../lib/http-client.js'
 
 const namespaceLabel = 'com.docker.stack.namespace'
+/** All rounds use this name, because the swarm keeps the records of 10,000 unused volumes on purpose. */
+const volume = 'db_data'
 
 interface Stack {
   readonly networks: readonly NetworkSpec[]
@@ -51,7 +53,7 @@ export async function playRound(cluster: TestCluster, round: number): Promise<vo
   for (const stream of streams) stream.destroy()
 }
 
-/** Removes 11,000 tasks. That fills the lists of the last 10,000 removals and events, as 700 rounds would. */
+/** Fills the audit log, and the lists of the last 10,000 removals and events, as 700 rounds would. */
 export async function fillHistories(manager: ClusterNode): Promise<void> {
   const Replicas = 500
   const filler = {
@@ -65,6 +67,10 @@ export async function fillHistories(manager: ClusterNode): Promise<void> {
     await taskCountIs(manager, Replicas)
     await removeAll(manager, 'services', 'filler')
     await taskCountIs(manager, 0)
+    for (let write = 0; write < 50; write++) {
+      await call(manager, 'POST', '/configs/create', { Name: 'filler', Data: 'Cg==' })
+      await call(manager, 'DELETE', '/configs/filler')
+    }
   }
 }
 
@@ -110,7 +116,7 @@ function stackOf(name: string, round: number, version: number): Stack {
       Networks,
       ContainerSpec: {
         ...container('exec sleep 100000'),
-        Mounts: [{ Type: 'volume', Source: `${name}_data`, Target: '/data', VolumeOptions: { Labels } }],
+        Mounts: [{ Type: 'volume', Source: volume, Target: '/data', VolumeOptions: { Labels } }],
       },
     },
   }
@@ -171,7 +177,6 @@ async function deployAsDocker(manager: ClusterNode, name: string, stack: Stack):
 async function remove(cluster: TestCluster, manager: ClusterNode, name: string): Promise<void> {
   for (const kind of ['services', 'secrets', 'configs', 'networks']) await removeAll(manager, kind, name)
   await taskCountIs(manager, 0)
-  const volume = `${name}_data`
   await done(`${volume} to go`, async () => {
     for (const node of cluster.nodes) await call(node, 'DELETE', `/volumes/${volume}?force=1`)
     if ((await call(manager, 'GET', '/skep/v1/volumes')).includes(volume))

@@ -3,6 +3,7 @@ import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TestCluster, type Site } from '../lib/cluster.js'
+import { eventually } from '../lib/eventually.js'
 import { censusOf, type Census } from './census.js'
 import { Probes } from './probes.js'
 import { processTree, unlessGone } from './processes.js'
@@ -91,7 +92,7 @@ async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<re
     // A snapshot can cause an election, which resets the leader's loops. Take it early, so that they have more time to
     // refill.
     if (taken.length === Math.ceil(samples / 4))
-      early = { round, censuses: await takeCensus(probes, 'early') }
+      early = { round, censuses: await earlyCensus(cluster, probes) }
   }
   const least = Math.max(leastLeakedObjects, (round - early.round) / 2)
   const end = await takeCensus(probes, 'end')
@@ -147,8 +148,9 @@ function sizesBelow(folder: string): readonly number[] {
  */
 async function takeCensus(probes: readonly Probes[], moment: string): Promise<Map<string, Census>> {
   const all = new Map<string, Census>()
-  for (const [index, ofNode] of probes.entries()) {
-    for (const [program, snapshot] of await ofNode.snapshots()) {
+  // All nodes pause at once, so that no election falls between two snapshots.
+  for (const [index, ofNode] of (await Promise.all(probes.map((one) => one.snapshots()))).entries()) {
+    for (const [program, snapshot] of ofNode) {
       const name = `node-${index + 1} ${program}`
       all.set(name, censusOf(snapshot))
       if (snapshotFolder === undefined) continue
@@ -157,6 +159,17 @@ async function takeCensus(probes: readonly Probes[], moment: string): Promise<Ma
     }
   }
   return all
+}
+
+/** Repeats the census until the leader outlasts it. The loops of a new leader would count as growth. */
+function earlyCensus(cluster: TestCluster, probes: readonly Probes[]): Promise<Map<string, Census>> {
+  const leader = () =>
+    eventually('a leader', async () => (await cluster.list()).find((line) => line.endsWith('leader')))
+  return eventually('a census without a new leader', async () => {
+    const before = await leader()
+    const censuses = await takeCensus(probes, 'early')
+    return (await leader()) === before && censuses
+  })
 }
 
 function risingTrends(half: readonly Sample[]): readonly string[] {
