@@ -8,6 +8,7 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { AcmeClient } from '../../src/ca/acme.js'
 import { generateKey, privateKeyPem } from '../../src/ca/index.js'
 import { proxySpec } from '../../src/cli/http/proxy-service.js'
+import { challengePath } from '../../src/model/sites.js'
 import { newImportedRoot, newServerPem } from '../lib/certificates.js'
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
@@ -70,7 +71,11 @@ describe(
             ),
           )
           await eventually('the challenge', () => bed.pebble.counts.validations === count)
-          await bed.swarm.skepd(leader).kill()
+          // A skepd that dies while it answers the authority fails the validation. So let such requests end first.
+          await bed.pebble.whilePaused(async () => {
+            for (const one of bed.hosts) await bed.curl(one, `http://shop.test${challengePath}token`)
+            await bed.swarm.skepd(leader).kill()
+          })
           await eventually('the renewal', () => bed.pebble.counts.certificates === count)
           await bed.swarm.skepd(leader).restart()
           await eventually('the new certificate at both proxies', async () => {
@@ -80,7 +85,8 @@ describe(
           assert.deepEqual(bed.pebble.counts, { orders: count, validations: count, certificates: count })
         }
       } finally {
-        assert.deepEqual((await end()).failures, [])
+        const { failures } = await end()
+        assert.deepEqual(failures, [], `${failures[0]?.text}\n${await bed.logs()}`)
       }
     })
 

@@ -78,6 +78,12 @@ export class Pebble {
     await eventually('the DNS server to read its records', () => this.#reads() > before)
   }
 
+  /** Keeps the ACME server from sending or answering requests while `action` runs. */
+  async whilePaused(action: () => Promise<void>): Promise<void> {
+    this.#server?.signal('SIGSTOP')
+    await action().finally(() => this.#server?.signal('SIGCONT'))
+  }
+
   get counts(): { readonly orders: number; readonly validations: number; readonly certificates: number } {
     const count = (text: string) => this.log().split(text).length - 1
     return {
