@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { test } from 'node:test'
+import { promisify } from 'node:util'
 import { DockerCli } from '../lib/docker-cli.js'
 import { Dockerd } from '../lib/dockerd.js'
 import { eventually } from '../lib/eventually.js'
@@ -29,6 +31,7 @@ test(
       await skepd.stop()
     })
     await docker.ok('swarm init --advertise-addr 127.0.0.1 --listen-addr 127.0.0.1:0')
+    const exec = (script: string) => promisify(execFile)(...dockerd.inside('sh', '-euc', script))
     const placeIn = async (network: string) => {
       await docker.ok(
         `service create -d --no-resolve-image --name in-${network} --network ${network} busybox sleep 1000`,
@@ -58,6 +61,29 @@ test(
         (await docker.ok('service ps --no-trunc lost')).includes('create its configuration network nosuch'),
       )
       await docker.ok('service rm in-lan lost')
+    })
+
+    await t.test('the routing mesh reaches a task whose default route leads elsewhere', async () => {
+      await docker.ok('network create -d bridge --scope swarm --subnet 192.168.71.0/24 lan2')
+      await docker.ok('network create -d overlay app')
+      const cases = { 8081: ['bridge'], 8082: ['lan2'], 8083: ['app', 'lan2'], 8084: ['app', 'bridge'] }
+      // The host's own connections get an address of docker_gwbridge, so the client must be outside.
+      await exec(
+        `ip netns add client; ip link add outside type veth peer name eth0 netns client
+        ip addr add 192.168.72.1/24 dev outside; ip link set outside up
+        ip -n client addr add 192.168.72.2/24 dev eth0; ip -n client link set eth0 up`,
+      )
+      for (const [port, networks] of Object.entries(cases)) {
+        const flags = `--name at-${port} -p ${port}:80 --stop-signal KILL --network ${networks.join(' --network ')}`
+        await docker.ok(`service create -d --no-resolve-image ${flags} busybox httpd -f -h /etc`)
+      }
+      for (const port of Object.keys(cases)) {
+        const get = `ip netns exec client busybox timeout 2 busybox wget -Y off -qO- 192.168.72.1:${port}/hostname`
+        await eventually(`a response at ${port}`, () => exec(get))
+        const id = (await docker.ok(`ps -q --filter name=at-${port}`)).trim()
+        assert.match(await docker.ok(`exec ${id} ip route`), /^default via (172\.17\.0|192\.168\.71)\.1 /)
+      }
+      await docker.ok(`service rm at-${Object.keys(cases).join(' at-')}`)
     })
 
     await t.test('IPv4 and IPv6', async () => {

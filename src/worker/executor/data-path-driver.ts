@@ -4,13 +4,14 @@ import {
   driverName,
   driverOptions,
   publishedOption,
+  secondaryOption,
   taskOption,
 } from '../dataplane/attach/index.js'
 import { gatewayNetworkName } from '../dataplane/gateway.js'
 import type { DataPath } from '../dataplane/interface.js'
 import { dataPathNetwork } from '../../model/data-path-network.js'
 import type { AssignedTask } from './interface.js'
-import { isPublished, overlayNetworks, type OverlayDriver } from './task-networks.js'
+import { hasEngineRoute, isPublished, overlayNetworks, type OverlayDriver } from './task-networks.js'
 
 /**
  * The driver for overlay networks that span nodes. It registers no aliases with the engine, whose DNS server would
@@ -26,12 +27,13 @@ export const dataPathDriver: OverlayDriver = {
     Internal: false,
     Options: driverOptions({ kind: 'overlay', network: dataPathNetwork(network) }),
   }),
-  endpoint(task) {
+  endpoint(task, attachment) {
     const servers = userDnsServers(task)
     return {
       DriverOpts: {
         [taskOption]: task.id,
         ...(isPublished(task) && { [publishedOption]: 'true' }),
+        ...(attachment === undefined && hasEngineRoute(task) && { [secondaryOption]: 'true' }),
         ...(servers.length > 0 && { [dnsServersOption]: servers.join(',') }),
       },
     }

@@ -16,9 +16,10 @@ export interface OverlayDriver {
   readonly sharesRoutes: boolean
   /** If set, the engine network uses the `null` IPAM driver, so the engine knows neither subnets nor addresses. */
   readonly hidesSubnets?: true
-  /** The engine network for containers that publish ports but are in no overlay network. */
+  /** The engine network through which the routing mesh reaches containers. */
   readonly gatewayNetwork?: string
   network(network: AssignedNetwork['network']): Pick<NetworkCreateBody, 'Internal' | 'Options'>
+  /** @param attachment undefined for `gatewayNetwork`. */
   endpoint(task: AssignedTask, attachment?: AssignedNetwork): EndpointSettings
 }
 
@@ -59,6 +60,15 @@ export function isNodeLocal({ network: { spec, driverState } }: AssignedNetwork)
 /** True if the task publishes a port through the routing mesh. */
 export function isPublished({ networks }: Pick<AssignedTask, 'networks'>): boolean {
   return networks.some(({ network }) => network.spec.Ingress === true)
+}
+
+/** True if a network of the engine's own, such as `bridge` or a macvlan, gives the task its default route. */
+export function hasEngineRoute(task: Pick<AssignedTask, 'networks'>): boolean {
+  const overlays = overlayNetworks(task)
+  return task.networks.some(
+    (one) =>
+      !overlays.includes(one) && one.network.spec.Ingress !== true && one.network.spec.Internal !== true,
+  )
 }
 
 /**

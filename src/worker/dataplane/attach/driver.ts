@@ -28,6 +28,8 @@ import { createVeth, vethNames } from './veth.js'
 export const taskOption = 'skep.task'
 /** Endpoint option that is set if the routing mesh sends traffic to the task. */
 export const publishedOption = 'skep.published'
+/** Endpoint option for `LocalEndpoint.isSecondary`. */
+export const secondaryOption = 'skep.secondary'
 /** Endpoint option that sets the IP addresses if the engine assigns none. Comma-separated CIDRs, IPv4 first. */
 export const addressOption = 'skep.address'
 /** Endpoint option for a user-specified MAC address, which Docker 28 drops when connecting a stopped container. */
@@ -44,7 +46,7 @@ const protocols: Readonly<Record<number, PortMapping['protocol']>> = { 6: 'tcp',
 /** The settings from Docker's `CreateEndpoint` call, which `Join` needs to create the interface. */
 interface Planned extends Pick<
   LocalEndpoint,
-  'mac' | 'addresses' | 'links' | 'taskId' | 'dnsServers' | 'isPublished'
+  'mac' | 'addresses' | 'links' | 'taskId' | 'dnsServers' | 'isPublished' | 'isSecondary'
 > {}
 
 export interface DriverOptions {
@@ -147,6 +149,7 @@ export class NetworkDriver {
       ...(links !== undefined && { links: links.split(',') }),
       ...(taskId !== undefined && { taskId }),
       ...(textOption(Options, publishedOption) !== undefined && { isPublished: true }),
+      ...(textOption(Options, secondaryOption) !== undefined && { isSecondary: true }),
       ...(dnsServers !== undefined && { dnsServers: dnsServers.split(',') }),
     })
     // Return only the values that we chose. The engine rejects a response that echoes an address from its request.
@@ -191,6 +194,8 @@ export class NetworkDriver {
     }
     const InterfaceName = { SrcName: pair.inner, DstPrefix: 'eth' }
     if (purpose.kind === 'gateway') {
+      if (this.#endpoint(EndpointID)?.isSecondary === true)
+        return { InterfaceName, DisableGatewayService: true }
       const {
         nextHops: [Gateway, GatewayIPv6],
         routes,

@@ -4,6 +4,7 @@ export {
   linksOption,
   macOption,
   publishedOption,
+  secondaryOption,
   taskOption,
 } from './driver.js'
 export type { DesiredHostPort } from './host-ports.js'

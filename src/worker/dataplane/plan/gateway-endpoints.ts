@@ -14,6 +14,8 @@ export interface GatewayEndpoint {
   readonly taskId: string | undefined
   /** True if the container's overlay networks are all internal. It then may not open connections through this link. */
   readonly isolated: boolean
+  /** See `LocalEndpoint.isSecondary`. */
+  readonly isSecondary: boolean
   readonly hostPorts: readonly PortMapping[]
 }
 
@@ -52,8 +54,8 @@ const gatewayEndpointOf = memoize(
     isolated: boolean,
     ipv6: boolean,
   ): GatewayEndpoint => {
-    const { device, mac, hostPorts = [] } = endpoint
+    const { device, mac, isSecondary = false, hostPorts = [] } = endpoint
     const addresses = endpoint.addresses.filter((address) => ipv6 || !isIpv6(address))
-    return { device, mac, addresses, taskId, isolated, hostPorts }
+    return { device, mac, addresses, taskId, isolated, isSecondary, hostPorts }
   },
 )

@@ -64,11 +64,11 @@ export function meshRules(gateway: Gateway, mesh: Mesh | undefined, ports: reado
           `iifname "${uplinkDevice}" ${familyOf(router).ip} daddr ${router} meta l4proto . th dport vmap @sk_published`,
       ),
     ]),
-    ...(mesh === undefined ? [] : betweenNodes(mesh)),
+    ...(mesh === undefined ? [] : betweenNodes(mesh, gateway)),
   ].join('')
 }
 
-const betweenNodes = ({ link, self }: Mesh): readonly string[] => [
+const betweenNodes = ({ link, self, tasks }: Mesh, gateway: Gateway): readonly string[] => [
   nftChain('sk_forw', [
     'type filter hook forward priority -1; policy accept;',
     'tcp flags syn / syn,rst oifname "skmesh" tcp option maxseg size set rt mtu',
@@ -76,10 +76,22 @@ const betweenNodes = ({ link, self }: Mesh): readonly string[] => [
   ]),
   nftChain('sk_post', [
     'type nat hook postrouting priority 100; policy accept;',
+    ...secondaryRules(tasks, gateway),
     `meta nfproto ipv4 ct mark ${hiddenClientMark} snat ip to ${nodeAddress(self.index)}`,
     `meta nfproto ipv6 ct mark ${hiddenClientMark} snat ip6 to ${nodeAddress6(self.index)}`,
   ]),
 ]
+
+/** Hides clients from containers whose default route leads elsewhere. Their replies would not return through the mesh. */
+function secondaryRules(tasks: readonly MeshTask[], { subnets }: Gateway): readonly string[] {
+  return tasks.flatMap(({ gatewayEndpoint }) =>
+    gatewayEndpoint?.isSecondary === true
+      ? subnets.map(
+          ({ router }) => `oifname "${gatewayEndpoint.device}" snat ${familyOf(router).ip} to ${router}`,
+        )
+      : [],
+  )
+}
 
 /** Returns a port's element of the map `sk_published`, and the chain that chooses a container. */
 const balancerOf = memoize(

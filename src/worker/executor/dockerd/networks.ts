@@ -14,6 +14,7 @@ import {
   bridgeDriver,
   endpointSettings,
   engineNetwork,
+  hasEngineRoute,
   isNodeLocal,
   isPublished,
   nodeLocalNetwork,
@@ -229,25 +230,24 @@ export class EngineNetworks implements Attacher {
   /** Returns the name and endpoint settings of each engine network that the task's container must join. */
   async #endpoints(task: AssignedTask, signal: AbortSignal) {
     const networks = carriedNetworks(task)
-    const isGatewayOnly = networks.length === 0 && isPublished(task) && this.#dataPath !== undefined
-    if (networks.length === 0 && !isGatewayOnly) return { endpoints: [], earlier: [] }
+    // The engine adds the gateway network by itself only if an overlay network leaves the container without a route.
+    const isAutomatic = overlayNetworks(task).length > 0 && !hasEngineRoute(task)
+    const needsGateway = isPublished(task) && !isAutomatic && this.#dataPath !== undefined
+    if (networks.length === 0 && !needsGateway) return { endpoints: [], earlier: [] }
     this.#planned.set(
       task.id,
       networks.map(({ network }) => network.id),
     )
     const { carriers, driver, earlier } = await abortable(signal, this.#ensure(networks, signal))
     if (this.#dataPath !== undefined && driver === bridgeDriver) this.#onFallback.set(task.id, task)
-    if (isGatewayOnly) {
-      const { gatewayNetwork } = driver
-      const endpoints = gatewayNetwork === undefined ? [] : [[gatewayNetwork, driver.endpoint(task)] as const]
-      return { endpoints, earlier }
-    }
     const endpoints = networks.flatMap((attachment, index) => {
       const carrier = carriers[index]
       return carrier === undefined
         ? []
         : [[carrier.name, endpointSettings(task, attachment, carrier.driver)] as const]
     })
+    if (needsGateway && driver.gatewayNetwork !== undefined)
+      endpoints.push([driver.gatewayNetwork, driver.endpoint(task)])
     return { endpoints, earlier }
   }
 
