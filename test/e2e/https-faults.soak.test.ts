@@ -193,6 +193,11 @@ describe(
 
     test('after a host with a proxy and a task loses power, the others answer within 5 s', async (t) => {
       await bed.serves(shop)
+      // No renewal begins while an address of the name is dead, so the certificate must outlast this test.
+      await eventually(
+        'a new certificate',
+        async () => Date.parse((await certificate()).validTo) > Date.now() + 70_000,
+      )
       const withTask = await bed.hostsOf('shop_web')
       const victim = (await bed.hostsOf('skep-http')).find((one) => withTask.includes(one))
       assert.ok(victim)
