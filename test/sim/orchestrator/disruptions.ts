@@ -6,8 +6,9 @@ import type { Change } from '../../../src/store/apply.js'
 import { slotKey, type View } from '../../../src/store/schema.js'
 
 /**
- * Checks that an update or a drain never takes down more slots of a service than its parallelism allows. Two cases do
- * not count: slots whose new task failed, and tasks that a drain stops after its timeout.
+ * Checks that an update or a drain never takes down more slots of a service than its parallelism allows. Three cases do
+ * not count: slots whose new task failed, slots whose room went to a slot that was down before, and tasks that a drain
+ * stops after its timeout.
  */
 export class Disruptions {
   /** By service: the slots whose task was stopped on purpose, and that have had no running task since. */
@@ -41,6 +42,9 @@ export class Disruptions {
     const { state } = after.status
     const hasFailed = state > TaskState.Running && before.status.state <= TaskState.Running
     const isNew = after.desiredState <= TaskState.Running
+    const revives =
+      !isServing(before) && view.tasks.by('slot', key).filter(isServing).length === 1 && isServing(after)
+    if (revives && !down.has(key)) down.delete([...down].find((other) => lacksRoom(view, other)) ?? '')
     if (isNew && (state === TaskState.Running || hasFailed)) down.delete(key)
     if (after.desiredState === TaskState.Remove) down.delete(key)
     const service = view.services.get(after.serviceId)
@@ -58,6 +62,12 @@ export class Disruptions {
 
 function isServing(task: Task): boolean {
   return task.desiredState <= TaskState.Running && task.status.state === TaskState.Running
+}
+
+function lacksRoom(view: View, key: string): boolean {
+  return view.tasks
+    .by('slot', key)
+    .some((task) => task.desiredState === TaskState.Running && task.nodeId === undefined)
 }
 
 function isStoppedOnPurpose(view: View, before: Task, after: Task): boolean {
