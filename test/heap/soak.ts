@@ -72,7 +72,7 @@ async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<re
   const periodMs = (minutes * 60_000) / samples
   const taken: Sample[] = []
   let round = 0
-  let early = { round, censuses: new Map<string, Census>() }
+  let early = { round, leader: '', censuses: new Map<string, Census>() }
   while (taken.length < samples) {
     const dueMs = (taken.length + 1) * periodMs
     // However busy the machine is, each sample follows at least one round.
@@ -91,9 +91,11 @@ async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<re
     }
     // A snapshot can cause an election, which resets the leader's loops. Take it early, so that they have more time to
     // refill.
-    if (taken.length === Math.ceil(samples / 4))
-      early = { round, censuses: await earlyCensus(cluster, probes) }
+    if (taken.length === Math.ceil(samples / 4)) early = { round, ...(await earlyCensus(cluster, probes)) }
   }
+  const unsteady =
+    'another manager took the lead, and its warm-up would look like a leak: use a quieter machine'
+  assert.equal(await leaderOf(cluster), early.leader, unsteady)
   const least = Math.max(leastLeakedObjects, (round - early.round) / 2)
   const end = await takeCensus(probes, 'end')
   const multiplied = [...early.censuses]
@@ -162,14 +164,16 @@ async function takeCensus(probes: readonly Probes[], moment: string): Promise<Ma
 }
 
 /** Repeats the census until the leader outlasts it. The loops of a new leader would count as growth. */
-function earlyCensus(cluster: TestCluster, probes: readonly Probes[]): Promise<Map<string, Census>> {
-  const leader = () =>
-    eventually('a leader', async () => (await cluster.list()).find((line) => line.endsWith('leader')))
+function earlyCensus(cluster: TestCluster, probes: readonly Probes[]) {
   return eventually('a census without a new leader', async () => {
-    const before = await leader()
+    const leader = await leaderOf(cluster)
     const censuses = await takeCensus(probes, 'early')
-    return (await leader()) === before && censuses
+    return (await leaderOf(cluster)) === leader && { leader, censuses }
   })
+}
+
+function leaderOf(cluster: TestCluster): Promise<string> {
+  return eventually('a leader', async () => (await cluster.list()).find((line) => line.endsWith('leader')))
 }
 
 function risingTrends(half: readonly Sample[]): readonly string[] {
