@@ -149,7 +149,7 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
       streamAttacks(dial(reserved), anyStream, 0),
       datagramAttacks(reserved.host, reserved.port, anyBytes),
     ),
-    serves: () => assert.rejects(text(connect(reserved)), { code: 'ECONNRESET' }),
+    serves: async () => assert.equal(await text(connect(reserved)), ''),
   })
 
   const proxy = new DaemonProcess('proxy', 'env', [
