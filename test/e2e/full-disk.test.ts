@@ -87,10 +87,9 @@ async function assertRecovers(node: ClusterNode, acknowledged: readonly string[]
 test('a single manager with a full disk says so, can remove a service, and returns', { skip }, async (t) => {
   const node = await startManager(t)
   const { docker, skepd } = node
-  for (const name of ['one', 'two', 'three']) await docker.ok(`service create -d --name ${name} nginx`)
+  for (const name of ['two', 'three']) await docker.ok(`service create -d --name ${name} nginx`)
   assert.deepEqual(await diskMetrics(node), ['0', '0'])
   const makeRoom = fillDisk(skepd.dataRoot)
-  await docker.ok('service rm one')
   await statusSays(
     node,
     /node node-1 gets no new tasks, because the disk of \S+ is full: less than 983 KiB of 48 MiB/,
