@@ -87,9 +87,12 @@ async function assertRecovers(node: ClusterNode, acknowledged: readonly string[]
 test('a single manager with a full disk says so, can remove a service, and returns', { skip }, async (t) => {
   const node = await startManager(t)
   const { docker, skepd } = node
-  for (const name of ['two', 'three']) await docker.ok(`service create -d --name ${name} nginx`)
+  const earlier = isSoak ? ['one'] : []
+  for (const name of [...earlier, 'two', 'three']) await docker.ok(`service create -d --name ${name} nginx`)
   assert.deepEqual(await diskMetrics(node), ['0', '0'])
   const makeRoom = fillDisk(skepd.dataRoot)
+  // An earlier removal lets the manager use up its reserve. The later one then sometimes leaves its container.
+  for (const name of earlier) await docker.ok(`service rm ${name}`)
   await statusSays(
     node,
     /node node-1 gets no new tasks, because the disk of \S+ is full: less than 983 KiB of 48 MiB/,
