@@ -70,9 +70,17 @@ export function forwardingControl(
   return controlOf((name, args) => (leads() ? writeOf(local, name)(args) : forward(name, args)))
 }
 
-/** Returns a `Control` that refuses a write whose method or labels need a higher cluster version than `view` has. */
-export function gatedControl(control: Control, view: VersionView): Control {
+/**
+ * Returns a `Control` that refuses a write whose method or labels need a higher cluster version than `view` has.
+ * @param mustAllow throws to refuse a write for another reason.
+ */
+export function gatedControl(
+  control: Control,
+  view: VersionView,
+  mustAllow?: (name: keyof Control) => void,
+): Control {
   return controlOf(async (name, args) => {
+    mustAllow?.(name)
     const needed = [
       ...features.filter(({ writes }) => writes?.includes(name)),
       ...labelledSpecsIn(name, args).flatMap(({ Labels, TaskTemplate }) =>

@@ -125,6 +125,8 @@ export class Manager {
       readonly recovery?: Recovery | undefined
       /** Forwards a write to the leader. */
       readonly forward: Forward
+      /** Throws to refuse a write. It does not see the writes that followers forward. */
+      readonly mustAllowWrite?: ((name: keyof Control) => void) | undefined
       /** Looks up a host-local network on the engine by name or ID, and returns its name if it exists. */
       readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
       readonly images: ImageSource
@@ -182,7 +184,8 @@ export class Manager {
         },
       )
       // A follower checks too, because an older leader does not know which of its writes are new.
-      return pinningControl(gatedControl(forwarding, store.view), { view: store.view, ...own })
+      const gated = gatedControl(forwarding, store.view, options.mustAllowWrite)
+      return pinningControl(gated, { view: store.view, ...own })
     }
     this.control = controlAs()
     this.access = new AccessControl(env, store.view, controlAs)

@@ -61,10 +61,18 @@ async function writeUntilPaused(
   return acknowledged
 }
 
-async function assertEngineAnswers({ docker }: ClusterNode): Promise<void> {
+async function assertEngineAnswers({ docker, skepd }: ClusterNode): Promise<void> {
+  assert.ok(skepd.running, skepd.log())
   await docker.ok('ps')
   // dockerd cannot prune its build cache without room, so `system prune` fails there with or without Skep.
   for (const what of ['container', 'image', 'volume']) await docker.ok(`${what} prune -f`)
+}
+
+async function removeService({ docker }: ClusterNode, name: string): Promise<void> {
+  const hasContainer = async () => (await docker.ok('ps -a')).includes(`${name}.1`)
+  assert.ok(await hasContainer())
+  await docker.ok(`service rm ${name}`)
+  await eventually(`the container of ${name} to go`, async () => !(await hasContainer()))
 }
 
 async function statusSays(node: ClusterNode, text: RegExp): Promise<void> {
@@ -87,12 +95,13 @@ async function assertRecovers(node: ClusterNode, acknowledged: readonly string[]
 test('a single manager with a full disk says so, can remove a service, and returns', { skip }, async (t) => {
   const node = await startManager(t)
   const { docker, skepd } = node
-  const earlier = isSoak ? ['one'] : []
-  for (const name of [...earlier, 'two', 'three']) await docker.ok(`service create -d --name ${name} nginx`)
+  for (const name of ['one', 'two', 'three', 'four'])
+    await docker.ok(`service create -d --name ${name} nginx`)
+  await eventually('its tasks', async () => (await docker.ok('ps -q')).trim().split('\n').length === 4)
   assert.deepEqual(await diskMetrics(node), ['0', '0'])
   const makeRoom = fillDisk(skepd.dataRoot)
-  // An earlier removal lets the manager use up its reserve. The later one then sometimes leaves its container.
-  for (const name of earlier) await docker.ok(`service rm ${name}`)
+  // A finished removal must not let the writes below use up the reserve, which the next removal needs.
+  await removeService(node, 'one')
   await statusSays(
     node,
     /node node-1 gets no new tasks, because the disk of \S+ is full: less than 983 KiB of 48 MiB/,
@@ -101,6 +110,7 @@ test('a single manager with a full disk says so, can remove a service, and retur
 
   const acknowledged = await writeUntilPaused(node, node, 'config')
   assert.ok(acknowledged.length > 0)
+  assert.ok(readdirSync(join(skepd.dataRoot, 'swarm/reserve')).length >= 32)
   // Whatever has filled the disk also takes the room that the manager has left behind.
   fillDisk(skepd.dataRoot)
   await assertEngineAnswers(node)
@@ -110,13 +120,22 @@ test('a single manager with a full disk says so, can remove a service, and retur
     (await skep(node, ['doctor'])).stdout,
     /fail +vote +this manager does not vote until its disk has room/,
   )
-  await docker.ok('service rm two')
-  await eventually('its container to go', async () => !(await docker.ok('ps -a')).includes('two.1'))
+  await removeService(node, 'two')
+  // Neither the manager's tables nor a user may take the room for the next removal.
+  const logged = skepd.log().length
+  await eventually('a try to write the tables', () => skepd.log().includes('could not write objects', logged))
+  const takesOnlyRemovals = async () =>
+    /accepts only removals, because the disk of \S+ is full/.test(
+      (await docker.run(['config', 'create', 'late', '-'], { input: 'content' })).stderr,
+    )
+  assert.ok(await takesOnlyRemovals())
+  await removeService(node, 'three')
   assert.equal((await skep(node, ['prune'])).code, 0)
+  if (isSoak) await eventually('the time for removals to end', async () => !(await takesOnlyRemovals()))
 
   makeRoom()
   await assertRecovers(node, acknowledged)
-  assert.equal(await docker.ok('service ls --format {{.Name}}'), 'three\n')
+  assert.equal(await docker.ok('service ls --format {{.Name}}'), 'four\n')
   assert.deepEqual(await diskMetrics(node), ['0', '0'])
   await hasReserve(skepd.dataRoot)
 })

@@ -46,7 +46,8 @@ export class ImageLab {
         const { diskMb, inodes = 0, engine } = options[host.number - 1] ?? {}
         const folder = engineFolder(host, engine)
         if (diskMb !== undefined) {
-          await shell(`mkdir ${folder} && mkfs.ext4 -q -m0 -N ${inodes} ${host.dir}/disk ${diskMb}M`)
+          // A disk this small would get blocks of 1 KiB. When those run out, SQLite dies of SIGBUS in its shared memory.
+          await shell(`mkdir ${folder} && mkfs.ext4 -q -m0 -b 4096 -N ${inodes} ${host.dir}/disk ${diskMb}M`)
           await host.exec('mount', '-o', 'loop', `${host.dir}/disk`, folder)
         }
         dataRoots.push(diskMb === undefined ? undefined : join(folder, 'skep'))

@@ -1,5 +1,6 @@
 import type { KeyReadWriter, NodeIdentity } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
+import type { Control } from '../../manager/control/interface.js'
 import { dataPathAddress, type HostProbe } from '../../manager/dispatcher/index.js'
 import { Manager, noLeaderText } from '../../manager/manager.js'
 import { isOnDataPath } from '../../model/data-path.js'
@@ -40,6 +41,8 @@ export interface ManagerServerOptions extends Pick<
   readonly onRemoved: () => void
   /** Whether this node can run tasks, or is about to. */
   readonly isAgentAlive: () => boolean
+  /** Throws to refuse a write that this node's own API has received. */
+  readonly mustAllowWrite?: (name: keyof Control) => void
 }
 
 /** Runs a manager. Owns the server on the cluster port, the local replica of the swarm's state, and the `Manager`. */
@@ -181,6 +184,7 @@ function newManager(
     findLocalNetwork,
     images,
     isAgentAlive,
+    mustAllowWrite,
   }: ManagerServerOptions,
 ): Manager {
   return new Manager(env, replica.store, {
@@ -205,6 +209,7 @@ function newManager(
     leader,
     credentials: () => keys.credentials,
     isOwnAgentAlive: isAgentAlive,
+    mustAllowWrite,
     probeOf: (nodeId) => hostProbeOf(replica.store.view, nodeId),
   })
 }

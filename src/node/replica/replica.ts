@@ -1,8 +1,11 @@
+import { dirname } from 'node:path'
 import type { KeyReadWriter, NodeIdentity } from '../../ca/index.js'
-import type { Database, Sealer } from '../../env/db/index.js'
+import { DatabaseError, type Database, type Sealer } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
+import { reserveShares } from '../../env/reserve.js'
 import type { EventLog } from '../../manager/events/event-log.js'
 import { noLeaderText } from '../../manager/manager.js'
+import { isFull } from '../../model/disk.js'
 import { clusterError, SwarmError } from '../../model/errors.js'
 import {
   NotLeaderError,
@@ -160,7 +163,7 @@ async function openParts(
   env: IoEnv,
   { db, stored, events }: ManagerDatabase,
   sealer: Sealer,
-  { state, identity, keys, isBootstrapping, onRemoved, onUnsupported, onFatal }: ReplicaOptions,
+  { state, identity, keys, isBootstrapping, onRemoved, onUnsupported, onFatal, reserveShare }: ReplicaOptions,
 ): Promise<Parts> {
   // The store and Raft refer to each other, so Raft is filled in after the store is created.
   const log: { raft?: RaftDriver } = {}
@@ -190,7 +193,12 @@ async function openParts(
   // A leader applies entries before its own disk has them. If that write fails, the objects must not overtake the log.
   const afterLog: Pick<Database, 'read' | 'write'> = {
     read: (sql, params) => db.read(sql, params),
-    write: (ops) => db.write(ops, raftLogChain),
+    async write(ops) {
+      // The log has the same objects, so a second copy must not take the room that is kept for removals.
+      if (reserveShare === reserveShares.removal && isFull(env.files.space(dirname(db.path))))
+        throw new DatabaseError(db.path, 'SQLITE_FULL', `the disk of ${db.path} is full`)
+      await db.write(ops, raftLogChain)
+    },
   }
   const persistence = new ObjectPersistence(env, afterLog, sealer, store, onPersisted, events)
   const storage = new SqliteLog(db, sealer)

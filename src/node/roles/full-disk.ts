@@ -2,7 +2,7 @@ import { DatabaseError } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
 import { isFull, pressureOn, pressureText, type DiskPressure } from '../../model/disk.js'
 
-const pollMs = 2000
+export const diskPollMs = 2000
 
 /** Whether `error` says that the disk of `path` is full. SQLite has no code of its own for a lack of inodes. */
 export function isFullDiskError(env: IoEnv, path: string, error: unknown): boolean {
@@ -59,6 +59,6 @@ export class FullDiskPause {
   }
 
   #poll(): void {
-    this.#cancelPoll = this.#env.after(pollMs, () => (this.isDiskFull ? this.#poll() : this.#onRoom()))
+    this.#cancelPoll = this.#env.after(diskPollMs, () => (this.isDiskFull ? this.#poll() : this.#onRoom()))
   }
 }

@@ -8,14 +8,17 @@ import { newId } from '../../env/id.js'
 import type { IoEnv } from '../../env/io.js'
 import { reserveShares } from '../../env/reserve.js'
 import { SerialQueue } from '../../env/serial-queue.js'
+import type { Control } from '../../manager/control/interface.js'
 import type { LeaderLossNotifier } from '../../manager/notifications/leader-loss.js'
+import { pressureText } from '../../model/disk.js'
+import { SwarmError } from '../../model/errors.js'
 import type { Bootstrap } from '../setup/bootstrap.js'
 import type { ManagerServer, ManagerServerOptions } from '../manager/manager-server.js'
 import type { Membership } from '../membership/membership.js'
 import { joinRaft, leaveRaft } from '../replica/raft-membership.js'
 import type { ManagerCounts } from '../membership/refusals.js'
 import type { SwarmDirectory } from '../membership/state-file.js'
-import { FullDiskPause } from './full-disk.js'
+import { diskPollMs, FullDiskPause } from './full-disk.js'
 
 export interface ManagerRoleOptions extends Pick<
   ManagerServerOptions,
@@ -106,7 +109,7 @@ export class ManagerRole {
 
   /**
    * Lets the manager run for a short time on the last part of the reserve, so that a user can free the disk. That also
-   * holds if it pauses only after the request: the containers go only after several more writes.
+   * holds if it pauses after the request, but before the service's tasks are gone.
    * @returns whether the manager runs on that part now.
    */
   async resumeForRemoval(): Promise<boolean> {
@@ -168,7 +171,7 @@ export class ManagerRole {
     await this.#keepStarting()
   }
 
-  /** Stops `server` until the disk has room, unless a removal entitles it to more of the reserve. */
+  /** Stops `server` until the disk has room, unless an unfinished removal entitles it to more of the reserve. */
   async #pauseServer(server: ManagerServer | undefined): Promise<void> {
     if (server === undefined || server !== this.#server) return
     // If the swarm has other managers, they report this one.
@@ -176,19 +179,20 @@ export class ManagerRole {
     const isAlone = members
       .list()
       .every(({ nodeId, isWitness }) => isWitness || nodeId === this.#membership.nodeId)
+    const isRemoving = view.tasks
+      .list()
+      .some(({ serviceId }) => serviceId !== undefined && view.services.get(serviceId) === undefined)
     const notifier = isAlone ? this.#notifier : undefined
     notifier?.onLeadership(view, false)
     const stopped = this.#stopServer(notifier)
     this.#pause.begin()
     await stopped
-    if (server !== this.#removalServer) await this.#startForRemoval()
+    if (isRemoving && server !== this.#removalServer) await this.#startForRemoval()
   }
 
-  /** Queues `#pauseServer`. @param server is called when the changes before it are done. */
-  #pauseSoon(server: () => ManagerServer | undefined): void {
-    this.#changes
-      .run(() => this.#pauseServer(server()))
-      .catch((error: unknown) => this.#env.crash(asError(error)))
+  /** Queues a change that no caller waits for. */
+  #changeSoon(change: () => Promise<void>): void {
+    this.#changes.run(change).catch((error: unknown) => this.#env.crash(asError(error)))
   }
 
   async #startForRemoval(): Promise<void> {
@@ -196,14 +200,30 @@ export class ManagerRole {
     if (!isDue || this.#membership.stopping.aborted) return
     await this.#startOrPause(reserveShares.removal)
     this.#removalServer = this.#server
-    this.#endRemovalLater()
+    if (this.#server !== undefined) this.#watchRemoval(this.#server)
   }
 
-  #endRemovalLater(): void {
-    this.#cancelRemoval = this.#env.after(this.#removalEndsMs - this.#env.monotonicMs(), () => {
-      if (this.#env.monotonicMs() < this.#removalEndsMs) this.#endRemovalLater()
-      else if (this.#pause.isDiskFull) this.#pauseSoon(() => this.#removalServer)
+  /** A manager's share is fixed when it starts. So `server` must restart if the disk is full after the removal's time. */
+  #watchRemoval(server: ManagerServer): void {
+    this.#cancelRemoval = this.#env.after(diskPollMs, () => {
+      if (this.#env.monotonicMs() < this.#removalEndsMs || !this.#pause.isDiskFull) this.#watchRemoval(server)
+      else this.#changeSoon(() => this.#restart(server))
     })
+  }
+
+  async #restart(server: ManagerServer): Promise<void> {
+    if (server !== this.#server) return
+    await this.#stopServer(this.#notifier)
+    await this.#keepStarting()
+  }
+
+  /** Keeps the last part of the reserve for removals and their audit records. */
+  #mustAllowWrite(name: keyof Control): void {
+    if (this.#server !== this.#removalServer || name.startsWith('remove') || name === 'noteRequest') return
+    const { pressure } = this.#pause
+    if (pressure?.level !== 'full') return
+    const text = `This manager accepts only removals, because ${pressureText(pressure)}. Run "skep prune", or remove a service.`
+    throw new SwarmError('Unavailable', text)
   }
 
   async #startOrPause(reserveShare?: number): Promise<void> {
@@ -275,8 +295,9 @@ export class ManagerRole {
       onBound: ({ listenAddr, advertiseAddr }) =>
         membership.save({ ...membership.state, listenAddr, advertiseAddr }),
       onRemoved: () => this.#onEvicted(raftMemberId),
+      mustAllowWrite: (name) => this.#mustAllowWrite(name),
       onFatal: (error) => {
-        if (this.#pause.explains(error)) this.#pauseSoon(() => started)
+        if (this.#pause.explains(error)) this.#changeSoon(() => this.#pauseServer(started))
         else env.crash(error)
       },
       reserveShare,
