@@ -167,7 +167,11 @@ suite(
 
     test('a drained node', async (t) => {
       const drained = bed.hosts.host(3)
-      assert.notEqual(await tasksOn(drained), 0)
+      assert.notEqual(
+        await tasksOn(drained),
+        0,
+        (await docker('service ps --no-trunc web')) + bed.skepd(bed.hosts.host(1)).log(),
+      )
       await losesNothing(t, async () => {
         await docker('node update --availability drain node-3')
         await eventually('no task to stay', async () => (await tasksOn(drained)) === 0)
