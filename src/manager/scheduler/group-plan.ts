@@ -18,6 +18,13 @@ export interface TaskPlacement {
   readonly volumes: readonly TaskVolume[]
 }
 
+interface ServiceState {
+  /** See `Failures.of`. */
+  readonly failures: ReadonlyMap<string, number>
+  /** See `Replacements.replacedOf`. */
+  readonly replaced: readonly Task[]
+}
+
 /**
  * Chooses nodes for a group of tasks with the same service and spec version, and therefore the same requirements. The
  * object can be reused for more tasks, as long as nothing else has changed the nodes.
@@ -34,7 +41,7 @@ export class GroupPlan {
     nodes: NodeSet,
     classes: NodeClasses,
     requirements: Requirements,
-    failures: ReadonlyMap<string, number>,
+    { failures, replaced }: ServiceState,
     seed: string,
   ) {
     this.#nodes = nodes
@@ -44,7 +51,9 @@ export class GroupPlan {
       if (state !== undefined) failing.set(state, count)
     }
     const { serviceId } = requirements
-    const activeOf = (state: NodeInfo) => state.activeOf(serviceId)
+    const leaving = groupBy(replaced, ({ nodeId }) => nodeId)
+    const activeOf = (state: NodeInfo) =>
+      state.activeOf(serviceId) - (leaving.get(state.node.id)?.length ?? 0)
     this.#view = { requirements, activeOf, failures: failing, seed }
     this.#growTree(classes.get(requirements))
     this.#version = nodes.version
@@ -79,7 +88,8 @@ export class GroupPlan {
       branchAt(this.#root, leaf.path, 0).leaf = { place: (count) => this.#placeOnLeaf(ranking, count) }
     }
     if (requirements.spreadOver.length === 0) return
-    for (const [state, count] of active()) branchAt(this.#root, nodeClass.pathOf(state), count)
+    for (const state of active().keys())
+      branchAt(this.#root, nodeClass.pathOf(state), this.#view.activeOf(state))
   }
 
   #placeOnLeaf(ranking: Ranking, count: number): number {

@@ -14,7 +14,8 @@ import { chooseByData } from './local-data/choose.js'
 import { DataTasks } from './local-data/data-tasks.js'
 import { NodeClasses } from './node-class.js'
 import { NodeSet } from './node-set.js'
-import { hostPortsOf, preparedNodesOf, requirementsOf, type Requirements } from './requirements.js'
+import { Replacements } from './replacements.js'
+import { hostPortsOf, requirementsOf, type Requirements } from './requirements.js'
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
 import { clusterMountsOf } from './volume-set.js'
 
@@ -67,6 +68,7 @@ export class Planner {
   /** Error messages from `holdTask` that have not been written to the tasks' statuses yet, by task ID. */
   readonly #held = new Map<string, string>()
   readonly #facts: ClusterFacts
+  readonly #replacements: Replacements
   /**
    * Caches the "no suitable node" message for each set of requirements (keyed by `filterKey`). The cache is valid until
    * the `nodes.improvements` counter changes, which signals that tasks may fit now.
@@ -87,6 +89,7 @@ export class Planner {
 
   constructor(facts: ClusterFacts) {
     this.#facts = facts
+    this.#replacements = new Replacements(facts.view)
   }
 
   /** Records a change to an object other than a node or task. */
@@ -111,6 +114,9 @@ export class Planner {
     const isPending = task.status.state === TaskState.Pending
     const hasData = hasDataMounts(task)
     if (hasData) this.#dataTasks.set(task)
+    // The plan of the current turn would still count the predecessor.
+    if (awaitsScheduling(task) && task.nodeId === undefined && this.#replacements.note(task))
+      this.#turn = undefined
     const isQueued = awaitsScheduling(task) && !hasData
     if (isQueued && task.nodeId === undefined) this.#queue.set(task)
     else this.#queue.delete(task.id)
@@ -143,6 +149,7 @@ export class Planner {
 
   forgetService(serviceId: string): void {
     this.#failures.forget(serviceId)
+    this.#replacements.forget(serviceId)
   }
 
   /** Whether any task is waiting for a decision. Even if so, `step` may have nothing to return yet. */
@@ -167,8 +174,8 @@ export class Planner {
     // this task take the freed resources or host ports first.
     if (this.#dataTasks.hasDue(this.nodes.improvements) && takesRoom(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })
-    // Until this transaction commits, the old task still counts against the node that was prepared for the new one.
-    if (preparedNodesOf(task, this.#facts) !== undefined) return undefined
+    // Until this transaction commits, the old task still counts against its node.
+    if (this.#replacements.hasPredecessor(task)) return undefined
     return this.#placeOne(task, nowMs)
   }
 
@@ -366,7 +373,8 @@ export class Planner {
 
   #newPlan(task: Task, requirements: Requirements, nowMs: number): GroupPlan {
     const failures = this.#failures.of(failureKey(task), nowMs)
-    return new GroupPlan(this.nodes, this.#classes, requirements, failures, task.id)
+    const replaced = this.#replacements.replacedOf(task.serviceId)
+    return new GroupPlan(this.nodes, this.#classes, requirements, { failures, replaced }, task.id)
   }
 
   #planFor(group: Group, first: Task, requirements: Requirements, nowMs: number): GroupPlan {

@@ -3,7 +3,7 @@ import type { Requirements } from './requirements.js'
 
 export interface RankingView {
   readonly requirements: Requirements
-  /** Returns the current number of the service's active tasks on a node. */
+  /** Returns the current number of the service's active tasks on a node, without those that are being replaced. */
   activeOf(state: NodeInfo): number
   /** The nodes on which this service has recently failed many times, with the number of failures on each. */
   readonly failures: ReadonlyMap<NodeInfo, number>

@@ -153,7 +153,7 @@ function fullHomesOf(
 }
 
 /** Returns the nodes that have a task's local image, and still run a task of its service with another image. */
-export function preparedNodesOf(task: Task, { view }: ClusterFacts): ReadonlySet<string> | undefined {
+function preparedNodesOf(task: Task, { view }: ClusterFacts): ReadonlySet<string> | undefined {
   const image = view.localImages.get(localDigestOfTask(task))
   if (image === undefined || task.nodeId !== undefined) return undefined
   const former = view.tasks

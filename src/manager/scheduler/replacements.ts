@@ -1,0 +1,56 @@
+import { madeAtMs, type Task } from '../../model/objects.js'
+import { isDesired, mayRun } from '../../model/task-predicates.js'
+import { slotKey } from '../../store/schema.js'
+import type { View } from '../../store/store.js'
+
+/**
+ * Finds the tasks that are still meant to run, although their slot has a newer task. Spreading must not count them.
+ * Otherwise an update drives each new task away from its predecessor's node, and all replicas can end on one node.
+ */
+export class Replacements {
+  readonly #view: View
+  /** The keys of the slots that may have such a task, by service ID. */
+  readonly #slots = new Map<string | undefined, Set<string>>()
+
+  constructor(view: View) {
+    this.#view = view
+  }
+
+  /** Whether the store counts another task of this task's slot on some node. */
+  hasPredecessor(task: Task): boolean {
+    return this.#desiredIn(slotKey(task)).some((other) => other.id !== task.id && isPlaced(other))
+  }
+
+  /** Call it for each task that needs a node. @returns whether `replacedOf` may have changed. */
+  note(task: Task): boolean {
+    const key = slotKey(task)
+    if (key === undefined || !this.hasPredecessor(task)) return false
+    this.#slots.set(task.serviceId, (this.#slots.get(task.serviceId) ?? new Set<string>()).add(key))
+    return true
+  }
+
+  /** Returns the service's placed tasks that will stop once their successors serve. */
+  replacedOf(serviceId: string | undefined): readonly Task[] {
+    const keys = this.#slots.get(serviceId)
+    if (keys === undefined) return []
+    const replaced = [...keys].flatMap((key) => {
+      const [_newest, ...older] = this.#desiredIn(key).sort((a, b) => madeAtMs(b) - madeAtMs(a))
+      if (older.length === 0) keys.delete(key)
+      return older.filter(isPlaced)
+    })
+    if (keys.size === 0) this.forget(serviceId)
+    return replaced
+  }
+
+  forget(serviceId: string | undefined): void {
+    this.#slots.delete(serviceId)
+  }
+
+  #desiredIn(key: string | undefined): Task[] {
+    return key === undefined ? [] : this.#view.tasks.by('slot', key).filter(isDesired)
+  }
+}
+
+function isPlaced(task: Task): boolean {
+  return task.nodeId !== undefined && mayRun(task)
+}
