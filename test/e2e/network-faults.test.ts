@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import Database from 'better-sqlite3'
 import { vxlanIdsOption } from '../../src/model/objects.js'
 import { TestCluster } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
@@ -12,6 +14,18 @@ import { skep } from '../lib/skep-cli.js'
 import { isSoak } from '../sim/seeds.js'
 
 const port = 8080
+
+/** Whether an agent's database says that a task serves in two networks: the ingress network, and its own. */
+function isServingOnDisk(file: string, taskId: string): boolean {
+  const db = new Database(file, { readonly: true })
+  try {
+    const query = `SELECT count(*) FROM networks, json_each(data, '$.endpoints')
+      WHERE value ->> 'id' = ? AND value ->> 'serving'`
+    return db.prepare(query).pluck().get(taskId) === 2
+  } finally {
+    db.close()
+  }
+}
 
 suite(
   'the network between hosts recovers',
@@ -66,7 +80,10 @@ suite(
     const reach = async (nodes: string, ways: readonly (() => Promise<string>)[]) => {
       await eventually(`tasks of ${nodes} to be reached`, async () => {
         const reached = await Promise.all(ways.map((way) => way()))
-        assert.deepEqual([...new Set(reached)], [nodes])
+        assert.deepEqual(
+          reached,
+          ways.map(() => nodes),
+        )
         return true
       })
     }
@@ -153,6 +170,15 @@ suite(
 
     test('a worker restarts while all managers are down', async () => {
       const [manager, worker] = [cluster.node(1), cluster.node(2)]
+      const running = await manager.docker.ok('service ps -q --no-trunc --filter desired-state=running web')
+      const file = join(worker.skepd.dataRoot, 'swarm/worker/tasks.db')
+      // A node applies new tables before its disk has them.
+      await eventually('the worker to save its tables', () =>
+        running
+          .trim()
+          .split('\n')
+          .every((id) => isServingOnDisk(file, id)),
+      )
       await manager.skepd.kill()
       await worker.skepd.restart('SIGKILL')
       const endMs = performance.now() + (isSoak ? 60_000 : 0)

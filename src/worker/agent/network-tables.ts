@@ -27,6 +27,8 @@ export const simulatedNetwork: NetworkConsumer = {
 
 /** Throttles saving the network tables: after each write, pause for the write's duration times this factor. */
 const restPerWrite = 10
+/** One slow write must not leave the saved tables stale for long, because a crash falls back on them. */
+const maxRestMs = 1000
 /**
  * How long to wait at startup for network tables from the managers before applying the saved ones. Long enough for an
  * election and a reconnect.
@@ -142,8 +144,8 @@ export class NetworkTablesKeeper {
     while (this.#saved !== this.#tables && !signal.aborted) {
       const startMs = this.#env.monotonicMs()
       const isSaved = await this.#save()
-      const restMs = isSaved ? restPerWrite * (this.#env.monotonicMs() - startMs) : applyBackoff.maxMs
-      await sleep(this.#env, restMs, signal).catch(() => undefined)
+      const restMs = Math.min(restPerWrite * (this.#env.monotonicMs() - startMs), maxRestMs)
+      await sleep(this.#env, isSaved ? restMs : applyBackoff.maxMs, signal).catch(() => undefined)
     }
     this.#saving = undefined
   }

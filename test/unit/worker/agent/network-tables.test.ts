@@ -115,6 +115,19 @@ test('tables are written to disk at once, and then less often while they keep ch
   await fixture.stop()
 })
 
+test('a slow write delays the next one by a second at most', async () => {
+  const fixture = new Fixture({ network: new Kernel() })
+  const manager = await fixture.open()
+  let writes = 0
+  fixture.disk.putTables = () => (++writes === 1 ? sleep(fixture.env, 2000) : Promise.resolve())
+  manager.say(complete(7, 'a'))
+  await fixture.run(1)
+  manager.say(change(7, 8, ['b']))
+  await fixture.run(3010)
+  assert.equal(writes, 2)
+  await fixture.stop()
+})
+
 test('tables that could not be stored are stored later', async () => {
   const fixture = new Fixture({ network: new Kernel() })
   const manager = await fixture.open()
