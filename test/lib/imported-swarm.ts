@@ -73,7 +73,13 @@ export function assertKeepsTasks({ objects }: DockerSwarm, view: View): void {
     const { status, desiredState, nodeId, networks } = view.tasks.get(before.ID) ?? assert.fail()
     const starts = status.state === TaskState.Assigned && desiredState === TaskState.Running
     assert.deepEqual([starts, nodeId], [isRunning(before), before.NodeID], nameOf(before.ServiceID))
-    for (const { Network, Addresses = [] } of starts ? (before.NetworksAttachments ?? []) : [])
-      assert.equal(networks.find(({ networkId }) => networkId === Network.ID)?.addresses[0], Addresses[0])
+    for (const { Network, Addresses = [] } of starts ? (before.NetworksAttachments ?? []) : []) {
+      // In a dual-stack network, Docker 20.10 gives a task one address of either family. Skep adds the other.
+      const { addresses = [] } = networks.find(({ networkId }) => networkId === Network.ID) ?? {}
+      assert.deepEqual(
+        addresses.filter((address) => Addresses.includes(address)),
+        Addresses,
+      )
+    }
   }
 }

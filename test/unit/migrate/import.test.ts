@@ -184,6 +184,14 @@ describe('the control loops after an import', () => {
     ])
   })
 
+  it('keep the IPv6 address of a task that Docker gave no other', async () => {
+    const swarm = dualStack()
+    const task = swarm.task('dual')
+    task.NetworksAttachments?.[0]?.Addresses?.splice(0, 1, 'fd00:8::6/64')
+    const { networks = [] } = (await takeOver(swarm)).tasks.get(task.ID) ?? {}
+    assert.deepEqual(networks[0]?.addresses, ['10.8.0.2/24', 'fd00:8::6/64'])
+  })
+
   it('give new tasks no address that an imported task or service has', async () => {
     const swarm = dualStack()
     for (const name of ['db', 'dual']) swarm.service(name).Spec.Mode = { Replicated: { Replicas: 4 } }
