@@ -2,6 +2,7 @@ import { Resolver } from 'node:dns/promises'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
 import { asError } from './as-error.js'
+import { readAtMost } from './read-at-most.js'
 
 /** Requests to servers outside the swarm. */
 export interface Web {
@@ -48,18 +49,9 @@ export const systemWeb: Web = {
         .on('error', (error) => reject(withReason(error)))
         .end(body)
     })
-    const chunks: Buffer[] = []
-    let length = 0
-    for await (const chunk of response as AsyncIterable<Buffer>) {
-      length += chunk.length
-      if (length > maxBodyBytes) throw new Error('the response is too long')
-      chunks.push(chunk)
-    }
-    return {
-      status: response.statusCode ?? 0,
-      headers: response.headers,
-      body: Buffer.concat(chunks).toString(),
-    }
+    const reply = await readAtMost(response, maxBodyBytes)
+    if (reply === undefined) throw new Error('the response is too long')
+    return { status: response.statusCode ?? 0, headers: response.headers, body: reply.toString() }
   },
 }
 

@@ -4,6 +4,7 @@ import { rmSync } from 'node:fs'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import Type, { type Static, type TSchema } from 'typebox'
 import { limitRequests } from '../env/http-limits.js'
+import { readAtMost } from '../env/read-at-most.js'
 import { badRequest, errorText, SwarmError } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 import type { Coordinator } from './coordinator.js'
@@ -47,12 +48,9 @@ export async function serveControlSocket(path: string, service: Served): Promise
 }
 
 async function readBody(request: IncomingMessage): Promise<unknown> {
-  let text = ''
-  for await (const chunk of request.setEncoding('utf8') as AsyncIterable<string>) {
-    text += chunk
-    if (text.length > maxBodyBytes) throw badRequest('the request body is too long')
-  }
-  return text === '' ? undefined : JSON.parse(text)
+  const body = await readAtMost(request, maxBodyBytes)
+  if (body === undefined) throw badRequest('the request body is too long')
+  return body.length === 0 ? undefined : JSON.parse(body.toString())
 }
 
 /** @throws {SwarmError} InvalidArgument if the message does not match `shape`. */

@@ -6,6 +6,7 @@ import { anySignal } from '../../env/any-signal.js'
 import { closeWhenGone, onHalfClose } from '../../env/half-close.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
+import { readAtMost } from '../../env/read-at-most.js'
 import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import { parseJsonInput } from '../../model/json.js'
 import { stackLabel } from '../../model/stack.js'
@@ -256,14 +257,8 @@ function closingOf(client: Writable): AbortSignal {
 }
 
 async function readResponse(output: Readable): Promise<Buffer> {
-  // One buffer is filled, because a node could send millions of tiny chunks.
-  const whole = Buffer.allocUnsafe(maxResponseBytes)
-  let length = 0
-  for await (const chunk of output as AsyncIterable<Buffer>) {
-    if (length + chunk.length > maxResponseBytes) throw new Error('its response is too large')
-    length += chunk.copy(whole, length)
-  }
-  const body = whole.subarray(0, length)
+  const body = await readAtMost(output, maxResponseBytes)
+  if (body === undefined) throw new Error('its response is too large')
   if (jsonWeight(body.toString()) === Infinity) throw new Error('its response has too many values')
   return body
 }

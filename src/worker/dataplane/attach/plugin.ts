@@ -4,6 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { dirname } from 'node:path'
 import { isListening } from '../../../env/detached.js'
 import { limitRequests } from '../../../env/http-limits.js'
+import { readAtMost } from '../../../env/read-at-most.js'
 import { badRequest, errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import { hostKernel } from '../apply/host-kernel.js'
 import type { Kernel } from '../apply/kernel.js'
@@ -87,13 +88,10 @@ async function respond(driver: NetworkDriver, request: IncomingMessage): Promise
 
 /** @throws {SwarmError} InvalidArgument if the request body is too long. */
 async function readCall(request: IncomingMessage): Promise<string> {
-  let body = ''
-  for await (const chunk of request.setEncoding('utf8') as AsyncIterable<string>) {
-    body += chunk
-    if (body.length > maxCallLength)
-      throw badRequest(`a call of the driver ${driverName} exceeds ${maxCallLength} bytes`)
-  }
-  return body
+  const body = await readAtMost(request, maxCallLength)
+  if (body === undefined)
+    throw badRequest(`a call of the driver ${driverName} exceeds ${maxCallLength} bytes`)
+  return body.toString()
 }
 
 function send(response: ServerResponse, body: object): void {

@@ -3,6 +3,7 @@ import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { anySignal } from '../../../env/any-signal.js'
 import type { Env } from '../../../env/env.js'
+import { readAtMost } from '../../../env/read-at-most.js'
 import { SwarmError } from '../../../model/errors.js'
 import { parseJsonInput } from '../../../model/json.js'
 import { DaemonError, refusal } from '../client.js'
@@ -113,17 +114,11 @@ function headersOf({ contentType, body }: SimResponse): Record<string, string> {
 }
 
 async function readJson(request: IncomingMessage): Promise<unknown> {
-  const chunks: Buffer[] = []
-  let size = 0
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    size += chunk.length
-    if (size > maxBodyBytes) {
-      throw new SwarmError('Unimplemented', 'the simulated engine takes no bodies of this size')
-    }
-    chunks.push(chunk)
-  }
-  if (size === 0 || !(request.headers['content-type'] ?? '').startsWith('application/json')) return undefined
-  return parseJsonInput(Buffer.concat(chunks).toString('utf8'))
+  const body = await readAtMost(request, maxBodyBytes)
+  if (body === undefined)
+    throw new SwarmError('Unimplemented', 'the simulated engine takes no bodies of this size')
+  const isJson = (request.headers['content-type'] ?? '').startsWith('application/json')
+  return body.length > 0 && isJson ? parseJsonInput(body.toString()) : undefined
 }
 
 async function* chunksOf({ body, stream }: SimResponse, onEnd: () => void): AsyncGenerator<Buffer> {
