@@ -228,7 +228,8 @@ for (const { name, skip, ...options } of isSoak ? engines : engines.slice(0, 1))
         await node.skepd.restart()
         fillDisk(host.path(disk), resource)
         assert.match(await node.docker.ok('ps'), new RegExp(`${resource}.1`))
-        await node.docker.ok('image prune -f')
+        // Podman needs room to rewrite its list of images, with or without Skep.
+        if (options.engine !== 'podman') await node.docker.ok('image prune -f')
         const status = async () => {
           const { stdout, stderr } = await skep(node, ['status'])
           return stdout + stderr
