@@ -33,7 +33,7 @@ export const byId = (a: { readonly id: string }, b: { readonly id: string }): nu
 const hashSeed = '0x5b'
 
 /**
- * Returns a rule that balances new connections across `targets`, or no rule if there are none. All targets must have
+ * Returns the rules that balance new connections across `targets`, or no rule if there are none. All targets must have
  * the same IP family. Without `port`, the destination port is unchanged.
  */
 export function balance(
@@ -45,14 +45,14 @@ export function balance(
   if (first === undefined) return []
   const family = isIpv6(first) ? 'ip6' : 'ip'
   const suffix = port === undefined ? '' : ` : ${port}`
-  if (targets.length === 1) {
-    const target = port !== undefined && family === 'ip6' ? `[${first}]` : first
-    return [`dnat ${family} to ${target}${suffix.replaceAll(' ', '')}`]
-  }
+  const target = port !== undefined && family === 'ip6' ? `[${first}]` : first
+  const toFirst = `dnat ${family} to ${target}${suffix.replaceAll(' ', '')}`
+  if (targets.length === 1) return [toFirst]
   const pick =
     balancing === 'sourcehash'
       ? `jhash ${family} saddr mod ${targets.length} seed ${hashSeed}`
       : `numgen inc mod ${targets.length}`
   const elements = targets.map((address, index) => `${index} : ${address}`)
-  return [`dnat ${family} to ${pick} map { ${elements.join(', ')} }${suffix}`]
+  // A packet that is in the chain while a transaction replaces it finds the old map empty. The last rule catches it.
+  return [`dnat ${family} to ${pick} map { ${elements.join(', ')} }${suffix}`, toFirst]
 }

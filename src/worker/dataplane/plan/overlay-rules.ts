@@ -37,7 +37,11 @@ export function overlayRules(
         .filter(usable),
     ]),
   )
-  const allTargets = [...targets.values()].flat()
+  // Includes containers that are not targets, because one can drain while a packet is between `sk_pre` and `sk_post`.
+  const hairpins = services
+    .flatMap(({ id }) => byService.get(id) ?? [])
+    .flatMap(({ addresses }) => addresses)
+    .filter((address) => here.has(address))
   const udpDestinations = families.flatMap(({ nfproto, is }) =>
     virtualIps
       .filter(({ id, address }) => is(address) && targets.get(id)?.some(is))
@@ -58,9 +62,7 @@ export function overlayRules(
       nftSet(
         name('sk_self'),
         `${type} . ${type}`,
-        allTargets
-          .filter((address) => here.has(address) && is(address))
-          .map((address) => `${address} . ${address}`),
+        hairpins.filter(is).map((address) => `${address} . ${address}`),
       ),
     ),
     ...services.map(({ id, options: { balancing } }) => {
@@ -87,7 +89,7 @@ export function overlayRules(
       ),
     ]),
   ].join('')
-  return { nftables, udpDestinations, targets: allTargets }
+  return { nftables, udpDestinations, targets: [...targets.values()].flat() }
 }
 
 const chainOf = (serviceId: string): NftName => `sk_svc-${serviceId}`

@@ -230,13 +230,14 @@ test("a published port's rules follow the service's options", () => {
       .rules('sk_to-tcp-8080')
       ?.map((rule) => rule.replace('meta nfproto ipv4 meta l4proto tcp ', ''))
   const targets = 'map { 0 : 172.18.0.3, 1 : 241.0.0.12 } : 80'
-  const dnat = `dnat ip to numgen inc mod 2 ${targets}`
+  const first = 'dnat ip to 172.18.0.3:80'
+  const dnat = [`dnat ip to numgen inc mod 2 ${targets}`, first]
   for (const [options, expected] of [
-    [{}, [dnat]],
-    [{ ingress: 'local' }, ['dnat ip to 172.18.0.3:80']],
-    [{ ingress: 'snat' }, ['ct mark set 0x5c000000', dnat]],
-    [{ balancing: 'sourcehash' }, [`dnat ip to jhash ip saddr mod 2 seed 0x5b ${targets}`]],
-    [{ idleMs: 1500 }, ['ct timeout set "sk_idle-2-tcp-ip"', dnat]],
+    [{}, dnat],
+    [{ ingress: 'local' }, [first]],
+    [{ ingress: 'snat' }, ['ct mark set 0x5c000000', ...dnat]],
+    [{ balancing: 'sourcehash' }, [`dnat ip to jhash ip saddr mod 2 seed 0x5b ${targets}`, first]],
+    [{ idleMs: 1500 }, ['ct timeout set "sk_idle-2-tcp-ip"', ...dnat]],
   ] as const) {
     assert.deepEqual(rules(options), expected, JSON.stringify(options))
   }

@@ -118,7 +118,9 @@ set sk_self6 {
 }
 chain sk_svc-web {
   dnat ip to numgen inc mod 2 map { 0 : 10.0.2.11, 1 : 10.0.2.12 }
+  dnat ip to 10.0.2.11
   dnat ip6 to numgen inc mod 2 map { 0 : fd00:2::11, 1 : fd00:2::12 }
+  dnat ip6 to fd00:2::11
 }
 chain sk_pre {
   type nat hook prerouting priority -100; policy accept;
@@ -261,6 +263,11 @@ test("hairpin connections get the first subnet's gateway as their source", () =>
   const subnets = [2, 3].map((at) => ({ subnet: `10.0.${at}.0/24`, gateway: `10.0.${at}.1` }))
   const { nftables } = planOverlay({ ...input, network: { ...input.network, subnets } })
   assert.deepEqual(nftables.match(/snat .*/g), ['snat ip to 10.0.2.1'])
+})
+
+test('a container that drains keeps its hairpin rule', () => {
+  const endpoints = byId(endpoint(1, 11, { serving: false }), endpoint(2, 12))
+  assert.match(planOverlay({ ...input, endpoints }).nftables, /elements = \{ 10\.0\.2\.11 \. 10\.0\.2\.11 \}/)
 })
 
 test("nodes that are unknown or in another IP family are no peers, and a network's own MTU wins", () => {
