@@ -126,6 +126,11 @@ export class Allocation {
     }
   }
 
+  /** Returns the IDs of the services that hold the ports that this service requests. */
+  portOwners({ spec }: Service): readonly string[] {
+    return (spec.EndpointSpec?.Ports ?? []).flatMap((port) => this.#ports.ownerOf(port) ?? [])
+  }
+
   keepPorts(serviceId: string, ports: Endpoint['ports']): void {
     this.#ports.free(serviceId)
     this.#ports.restore(serviceId, ports)

@@ -343,8 +343,14 @@ class Allocator implements Loop {
       }
     } catch (error) {
       if (!(error instanceof AllocationError)) throw error
-      if (kind === 'services') this.#freeFormerPorts(tx, tx.services.get(id))
       this.#wait(tx, kind, id, error)
+      const service = kind === 'services' ? tx.services.get(id) : undefined
+      if (service === undefined) return
+      // An owner may have begun to wait before anyone wanted its former port.
+      const waiting = [id, ...this.#allocation.portOwners(service)].filter(
+        (one) => this.#waiting.services.reasonOf(one) !== undefined,
+      )
+      for (const one of new Set(waiting)) this.#freeFormerPorts(tx, tx.services.get(one))
     }
   }
 

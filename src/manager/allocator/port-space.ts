@@ -38,9 +38,9 @@ export class PortSpace {
    */
   assign(serviceId: string, requested: readonly PortConfig[], current: readonly PortConfig[]): PortsOutcome {
     for (const port of requested) {
-      if (!isIngress(port) || !port.PublishedPort) continue
-      const owner = this.#owners.get(`${protocolOf(port)}/${port.PublishedPort}`)
-      if (owner !== undefined && owner !== serviceId) return { takenBy: owner, port: port.PublishedPort }
+      const owner = this.ownerOf(port)
+      if (port.PublishedPort && owner !== undefined && owner !== serviceId)
+        return { takenBy: owner, port: port.PublishedPort }
     }
     const kept = requested.length === current.length ? current : []
     const had = this.#heldBy.get(serviceId) ?? []
@@ -50,6 +50,11 @@ export class PortSpace {
     this.free(serviceId)
     for (const { protocol, number } of had) this.#take(serviceId, protocol, number)
     return 'none left'
+  }
+
+  /** Returns the ID of the service that holds this ingress port, if any. */
+  ownerOf(port: PortConfig): string | undefined {
+    return isIngress(port) ? this.#owners.get(`${protocolOf(port)}/${port.PublishedPort}`) : undefined
   }
 
   free(serviceId: string): void {

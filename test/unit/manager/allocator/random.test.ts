@@ -175,8 +175,8 @@ function checkProgress(view: View, context: string): void {
   }
 }
 
-/** Seeds 44, 65 and 107 are regression tests for bugs in the allocator. */
-const seeds = new Set([...Array.from({ length: seedCount(2) }, (_, at) => at + 1), 44, 65, 107])
+/** Seeds 44, 48, 65, 107 and 222 are regression tests for bugs in the allocator. */
+const seeds = new Set([...Array.from({ length: seedCount(2) }, (_, at) => at + 1), 44, 48, 65, 107, 222])
 
 for (const seed of seeds) {
   test(`nothing is allocated twice, and no task waits without a reason (seed ${seed})`, async () => {
