@@ -22,9 +22,10 @@ x-node: &node
       - --eval
       # `fetch` would take several times as much processor time.
       - "http.get('http://127.0.0.1:2375/_ping', (r) => process.exit(r.statusCode === 200 ? 0 : 1))"
-    interval: 3s
-    timeout: 5s
-    retries: 10
+    # On a busy machine, five daemons can take minutes to start, and frequent checks slow them further.
+    start_period: 5m
+    interval: 10s
+    timeout: 30s
 
 services:
   manager1:
@@ -61,7 +62,8 @@ services:
     image: skep
     entrypoint: [node, scripts/compose-swarm.mjs]
     command: [manager1, manager2, manager3, worker1, worker2]
-    restart: 'no'
+    # A join can time out on a busy machine. The next run continues with the remaining nodes.
+    restart: on-failure
     networks: [swarm]
     depends_on:
       manager1: { condition: service_healthy }

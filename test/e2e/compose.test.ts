@@ -73,12 +73,24 @@ test(
       'worker1 Ready',
       'worker2 Ready',
     ]
+    /** Waits until all nodes are ready. Compose does not say why a container fails, so a failure prints that. */
+    async function up(): Promise<void> {
+      try {
+        await compose('up', '-d')
+        await eventually('all nodes to be ready', async () => (await nodes(2371)).join() === all.join())
+      } catch (error) {
+        const ids = (await compose('ps', '-q')).trim().split('\n')
+        const format = '{{.Name}} restarts={{.RestartCount}} {{json .State}}'
+        t.diagnostic(await run('docker', ['--host', dockerd.host, 'inspect', '--format', format, ...ids]))
+        t.diagnostic(await compose('logs', '--no-color', '--tail', '10'))
+        throw error
+      }
+    }
 
     await t.test('the image is built', () => compose('build', 'manager1').then(() => undefined))
 
     await t.test('docker compose up forms one swarm, which every manager shows', async () => {
-      await compose('up', '-d')
-      await eventually('all nodes to be ready', async () => (await nodes(2371)).join() === all.join())
+      await up()
       assert.deepEqual(await nodes(2372), all)
       assert.deepEqual(await nodes(2373), all)
     })
@@ -104,8 +116,7 @@ test(
 
     await t.test('after down and up it is the same swarm', async () => {
       await compose('down')
-      await compose('up', '-d')
-      await eventually('all nodes to be back', async () => (await nodes(2371)).join() === all.join())
+      await up()
       assert.match(await docker(2373, 'service', 'ls', '--format', '{{.Name}}'), /^web$/m)
       await compose('down', '--volumes')
     })
