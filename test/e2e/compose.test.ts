@@ -73,11 +73,16 @@ test(
       'worker1 Ready',
       'worker2 Ready',
     ]
-    /** Waits until all nodes are ready. Compose does not say why a container fails, so a failure prints that. */
+    /** Starts the swarm and waits for it. A failure prints the containers' states and logs, which Compose omits. */
     async function up(): Promise<void> {
       try {
         await compose('up', '-d')
-        await eventually('all nodes to be ready', async () => (await nodes(2371)).join() === all.join())
+        for (const port of [2371, 2372, 2373]) {
+          await eventually(
+            `the manager on port ${port} to show all nodes as ready`,
+            async () => (await nodes(port)).join() === all.join(),
+          )
+        }
       } catch (error) {
         const ids = (await compose('ps', '-q')).trim().split('\n')
         const format = '{{.Name}} restarts={{.RestartCount}} {{json .State}}'
@@ -89,11 +94,7 @@ test(
 
     await t.test('the image is built', () => compose('build', 'manager1').then(() => undefined))
 
-    await t.test('docker compose up forms one swarm, which every manager shows', async () => {
-      await up()
-      assert.deepEqual(await nodes(2372), all)
-      assert.deepEqual(await nodes(2373), all)
-    })
+    await t.test('docker compose up forms one swarm, which every manager shows', up)
 
     await t.test('a service runs', async () => {
       await docker(
