@@ -70,7 +70,9 @@ async function version({ engine, daemon }: Backend, asksEngine: boolean): Promis
 }
 
 async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
-  const [latest] = await Promise.all([latestResponse(engine, '/info'), swarm.settled()])
+  const latest = await latestResponse(engine, '/info')
+  // This comes last, because a node that retries its start can become `pending` again while the engine responds.
+  await swarm.settled()
   const own = swarmInfo(swarm)
   const response = latest === undefined ? withoutEngine(daemon) : (contentOf(latest) as Json)
   const { Swarm: _engines, Warnings: engineWarnings, ...rest } = response

@@ -88,6 +88,22 @@ describe("the engine's response", () => {
     assert.deepEqual(info.Warnings, ['WARNING: the container engine cannot be reached: fake engine'])
     assert.equal(info.Name, 'node-b')
   })
+
+  test('can be slow, and /info still shows why the node cannot start', async (t) => {
+    const { app, engine, swarm } = testApp()
+    t.after(() => app.close())
+    const failed = { ...swarm.state, state: 'error', error: 'the database is damaged' } as const
+    swarm.state = failed
+    swarm.settled = async () => void (swarm.state = failed)
+    engine.call = async () => {
+      await new Promise((resolve) => setImmediate(resolve))
+      // The node has begun its next attempt meanwhile.
+      swarm.state = { ...failed, state: 'pending', error: '' }
+      throw new SwarmError('Unavailable', 'too slow')
+    }
+    const info = (await app.inject('/info')).json<{ Swarm: { Error: string } }>()
+    assert.equal(info.Swarm.Error, failed.error)
+  })
 })
 
 interface Served extends TestApp {
