@@ -32,7 +32,9 @@ export function wrongStep(steps: readonly Step[]): Step | undefined {
   let last = 0
   for (const step of steps) {
     const at = messages.findIndex(([state]) => state === step.state)
-    const known = messages[at]?.[1].includes(step.message) === true
+    // Only skepd reports the progress of a slow pull.
+    const message = step.message.replace(/^pulling the image: .+/, 'preparing')
+    const known = messages[at]?.[1].includes(message) === true
     if (at < last || !known || !(errors[step.state] ?? /^$/).test(step.err)) return step
     last = at
   }
