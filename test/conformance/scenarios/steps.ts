@@ -33,8 +33,8 @@ export function wrongStep(steps: readonly Step[]): Step | undefined {
   for (const step of steps) {
     const at = messages.findIndex(([state]) => state === step.state)
     // Only skepd reports the progress of a slow pull.
-    const message = step.message.replace(/^pulling the image: .+/, 'preparing')
-    const known = messages[at]?.[1].includes(message) === true
+    const isPulling = step.state === 'preparing' && step.message.startsWith('pulling the image: ')
+    const known = isPulling || messages[at]?.[1].includes(step.message) === true
     if (at < last || !known || !(errors[step.state] ?? /^$/).test(step.err)) return step
     last = at
   }
