@@ -2,7 +2,7 @@ import { forgetConnections } from './connections.js'
 import type { Programs } from './programs.js'
 
 /**
- * Deletes the conntrack entries of removed containers. Each deletion scans the whole conntrack table, which takes about
+ * Deletes the conntrack entries of removed containers. Each search scans the whole conntrack table, which takes about
  * 10 ms even when it is empty. So addresses that no rule ever forwarded to are skipped.
  */
 export class StaleConnections {

@@ -166,9 +166,9 @@ test('forgets the connections to former tasks, and keeps those to plain containe
     (target) =>
       `udp      17 11 src=10.201.0.254 dst=10.201.0.1 sport=5001 dport=8081 [UNREPLIED] src=${target} dst=10.201.0.254 sport=8081 dport=5001 mark=0 use=1`,
   )
-  assert.deepEqual(await removals({ 'address show': addresses, '--dst-nat': connections.join('\n') }), [
-    'conntrack -D -f ipv4 --reply-src 172.18.0.2',
-    'conntrack -D -f ipv4 --reply-src 172.18.0.3',
+  assert.deepEqual(await removals({ 'address show': addresses, 'conntrack -L': connections.join('\n') }), [
+    'conntrack -D -f ipv4 -p udp --reply-src 172.18.0.2',
+    'conntrack -D -f ipv4 -p udp --reply-src 172.18.0.3',
   ])
 })
 

@@ -32,6 +32,7 @@ import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
 import { FakeNetlink } from './fake-netlink.js'
 import { fakeRoot } from './fake-root.js'
 import { aDevice, ScriptedKernel } from './scripted-kernel.js'
+import { conntrackLine } from './scripted-programs.js'
 
 const table = networkTable(
   { id: 'web' },
@@ -136,6 +137,7 @@ test('a silent peer gets no new connections, and those that wait for it are dele
   await dataPath.openGateway(gatewaySettings())
   await dataPath.openNetwork(network)
   kernel.take()
+  kernel.outputs['conntrack -L'] = conntrackLine('tcp SYN_SENT', '10.0.1.2')
   await dataPath.setSilentPeers(new Set(['node-2']))
   assert.match(
     kernel.take().join(),
@@ -459,6 +461,7 @@ test("connections to a silent peer's published tasks are deleted in the gateway 
   const ingress = networkTable({ id: 'ingress', ingress: true }, [...table.endpoints.values()])
   await dataPath.openGateway(gatewaySettings())
   await dataPath.setTables({ ...networkTables([table, ingress]), nodes })
+  kernel.outputs['conntrack -L'] = conntrackLine('tcp SYN_SENT', '241.0.0.2')
   await dataPath.setSilentPeers(new Set(['node-2']))
   assert.deepEqual(kernel.take(/SYN_SENT/), [
     'nsenter --net=/run/netns/sk-gateway conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 241.0.0.2',

@@ -17,7 +17,7 @@ import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { messageOf } from './fake-netlink.js'
 import { aBridge, aDevice, ScriptedKernel } from './scripted-kernel.js'
 import { fakeRoot } from './fake-root.js'
-import { ScriptedPrograms } from './scripted-programs.js'
+import { conntrackLine, ScriptedPrograms } from './scripted-programs.js'
 
 const notInstalled = new ProgramError('ip6tables', 'not found', undefined, '')
 const failure = (stderr: string) => new ProgramError('program', '', 1, stderr)
@@ -52,27 +52,50 @@ test('a host that did not forward packets forwards only those of containers', as
   assert.deepEqual(await commands('1', '0', { ip6tables: notInstalled }), ['sh'])
 })
 
-test('connections to many addresses are listed first, so that only existing ones cost a command', async () => {
-  const programs = new ScriptedPrograms({
-    '-L': 'tcp src=10.0.0.3 dst=10.0.0.4',
+const connections = () =>
+  new ScriptedPrograms({
+    '-L -f ipv4': [
+      conntrackLine('tcp ESTABLISHED', '10.0.0.1'),
+      conntrackLine('tcp ESTABLISHED', '10.0.0.1'),
+      conntrackLine('tcp SYN_SENT', '10.0.0.1'),
+      conntrackLine('udp', '10.0.0.1'),
+      conntrackLine('tcp TIME_WAIT', '10.0.0.2'),
+      conntrackLine('tcp ESTABLISHED', '10.0.0.3'),
+    ].join(''),
+    '-L -f ipv6': conntrackLine('sctp ESTABLISHED', 'fd00::1'),
     '-D': failure('0 flow entries'),
   })
-  const addresses = [1, 2, 3, 4, 5].map((last) => `10.0.0.${last}`)
-  await forgetConnections(programs, undefined, [...addresses, 'fd00::1'])
+
+test('one command deletes all connections of a kind to a removed container', async () => {
+  const programs = connections()
+  await forgetConnections(programs, undefined, ['10.0.0.1', '10.0.0.4', 'fd00::1'])
   assert.deepEqual(programs.take(), [
     'conntrack -L -f ipv4',
-    'conntrack -D -f ipv4 --reply-src 10.0.0.3',
-    'conntrack -D -f ipv6 --reply-src fd00::1',
+    'conntrack -D -f ipv4 -p tcp --state ESTABLISHED --reply-src 10.0.0.1',
+    'conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 10.0.0.1',
+    'conntrack -D -f ipv4 -p udp --reply-src 10.0.0.1',
+    'conntrack -L -f ipv6 --reply-src fd00::1',
+    'conntrack -D -f ipv6 -p sctp --reply-src fd00::1',
   ])
-  await forgetConnections(programs, 'sk-a', addresses.slice(1))
-  assert.equal(programs.take(/^nsenter --net=\/run\/netns\/sk-a conntrack -D/).length, 4)
-  await forgetUnaccepted(programs, undefined, ['10.0.0.1'])
+})
+
+test('closed connections are not deleted, because a client may be reusing their ports', async () => {
+  const programs = connections()
+  await forgetConnections(programs, 'sk-a', ['10.0.0.2'])
   assert.deepEqual(programs.take(), [
+    'nsenter --net=/run/netns/sk-a conntrack -L -f ipv4 --reply-src 10.0.0.2',
+  ])
+})
+
+test('an unreachable container keeps the connections that it has accepted', async () => {
+  const programs = connections()
+  await forgetUnaccepted(programs, undefined, ['10.0.0.1'])
+  assert.deepEqual(programs.take(/-D/), [
     'conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 10.0.0.1',
     'conntrack -D -f ipv4 -p udp --reply-src 10.0.0.1',
   ])
   programs.outputs['-D'] = failure('not permitted')
-  await assert.rejects(forgetUnaccepted(programs, undefined, addresses), /not permitted/)
+  await assert.rejects(forgetUnaccepted(programs, undefined, ['10.0.0.1']), /not permitted/)
 })
 
 test('UDP flows that began before their destination was served are deleted once', async () => {

@@ -305,7 +305,7 @@ test('a repair reports and fixes what others have changed, and a comparison only
   // An earlier skepd may have sent connections to the address of the old route.
   assert.deepEqual(kernel.take(/DROP|^conntrack/), [
     'iptables -w 10 -P FORWARD DROP',
-    'conntrack -D -f ipv4 --reply-src 242.0.0.9',
+    'conntrack -L -f ipv4 --reply-src 242.0.0.9',
   ])
   const expected = [
     'changed sysctl net.ipv4.ip_forward 1',
