@@ -14,6 +14,7 @@ import { silentLog } from '../../../../src/env/log.js'
 import { written } from '../../../lib/log-fields.js'
 import { fakeRoot } from './fake-root.js'
 import { aBridge, aDevice, alreadyExists, ScriptedKernel } from './scripted-kernel.js'
+import { conntrackLine } from './scripted-programs.js'
 
 /** Returns a host with the device `skg1`. */
 const aHost = (outputs?: ScriptedKernel['outputs']) =>
@@ -88,7 +89,8 @@ test('an entry for a missing device is skipped', async () => {
 
 test('conntrack entries are deleted only for addresses that rules pointed to', async () => {
   const { kernel, namespace } = await setUp()
-  const forgotten = () => kernel.take().flatMap((call) => /^conntrack .* (\S+)$/.exec(call)?.[1] ?? [])
+  kernel.outputs['conntrack -L'] = [2, 3, 4].map((last) => conntrackLine('udp', `242.0.0.${last}`)).join('')
+  const forgotten = () => kernel.take().flatMap((call) => /^conntrack -D .* (\S+)$/.exec(call)?.[1] ?? [])
   await namespace.apply({
     ...desired([route(2), route(3), route(4)], 11),
     targets: ['242.0.0.3', '242.0.0.4'],
@@ -299,6 +301,7 @@ test('a repair reports and fixes what others have changed, and a comparison only
   }
   const kernel = aHost({ unshare: nftChain('sk_any', []) })
   kernel.entries = [hostRoute('242.0.0.9', 'skg1')]
+  kernel.outputs['conntrack -L'] = conntrackLine('udp', '242.0.0.9')
   kernel.sysctls['net.ipv4.ip_forward'] = '0'
   const namespace = new Namespace(undefined, kernel, silentLog)
   assert.deepEqual(await namespace.repair(plan), [])
@@ -306,6 +309,7 @@ test('a repair reports and fixes what others have changed, and a comparison only
   assert.deepEqual(kernel.take(/DROP|^conntrack/), [
     'iptables -w 10 -P FORWARD DROP',
     'conntrack -L -f ipv4 --reply-src 242.0.0.9',
+    'conntrack -D -f ipv4 -p udp --reply-src 242.0.0.9',
   ])
   const expected = [
     'changed sysctl net.ipv4.ip_forward 1',
