@@ -46,8 +46,8 @@ export class TaskManager {
   #status: TaskStatus
   #controller: Controller | undefined
   #isUpdated = false
-  /** True if the task has ended but its container was started again (say, by `docker start`) and must be stopped. */
-  #isRevived = false
+  /** Counts the reports that the container runs which came after the task's start, and which no stop has followed. */
+  #revivals = 0
   /** False until the secrets and configs of the ended task are deleted. */
   #areFilesRemoved = false
   #step: Step = { kind: 'idle' }
@@ -122,12 +122,15 @@ export class TaskManager {
   }
 
   /**
-   * Call this when the engine reports the task's container as running. If the task has already ended, the container is
-   * stopped again once the managers shut the task down.
+   * Call this when the engine reports the task's container as running. The container is stopped again once the task has
+   * ended and the managers shut it down. That includes a task that still counts as running, because `docker restart` can
+   * start the container before its end is recorded.
    */
   containerRuns(): void {
-    if (this.#status.state <= TaskState.Running) return
-    this.#isRevived = true
+    if (this.#status.state < TaskState.Running) return
+    if (this.#status.state > TaskState.Running)
+      this.#env.log.info({ task: this.#task.id }, 'someone started the container of a task that has ended')
+    this.#revivals++
     this.#wake()
   }
 
@@ -173,14 +176,15 @@ export class TaskManager {
     // Reuses the `AbortController` until it is aborted, because creating one costs more than many of the steps do.
     if (this.#abort.signal.aborted) this.#abort = new AbortController()
     this.#step = this.#nextStep()
+    const hasEnded = this.#status.state > TaskState.Running
     if (this.#isUpdated) {
       this.#isUpdated = false
       await this.#controller?.update(this.#task)
-    } else if (this.#isRevived && this.#task.desiredState >= TaskState.Shutdown) {
-      this.#env.log.info({ task: this.#task.id }, 'someone started the container of an old task; stopping it')
+    } else if (hasEnded && this.#revivals > 0 && this.#task.desiredState >= TaskState.Shutdown) {
+      const revivals = this.#revivals
       await this.resolve()?.shutdown(this.#abort.signal)
-      this.#isRevived = false
-    } else if (this.#status.state > TaskState.Running && !this.#areFilesRemoved) {
+      this.#revivals -= revivals
+    } else if (hasEnded && !this.#areFilesRemoved) {
       await this.resolve()?.removeFiles?.()
       this.#areFilesRemoved = true
     } else if (this.#step.kind === 'idle') {

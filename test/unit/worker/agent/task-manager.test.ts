@@ -487,6 +487,32 @@ test('the secrets of a task are deleted once, as soon as it has ended in any way
   }
 })
 
+test('a container that is restarted before its end is recorded is stopped', async () => {
+  let stops = 0
+  const { env, task, manager } = setup({}, {}, undefined, {
+    wait: () => Promise.resolve(manager.containerRuns()),
+    shutdown: () => Promise.resolve(void stops++),
+  })
+  await runFor(env, 1000)
+  assert.deepEqual([manager.status.state, stops], [TaskState.Complete, 0])
+  manager.update({ ...task, desiredState: TaskState.Shutdown })
+  await runFor(env, 100)
+  assert.equal(stops, 1)
+  await manager.close()
+})
+
+test('a container that is restarted while it is being stopped is stopped again', async () => {
+  let stops = 0
+  const { env, task, manager } = setup({}, {}, undefined, {
+    shutdown: () => Promise.resolve(++stops < 3 ? manager.containerRuns() : undefined),
+  })
+  await runFor(env, 1000)
+  manager.update({ ...task, desiredState: TaskState.Shutdown })
+  await runFor(env, 100)
+  assert.equal(stops, 3)
+  await manager.close()
+})
+
 test('a container that is restarted before the managers know of its end is stopped once they do', async () => {
   let stops = 0
   const shutdown = () => Promise.resolve(void stops++)
