@@ -9,6 +9,8 @@ import { condaProgram } from '../../lib/packages.js'
 import { skepPath } from '../../lib/programs.js'
 import { Shell } from '../shell.js'
 
+/** Each host has its own, on a disk: Skep keeps no task with the files of a tmpfs. */
+const projects = '/srv'
 const server = 'CMD ["httpd", "-f", "-h", "/etc"]'
 const images: Readonly<Record<string, readonly string[]>> = {
   app: [server],
@@ -52,7 +54,7 @@ class ProjectRunner {
   /** Writes files into the project's folder, which no other host can see, and starts or updates the project. */
   async up(project: string, files: Readonly<Record<string, string>>): Promise<void> {
     for (const [name, text] of Object.entries(files)) {
-      const path = this.#way.hosts[0].path(`/run/projects/${project}/${name}`)
+      const path = this.#way.hosts[0].path(`${projects}/${project}/${name}`)
       mkdirSync(dirname(path), { recursive: true })
       writeFileSync(path, text)
     }
@@ -86,7 +88,7 @@ class ProjectRunner {
       `DOCKER_CONFIG=${hosts[0].docker.config}`,
       'DOCKER_BUILDKIT=0',
     ]
-    return hosts[0].exec('env', ...variables, 'sh', '-ec', `cd /run/projects/${project}; ${command} >&2`)
+    return hosts[0].exec('env', ...variables, 'sh', '-ec', `cd ${projects}/${project}; ${command} >&2`)
   }
 }
 
@@ -99,6 +101,8 @@ export class DifferentialLab {
   async start(): Promise<void> {
     const hosts = await Hosts.create(Array.from({ length: 4 }, () => ({ engine: 'docker-current' })))
     this.#hosts = hosts
+    for (const host of hosts.all)
+      await host.exec('sh', '-ec', `mkdir ${host.dir}/srv; mount --bind ${host.dir}/srv ${projects}`)
     await hosts.startEngines()
     const archive = new ImageRoot().pack()
     for (const { socketPath } of hosts.all) {

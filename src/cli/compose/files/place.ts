@@ -164,7 +164,7 @@ function temporaryFolderWarnings(decisions: readonly BindDecision[]): readonly s
     bind.written['x-origin'] !== undefined &&
     ReadOnly !== true &&
     temporaryFolders.some((folder) => isWithin(Source, folder))
-      ? `${bind.service.Name}: ${bind.name} is ${Source} on the node, so a reboot may delete its data. Use a named volume, or an absolute path that lasts`
+      ? `${bind.service.Name}: ${bind.name} is ${Source} on the node, so a reboot may delete its data, and on a tmpfs an update may too. Use a named volume, or an absolute path that lasts`
       : [],
   )
 }
