@@ -47,6 +47,10 @@ export function cachedFile(
   try {
     renameSync(build(scratch), path)
     return path
+  } catch (error) {
+    // A rename does not replace the folder that another process has built meanwhile.
+    if ((error as NodeJS.ErrnoException).code === 'ENOTEMPTY' && existsSync(path)) return path
+    throw error
   } finally {
     rmSync(scratch, { recursive: true })
   }
