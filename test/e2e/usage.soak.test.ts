@@ -100,14 +100,15 @@ suite('usage on real engines', { skip: needs('cli', 'engine', 'podman', 'nftable
   })
 
   test('the history of the other nodes survives the loss of the leader', async () => {
-    const steps = async () => (await top(2)).history.memoryBytes.length
-    await eventually('two steps of history', async () => (await steps()) >= 2)
+    // The newest step is still incomplete.
+    const tasksIn = ({ memoryBytes }: Usage['history']) => Math.floor((memoryBytes.at(-2) ?? 0) / 2 ** 26)
+    await eventually('a step with all tasks', async () => tasksIn((await top(2)).history) === 3)
     await cluster.node(1).skepd.kill()
     const { history, warnings } = await eventually('a new leader', async () => {
       const usage = await top(2)
       return usage.warnings.length === 1 && usage
     })
     assert.match(warnings.join(), /^node-1 /)
-    assert.ok(history.memoryBytes.length >= 2 && (history.memoryBytes.at(-2) ?? 0) > 2 * 64 * 2 ** 20)
+    assert.equal(tasksIn(history), 2)
   })
 })

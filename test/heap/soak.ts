@@ -72,7 +72,7 @@ async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<re
   const periodMs = (minutes * 60_000) / samples
   const taken: Sample[] = []
   let round = 0
-  let early = { round, leader: '', censuses: new Map<string, Census>() }
+  let early = { round, elections: 0, censuses: new Map<string, Census>() }
   while (taken.length < samples) {
     const dueMs = (taken.length + 1) * periodMs
     // However busy the machine is, each sample follows at least one round.
@@ -95,7 +95,7 @@ async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<re
   }
   const unsteady =
     'another manager took the lead, and its warm-up would look like a leak: use a quieter machine'
-  assert.equal(await leaderOf(cluster), early.leader, unsteady)
+  assert.equal(await electionsOf(cluster), early.elections, unsteady)
   const least = Math.max(leastLeakedObjects, (round - early.round) / 2)
   const end = await takeCensus(probes, 'end')
   const multiplied = [...early.censuses]
@@ -166,14 +166,17 @@ async function takeCensus(probes: readonly Probes[], moment: string): Promise<Ma
 /** Repeats the census until the leader outlasts it. The loops of a new leader would count as growth. */
 function earlyCensus(cluster: TestCluster, probes: readonly Probes[]) {
   return eventually('a census without a new leader', async () => {
-    const leader = await leaderOf(cluster)
+    const elections = await electionsOf(cluster)
     const censuses = await takeCensus(probes, 'early')
-    return (await leaderOf(cluster)) === leader && { leader, censuses }
+    return (await electionsOf(cluster)) === elections && { elections, censuses }
   })
 }
 
-function leaderOf(cluster: TestCluster): Promise<string> {
-  return eventually('a leader', async () => (await cluster.list()).find((line) => line.endsWith('leader')))
+/** Waits for a leader, and counts all leaders so far. Its name would hide a lead that has changed hands twice. */
+async function electionsOf(cluster: TestCluster): Promise<number> {
+  await eventually('a leader', async () => (await cluster.list()).some((line) => line.endsWith('leader')))
+  const logs = cluster.nodes.map(({ skepd }) => skepd.log()).join('\n')
+  return (logs.match(/this manager leads the swarm/g) ?? assert.fail('no log names a leader')).length
 }
 
 function risingTrends(half: readonly Sample[]): readonly string[] {

@@ -101,6 +101,8 @@ export class HostsBed {
     outside.run(`ip addr add ${internet.address6} dev br0 nodad`)
     outside.run('ip link set br0 gso_max_segs 1')
     outside.run('sysctl net.ipv4.ip_forward=1 net.ipv4.icmp_ratemask=0')
+    // If it gave up on a host without IPv6, the probes of that moment would count as rejected.
+    outside.run('sysctl net.ipv6.neigh.br0.mcast_solicit=10000')
     // As a router, it needs a default route to let the doctor's packet expire.
     outside.run('ip route add default dev br0')
     await serve(outside, [80], [lan.address, ...Object.values(internet)])
