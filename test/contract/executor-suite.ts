@@ -394,6 +394,22 @@ export function executorSuite(
       await controller.remove(never)
     })
 
+    it('reports no end of a task with data while a restart has yet to start its container', async (t) => {
+      if (bed.engine.kind === 'simulated') return t.skip('a simulated container has no lock')
+      const Mounts = [{ Type: 'volume', Source: 'restarted', Target: '/data' }] as const
+      const { controller } = await running({ ...bed.behaviours.stubborn, Mounts: [...Mounts] })
+      const id = await idOf(controller)
+      const abort = new AbortController()
+      const waiting = controller.wait(abort.signal).catch(() => undefined)
+      const restart = bed.engine.call({ method: 'POST', path: `/containers/${id}/restart?t=0` })
+      await Promise.race([waiting, restart])
+      assert.ok((await bed.engine.call({ method: 'GET', path: '/containers/json' })).body.includes(id))
+      abort.abort()
+      await Promise.all([waiting, restart])
+      await bed.engine.call({ method: 'DELETE', path: `/containers/${id}?force=1` })
+      await controller.remove(never)
+    })
+
     it('notices that somebody removed a container', async () => {
       const { controller } = await running(bed.behaviours.stubborn)
       const id = await idOf(controller)

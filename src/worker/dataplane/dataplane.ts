@@ -327,6 +327,9 @@ export class KernelDataPath implements DataPath {
   async detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void> {
     const endpoint = this.#endpoints.get(endpointId)
     if (endpoint === undefined) return
+    // Otherwise a container that someone starts again would wait for its task's DNS record, which is gone for good.
+    if (endpoint.taskId !== undefined && endpoint.networkId !== gatewayNetworkId)
+      this.withdraw(endpoint.taskId)
     const update = () => Promise.all([this.#apply(this.#partsWith(endpoint)), this.#updateDns()])
     if (deleteDevice === undefined) {
       this.#endpoints.delete(endpointId)

@@ -59,7 +59,7 @@ export interface DataPath {
    */
   attach(endpoint: LocalEndpoint): Promise<void>
   /**
-   * Removes what `attach` has added. Does nothing for an unknown endpoint.
+   * Removes what `attach` has added, and withdraws the task. Does nothing for an unknown endpoint.
    * @param deleteDevice a callback that deletes the veth pair. If it is given, `detach` resolves once the pair is
    * gone, and the rules and DNS are updated in the background.
    */

@@ -4,6 +4,7 @@ import type { ContainerCreateBody } from '../../engine/types.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { apiLabel, devicePathOf, usesDiscovery } from '../../../model/discovery.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
+import { declaredDataMounts } from '../../../model/local-volumes.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus } from '../../../model/objects.js'
 import { proxyNetwork, routesOf } from '../../../model/sites.js'
@@ -67,6 +68,8 @@ export interface ControllerHost {
   readonly socketMounts: SocketMounts | undefined
 }
 
+/** The time that `docker restart` gets from the container's exit to the beginning of its start. */
+const restartGapMs = 100
 const removalRetryMs = 100
 const conflictRetryMs = 100
 const conflictAttempts = 50
@@ -317,6 +320,7 @@ export class DockerController implements Controller {
       await this.shutdown(signal)
       ended = await this.#watch.until(signal, hasEnded)
     }
+    if (declaredDataMounts(this.#task.spec).length > 0) await this.#awaitRestart(signal)
     this.#outcome = ended
     const { ExitCode, Error: text } = ended.State
     const isOutOfMemory = await wasOomKilled(this.#host.env, ended)
@@ -324,6 +328,16 @@ export class DockerController implements Controller {
     const error = exitError(ExitCode, unhealthy ? unhealthyText + lastCheckOf(container) : cause)
     if (error !== undefined) throw error
     if (await this.#wasInterrupted(ended, signal)) throw new TaskError(interruptedText, { exitCode: 0 })
+  }
+
+  /**
+   * Waits until a `docker restart` in progress has started the container. Until then, the engine lists it as stopped, so
+   * the task's replacement would find no other writer of its data. An inspection waits for the container's lock.
+   */
+  async #awaitRestart(signal: AbortSignal): Promise<void> {
+    await sleep(this.#host.env, restartGapMs, signal)
+    // The end is already known, and stays true whatever the engine answers.
+    await this.#inspect(signal).catch(() => signal.throwIfAborted())
   }
 
   /**

@@ -346,6 +346,17 @@ test('the DNS server learns of each change, and a container that gets no DNS is 
   assert.deepEqual([known()[0], removed.mock.callCount(), closed.mock.callCount()], [undefined, 1, 1])
 })
 
+test('a container that starts again does not wait for the DNS record of its ended task', async (t) => {
+  const { dataPath } = await aHost(t, { hasDns: true })
+  const endpoint = { ...local, taskId: 'ended' }
+  await dataPath.openNetwork(network)
+  await dataPath.attach(endpoint)
+  void dataPath.announce('ended')
+  await dataPath.detach(endpoint.id)
+  await dataPath.attach(endpoint)
+  assert.deepEqual(dataPath.endpoints(), [endpoint])
+})
+
 for (const hasDns of [true, false]) {
   test(`an announcement ${hasDns ? "waits for its own task's row in the table" : 'does not wait without a DNS server'}`, async (t) => {
     const { env, dataPath } = await aHost(t, { hasDns })
