@@ -394,19 +394,17 @@ export function executorSuite(
       await controller.remove(never)
     })
 
-    it('reports no end of a task with data while a restart has yet to start its container', async (t) => {
-      if (bed.engine.kind === 'simulated') return t.skip('a simulated container has no lock')
-      const Mounts = [{ Type: 'volume', Source: 'restarted', Target: '/data' }] as const
-      const { controller } = await running({ ...bed.behaviours.stubborn, Mounts: [...Mounts] })
-      const id = await idOf(controller)
-      const abort = new AbortController()
-      const waiting = controller.wait(abort.signal).catch(() => undefined)
-      const restart = bed.engine.call({ method: 'POST', path: `/containers/${id}/restart?t=0` })
-      await Promise.race([waiting, restart])
-      assert.ok((await bed.engine.call({ method: 'GET', path: '/containers/json' })).body.includes(id))
-      abort.abort()
-      await Promise.all([waiting, restart])
-      await bed.engine.call({ method: 'DELETE', path: `/containers/${id}?force=1` })
+    it('keeps the task of a container that somebody restarts', async (t) => {
+      if (bed.engine.kind === 'simulated') return t.skip('the simulated engine ends the task')
+      const { controller } = await running(bed.behaviours.stubborn)
+      const path = `/containers/${await idOf(controller)}`
+      let hasEnded = false
+      const ended = controller.wait(never).finally(() => (hasEnded = true))
+      const waiting = assert.rejects(ended, isTaskError(/non-zero exit \(137\)/))
+      await bed.engine.call({ method: 'POST', path: `${path}/restart?t=0` })
+      assert.equal(hasEnded, false)
+      await bed.engine.call({ method: 'POST', path: `${path}/kill` })
+      await waiting
       await controller.remove(never)
     })
 

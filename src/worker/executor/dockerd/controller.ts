@@ -4,7 +4,6 @@ import type { ContainerCreateBody } from '../../engine/types.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { apiLabel, devicePathOf, usesDiscovery } from '../../../model/discovery.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
-import { declaredDataMounts } from '../../../model/local-volumes.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus } from '../../../model/objects.js'
 import { proxyNetwork, routesOf } from '../../../model/sites.js'
@@ -303,10 +302,21 @@ export class DockerController implements Controller {
     signal.throwIfAborted()
     const id = this.#outcome?.Id
     this.#outcome = undefined
-    await this.#reportEnd(
-      await this.#watch.until(signal, (state) => hasEnded(state) || isUnhealthy(state), id),
-      signal,
-    )
+    for (;;) {
+      const container = await this.#watch.until(signal, (state) => hasEnded(state) || isUnhealthy(state), id)
+      if (!hasEnded(container) || !(await this.#runsAgain(signal))) return this.#reportEnd(container, signal)
+    }
+  }
+
+  /**
+   * True if the container has exited only because of `docker restart`. Its task then goes on, because a replacement
+   * would start beside it. An inspection waits for a start in progress, which holds the container's lock.
+   */
+  async #runsAgain(signal: AbortSignal): Promise<boolean> {
+    await sleep(this.#host.env, restartGapMs, signal)
+    // If the engine gives no answer, the exit that it has reported stands.
+    const container = await this.#inspect(signal).catch(() => void signal.throwIfAborted())
+    return container?.State.Running === true
   }
 
   /**
@@ -320,7 +330,6 @@ export class DockerController implements Controller {
       await this.shutdown(signal)
       ended = await this.#watch.until(signal, hasEnded)
     }
-    if (declaredDataMounts(this.#task.spec).length > 0) await this.#awaitRestart(signal)
     this.#outcome = ended
     const { ExitCode, Error: text } = ended.State
     const isOutOfMemory = await wasOomKilled(this.#host.env, ended)
@@ -328,16 +337,6 @@ export class DockerController implements Controller {
     const error = exitError(ExitCode, unhealthy ? unhealthyText + lastCheckOf(container) : cause)
     if (error !== undefined) throw error
     if (await this.#wasInterrupted(ended, signal)) throw new TaskError(interruptedText, { exitCode: 0 })
-  }
-
-  /**
-   * Waits until a `docker restart` in progress has started the container. Until then, the engine lists it as stopped, so
-   * the task's replacement would find no other writer of its data. An inspection waits for the container's lock.
-   */
-  async #awaitRestart(signal: AbortSignal): Promise<void> {
-    await sleep(this.#host.env, restartGapMs, signal)
-    // The end is already known, and stays true whatever the engine answers.
-    await this.#inspect(signal).catch(() => signal.throwIfAborted())
   }
 
   /**
