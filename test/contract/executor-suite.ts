@@ -48,6 +48,8 @@ export interface Bed {
 export interface Capabilities {
   /** Set if pulling succeeds for every image name. */
   readonly everyImageExists?: boolean
+  /** Set if the executor takes the restart of a container for its end. */
+  readonly restartEndsTask?: boolean
   /** Set if the engine reports log timestamps only in whole seconds. */
   readonly logTimesInSeconds?: boolean
 }
@@ -394,19 +396,19 @@ export function executorSuite(
       await controller.remove(never)
     })
 
-    it('keeps the task of a container that somebody restarts', async (t) => {
-      if (bed.engine.kind === 'simulated') return t.skip('the simulated engine ends the task')
-      const { controller } = await running(bed.behaviours.stubborn)
-      const path = `/containers/${await idOf(controller)}`
-      let hasEnded = false
-      const ended = controller.wait(never).finally(() => (hasEnded = true))
-      const waiting = assert.rejects(ended, isTaskError(/non-zero exit \(137\)/))
-      await bed.engine.call({ method: 'POST', path: `${path}/restart?t=0` })
-      assert.equal(hasEnded, false)
-      await bed.engine.call({ method: 'POST', path: `${path}/kill` })
-      await waiting
-      await controller.remove(never)
-    })
+    if (options.restartEndsTask !== true)
+      it('keeps the task of a container that somebody restarts', async () => {
+        const { controller } = await running(bed.behaviours.stubborn)
+        const path = `/containers/${await idOf(controller)}`
+        let hasEnded = false
+        const ended = controller.wait(never).finally(() => (hasEnded = true))
+        const waiting = assert.rejects(ended, isTaskError(/non-zero exit \(137\)/))
+        await bed.engine.call({ method: 'POST', path: `${path}/restart?t=0` })
+        assert.equal(hasEnded, false)
+        await bed.engine.call({ method: 'POST', path: `${path}/kill` })
+        await waiting
+        await controller.remove(never)
+      })
 
     it('notices that somebody removed a container', async () => {
       const { controller } = await running(bed.behaviours.stubborn)

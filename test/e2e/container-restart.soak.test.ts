@@ -16,14 +16,11 @@ const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
 for (const engine of ['docker', 'docker-current', 'podman'] as const) {
   test(`a task survives 'docker restart' of its container on ${engine}`, { skip }, async (t) => {
     const hosts = await Hosts.create([{ engine }])
-    let cluster: TestCluster | undefined
-    t.after(async () => {
-      await cluster?.stop()
-      await hosts.stop()
-    })
+    t.after(() => hosts.stop())
     await hosts.startEngines()
     const host = hosts.host(1)
-    cluster = await TestCluster.start(1, [], { sites: [host], engines: [`unix://${host.socketPath}`] })
+    const cluster = await TestCluster.start(1, [], { sites: [host], engines: [`unix://${host.socketPath}`] })
+    t.after(() => cluster.stop())
     await cluster.init()
     const { docker } = cluster.node(1)
     const data = join(host.dir, 'written')

@@ -315,7 +315,8 @@ export class DockerController implements Controller {
   async #runsAgain(signal: AbortSignal): Promise<boolean> {
     await sleep(this.#host.env, restartGapMs, signal)
     // If the engine gives no answer, the exit that it has reported stands.
-    const container = await this.#inspect(signal).catch(() => void signal.throwIfAborted())
+    const container = await this.#inspect(signal).catch(() => undefined)
+    signal.throwIfAborted()
     return container?.State.Running === true
   }
 
