@@ -29,11 +29,19 @@ suite(
 
     async function crashAtEachStep(number: number, flags: string, crashes: Crashes): Promise<void> {
       const victim = lab.host(number)
+      const setOthers = (availability: string) =>
+        lab.run(`docker node ls --format '{{.Hostname}}' | grep -vx host-${number} |
+          xargs -n 1 docker node update --availability ${availability}`)
       await arm(victim, crashes)
       await withOneSwarm(lab, async () => {
-        for (const _ of crashes) {
-          await crash(lab, victim, flags)
+        for (const [step] of crashes) {
+          // In `clean`, Docker schedules tasks again, and would move those of a host that boots slowly.
+          const isScheduling = step === 'clean'
+          await crash(lab, victim, flags, isScheduling ? () => setOthers('pause') : undefined)
           await victim.reboot()
+          if (!isScheduling) continue
+          await lab.untilShardsRun()
+          await eventually('the managers', () => setOthers('active'))
         }
         // After a crash in its last step, an undo may end before the command runs again.
         const outcome = await lab.migrate(flags).catch((error: Error) => error.message)
@@ -61,7 +69,7 @@ suite(
         const victim = lab.host(4)
         await withOneSwarm(lab, async () => {
           await arm(victim, [[step, delayMs]])
-          await crash(lab, victim, '--yes', `touch /root/traps/refuse-${step}`)
+          await crash(lab, victim, '--yes', () => victim.run(`touch /root/traps/refuse-${step}`))
           await victim.reboot()
           await untilListening(victim)
           // Another manager takes over in every second round.

@@ -36,17 +36,18 @@ export const arm = (host: Debian, crashes: Crashes): Promise<string> =>
 
 /**
  * Runs `skep migrate` on the first host until the victim reaches its next trap. Kills it, and cuts the victim's power.
- * @param lastScript runs on the victim just before.
+ * @param beforeCut runs while the victim is in the trap.
  */
 export async function crash(
   lab: MigrationLab,
   victim: Debian,
   flags: string,
-  lastScript = '',
+  beforeCut?: () => Promise<unknown>,
 ): Promise<void> {
   const command = lab.run(`skep migrate ${flags} & echo $! >/run/command.pid; wait`).catch(() => '')
   await eventually('the trap', () => existsSync(victim.path('root/traps/sprung')))
-  await victim.run(`rm /root/traps/sprung\n${lastScript}`)
+  await victim.run('rm /root/traps/sprung')
+  await beforeCut?.()
   await lab.run('kill -KILL $(cat /run/command.pid) || true')
   await victim.cutPower()
   await command

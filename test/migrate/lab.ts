@@ -162,6 +162,13 @@ rm password`)
     await eventually('a new row', async () => ((await this.acknowledged()).at(-1) ?? 0) > sinceMs)
   }
 
+  async untilShardsRun(): Promise<void> {
+    await eventually(
+      'all replicas',
+      async () => (await this.inTasks('shop_shard', 'echo')).join('').length === 2,
+    )
+  }
+
   /** The times (Unix ms) of the rows that the database has acknowledged. */
   async acknowledged(): Promise<readonly number[]> {
     return lines((await this.inTasks('shop_writer', 'cat /acks/rows')).join('')).map(Number)
@@ -210,10 +217,7 @@ docker service create --quiet --name setup --mode replicated-job --no-resolve-im
   busybox sh -c 'echo ran >>/data/runs'`)
     await setManagers('active')
     await this.deploy()
-    await eventually(
-      'all replicas',
-      async () => (await this.inTasks('shop_shard', 'echo')).join('').length === 2,
-    )
+    await this.untilShardsRun()
   }
 }
 
