@@ -32,12 +32,17 @@ suite(
       const setOthers = (availability: string) =>
         lab.run(`docker node ls --format '{{.Hostname}}' | grep -vx host-${number} |
           xargs -n 1 docker node update --availability ${availability}`)
+      const pauseOthers = async () => {
+        const availabilities = await lab.run("docker node ls --format '{{.Availability}}'")
+        assert.equal(availabilities, 'Active\n'.repeat(lab.hosts.length), 'the undo must resume all nodes')
+        await setOthers('pause')
+      }
       await arm(victim, crashes)
       await withOneSwarm(lab, async () => {
         for (const [step] of crashes) {
           // In `clean`, Docker schedules tasks again, and would move those of a host that boots slowly.
           const isScheduling = step === 'clean'
-          await crash(lab, victim, flags, isScheduling ? () => setOthers('pause') : undefined)
+          await crash(lab, victim, flags, isScheduling ? pauseOthers : undefined)
           await victim.reboot()
           if (!isScheduling) continue
           await lab.untilShardsRun()
