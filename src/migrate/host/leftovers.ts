@@ -1,13 +1,14 @@
 import { BlockList } from 'node:net'
 import { forgetConnections } from '../../worker/dataplane/apply/connections.js'
+import { enter } from '../../worker/dataplane/apply/kernel.js'
 import { ProgramError, type Programs } from '../../worker/dataplane/apply/programs.js'
 
 /**
  * Removes what Docker's swarm mode left in the kernel: the firewall rules of the routing mesh and of encrypted
- * networks, IPsec keys, the namespaces of overlay networks, and connections to former tasks. Call it while dockerd is
- * stopped. Calling it again is safe.
+ * networks, IPsec keys, the devices and namespaces of overlay networks, and connections to former tasks. Call it while
+ * dockerd is stopped. Calling it again is safe.
  *
- * Behaviour: moby libnetwork, service_linux.go and drivers/overlay/encryption.go.
+ * Behaviour: moby libnetwork, service_linux.go, and encryption.go and ov_network.go in drivers/overlay.
  * @throws {ProgramError} when a listing or a removal fails. A missing program or kernel feature is not an error.
  */
 export async function removeLeftovers(programs: Programs): Promise<void> {
@@ -20,11 +21,13 @@ export async function removeLeftovers(programs: Programs): Promise<void> {
     list(programs, 'cat', '/proc/mounts'),
     list(programs, 'ip', '-o', '-4', 'address', 'show'),
   ])
+  const namespaces = [...new Set(captures(mounts, swarmNamespace))]
+  await Promise.all([undefined, ...namespaces].map((namespace) => removeVxlanDevices(programs, namespace)))
   const commands = [
     ...ruleRemovals('iptables', rules),
     ...ruleRemovals('ip6tables', rules6),
     ...ipsecRemovals(states, policies),
-    ...namespaceRemovals(mounts),
+    ...namespaceRemovals(namespaces),
   ]
   for (const command of commands) await programs.run(...command)
   // List conntrack entries only now: Docker's NAT rules kept creating new ones until they were removed above.
@@ -96,12 +99,25 @@ function ipsecRemovals(states: Lines, policies: Lines): readonly Command[] {
 /** Matches the network namespaces of the routing mesh, load balancers and overlay networks, but never a container's. */
 const swarmNamespace = /^nsfs (\/run\/docker\/netns\/(?:ingress_sbox|lb_\w+|\d+-\w+)) /
 
+/** Matches Docker's name for a VXLAN device on the host: the VXLAN ID, and the start of the network's ID. */
+const dockerDevice = /^\d+: (vx-[0-9a-f]{6}-\w{5}):/
+const anyDevice = /^\d+: ([\w-]+)/
+
 /**
- * Returns the commands that delete Docker's swarm network namespaces. This also deletes their VXLAN devices, which
- * frees the UDP port and the VXLAN IDs.
+ * Deletes Docker's VXLAN devices. After an undo, dockerd could start no task in a network whose old device still exists.
+ *
+ * Unmounting the namespaces is not enough, because an open socket keeps a namespace alive. dockerd also moves a device
+ * to the host before it deletes it, and may be killed in between.
+ * @param namespace the path of one of Docker's namespaces, or undefined for the host's.
  */
-function namespaceRemovals(mounts: Lines): readonly Command[] {
-  const paths = [...new Set(captures(mounts, swarmNamespace))]
+async function removeVxlanDevices(programs: Programs, namespace: string | undefined): Promise<void> {
+  const [program, args] = enter(namespace, 'ip', ['-o', 'link'])
+  const links = await list(programs, program, ...args, 'show', 'type', 'vxlan')
+  for (const name of captures(links, namespace === undefined ? dockerDevice : anyDevice))
+    await programs.run(program, [...args, 'delete', name])
+}
+
+function namespaceRemovals(paths: Lines): readonly Command[] {
   if (paths.length === 0) return []
   return [
     ['umount', ['--lazy', ...paths]],
