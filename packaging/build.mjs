@@ -11,6 +11,7 @@ import { arch, env, exit } from 'node:process'
 import { parseArgs } from 'node:util'
 import { architectures, buildDeb, buildRpm, buildTar } from './formats.mjs'
 import { pinnedNode, runningNode } from './node.mjs'
+import { npmPack } from './npm-pack.mjs'
 import { makeTree } from './tree.mjs'
 
 const packages = { deb: buildDeb, rpm: buildRpm, tar: buildTar, image: buildImage }
@@ -48,8 +49,7 @@ const date = new Date(Number(env.SOURCE_DATE_EPOCH) * 1000).toISOString().slice(
 const runtime = values['running-node'] ? runningNode() : pinnedNode()
 const folder = mkdtempSync(join(tmpdir(), 'skep-package-'))
 try {
-  const packed = execFileSync('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', folder])
-  const tarball = join(folder, JSON.parse(packed.toString())[0].filename)
+  const { tarball } = npmPack('.', folder)
   const root = join(folder, 'root')
   makeTree(root, { version, date, tarball, runtime })
   execFileSync('find', [root, '-exec', 'touch', '-h', '-d', `@${env.SOURCE_DATE_EPOCH}`, '{}', '+'])

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { env, execPath } from 'node:process'
+import { npmPack } from './npm-pack.mjs'
 
 const { version, integrity } = JSON.parse(readFileSync('packaging/node.json', 'utf8'))
 const addonFile = 'build/Release/better_sqlite3.node'
@@ -46,15 +47,10 @@ function download(name, integrity, folder) {
   const part = `${folder}.part`
   rmSync(part, { recursive: true, force: true })
   mkdirSync(part, { recursive: true })
-  const output = execFileSync('npm', ['pack', name, '--json', '--pack-destination', part], {
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  const [packed] = JSON.parse(output)
+  const packed = npmPack(name, part)
   if (packed.integrity !== integrity) throw new Error(`${name} is not the one that packaging/node.json names`)
-  const archive = join(part, packed.filename)
-  execFileSync('tar', ['-xzf', archive, '-C', part, '--strip-components=1', '--no-same-owner'])
-  rmSync(archive)
+  execFileSync('tar', ['-xzf', packed.tarball, '-C', part, '--strip-components=1', '--no-same-owner'])
+  rmSync(packed.tarball)
   renameSync(part, folder)
 }
 

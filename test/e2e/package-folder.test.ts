@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -40,4 +40,17 @@ test('the files of the packages work in any folder, without the project', async 
   assert.ok(page('man8/skepd.8.gz').includes(`\n.B --data-root DIR\n${help}\n`))
   assert.match(page('man1/skep.1.gz'), /\n\.SH SKEP WITNESS\n[^]*\n\.B --advertise-addr HOST\[:PORT\]\n/)
   assert.match(page('man1/skep.1.gz'), /\n\.SH SKEP VOLUME MOVE\n[^]*\n\.B --from NODE\n/)
+})
+
+test('the build understands what npm 11 and npm 12 print for "npm pack"', (t) => {
+  const bin = mkdtempSync(join(tmpdir(), 'skep-npm-'))
+  t.after(() => rmSync(bin, { recursive: true }))
+  const packed = { filename: 'skep-0.1.0.tgz' }
+  const script =
+    "import { npmPack } from './packaging/npm-pack.mjs'; console.log(npmPack('.', 'out').tarball)"
+  for (const printed of [[packed], { skep: packed }]) {
+    writeFileSync(join(bin, 'npm'), `#!/bin/sh\necho '${JSON.stringify(printed)}'\n`, { mode: 0o755 })
+    const path = run('env', `PATH=${bin}`, process.execPath, '--input-type=module', '--eval', script)
+    assert.equal(path, 'out/skep-0.1.0.tgz\n')
+  }
 })
