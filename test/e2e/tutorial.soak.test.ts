@@ -82,6 +82,9 @@ describe('from empty servers to a running site', { skip }, () => {
       const isAdd = command.text.startsWith('skep host add')
       if (isAdd) {
         assert.match(await lab.run(command.text, { code: 1, answer: 'n' }), /cancelled; nothing has changed/)
+        const planFor = (ip: string) => ok(`skep host add --dry-run --advertise-addr ${ip} root@10.201.0.1`)
+        assert.match(await planFor('10.201.0.11'), /WARNING: host-1 does not have the address/)
+        assert.doesNotMatch(await planFor('10.201.0.1'), /WARNING/)
         assert.deepEqual(await onAll('command -v docker skep || true'), ['', '', ''])
       }
       const output = await lab.run(command.text, { answer: isAdd ? 'y' : undefined })
@@ -104,6 +107,7 @@ describe('from empty servers to a running site', { skip }, () => {
     const state = () => onAll('cat /var/log/dpkg.log; systemctl show -P InvocationID docker skepd')
     const before = await state()
     assert.match(await ok(addAll), /^Nothing to change\.\n+host-1: \d+ checks ok/)
+    assert.match(await lab.run(`${addAll} --advertise-addr 10.201.0.11`, { code: 1 }), /only for a new swarm/)
     const colleague = await ok(
       `export DOCKER_CONFIG=~/colleague; ${addAll} --yes --format json 2>/dev/null && docker node ls`,
     )

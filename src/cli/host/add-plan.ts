@@ -36,15 +36,19 @@ const isInDockerSwarm = (host: HostInventory) =>
 
 /** Decides what `skep host add` does. Hosts join as workers, so a failed join cannot cost the swarm its quorum. */
 export function planAdd(input: AddInput): HostPlan<AddStep> {
-  const { hosts, nodes, packages, dataPort } = input
+  const { hosts, nodes, packages, dataPort, advertiseAddr } = input
   const newcomers = hosts.filter((host) => !isNode(host) && !isInDockerSwarm(host))
   const founder = nodes.length === 0 ? newcomers[0] : undefined
   const ipOf = (host: HostInventory) =>
-    host === founder ? (input.advertiseAddr ?? host.sshAddress) : host.routeAddress
+    host === founder ? (advertiseAddr ?? host.sshAddress) : host.routeAddress
   const release = nodes.find(({ role }) => role === 'leader')?.release
   const steps: AddStep[] = []
   const obstacles: string[] = []
 
+  if (advertiseAddr !== undefined && nodes.length > 0 && !nodes.some(({ ip }) => ip === advertiseAddr))
+    obstacles.push(
+      `--advertise-addr is only for a new swarm, and this one already runs at ${managerIpOf(input)}. Leave the flag out. To change a node's address, see "A new address" in docs/routine.md`,
+    )
   for (const host of hosts) {
     const { destination, format } = host
     const isNew = newcomers.includes(host)
@@ -83,6 +87,9 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
   const migrating = hosts.filter(isInDockerSwarm).map(({ hostname }) => hostname)
   const notes = [
     newcomers.length > 0 && firewallNote(hosts, ips, dataPort),
+    advertiseAddr !== undefined &&
+      founder?.hasManagerIp === '' &&
+      `WARNING: ${founder.hostname} does not have the address ${advertiseAddr}. Other hosts can join only if NAT forwards it there. Otherwise, correct --advertise-addr.`,
     lacking > promoted.length &&
       nodes.length + newcomers.length >= wantedManagers &&
       'The swarm needs three managers to survive the loss of one. To add one, run "docker node promote NODE".',
@@ -125,7 +132,7 @@ function joinObstacle(
   all: readonly { readonly hostname: string }[],
 ): string | undefined {
   if (all.some((other) => other !== host && other.hostname === host.hostname))
-    return `another host or node is also named ${host.hostname}. Rename it with "hostnamectl set-hostname", or remove the old node`
+    return `another host or node is also named ${host.hostname}. List each host only once, rename it with "hostnamectl set-hostname", or remove the old node`
   if (isIP(ip) === 0 || /^(127\.|::1$|fe80:)/.test(ip))
     return "it has no address that the other nodes can reach. Check its route to the manager. For a new swarm's first host, add --advertise-addr"
   return undefined

@@ -1,4 +1,4 @@
-import { isIP } from 'node:net'
+import { isIP, SocketAddress } from 'node:net'
 import { Command, InvalidArgumentError } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { findEndpoint, hasContext } from '../../client/endpoint.js'
@@ -46,7 +46,8 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
     'The address of a new swarm’s first host (default: the one that ssh reaches)',
     (text) => {
       if (isIP(text) === 0) throw new InvalidArgumentError('It must be an IP address.')
-      return text
+      // The plan compares addresses as text, and an IPv6 address has many spellings.
+      return isIP(text) === 6 ? new SocketAddress({ address: text, family: 'ipv6' }).address : text
     },
   )
   .option('--context <NAME>', 'The Docker context of the swarm. A new name starts a new swarm', (text) => {

@@ -31,6 +31,8 @@ const factsShape = new Shape(
     sshAddress: address,
     /** The address from which the host reaches the manager. Empty if it has no route. */
     routeAddress: address,
+    /** Whether one of the host's interfaces has the manager's address. */
+    hasManagerIp: Type.Enum(['true', '']),
     firewall: Type.Enum(['ufw', 'firewalld', '']),
   }),
 )
@@ -61,11 +63,12 @@ nodeId=$(echo "$node" | cut -d , -f 2)
 isManager=$(echo "$node" | cut -d , -f 3)
 sshAddress=$(echo "$SSH_CONNECTION" | cut -d ' ' -f 3 | cut -d % -f 1)
 routeAddress=$(ip route get ${managerIp} | grep -o ' src [^ ]*' | cut -d ' ' -f 3)
+hasManagerIp=$(ip -o address show to ${managerIp} | grep -q . && echo true)
 firewall=$(if ufw status | grep -qw active; then echo ufw; elif systemctl -q is-active firewalld; then echo firewalld; fi)"`
 
 /**
  * Examines a host, and changes nothing there.
- * @param managerIp the address for `routeAddress`.
+ * @param managerIp the address for `routeAddress` and `hasManagerIp`.
  * @throws {Error} if the host cannot be reached, or its reply is malformed.
  */
 export function examineHost(host: SshHost, managerIp = ''): Promise<HostInventory> {

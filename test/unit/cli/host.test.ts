@@ -36,6 +36,7 @@ const host = (n: number, facts: Partial<HostInventory> = {}): HostInventory => (
   isManager: '',
   sshAddress: `203.0.113.${n}`,
   routeAddress: `10.0.0.${n}`,
+  hasManagerIp: '',
   firewall: '',
   ...facts,
 })
@@ -155,6 +156,20 @@ describe('the plan of skep host add', () => {
     assert.equal(managerIpOf({ hosts, nodes: [], advertiseAddr: '10.0.0.9' }), '10.0.0.9')
     assert.equal(managerIpOf({ hosts, nodes: [leader], advertiseAddr: '10.0.0.9' }), '10.0.0.1')
     assert.match(plan([host(1)], [], { advertiseAddr: '10.0.0.9' }).text, /swarm at 10\.0\.0\.9/)
+  })
+
+  test('it warns if the first host does not have the address to advertise', () => {
+    const flags = { advertiseAddr: '10.0.0.9' }
+    assert.match(plan([host(1)], [], flags).text, /WARNING: host-1 does not have the address 10\.0\.0\.9/)
+    assert.doesNotMatch(plan([host(1, { hasManagerIp: 'true' }), host(2)], [], flags).text, /WARNING/)
+    assert.doesNotMatch(plan([host(1)]).text, /WARNING/)
+  })
+
+  test('a second run refuses another address to advertise, and accepts the same one', () => {
+    const nodes = [node(1, 'manager'), node(2, 'leader')]
+    const obstaclesOf = (advertiseAddr: string) => plan([member(1)], nodes, { advertiseAddr }).obstacles
+    assert.match(obstaclesOf('10.0.0.9'), /already runs at 10\.0\.0\.2/)
+    assert.equal(obstaclesOf('10.0.0.1'), '')
   })
 
   test('each obstacle names its host and a way out', () => {
