@@ -164,7 +164,7 @@ function temporaryFolderWarnings(decisions: readonly BindDecision[]): readonly s
     bind.written['x-origin'] !== undefined &&
     ReadOnly !== true &&
     temporaryFolders.some((folder) => isWithin(Source, folder))
-      ? `${bind.service.Name}: ${bind.name} is ${Source} on the node, so a reboot may delete its data, and on a tmpfs an update may too. Use a named volume, or an absolute path that lasts`
+      ? `${bind.service.Name}: ${bind.name} is ${Source} on the node, so a reboot may delete its data. If that is a tmpfs, the service does not stay on its node, so an update, a drain or a rebalance can start it empty. Use a named volume, or an absolute path that lasts`
       : [],
   )
 }
