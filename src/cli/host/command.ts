@@ -1,9 +1,9 @@
-import { isIP, SocketAddress } from 'node:net'
 import { Command, InvalidArgumentError } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { findEndpoint, hasContext } from '../../client/endpoint.js'
 import { errorText } from '../../model/errors.js'
 import { infoShape } from '../../worker/engine/responses.js'
+import { formatIp, parseIp } from '../../model/ip.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 import { HostAdder } from './add.js'
 import { findPackages } from './packages.js'
@@ -45,9 +45,10 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
     '--advertise-addr <IP>',
     'The address of a new swarm’s first host (default: the one that ssh reaches)',
     (text) => {
-      if (isIP(text) === 0) throw new InvalidArgumentError('It must be an IP address.')
+      const ip = parseIp(text)
+      if (ip === undefined) throw new InvalidArgumentError('It must be an IP address.')
       // The plan compares addresses as text, and an IPv6 address has many spellings.
-      return isIP(text) === 6 ? new SocketAddress({ address: text, family: 'ipv6' }).address : text
+      return formatIp(ip)
     },
   )
   .option('--context <NAME>', 'The Docker context of the swarm. A new name starts a new swarm', (text) => {
