@@ -3,7 +3,7 @@ import { wrongState } from '../model/errors.js'
 import type { Shape } from '../model/shape.js'
 import { decodeBody } from '../routes/decode/body.js'
 import type { EngineRequest } from '../worker/engine/interface.js'
-import { DaemonClient } from '../client/daemon-client.js'
+import { DaemonClient, DaemonError } from '../client/daemon-client.js'
 
 /** A daemon with Docker's API: dockerd or skepd. Both methods throw a `DaemonError` if it refuses. */
 export interface DockerApi {
@@ -33,5 +33,16 @@ export function apiAt(socketPath: () => string): DockerApi {
     },
     send: (method, path, json, timeoutMs = defaultTimeoutMs) =>
       client().json(method, path, { json, signal: AbortSignal.timeout(timeoutMs) }),
+  }
+}
+
+/** Returns a warning if the daemon refuses the request. Throws all other errors, such as a lost connection. */
+export async function warningOf(what: string, request: Promise<unknown>): Promise<readonly string[]> {
+  try {
+    await request
+    return []
+  } catch (error) {
+    if (!(error instanceof DaemonError)) throw error
+    return [`${what}: ${error.message}`]
   }
 }

@@ -1,5 +1,6 @@
 // Carries this host's standalone (non-task) containers through the restart of the engine, in both directions.
 import Type, { type Static } from 'typebox'
+import { sleep, type Env } from '../../env/env.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/index.js'
 import { stringMap } from '../../model/spec/schema.js'
@@ -9,7 +10,7 @@ import { EndpointSchema } from '../../worker/engine/responses.js'
 import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'
 import { userSource } from '../../worker/executor/socket-mounts/sources.js'
-import type { DockerApi } from '../docker-api.js'
+import { warningOf, type DockerApi } from '../docker-api.js'
 import type { Inventory } from '../protocol.js'
 import { listContainers, listNetworks } from './containers.js'
 
@@ -197,6 +198,37 @@ export async function resumeStandalone(
   for (const [network, EndpointConfig] of missing)
     await swarm.send('POST', `/networks/${network}/connect`, { Container: id, EndpointConfig })
   if (returns) await (needsSwarm ? swarm : engine).send('POST', `/containers/${id}/start`)
+}
+
+/** How long a host waits for the swarm to connect its containers: the managers may still be electing a leader. */
+const attachTimeoutMs = 30_000
+/** How often each container is retried after that. dockerd can take 20 s to refuse, so few attempts fit in that time. */
+const lateRetries = 3
+const retryMs = 250
+
+/** Calls `resumeStandalone` for one container after the other, and retries those that need the swarm. */
+export async function resumeInOrder(
+  env: Env,
+  engine: DockerApi,
+  swarm: DockerApi,
+  containers: readonly Standalone[],
+): Promise<{ readonly running: readonly Standalone[]; readonly warnings: readonly string[] }> {
+  const untilMs = env.monotonicMs() + attachTimeoutMs
+  const resume = async (container: Standalone, retries: number): Promise<readonly string[]> => {
+    const request = resumeStandalone(engine, swarm, container)
+    const warnings = await warningOf(`container ${container.name} could not be restored`, request)
+    if (warnings.length === 0 || retries === 0) return warnings
+    await sleep(env, retryMs)
+    return resume(container, env.monotonicMs() > untilMs ? retries - 1 : retries)
+  }
+  const running: Standalone[] = []
+  const warnings: string[] = []
+  for (const container of containers) {
+    const own = await resume(container, container.needsSwarm ? lateRetries : 0)
+    warnings.push(...own)
+    if (container.returns && own.length === 0) running.push(container)
+  }
+  return { running, warnings }
 }
 
 /** Returns warnings if a container that was started again does not run, or lacks one of its swarm networks. */

@@ -9,7 +9,6 @@ import { HostPrograms } from '../../worker/dataplane/apply/programs.js'
 import { namespaceOf } from '../../worker/dataplane/interface.js'
 import { gatewayNetworkId } from '../../worker/dataplane/local-endpoint.js'
 import { tolerating } from '../../worker/engine/client.js'
-import { DaemonError } from '../../client/daemon-client.js'
 import {
   installUnits,
   isSocketOn,
@@ -21,7 +20,7 @@ import {
   tryEach,
 } from '../../systemd/daemons.js'
 import { execute, isActive, systemctl } from '../../systemd/systemd.js'
-import type { DockerApi } from '../docker-api.js'
+import { warningOf, type DockerApi } from '../docker-api.js'
 import { readDockerAddresses } from '../docker-state/node-files.js'
 import type { HostStep, MigrationPlan } from '../protocol.js'
 import { setAvailability } from '../swarm-objects.js'
@@ -35,7 +34,7 @@ import { stageNode, type DockerNode } from './stage.js'
 import {
   checkStandalone,
   mergeStandalone,
-  resumeStandalone,
+  resumeInOrder,
   surveyStandalone,
   suspendStandalone,
   type Standalone,
@@ -49,8 +48,6 @@ type Step = (host: HostContext, plan: MigrationPlan) => Promise<readonly string[
  * manager keeps trying. Giving up is safe, because a swarm without a leader cannot reschedule tasks anyway.
  */
 const pauseTimeoutMs = 15_000
-/** How long to retry starting a container in a swarm network: the managers may still be electing a leader. */
-const attachTimeoutMs = 30_000
 const retryMs = 250
 const dockerdStopMs = 2000
 
@@ -214,34 +211,13 @@ async function resumeContainers(
 ): Promise<readonly string[]> {
   const { env, dockerd, skepd } = host
   const { suspended, started } = journalOf(host)
-  const untilMs = env.monotonicMs() + attachTimeoutMs
-  const resume = async (container: Standalone): Promise<readonly string[]> => {
-    const request = resumeStandalone(dockerd, goal === 'undo' ? dockerd : skepd, container)
-    const warnings = await warningOf(`container ${container.name} could not be restored`, request)
-    if (warnings.length === 0 || !container.needsSwarm || env.monotonicMs() > untilMs) return warnings
-    await sleep(env, retryMs)
-    return resume(container)
-  }
-  const warnings: string[] = []
-  const running = [...started]
-  for (const container of suspended.filter(isDue)) {
-    const own = await resume(container)
-    warnings.push(...own)
-    if (container.returns && own.length === 0) running.push(container)
-  }
-  await amend(host, { suspended: suspended.filter((container) => !isDue(container)), started: running })
+  const swarm = goal === 'undo' ? dockerd : skepd
+  const { running, warnings } = await resumeInOrder(env, dockerd, swarm, suspended.filter(isDue))
+  await amend(host, {
+    suspended: suspended.filter((container) => !isDue(container)),
+    started: [...started, ...running],
+  })
   return warnings
-}
-
-/** If the engine rejects the request, returns a warning instead of throwing, because a retry would not help. */
-async function warningOf(what: string, request: Promise<unknown>): Promise<readonly string[]> {
-  try {
-    await request
-    return []
-  } catch (error) {
-    if (!(error instanceof DaemonError)) throw error
-    return [`${what}: ${error.message}`]
-  }
 }
 
 /**

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { DaemonError } from '../../../src/client/daemon-client.js'
+import { sleep } from '../../../src/env/env.js'
 import type { DockerApi } from '../../../src/migrate/docker-api.js'
 import {
   checkStandalone,
   mergeStandalone,
+  resumeInOrder,
   resumeStandalone,
   surveyStandalone,
   suspendStandalone,
@@ -11,6 +14,7 @@ import {
 import { engineEndpoint } from '../../../src/node/attachments/requests.js'
 import { decodeBody } from '../../../src/routes/decode/body.js'
 import { taskIdLabel } from '../../../src/worker/executor/container-config.js'
+import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { fakeApi } from './fixture.js'
 
 interface FakeContainer {
@@ -159,5 +163,39 @@ describe('standalone containers', () => {
     assert.match((await checkStandalone(engine, saved)).join(), /"docker network connect front app"/)
     container.State = 'exited'
     assert.match((await checkStandalone(engine, saved)).join(), /exited with code 3/)
+  })
+})
+
+describe('a swarm that refuses to start a standalone container', () => {
+  /** Resumes `db` and `app`. Returns the names of those that run, then the warnings. Each refusal takes `refusalMs`. */
+  async function resumeBoth(refusalMs: number, refuses: (path: string, elapsedMs: number) => boolean) {
+    const env = new SimulatedEnv()
+    const startMs = env.monotonicMs()
+    const { engine, survey } = anEngine(...['db', 'app'].map((id) => aContainer(id, { Networks: inFront() })))
+    const swarm = fakeApi(async (_method, { pathname }) => {
+      if (!refuses(pathname, env.monotonicMs() - startMs)) return
+      await sleep(env, refusalMs)
+      throw new DaemonError(500, 'refused')
+    })
+    const resumed = resumeInOrder(env, engine, swarm, await survey())
+    await env.advanceAsync(120_000)
+    const { running, warnings } = await resumed
+    return [...running.map(({ name }) => name), ...warnings]
+  }
+
+  it('is asked again while it elects a leader', async () => {
+    assert.deepEqual(await resumeBoth(1, (_path, elapsedMs) => elapsedMs < 25_000), ['db', 'app'])
+  })
+
+  it('is asked again if dockerd takes 20 s for each refusal', async () => {
+    assert.deepEqual(await resumeBoth(20_000, (_path, elapsedMs) => elapsedMs < 70_000), ['db', 'app'])
+  })
+
+  it('is asked again for the next container, after one that never starts', async () => {
+    let attempts = 0
+    assert.deepEqual(await resumeBoth(1, (path) => path.includes('/db/') || ++attempts === 1), [
+      'app',
+      'container db could not be restored: refused',
+    ])
   })
 })
