@@ -41,6 +41,15 @@ function docker29(): string {
 }
 
 /**
+ * Makes Docker 29 the current Docker of this process. Call it before any host starts: the first call compiles for
+ * minutes, and blocks the process, so a wait that has already begun would time out.
+ */
+export function useDocker29(backend: string): void {
+  docker29()
+  process.env['SKEP_TEST_DOCKER_29'] = backend
+}
+
+/**
  * Returns the command line that starts a current dockerd instead of the installed one. It works in any namespaces. If
  * `SKEP_TEST_DOCKER_29` names a firewall backend, it starts Docker 29 with that backend.
  */
