@@ -6,6 +6,10 @@ import { followMove } from './move.js'
 
 const backupsPath = '/skep/v1/backups'
 
+/** The list of backups does not know about deleted volumes, so this must not claim that no data is lost. */
+const nothingRestored = `Nothing was restored, because no service has its data on a lost node.
+'skep volume ls' also shows deleted volumes. To restore one, run 'skep volume restore NAME'.`
+
 interface RestoreOptions {
   readonly host?: string
   readonly at: string
@@ -40,7 +44,7 @@ export async function restoreLost(options: RestoreOptions): Promise<number> {
         console.error(
           `! ${replica} still lacks ${name}${isSaved ? '' : ', which has no backup'}: see 'skep status'`,
         )
-      if (lost.length + tried.size === 0) console.error('No data is lost.')
+      if (lost.length + tried.size === 0) console.error(nothingRestored)
       return lost.length === 0 ? 0 : 1
     }
     tried.add(next)
