@@ -76,13 +76,6 @@ test('a fleet of 50 workers in one process', { skip: needs('cli') }, async (t) =
     )
   })
 
-  await t.test('a node gets an image from the manager', async () => {
-    await docker.ok('pull app')
-    await docker.ok('service create -d --name app --label skep.image=local app')
-    await eventually('the task', async () => (await docker.ok('service ls')).includes('1/1'))
-    await docker.ok('service rm app')
-  })
-
   await t.test('tasks leave the nodes that crash or vanish', async () => {
     await docker.ok('service create -d --name web --replicas 200 busybox sleep 1000000')
     await eventually('four tasks on each node', async () => {
@@ -148,6 +141,14 @@ test('a fleet of 50 workers in one process', { skip: needs('cli') }, async (t) =
       await eventually('all nodes to be ready', async () => (await namesOf('ready')).length === 51)
     },
   )
+
+  // This follows the faults: the manager keeps calling a node that has an image, and a disconnected node would warn.
+  await t.test('a node gets an image from the manager', async () => {
+    await docker.ok('pull app')
+    await docker.ok('service create -d --name app --label skep.image=local app')
+    await eventually('the task', async () => (await docker.ok('service ls')).includes('1/1'))
+    await docker.ok('service rm app')
+  })
 
   await t.test('SIGINT makes the nodes leave', async () => {
     fleet.signal('SIGINT')

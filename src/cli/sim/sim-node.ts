@@ -139,6 +139,8 @@ export class SimNode {
 
   async #end(endAgent: (agent: WorkerRole['agent']) => Promise<void>): Promise<void> {
     const { world, membership, worker } = this.#process
+    worker.images.stop()
+    worker.closeTunnels()
     await Promise.all([membership.stop(), endAgent(worker.agent)])
     // Remove the simulated containers, because their timers would keep running.
     for (const container of world.containers()) world.remove(container, { force: true, volumes: true })

@@ -21,7 +21,7 @@ export interface ConnectOptions {
 /**
  * Opens a connection for calls on another node's cluster port. The port also serves WebSockets, so the connection
  * starts with an HTTP upgrade. That gets no HTTP response: a caller never parses HTTP from another node.
- * @throws {Error} if the connection fails, or `signal` aborts first.
+ * @throws {Error} if the connection fails; the reason of `signal` if it aborts first.
  */
 export async function connectForCalls(
   env: IoEnv,
@@ -38,6 +38,7 @@ export async function connectForCalls(
     verify?.(socket)
   } catch (error) {
     socket.destroy()
+    signal.throwIfAborted()
     throw error
   }
   socket.setNoDelay(true).setKeepAlive(true, keepAliveMs)

@@ -7,6 +7,7 @@ import {
   peerIdentity,
   type KeyReadWriter,
 } from '../../ca/index.js'
+import { withAnySignal } from '../../env/any-signal.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { IoEnv } from '../../env/io.js'
 import type { Spec } from '../../model/spec/index.js'
@@ -144,12 +145,17 @@ export class ManagerClient {
     }
   }
 
-  /** Opens the tunnel that the manager at `address` has asked for. @throws {Error} if the connection fails. */
-  openTunnel(address: HostPort, tunnelId: string): Promise<TLSSocket> {
+  /**
+   * Opens the tunnel that the manager at `address` has asked for.
+   * @throws {Error} if the connection fails, or `signal` aborts first.
+   */
+  openTunnel(address: HostPort, tunnelId: string, signal: AbortSignal): Promise<TLSSocket> {
     const path = `${tunnelPath}?${encodeURIComponent(tunnelId)}`
     const tls = clientTlsOptions(this.#keys.credentials)
-    return withDeadline(this.#env, tunnelTimeoutMs, (signal) =>
-      connectForCalls(this.#env, this.#reachable(address), path, { tls }, signal),
+    return withDeadline(this.#env, tunnelTimeoutMs, (deadline) =>
+      withAnySignal([signal, deadline], (either) =>
+        connectForCalls(this.#env, this.#reachable(address), path, { tls }, either),
+      ),
     )
   }
 

@@ -102,6 +102,7 @@ export async function stopRoles(
   await membership.stop()
   await worker.agent.stop(scope)
   await manager.stop()
+  worker.closeTunnels()
 }
 
 /** Stops all roles, leaves Raft, and removes the containers of the swarm's tasks. */
@@ -112,4 +113,5 @@ export async function leaveRoles({ membership, worker, manager, attachments }: R
   await manager.resign()
   await worker.agent.leave()
   await manager.stop()
+  worker.closeTunnels()
 }

@@ -1,4 +1,6 @@
+import { addAbortSignal } from 'node:stream'
 import { peerIdentity } from '../../ca/index.js'
+import { anySignal } from '../../env/any-signal.js'
 import type { IoEnv } from '../../env/io.js'
 import { pressureText } from '../../model/disk.js'
 import { doctorCall } from '../../wire/calls/doctor-call.js'
@@ -27,6 +29,7 @@ export class WorkerRole {
   readonly #membership: Membership
   readonly #options: WorkerRoleOptions
   readonly #inspector: DataInspector
+  readonly #closed = new AbortController()
   /** Created on first use, because most simulated nodes (`skep sim`) are never asked to open a tunnel. */
   #calls: CallServer | undefined
 
@@ -64,19 +67,32 @@ export class WorkerRole {
     )
   }
 
+  /**
+   * Ends all calls of managers to this node, and accepts no more. Call this after the node's own manager has stopped,
+   * because a leader would record its interrupted calls as failures.
+   */
+  closeTunnels(): void {
+    this.#closed.abort()
+  }
+
   /** Opens the tunnel that a manager requested. Only logs a failure, because the manager has its own timeout. */
   async #openTunnel({ tunnelId, addr, purpose }: TunnelMessage): Promise<void> {
     const address = parseHostPort(addr, defaultClusterPort)
     if (address === undefined) return
     if (purpose !== '')
       this.#env.log.info({ manager: addr, purpose }, 'a manager opens a tunnel to the engine')
+    const { signal, release } = anySignal([this.#closed.signal])
     try {
-      const socket = await this.#membership.managers.openTunnel(address, tunnelId)
+      const socket = await this.#membership.managers.openTunnel(address, tunnelId, signal)
+      addAbortSignal(signal, socket)
       const caller = { identity: peerIdentity(socket), remoteAddress: address.host, isForwarded: false }
       this.#calls ??= this.#callServer()
       await this.#calls.serve(socket, { isAnonymous: false, identify: () => caller })
     } catch (error) {
-      this.#env.log.warn({ manager: addr, err: error }, 'could not open the tunnel to the manager')
+      if (!signal.aborted)
+        this.#env.log.warn({ manager: addr, err: error }, 'could not open the tunnel to the manager')
+    } finally {
+      release()
     }
   }
 

@@ -1,5 +1,6 @@
 // Runs real nodes on the machines of the cluster simulation, so that long timeouts take no time.
 import assert from 'node:assert/strict'
+import type { Duplex } from 'node:stream'
 import { mock, test } from 'node:test'
 import { formatUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
@@ -16,6 +17,7 @@ import { WitnessDirectory } from '../../../src/node/roles/witness-directory.js'
 import { UnsupportedStateError } from '../../../src/store/unsupported.js'
 import { Store } from '../../../src/store/store.js'
 import { ManagerServer } from '../../../src/node/manager/manager-server.js'
+import { Tunnels } from '../../../src/node/manager/tunnels.js'
 import { Replica } from '../../../src/node/replica/replica.js'
 import type { Cluster } from '../../sim/cluster/cluster.js'
 import { unfinishedWork } from '../../sim/cluster/convergence.js'
@@ -850,6 +852,29 @@ history('a manager logs the failures that it can survive', async (swarm, first) 
       { err: 'no successor' },
     ],
   )
+})
+
+history('a node that leaves closes its tunnels to the managers', async (swarm, first) => {
+  const worker = await swarm.join('worker')
+  // This manager keeps the tunnel open, so it could make more calls.
+  const tunnels: Duplex[] = []
+  mock.method(Tunnels.prototype, 'accept', (socket: Duplex) => tunnels.push(socket.resume()) > 0)
+  void Promise.allSettled([nodeOf(first).calleeOf(idOf(worker)).call(doctorCall, null)])
+  await swarm.until(() => tunnels.length > 0)
+  await nodeOf(worker).leave(false)
+  await pause(swarm.cluster.world, 1000)
+  assert.equal(tunnels[0]?.readable, false)
+})
+
+history('a node that leaves gives up a half-open tunnel without a warning', async (swarm, first) => {
+  const worker = await swarm.join('worker')
+  swarm.cluster.network.dark.add('192.0.2.1')
+  const request = { type: 'tunnel', tunnelId: 't', addr: '192.0.2.1:2377', purpose: 'a test' } as const
+  first.manager?.dispatcher.openTunnel(idOf(worker), request)
+  await swarm.until(() => swarm.logged('a manager opens a tunnel').length > 0)
+  await nodeOf(worker).leave(false)
+  await pause(swarm.cluster.world, 10_000)
+  assert.deepEqual(swarm.logged('could not open the tunnel'), [])
 })
 
 history('only a leader with other members hands over when it stops', async (swarm, first) => {
