@@ -76,7 +76,7 @@ export class ImageCache implements EngineDisk {
 
   async pulledImages(): Promise<readonly PulledImage[]> {
     const records = this.#records.all
-    if (records.length === 0) return []
+    // Ask the engine even without records, so that a prune does not report success while the engine is down.
     const images = new Map((await this.#api.listImages()).map((image) => [fullId(image.Id), image]))
     const users = groupBy(await this.#api.listContainers(), ({ ImageID = '' }) => fullId(ImageID))
     this.#records.forget(records.map(({ id }) => id).filter((id) => !images.has(id)))

@@ -71,6 +71,12 @@ describe('an engine outage', () => {
     return { controller, container: simulated.world.find(id) }
   }
 
+  it('fails a search for images to prune, even if Skep has pulled none', async () => {
+    assert.deepEqual(await executor.disk.pulledImages(), [])
+    await down()
+    await assert.rejects(executor.disk.pulledImages(), { code: 'Unavailable' })
+  })
+
   it('does not lose the exit code of a container that ended meanwhile', async () => {
     const { controller, container } = await running({})
     const failed = assert.rejects(
