@@ -37,7 +37,7 @@ export function nodeProblems(facts: ProblemFacts): readonly Problem[] {
     const name = hostnameOf(node)
     const problem = { id: problemId('node', node.id, state, sinceMs), services: [] }
     if (state === 'down') {
-      const advice = [{ text: `Start ${name}, its engine and its skepd.` }, removal(facts, node)]
+      const advice = [{ text: `Start ${name}, its engine and its skepd.` }, ...removal(facts, node)]
       return { ...problem, kind: 'node-down', text: `node ${name} is down`, advice }
     }
     const advice = [
@@ -128,12 +128,17 @@ function diskProblem(
   }
 }
 
-function removal({ view }: ProblemFacts, node: Node): Advice {
+function removal({ view }: ProblemFacts, node: Node): readonly Advice[] {
   const name = nodeArgument(view, node.id, hostnameOf(node))
-  return node.spec.Role === 'manager' && node.witness !== true
-    ? {
-        text: 'If it will not return, demote it before you remove it.',
-        command: shell`docker node demote ${name}`,
-      }
-    : { text: 'If it will not return, remove it.', command: shell`docker node rm ${name}` }
+  const isManager = ({ spec, witness }: Node) => spec.Role === 'manager' && witness !== true
+  if (!isManager(node))
+    return [{ text: 'If it will not return, remove it.', command: shell`docker node rm ${name}` }]
+  // The last manager cannot be demoted. It is down while its engine is stopped.
+  if (view.nodes.unsorted().filter(isManager).length === 1) return []
+  return [
+    {
+      text: 'If it will not return, demote it before you remove it.',
+      command: shell`docker node demote ${name}`,
+    },
+  ]
 }

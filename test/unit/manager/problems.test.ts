@@ -66,9 +66,6 @@ test('a node that is down or a manager that is unreachable is a problem, and a r
       }),
     )
   assert.deepEqual(await of({ status: down }), [['node-down', undefined, 'docker node rm b']])
-  assert.deepEqual(await of({ ...manager, status: down }, 'unreachable'), [
-    ['node-down', undefined, 'docker node demote b'],
-  ])
   assert.deepEqual(await of(manager, 'unreachable'), [['manager-unreachable', undefined, undefined]])
   const diskPressure = { level: 'full', path: '/d', resource: 'bytes', total: 1e9 } as const
   const full = [['disk-pressure', 'skep prune --dry-run --node b', undefined]]
@@ -76,6 +73,20 @@ test('a node that is down or a manager that is unreachable is a problem, and a r
   assert.deepEqual(await of({ ...manager, diskPressure }, 'unreachable'), full)
   assert.equal((await of({ diskPressure, status: down }))[0]?.[0], 'node-down')
   assert.deepEqual(await of({ ...manager, status: { ...down, state: 'disconnected' } }), [])
+})
+
+test('the advice demotes a manager that is down, unless it is the last one', async () => {
+  const manager = { role: 'manager', spec: { Role: 'manager' } } as const
+  const beside = async (other: Partial<Node>) =>
+    outline(
+      await problemsAfter((tx) => {
+        tx.update('nodes', 'id-a', other)
+        tx.update('nodes', 'id-b', { ...manager, status: down })
+      }),
+    )
+  assert.deepEqual(await beside(manager), [['node-down', undefined, 'docker node demote b']])
+  for (const other of [{}, { ...manager, witness: true }] as const)
+    assert.deepEqual(await beside(other), [['node-down', undefined]])
 })
 
 test('a simulated node is a problem only beside real ones', async () => {
