@@ -24,6 +24,10 @@ export function findPackages(given: readonly string[] = []): readonly PackageFil
   if (given.length === 0)
     return [join(packageFolder(), 'build/packages'), packageCache].filter(existsSync).flatMap(packagesAt)
   return given.flatMap((path) => {
+    if (!existsSync(path))
+      throw new Error(
+        `${path} does not exist. Build a package with "npm run package", and name it with --package`,
+      )
     const found = packagesAt(path)
     if (found.length === 0) throw new Error(`${path} has no package with a name such as skep_0.1.0_amd64.deb`)
     return found

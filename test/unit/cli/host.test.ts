@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
 import { managerIpOf, planAdd, type AddInput } from '../../../src/cli/host/add-plan.js'
 import { parseFacts, type HostInventory } from '../../../src/cli/host/facts.js'
-import { compareReleases, packagesAmong } from '../../../src/cli/host/packages.js'
+import { compareReleases, findPackages, packagesAmong } from '../../../src/cli/host/packages.js'
 import { isDestination, SshHost } from '../../../src/cli/host/ssh-host.js'
 import { examineSwarm, type NodeInventory } from '../../../src/cli/host/swarm.js'
 import { lackAfter, planUpgrade } from '../../../src/cli/host/upgrade-plan.js'
@@ -250,6 +250,12 @@ test('packages are recognized by their names, and sorted by version', () => {
     releases.toSorted(compareReleases).join(' '),
     '1.0.0 1.1.0-rc.1 1.1.0-rc.2 1.1.0-rc.10 1.1.0 1.1.0 1.10.0',
   )
+})
+
+test('a package that does not exist is refused with the way to build one', () => {
+  assert.throws(() => findPackages(['/nope']), {
+    message: '/nope does not exist. Build a package with "npm run package", and name it with --package',
+  })
 })
 
 test('a new context becomes the current one, and the other settings stay', (t) => {
