@@ -24,7 +24,7 @@ export function findPackages(given: readonly string[] = []): readonly PackageFil
   if (given.length === 0)
     return [join(packageFolder(), 'build/packages'), packageCache].filter(existsSync).flatMap(packagesAt)
   return given.flatMap((path) => {
-    if (!existsSync(path))
+    if (statSync(path, { throwIfNoEntry: false }) === undefined)
       throw new Error(
         `${path} does not exist. Build a package with "npm run package", and name it with --package`,
       )
