@@ -15,6 +15,7 @@ import { parseQuery } from './http/query.js'
 import { maxApiVersion, splitVersion } from './http/versions.js'
 import { dockerRoutes } from './index.js'
 import { uiRoutes, type UiOptions } from './ui/index.js'
+import { LocalExecs } from './local-execs.js'
 import { RemoteContainers } from './remote/remote-containers.js'
 import { acceptUpgrades } from './upgrades.js'
 import { WebSockets } from './web-sockets.js'
@@ -80,11 +81,13 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
   })
   const entrance = new Entrance(env, backend.swarm, options.callers)
   const remote = new RemoteContainers(env, backend.swarm)
+  const execs = new LocalExecs(backend.engine)
   const webSockets = new WebSockets(env, app.server, entrance, options.guard)
   acceptUpgrades(env, app.server, {
     engine: backend.engine,
     entrance,
     remote,
+    execs,
     webSockets,
     guard: options.guard,
   })
@@ -113,7 +116,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
     webSockets.close()
   })
 
-  const context: RouteContext = { env, backend, events, remote, closing: closing.signal }
+  const context: RouteContext = { env, backend, events, remote, execs, closing: closing.signal }
   app.register(async (scope) => dockerRoutes(scope, context))
   app.register(async (scope) => docsRoutes(scope, context))
   const { ui } = options

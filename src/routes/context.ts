@@ -3,6 +3,7 @@ import type { RequestAccess } from './access/request-access.js'
 import type { Backend } from './backend.js'
 import type { EventHub } from './event-hub.js'
 import type { Query } from './http/query.js'
+import type { LocalExecs } from './local-execs.js'
 import type { RemoteContainers } from './remote/remote-containers.js'
 
 /** The dependencies that are available to every route. */
@@ -11,6 +12,7 @@ export interface RouteContext {
   readonly backend: Backend
   readonly events: EventHub
   readonly remote: RemoteContainers
+  readonly execs: LocalExecs
   /** Aborts when the server closes, which ends all streaming responses. */
   readonly closing: AbortSignal
 }

@@ -29,7 +29,10 @@ const passThroughRoutes: readonly (readonly [
 ]
 
 /** Registers the routes that Skep passes through to the engine unchanged. */
-export function engineRoutes(app: FastifyInstance, { backend: { engine }, remote }: RouteContext): void {
+export function engineRoutes(
+  app: FastifyInstance,
+  { backend: { engine }, remote, execs }: RouteContext,
+): void {
   for (const [methods, paths, since] of passThroughRoutes) {
     for (const url of paths) {
       app.route({
@@ -42,7 +45,9 @@ export function engineRoutes(app: FastifyInstance, { backend: { engine }, remote
           if (url === '/distribution/*' && request.access.restriction !== undefined)
             return relay(reply, await inspectDistribution(engine, request))
           const call = remote.find(request.access, request.method, request.url)
-          return call === undefined ? handOver(engine, request, reply) : remote.forward(call, reply)
+          if (call !== undefined) return remote.forward(call, reply)
+          await execs.admit(request.url)
+          return handOver(engine, request, reply)
         },
         handler: (_request, reply) => reply,
       })

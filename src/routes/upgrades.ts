@@ -7,6 +7,7 @@ import type { HostEngine } from '../worker/engine/interface.js'
 import type { Entrance } from './access/entrance.js'
 import type { BrowserGuard } from './http/browsers.js'
 import { checkVersionRange, splitVersion } from './http/versions.js'
+import type { LocalExecs } from './local-execs.js'
 import type { RemoteContainers } from './remote/remote-containers.js'
 import { webSocketRouteOf, type WebSockets } from './web-sockets.js'
 
@@ -22,6 +23,7 @@ interface UpgradeContext {
   readonly engine: HostEngine
   readonly entrance: Entrance
   readonly remote: RemoteContainers
+  readonly execs: LocalExecs
   readonly webSockets: WebSockets
   readonly guard: BrowserGuard | undefined
 }
@@ -57,7 +59,7 @@ export function acceptUpgrades(env: Env, server: Server, context: UpgradeContext
 
 /** Checks an upgrade. Returns the function that starts it, or undefined if the route has none. */
 async function prepare(
-  { engine, entrance, remote, webSockets }: UpgradeContext,
+  { engine, entrance, remote, execs, webSockets }: UpgradeContext,
   request: IncomingMessage,
   socket: Duplex,
   head: Buffer,
@@ -77,8 +79,9 @@ async function prepare(
   if (call !== undefined) remote.mustBeAllowed()
   // An exec got its record when it was created.
   if (route !== '/exec/:id/start') entrance.note(access, request, 'ok')
-  if (call === undefined) return () => engine.upgrade(request, socket, head, path, version)
-  return () => remote.upgrade(call, request, socket, head, version)
+  if (call !== undefined) return () => remote.upgrade(call, request, socket, head, version)
+  await execs.admit(path)
+  return () => engine.upgrade(request, socket, head, path, version)
 }
 
 /** Feeds the request back into the server without its upgrade headers. */

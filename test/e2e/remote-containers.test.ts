@@ -63,6 +63,14 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
     }
   })
 
+  await t.test('an exec that leaves its input unread has its own exit code', async () => {
+    for (const { skepd } of [follower, worker]) {
+      const line = `yes | docker --host ${skepd.host} exec -i ${name} sh -c 'head -n 1; exit 7'`
+      const client = new DaemonProcess('sh', 'sh', ['-c', line])
+      assert.deepEqual([await client.exit(), client.log()], [7, 'y\n'])
+    }
+  })
+
   await t.test('skep exec finds the container, and passes on input, exit code and terminal', async () => {
     const { host } = follower.skepd
     const program = `${process.execPath} ${skepPath}`
@@ -150,6 +158,43 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
     await eventually('the access to be allowed again', async () => {
       return (await follower.docker.run(['exec', name, 'true'])).code === 0
     })
+  })
+
+  await t.test(
+    'an exec that a restart of skepd interrupts fails, even if skepd is back in time',
+    async () => {
+      const clients = [follower, worker].map(({ skepd }) => {
+        const args = ['--host', skepd.host, 'exec', name, 'sh', '-c', 'echo begun; sleep 999']
+        return new DaemonProcess('docker exec', findProgram('docker') ?? 'docker', args)
+      })
+      t.after(() => clients.forEach((client) => client.signal('SIGKILL')))
+      await eventually('their output', () => clients.every((client) => client.log().includes('begun')))
+      // Like a client whose output goes to a slow program, these ask for the exit code only after the restart.
+      for (const client of clients) client.signal('SIGSTOP')
+      await worker.skepd.restart()
+      await eventually('the node', async () => (await follower.docker.run(['exec', name, 'true'])).code === 0)
+      for (const client of clients) {
+        client.signal('SIGCONT')
+        assert.notEqual(await client.exit(), 0)
+        assert.match(client.log(), /its output may be incomplete/)
+      }
+    },
+  )
+
+  await t.test('a client may inspect an exec before its start, and after hanging up', async () => {
+    for (const { skepd } of [follower, worker]) {
+      const body = { AttachStdout: true, Tty: true, Cmd: ['sh', '-c', 'echo begun; sleep 998'] }
+      const { Id } = (await skepd.request('POST', `/containers/${id}/exec`, { body })).json() as {
+        Id: string
+      }
+      const inspect = async () => (await skepd.request('GET', `/exec/${Id}/json`)).text
+      assert.match(await inspect(), /"Running":false/)
+      const socket = new WebSocket(`ws+unix:${skepd.socketPath}:/skep/v1/exec/${Id}/ws`)
+      await once(socket, 'message')
+      socket.close()
+      await once(socket, 'close')
+      assert.match(await inspect(), /"Running":true/)
+    }
   })
 
   await t.test('the client gets an error when the node is lost', async () => {

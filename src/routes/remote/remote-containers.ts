@@ -23,6 +23,7 @@ import type { SwarmBackend } from '../backend.js'
 import { readBody } from '../http/body.js'
 import { contentOf, relay } from '../http/engine.js'
 import { takeOver } from '../http/take-over.js'
+import { maxExecs } from '../local-execs.js'
 import { confinedExecBody } from './exec-options.js'
 import { locate, type TaskContainer } from './locate.js'
 
@@ -33,6 +34,16 @@ export interface RemoteCall {
   readonly verb: string
   /** The request path for that node's engine, without the version prefix. */
   readonly path: string
+  /** The exec that the request names, if any. */
+  readonly exec?: RemoteExec
+}
+
+interface RemoteExec {
+  readonly container: TaskContainer
+  /** The fingerprint of the creator's key. */
+  readonly creator: string | undefined
+  /** Why the exec's output broke off, if it did. */
+  interruption?: string
 }
 
 const containerPath = /^\/containers\/([^/?]+)\/([a-z]+)(\?.*)?$/
@@ -41,8 +52,6 @@ const containerVerbs: Readonly<Record<string, readonly string[]>> = {
   GET: ['json', 'logs', 'top', 'stats', 'changes'],
   POST: ['exec', 'attach', 'resize'],
 }
-/** The number of exec IDs to remember. The oldest are dropped, because they have almost certainly finished. */
-const maxExecs = 10_000
 const maxRequestBytes = megabytes
 /** The limits of a response that this manager reads itself. They suffice for a container with the largest spec. */
 const maxResponseBytes = 2 * megabytes
@@ -53,11 +62,8 @@ const createdExecShape = new Shape(Type.Object({ Id: Type.String({ pattern: '^[0
 export class RemoteContainers {
   readonly #env: Env
   readonly #swarm: SwarmBackend
-  /** Maps the ID of each remote exec that this node created to its container and its creator's key. */
-  readonly #execs = new Map<
-    string,
-    { readonly container: TaskContainer; readonly creator: string | undefined }
-  >()
+  /** The remote execs that this node created, by ID. */
+  readonly #execs = new Map<string, RemoteExec>()
 
   constructor(env: Env, swarm: SwarmBackend) {
     this.#env = env
@@ -79,11 +85,11 @@ export class RemoteContainers {
     }
     const [, execId, execVerb = ''] = execPath.exec(path) ?? []
     if (execId !== undefined) {
-      const { container, creator } = this.#execs.get(execId) ?? {}
+      const exec = this.#execs.get(execId)
       const isAllowed =
-        container !== undefined && (restriction === undefined || creator === caller.fingerprint)
+        exec !== undefined && (restriction === undefined || exec.creator === caller.fingerprint)
       return isAllowed
-        ? { access, container, verb: execVerb, path }
+        ? { access, container: exec.container, verb: execVerb, path, exec }
         : absent(`No such exec instance: ${execId}`)
     }
     const [, reference = '', verb = '', query = ''] = containerPath.exec(path) ?? []
@@ -109,6 +115,12 @@ export class RemoteContainers {
    * @throws {SwarmError} only before the response has started.
    */
   async forward(call: RemoteCall, reply: FastifyReply): Promise<void> {
+    // The docker CLI takes the end of the connection for the end of the process, and a missing exit code for 0.
+    if (call.verb === 'json' && call.exec?.interruption !== undefined)
+      throw new SwarmError(
+        'Unavailable',
+        `the exec lost its connection to node ${call.container.nodeId}, so its output may be incomplete: ${call.exec.interruption}`,
+      )
     if (call.verb === 'exec') {
       const response = await this.fetch(call, reply)
       if (response.status === 201) this.#remember(contentOf(response), call)
@@ -126,7 +138,7 @@ export class RemoteContainers {
       raw.shouldKeepAlive = false
     }
     raw.writeHead(head.status).flushHeaders()
-    output.once('error', () => raw.destroy()).pipe(raw)
+    relayOutput(call, output, raw)
   }
 
   /**
@@ -162,7 +174,7 @@ export class RemoteContainers {
       const relayed = { apiVersion, body: body.toString(), isUpgrade: true }
       const { reply, output } = await this.#open(call, request, relayed, { signal, input })
       socket.write(responseHead(reply.status, reply.mediaType))
-      output.once('error', () => socket.destroy()).pipe(socket)
+      relayOutput(call, output, socket)
     } catch (error) {
       const status = hasCode(error, 'PermissionDenied') ? '403 Forbidden' : '503 Service Unavailable'
       socket.end(refusedUpgrade(status, errorText(error)))
@@ -245,6 +257,16 @@ const isProcess = (verb: string) => verb === 'attach' || verb === 'start'
 function unreachable({ container: { containerId, nodeId } }: RemoteCall, cause: unknown): SwarmError {
   const text = `container ${containerId.slice(0, 12)} is on node ${nodeId}, whose engine cannot be reached`
   return new SwarmError('Unavailable', `${text}: ${errorText(cause)}`, { cause })
+}
+
+/** Sends a node's output to the client. If the output breaks off, closes the client's connection. */
+function relayOutput({ exec, verb }: RemoteCall, output: Readable, client: Writable): void {
+  output.pipe(client)
+  output.once('error', (error) => {
+    // A client that has hung up knows that it lacks output, and may still wait for the exit code.
+    if (exec !== undefined && verb === 'start' && !client.destroyed) exec.interruption = errorText(error)
+    client.destroy()
+  })
 }
 
 /** Returns a signal that aborts when the client's connection or response closes. */

@@ -1,0 +1,60 @@
+import { Type } from 'typebox'
+import { SwarmError } from '../model/errors.js'
+import { Shape } from '../model/shape.js'
+import type { HostEngine } from '../worker/engine/interface.js'
+import { contentOf } from './http/engine.js'
+
+/** The number of exec IDs to remember. The oldest are dropped, because they have almost certainly finished. */
+export const maxExecs = 10_000
+
+const startPath = /^\/exec\/([0-9a-f]{1,128})\/start(\?|$)/
+const inspectPath = /^\/exec\/([0-9a-f]{1,128})\/json(\?|$)/
+const execShape = new Shape(
+  Type.Object({
+    OpenStdout: Type.Boolean(),
+    OpenStderr: Type.Boolean(),
+    Pid: Type.Number(),
+    /** Podman resets `Pid` when the process ends, and sets this. */
+    CanRemove: Type.Boolean(),
+  }),
+)
+
+/**
+ * Forgets the execs of this node's engine when skepd restarts, as dockerd does. A restart cuts off an exec's output.
+ * The docker CLI takes that for the end, inspects the exec, and would exit with 0 if the engine answered.
+ */
+export class LocalExecs {
+  readonly #engine: HostEngine
+  /** The IDs of the execs that were started through this process. */
+  readonly #started = new Set<string>()
+
+  constructor(engine: HostEngine) {
+    this.#engine = engine
+  }
+
+  /**
+   * Call this before a request goes to the engine.
+   * @param path the request path without the API version prefix.
+   * @throws {SwarmError} NotFound if the request inspects an exec whose output has not passed through this process.
+   */
+  async admit(path: string): Promise<void> {
+    const [, startedId] = startPath.exec(path) ?? []
+    if (startedId !== undefined) this.#remember(startedId)
+    const [, id] = inspectPath.exec(path) ?? []
+    if (id === undefined || this.#started.has(id)) return
+    const response = await this.#engine.call({ method: 'GET', path: `/exec/${id}/json` })
+    const exec = response.status === 200 ? contentOf(response) : undefined
+    if (!execShape.validate(exec) || this.#started.has(id)) return
+    if ((exec.OpenStdout || exec.OpenStderr) && (exec.Pid > 0 || exec.CanRemove))
+      throw new SwarmError(
+        'NotFound',
+        `No such exec instance: ${id}: it did not run through this skepd, or skepd has restarted and its output may be incomplete`,
+      )
+  }
+
+  #remember(id: string): void {
+    this.#started.add(id)
+    const [oldest] = this.#started
+    if (this.#started.size > maxExecs && oldest !== undefined) this.#started.delete(oldest)
+  }
+}
