@@ -21,6 +21,8 @@ import { isSoak } from '../sim/seeds.js'
 
 const container = `/containers/${HostileWorker.containerId}`
 const execId = 'ab'
+/** No request starts this exec. A manager does not ask the worker about an exec whose output broke off. */
+const unstartedExecId = 'cd'
 const upgrade = ['Connection: Upgrade', 'Upgrade: tcp']
 const withVolume = (name: string) => ({
   Name: name,
@@ -38,7 +40,7 @@ const requests: readonly HttpSample[] = [
   { line: `POST ${container}/resize?h=1&w=1` },
   { line: `POST ${container}/attach?stream=1` },
   { line: `POST ${container}/attach?stream=1`, headers: upgrade },
-  { line: `GET /exec/${execId}/json` },
+  { line: `GET /exec/${unstartedExecId}/json` },
   { line: `POST /exec/${execId}/resize?h=1&w=1` },
   { line: `POST /exec/${execId}/start`, body: {}, headers: upgrade },
   { line: `GET /skep/v1/exec/${execId}/ws`, messages: [] },
@@ -78,11 +80,13 @@ test('managers withstand any reply of a worker', { skip: needs('cli', 'schedstat
 
   await leader.docker.ok('service create -d --name victim --constraint node.hostname==evil busybox')
   await leader.docker.ok('service create -d --name honest --constraint node.hostname==node-3 busybox')
-  evil.onCall = respond(201, { Id: execId })
-  for (const { skepd } of managers)
-    await eventually('an exec on the hostile worker', async () => {
-      return (await skepd.request('POST', `${container}/exec`, { body: {} })).status === 201
-    })
+  for (const Id of [execId, unstartedExecId]) {
+    evil.onCall = respond(201, { Id })
+    for (const { skepd } of managers)
+      await eventually('an exec on the hostile worker', async () => {
+        return (await skepd.request('POST', `${container}/exec`, { body: {} })).status === 201
+      })
+  }
   const elections = () => managers.map(({ skepd }) => skepd.log().match(/leader|election/g)?.length)
   const electionsBefore = elections()
 
