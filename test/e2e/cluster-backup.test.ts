@@ -8,6 +8,7 @@ import { TestCluster, type ClusterNode } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 import { fill, inventory } from '../lib/inventory.js'
 import { needs } from '../lib/needs.js'
+import { reservePort } from '../lib/reserve-port.js'
 import { skep } from '../lib/skep-cli.js'
 import { addUser, callAs, ok } from '../lib/users.js'
 
@@ -53,7 +54,7 @@ test(
     await cluster.init(1, quickHeartbeats)
     await cluster.join(3, 'worker')
     await fill(one)
-    const port = cluster.port + 8
+    const port = await reservePort()
     await skep(one, ['label', `skep.access.listen=:${port}`])
     const ci = await addUser(one.skepd, 'ci', 'deploy', ['shop'])
     const before = await inventory(one)

@@ -12,6 +12,7 @@ import { TestBrowser } from '../lib/browser.js'
 import { TestCluster } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
+import { reservePort } from '../lib/reserve-port.js'
 import { skep } from '../lib/skep-cli.js'
 import { startUi } from '../lib/ui-process.js'
 import { addUser, callAs, callAsRoot, ok, openAs } from '../lib/users.js'
@@ -24,7 +25,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
   await cluster.join(2, 'manager')
   const leader = cluster.node(1)
   const { dir } = leader.skepd
-  const port = cluster.port + 8
+  const port = await reservePort()
   await skep(leader, ['label', `skep.access.listen=:${port}`, 'skep.allow=all'])
   const [atLeader, atFollower] = [1, 2].map((number) => ({ host: cluster.node(number).address, port }))
   assert.ok(atLeader && atFollower)

@@ -1,5 +1,6 @@
 import { DockerCli } from './docker-cli.js'
 import { eventually } from './eventually.js'
+import { reservePort } from './reserve-port.js'
 import { Skepd, type SkepdOptions } from './skepd.js'
 
 /** The network location of a test node. */
@@ -33,9 +34,6 @@ export interface ClusterNode {
   readonly docker: DockerCli
 }
 
-/** Each test process gets 16 ports below the ephemeral range, because several run at the same time. */
-let nextPort = 10_000 + (process.pid % 1300) * 16
-
 /** A group of daemons, each on its own address, with the same cluster port. */
 export class TestCluster {
   readonly nodes: readonly ClusterNode[]
@@ -53,7 +51,7 @@ export class TestCluster {
     args: readonly string[] = [],
     options: ClusterOptions = {},
   ): Promise<TestCluster> {
-    const port = options.port ?? nextPort++
+    const port = options.port ?? (await reservePort())
     const starting = Array.from({ length: count }, async (_, index): Promise<ClusterNode> => {
       const name = `node-${index + 1}`
       const { address, wrap } = options.sites?.[index] ?? { address: `127.0.0.${index + 1}` }
