@@ -79,10 +79,13 @@ test('the advice demotes a manager that is down, unless it is the last one', asy
   const manager = { role: 'manager', spec: { Role: 'manager' } } as const
   const beside = async (other: Partial<Node>) =>
     outline(
-      await problemsAfter((tx) => {
-        tx.update('nodes', 'id-a', other)
-        tx.update('nodes', 'id-b', { ...manager, status: down })
-      }),
+      await problemsAfter(
+        (tx) => {
+          tx.update('nodes', 'id-a', other)
+          tx.update('nodes', 'id-b', { ...manager, status: down })
+        },
+        { managerStatus: ({ id }) => ({ reachability: id === 'id-b' ? 'unreachable' : 'reachable' }) },
+      ),
     )
   assert.deepEqual(await beside(manager), [['node-down', undefined, 'docker node demote b']])
   for (const other of [{}, { ...manager, witness: true }] as const)

@@ -866,15 +866,19 @@ history('a node that leaves closes its tunnels to the managers', async (swarm, f
   assert.equal(tunnels[0]?.readable, false)
 })
 
-history('a node that leaves gives up a half-open tunnel without a warning', async (swarm, first) => {
+history('a half-open tunnel causes a warning, unless the node has left', async (swarm, first) => {
   const worker = await swarm.join('worker')
   swarm.cluster.network.dark.add('192.0.2.1')
   const request = { type: 'tunnel', tunnelId: 't', addr: '192.0.2.1:2377', purpose: 'a test' } as const
   first.manager?.dispatcher.openTunnel(idOf(worker), request)
-  await swarm.until(() => swarm.logged('a manager opens a tunnel').length > 0)
+  await swarm.until(() => swarm.logged('could not open the tunnel').length > 0)
+  first.manager?.dispatcher.openTunnel(idOf(worker), request)
+  await swarm.until(() => swarm.logged('a manager opens a tunnel').length > 1)
   await nodeOf(worker).leave(false)
   await pause(swarm.cluster.world, 10_000)
-  assert.deepEqual(swarm.logged('could not open the tunnel'), [])
+  assert.deepEqual(swarm.logged('could not open the tunnel'), [
+    { manager: request.addr, err: 'it took longer than 5000 ms' },
+  ])
 })
 
 history('only a leader with other members hands over when it stops', async (swarm, first) => {
