@@ -21,21 +21,35 @@ const addonPackage = 'node_modules/better-sqlite3'
 export const runningNode = () => ({ node: execPath, addon: join(addonPackage, addonFile) })
 
 /**
- * Downloads the Node.js version in `node.json` from the npm registry. These are the nodejs.org builds, which run on any
- * recent distribution. Distributions' own builds need their own libraries, and many are too old.
+ * Returns the Node.js version in `node.json`. These are the nodejs.org builds, which run on any recent distribution.
+ * Distributions' own builds need their own libraries, and many are too old.
  * @param {string} arch of Node.js. For another one than this machine's, `CC` and `CXX` must name cross compilers.
  * @param {{ requireSigned?: boolean }} options whether to fail if Node's signed checksums are out of reach
  * @returns {Runtime}
  */
 export function pinnedNode(arch = process.arch, { requireSigned = false } = {}) {
-  const addonVersion = JSON.parse(readFileSync(`${addonPackage}/package.json`, 'utf8')).version
-  const folder = resolve(`build/node-${version}-${arch}`)
-  const addon = join(folder, `better-sqlite3-${addonVersion}`)
-  if (!existsSync(folder)) download(`node-linux-${arch}@${version}`, integrity[arch], folder)
+  const folder = downloaded('build', arch)
   const obstacle = checkRelease(folder, { version, arch, releaseKeys })
   const unchecked = `Node.js ${version} is not checked against its signed checksums: ${obstacle}`
   if (obstacle !== undefined && requireSigned) throw new Error(unchecked)
   console.error(obstacle === undefined ? `Node.js ${version} matches its signed release.` : `! ${unchecked}`)
+  return withAddon(folder, arch)
+}
+
+/**
+ * Like `pinnedNode`, but relies on the checksum in `node.json` alone, so that tests need only the npm registry.
+ * @param {string} cache the folder that keeps the download and the addon
+ * @param {string} arch
+ * @returns {Runtime}
+ */
+export function unverifiedNode(cache, arch = process.arch) {
+  return withAddon(downloaded(cache, arch), arch)
+}
+
+/** @returns {Runtime} */
+function withAddon(folder, arch) {
+  const addonVersion = JSON.parse(readFileSync(`${addonPackage}/package.json`, 'utf8')).version
+  const addon = join(folder, `better-sqlite3-${addonVersion}`)
   if (!existsSync(addon)) compileAddon(folder, addon, arch)
   return {
     node: join(folder, 'bin/node'),
@@ -45,19 +59,25 @@ export function pinnedNode(arch = process.arch, { requireSigned = false } = {}) 
 }
 
 /**
- * @param {string} name
- * @param {string | undefined} integrity as npm writes it
- * @param {string} folder appears when it is complete
+ * Downloads Node.js from the npm registry, unless `parent` has it already.
+ * @param {string} parent
+ * @param {string} arch
+ * @returns {string} its folder, which appears when it is complete.
  */
-function download(name, integrity, folder) {
+function downloaded(parent, arch) {
+  const folder = resolve(parent, `node-${version}-${arch}`)
+  if (existsSync(folder)) return folder
+  const name = `node-linux-${arch}@${version}`
   const part = `${folder}.part`
   rmSync(part, { recursive: true, force: true })
   mkdirSync(part, { recursive: true })
   const packed = npmPack(name, part)
-  if (packed.integrity !== integrity) throw new Error(`${name} is not the one that packaging/node.json names`)
+  if (packed.integrity !== integrity[arch])
+    throw new Error(`${name} is not the one that packaging/node.json names`)
   execFileSync('tar', ['-xzf', packed.tarball, '-C', part, '--strip-components=1', '--no-same-owner'])
   rmSync(packed.tarball)
   renameSync(part, folder)
+  return folder
 }
 
 /**

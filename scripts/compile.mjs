@@ -20,7 +20,6 @@ export async function bundleChanged(out) {
 /**
  * Compiles each changed file into a module of its own, for tests.
  * @param {string} out
- * @returns {Promise<readonly string[]>} the sources of the test files.
  */
 export async function compileChanged(out) {
   const sources = ['src', 'test', 'bench', 'dashboard/src']
@@ -39,7 +38,6 @@ export async function compileChanged(out) {
     logLevel: 'warning',
   })
   await bundleTypebox(join(out, 'node_modules/typebox'))
-  return sources.filter((path) => path.endsWith('.test.ts'))
 }
 
 /**

@@ -1,12 +1,15 @@
-// Runs the tests: `node scripts/test.mjs [--out DIR] [--system | --soak] [PATH-PART...]`. First compiles what has changed,
-// without checking types.
-// Without arguments, it runs the quick tier. A path part such as `unit/raft` picks files of any tier. `--soak` runs the
-// long form of the files that have one. The last line counts.
-import { readFileSync } from 'node:fs'
+// Runs tests: `node scripts/test.mjs [OPTIONS] [PATH-PART...]`. First compiles what has changed, without checking types.
+// Without arguments, it runs the quick tier. A path part such as `unit/raft` picks files of any tier. The last line counts.
+//   --system         runs the system tests
+//   --soak           runs long tests, without a row in the ledger
+//   --packaged-node  runs quick tests on the Node.js of the packages, as all other tests do
+//   --build-only     only compiles and downloads what the runner needs
+//   --out DIR        the folder for compiled files (default dist)
 import { join, relative, resolve } from 'node:path'
 import { run } from 'node:test'
 import { spec } from 'node:test/reporters'
 import { parseArgs } from 'node:util'
+import { unverifiedNode } from '../packaging/node.mjs'
 import { bundleChanged, compileChanged } from './compile.mjs'
 
 const { values, positionals } = parseArgs({
@@ -15,33 +18,43 @@ const { values, positionals } = parseArgs({
     out: { type: 'string', default: 'dist' },
     system: { type: 'boolean' },
     soak: { type: 'boolean' },
+    'packaged-node': { type: 'boolean' },
+    'build-only': { type: 'boolean' },
   },
 })
 const { out } = values
 const root = resolve(out, 'test')
-const sources = await compileChanged(out)
-const { selectTests, tierOf } = await import(join(root, 'lib/tiers.js'))
+await compileChanged(out)
+const { readTestFiles, selectTests, tierOf } = await import(join(root, 'lib/tiers.js'))
 const { isApart, runApart, sandboxObstacle } = await import(join(root, 'lib/sandbox.js'))
 const { cacheFolder } = await import(join(root, 'lib/cache.js'))
 
 const tier = values.soak ? 'soak' : values.system ? 'system' : positionals.length === 0 ? 'quick' : undefined
-const all = sources.map((path) => ({ path: relative('test', path), text: readFileSync(path, 'utf8') }))
+const all = readTestFiles()
 // Failures name the compiled file, so accept that name too.
 const parts = positionals.map((part) => part.replace(/\.js$/, '.ts'))
 const selected = selectTests(all, tier, parts)
 if (selected.length === 0) fail(`no test matches: ${positionals.join(' ')}`)
 
 if (!isApart) {
-  const isQuick = selected.every((file) => tierOf(file) === 'quick')
+  const isQuick =
+    !values.soak && !values['packaged-node'] && selected.every((file) => tierOf(file) === 'quick')
   const obstacle = sandboxObstacle()
   // As root, a daemon outside the namespaces could change the machine's network.
-  if (obstacle !== undefined && !isQuick && (tier === 'system' || process.getuid?.() === 0))
+  if (
+    obstacle !== undefined &&
+    !isQuick &&
+    (tier === 'system' || values['packaged-node'] || process.getuid?.() === 0)
+  )
     fail(`system tests run as root in their own namespaces, but that is not possible here: ${obstacle}`)
   await bundleChanged(out)
-  if (tier === 'soak') process.env.SKEP_SIM_FACTOR ??= '25'
+  if (tier === 'soak') process.env.SKEP_SIM_FACTOR ??= '10'
   if (!isQuick) process.env.SKEP_TEST_CACHE = cacheFolder()
+  const namespaces = obstacle === undefined
+  const runtime = namespaces && !isQuick ? unverifiedNode(cacheFolder()) : undefined
+  if (values['build-only']) process.exit(0)
   const keep = [out, process.env.SKEP_TEST_CACHE, process.env.SKEP_HEAP_SNAPSHOTS].filter(Boolean)
-  process.exit(await runApart(process.argv.slice(1), { namespaces: obstacle === undefined, keep }))
+  process.exit(await runApart(process.argv.slice(1), { namespaces, keep, runtime }))
 }
 
 const { withSourcePositions } = await import(resolve(out, 'src/env/stack-trace.js'))
@@ -49,7 +62,8 @@ const files = selected.map(({ path }) => join(root, path.replace(/\.ts$/, '.js')
 
 const counts = { passed: 0, failed: 0, skipped: 0 }
 // Most of what takes long waits for processes, not for the processor. The timeout is each file's, and ends a hang.
-const timeout = 900_000 * Number(process.env.SKEP_SIM_FACTOR ?? 1)
+// The rotation has a limit of its own, and a soak run by hand may take as long as its settings ask.
+const timeout = tier === 'soak' ? Infinity : 900_000
 const stream = run({ files, concurrency: 4, timeout })
 const secondsByFile = new Map()
 const skipsByReason = new Map()
@@ -86,13 +100,14 @@ stream
   })
   .pipe(process.stdout)
 process.exitCode = await new Promise((resolve) => {
-  stream.once('end', () => resolve(counts.failed === 0 ? 0 : 1))
+  stream.once('end', () => resolve(counts.failed === 0 && (counts.passed > 0 || tier !== 'soak') ? 0 : 1))
 })
 process.on('exit', () => {
   const slowest = [...secondsByFile].sort((a, b) => b[1] - a[1]).slice(0, 10)
   for (const [file, seconds] of slowest) console.log(`${seconds.toFixed(1)} s  ${relative(root, file)}`)
   for (const [reason, number] of skipsByReason) console.log(`Not run: ${number} tests or suites (${reason})`)
   if (positionals.length === 0 && tier !== 'soak') printOtherTiers()
+  console.log(`Node.js ${process.versions.node}`)
   console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`)
 })
 

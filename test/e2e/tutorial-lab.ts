@@ -40,7 +40,7 @@ export class TutorialLab {
     await lab.laptop.exec(
       'mount',
       '--mkdir',
-      '--bind',
+      '--rbind',
       '--read-only',
       resolve('node_modules'),
       join(source, 'node_modules'),

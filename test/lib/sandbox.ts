@@ -13,7 +13,8 @@ const isolate = '--pdeathsig KILL unshare --mount --propagation private --ipc --
 /**
  * Engines and package managers write to `/etc`, `/opt`, `/var` and the home folder, so these get an overlay in memory.
  * `/tmp` is the folder $1, because engines need a disk. It is shared, so that an engine with its own mounts sees the
- * tmpfs in skepd's data root. The lines of $3 name paths that stay the machine's own. The shell remains process 1 and reaps orphans.
+ * tmpfs in skepd's data root. The lines of $3 name paths that stay the machine's own.
+ * $4, if any, replaces the SQLite addon. The shell remains process 1 and reaps orphans.
  */
 const script = `
 mount -t proc proc /proc
@@ -39,7 +40,8 @@ touch ${machineNetwork}
 mount --bind /proc/self/ns/net ${machineNetwork}
 mount --make-shared /tmp
 cd "$PWD"
-shift 3
+[ -z "$4" ] || mount --bind "$4" node_modules/better-sqlite3/build/Release/better_sqlite3.node
+shift 4
 unshare --net sh -euc '${localNetwork}' sh "$@"
 exit
 `
@@ -58,19 +60,23 @@ export function sandboxObstacle(): string | undefined {
   return status === 0 ? undefined : (error?.message ?? stderr.trim())
 }
 
+export interface ApartOptions {
+  /** Whether the process gets its own network, mounts and processes. The other options need that. */
+  readonly namespaces: boolean
+  /** Folders that it shares with the machine, besides the current one. */
+  readonly keep: readonly string[]
+  /** Another Node.js, and the SQLite addon for it. Both must be in a shared folder. */
+  readonly runtime?: { readonly node: string; readonly addon: string }
+}
+
 /**
  * Runs Node.js with a temporary folder of its own, and then deletes that folder.
- * @param options `namespaces`: it also gets its own network, mounts and processes. `keep`: folders that it shares with
- *   the machine even then, besides the current one.
  * @returns the exit code.
  */
-export async function runApart(
-  args: readonly string[],
-  options: { readonly namespaces: boolean; readonly keep: readonly string[] },
-): Promise<number> {
+export async function runApart(args: readonly string[], options: ApartOptions): Promise<number> {
   const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'skep-')))
   const child = options.namespaces
-    ? spawnInNamespaces(args, scratch, options.keep)
+    ? spawnInNamespaces(args, scratch, options)
     : spawn(process.execPath, args, {
         stdio: 'inherit',
         env: environment(scratch, 'folder'),
@@ -92,17 +98,18 @@ function environment(temporaryFolder: string, kind: 'folder' | 'namespaces'): No
   return { ...others, SKEP_TEST_EXTRA_CA_CERTS: certificates, TMPDIR: temporaryFolder, [marker]: kind }
 }
 
-function spawnInNamespaces(args: readonly string[], scratch: string, keep: readonly string[]) {
+function spawnInNamespaces(args: readonly string[], scratch: string, { keep, runtime }: ApartOptions) {
   chmodSync(scratch, 0o1777)
   // Containers and systemd keep the files for name look-ups in mounts that the script covers.
   const shared = ['/etc/hosts', '/etc/resolv.conf', dirname(dirname(process.execPath)), '.', ...keep]
     .filter((path) => existsSync(path))
     .map((path) => realpathSync(path))
     .filter((path) => path !== '/')
-  const line = ['sh', '-euc', script, 'sh', scratch, realpathSync(homedir()), shared.join('\n')]
-  return spawn('setpriv', [...isolate.split(' '), ...line, process.execPath, ...args], {
+  const { node, addon } = runtime ?? { node: process.execPath, addon: '' }
+  const line = ['sh', '-euc', script, 'sh', scratch, realpathSync(homedir()), shared.join('\n'), addon]
+  return spawn('setpriv', [...isolate.split(' '), ...line, node, ...args], {
     stdio: 'inherit',
-    env: environment('/tmp', 'namespaces'),
+    env: { ...environment('/tmp', 'namespaces'), PATH: `${dirname(node)}:${process.env['PATH']}` },
   })
 }
 

@@ -1,4 +1,6 @@
 // Decides which command runs which test file.
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 
 /** `quick` is `npm test`, `system` is `npm run test:system`, and `soak` is `npm run soak`. */
 export type Tier = 'quick' | 'system' | 'soak'
@@ -10,7 +12,14 @@ export interface TestFile {
   readonly text: string
 }
 
-/** The folders and files of `npm test`. Together they must stay within three minutes on two cores. */
+/** Reads all test files of the project in the current folder. */
+export function readTestFiles(): readonly TestFile[] {
+  return readdirSync('test', { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith('.test.ts'))
+    .map((path) => ({ path, text: readFileSync(join('test', path), 'utf8') }))
+}
+
+/** The folders and files of `npm test`. */
 export const quickPaths = [
   'conformance/routes-captures.test.ts',
   'contract/executor-sim.test.ts',
@@ -51,7 +60,7 @@ export function tierOf({ path, text }: TestFile): Tier {
 /**
  * Returns the files that a command runs, in the order in which they start.
  * @param tier `soak` includes the files of other tiers that have a long form. Undefined: files of all tiers.
- * @param parts if there are any, the path must contain one of them.
+ * @param parts if there are any, the path from the project's root must contain one of them.
  */
 export function selectTests(
   files: readonly TestFile[],
@@ -62,6 +71,6 @@ export function selectTests(
   const rank = ({ path }: TestFile) => [...slowPaths, ''].findIndex((start) => path.startsWith(start))
   return files
     .filter((file) => tier === undefined || tierOf(file) === tier || (tier === 'soak' && hasLongForm(file)))
-    .filter(({ path }) => parts.length === 0 || parts.some((part) => path.includes(part)))
+    .filter(({ path }) => parts.length === 0 || parts.some((part) => `test/${path}`.includes(part)))
     .sort((a, b) => rank(a) - rank(b) || (a.path < b.path ? -1 : 1))
 }

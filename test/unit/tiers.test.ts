@@ -1,12 +1,8 @@
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { test } from 'node:test'
-import { quickPaths, selectTests, tierOf, type Tier } from '../lib/tiers.js'
+import { quickPaths, readTestFiles, selectTests, tierOf, type Tier } from '../lib/tiers.js'
 
-const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
-  .filter((path) => path.endsWith('.test.ts'))
-  .map((path) => ({ path, text: readFileSync(join('test', path), 'utf8') }))
+const files = readTestFiles()
 
 const pathsOf = (tier: Tier) => selectTests(files, tier).map(({ path }) => path)
 
