@@ -1,8 +1,11 @@
+import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join, relative } from 'node:path'
+import type { TestContext } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
-import { cachedFile, cacheFolder } from './cache.js'
+import { fileURLToPath } from 'node:url'
+import { cachedFile } from './cache.js'
 import { DaemonProcess } from './daemon-process.js'
 import { unpackDebian } from './debian-packages.js'
 import { online } from './sandbox.js'
@@ -12,13 +15,17 @@ linux-image-arm64 base-files base-passwd netbase libc-bin bash dash coreutils ut
 findutils tar gzip perl-base procps kmod busybox-static iproute2 nftables iptables conntrack wireguard-tools wireguard-go
 libstdc++6 libatomic1 docker.io docker-cli nfs-kernel-server`
 
-/** Writes the Node.js of the packages and the native modules, all for arm64, into the folder $1. */
+/**
+ * Writes the Node.js of the packages and the native modules, all for arm64, into the folder $1. It downloads into $2.
+ * Optimizing SQLite would take longer than the tests.
+ */
 const addNode = `
 mkdir -p "$1/node_modules/@koromix/koffi-linux-arm64" "$1/node_modules/better-sqlite3/build/Release"
-CC=aarch64-linux-gnu-gcc CXX=aarch64-linux-gnu-g++ node --input-type=module - "$1" <<'END'
+export CC=aarch64-linux-gnu-gcc CXX=aarch64-linux-gnu-g++ CFLAGS=-O0 CXXFLAGS=-O0
+node --input-type=module - "$1" "$2" <<'END'
 import { cpSync } from 'node:fs'
-import { pinnedNode } from './packaging/node.mjs'
-const { node, addon } = pinnedNode('arm64')
+import { unverifiedNode } from './packaging/node.mjs'
+const { node, addon } = unverifiedNode(process.argv[3], 'arm64')
 cpSync(node, process.argv[2] + '/node')
 cpSync(addon, process.argv[2] + '/node_modules/better-sqlite3/build/Release/better_sqlite3.node')
 END
@@ -80,12 +87,13 @@ function machineFiles(): string {
   const natives = lock.match(/node_modules\/(koffi|better-sqlite3)": \{\s+"version": "[^"]+/g) ?? []
   return cachedFile('arm64-machine', [...inputs, ...natives], (scratch) => {
     const folder = join(scratch, 'machine')
-    const root = unpackDebian('arm64', {
+    // All downloads go into `scratch`, because two tests may build the machine at once.
+    const root = unpackDebian(join(basename(scratch), 'debian'), {
       suite: 'trixie',
       architecture: 'arm64',
       packages: packages.trim().split(/\s+/),
     })
-    execFileSync(...online('sh', '-euc', addNode, 'sh', join(folder, 'arm64')), { stdio: 'pipe' })
+    execFileSync(...online('sh', '-euc', addNode, 'sh', join(folder, 'arm64'), scratch), { stdio: 'pipe' })
     execFileSync('sh', ['-euc', makeDisk, 'sh', root], { cwd: folder, stdio: 'pipe' })
     return folder
   })
@@ -95,15 +103,14 @@ function machineFiles(): string {
  * Debian 13 for arm64 with its own kernel, in QEMU, without a network. It reads the current folder, and its changes
  * vanish when it stops. Needs `arm64`.
  */
-export class Arm64Machine {
+class Arm64Machine {
   readonly #qemu: DaemonProcess
 
   private constructor(folder: string) {
     // With `-icount`, the guest's clock follows its instructions, so that it seems slow but never overloaded.
     const machine = '-M virt -cpu cortex-a72 -smp 1 -m 4G -accel tcg,tb-size=1024 -icount shift=0'
-    const devices = '-nic none -display none -monitor none -serial chardev:console -no-reboot'
+    const devices = '-nic none -display none -monitor none -serial stdio -no-reboot'
     const options = {
-      chardev: `stdio,id=console,logfile=${join(cacheFolder(), 'arm64-console.log')}`,
       kernel: join(folder, 'kernel'),
       initrd: join(folder, 'initrd'),
       append: 'console=ttyAMA0 quiet panic=-1 mitigations=off norandmaps',
@@ -115,6 +122,8 @@ export class Arm64Machine {
       ...Object.entries(options).flatMap(([name, value]) => [`-${name}`, value]),
     ]
     this.#qemu = new DaemonProcess('qemu', 'setpriv', line, process.env, 'pipe')
+    // If a test hangs, this shows how far it came.
+    this.#qemu.child.stdout?.pipe(process.stdout)
   }
 
   static async boot(): Promise<Arm64Machine> {
@@ -155,5 +164,22 @@ export class Arm64Machine {
       this.#qemu.assertRunning()
       await setTimeout(250)
     }
+  }
+}
+
+/**
+ * Runs test files in an `Arm64Machine`, each as a subtest that fails if the file skips anything.
+ * @param files such as `contract/netlink`.
+ */
+export async function testOnArm64(t: TestContext, files: readonly string[]): Promise<void> {
+  const machine = await Arm64Machine.boot()
+  t.after(() => machine.stop())
+  assert.match(await machine.run('uname -r; node -p process.arch'), /\narm64\n/)
+  for (const file of files) {
+    await t.test(file, async () => {
+      const path = relative('.', fileURLToPath(new URL(`../${file}.test.js`, import.meta.url)))
+      const output = await machine.run(`cd /project; node ${path}`)
+      assert.match(output, /^ℹ pass [1-9][^]*^ℹ skipped 0$/m)
+    })
   }
 }

@@ -1,3 +1,4 @@
+// A kernel without SCTP skips this file. `e2e/arm64` runs it on Debian's kernel.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dualStackGateway } from '../lib/gateway.js'

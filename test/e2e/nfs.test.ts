@@ -1,4 +1,4 @@
-// A kernel without NFS skips this file. `e2e/arm64` runs it on Debian's kernel.
+// A kernel without NFS skips this file. `e2e/arm64-nfs` runs it on Debian's kernel.
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import { TestCluster } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 import { Hosts } from '../lib/hosts.js'
+import { request } from '../lib/http-client.js'
 import { needs } from '../lib/needs.js'
 
 /** Exports the folder $1 with the kernel's server. Its short lease frees the files of a lost client soon. */
@@ -48,14 +49,18 @@ test('a service with its data on an NFS server', { skip: needs('engine', 'nftabl
   await cluster.init()
   await cluster.join(2, 'worker')
   const { docker } = cluster.node(1)
-  const containersAt = (host: number) => hosts.host(host).docker.ok('ps --quiet --filter name=files')
+  const containersAtWorker = async () => {
+    const { text } = await request({ socketPath: hosts.host(2).socketPath }, 'GET', '/containers/json')
+    return text.match(/(?<="\/)files\.[\w.]+/g) ?? []
+  }
   /** Waits until the published port of host 1 shows that the tasks ran on these nodes, in this order. */
   const assertWriters = async (...nodes: readonly string[]) => {
     const expected = nodes.map((node) => `${node}\n`).join('')
     const get = ['busybox', 'wget', '-qO-', 'http://10.201.0.1:8080/writers-volume'] as const
-    await eventually(nodes.join(), async () => (await hosts.outside.exec(...get)) === expected)
-    for (const mount of ['volume', 'bind'])
-      assert.equal(readFileSync(join(exported, `writers-${mount}`), 'utf8'), expected)
+    const writersOf = (mount: string) => readFileSync(join(exported, `writers-${mount}`), 'utf8')
+    // The files come first, because each new process is expensive in an emulator.
+    await eventually(nodes.join(), () => writersOf('volume') === expected && writersOf('bind') === expected)
+    await eventually('the published port', async () => (await hosts.outside.exec(...get)) === expected)
   }
 
   await t.test('starts, and is reached by its published port and its name', async () => {
@@ -63,16 +68,16 @@ test('a service with its data on an NFS server', { skip: needs('engine', 'nftabl
     await docker.ok('network create --driver overlay shop')
     await docker.ok('node update --availability pause node-1')
     const flags = [
-      'service create --quiet --no-resolve-image --name files --network shop --publish 8080:80 --stop-signal KILL',
+      'service create --detach --no-resolve-image --name files --network shop --publish 8080:80 --stop-signal KILL',
       `--env NODE={{.Node.Hostname}} --mount src=files,dst=/volume,${options.join()}`,
       '--mount type=bind,src=/mnt,dst=/bind busybox sh -c',
     ]
     const { code, stderr } = await docker.run([...flags.join(' ').split(' '), program])
     assert.equal(code, 0, stderr)
-    await docker.ok('node update --availability active node-1')
     await assertWriters('node-2')
-    const inTask = (line: string) =>
-      containersAt(2).then((id) => hosts.host(2).docker.ok(`exec ${id.trim()} ${line}`))
+    await docker.ok('node update --availability active node-1')
+    const [name] = await containersAtWorker()
+    const inTask = (line: string) => hosts.host(2).docker.ok(`exec ${name} ${line}`)
     assert.equal(await inTask('wget -qO- http://files/writers-volume'), 'node-2\n')
     assert.match(await inTask('cat /proc/mounts'), /^\S+ \/volume nfs4 /m)
   })
@@ -84,7 +89,7 @@ test('a service with its data on an NFS server', { skip: needs('engine', 'nftabl
 
   await t.test('stops its old task when that node returns', async () => {
     hosts.host(2).plug()
-    await eventually('the old task to stop', async () => (await containersAt(2)) === '')
+    await eventually('the old task to stop', async () => (await containersAtWorker()).length === 0)
     await assertWriters('node-2', 'node-1')
   })
 

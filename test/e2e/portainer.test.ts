@@ -18,7 +18,7 @@ import { Skepd } from '../lib/skepd.js'
 const agent = process.env['SKEP_TEST_PORTAINER_AGENT'] ?? ''
 const skip =
   agent === ''
-    ? 'needs SKEP_TEST_PORTAINER_AGENT'
+    ? 'skipped: needs SKEP_TEST_PORTAINER_AGENT'
     : needs('cli', 'engine', 'current-docker', 'netns', 'nftables')
 
 const stack = `version: '3.2'
