@@ -187,7 +187,8 @@ export const events = {
     await docker.ok(`commit --change ENV\t${change} ${id} ${images.postgres}`)
     await docker.ok(`push ${images.postgres}`)
     stack.app.release++
-    await lab.deploy(stack, place)
+    // `skep deploy` reports that it has withheld the newer image of a tag without a version number.
+    assert.equal((await lab.run(stack.command, stack, place)).code, stack.tool === 'skep' ? 4 : 0)
     for (const line of [`tag ${original} ${images.postgres}`, `push ${images.postgres}`, `rm -v ${id}`])
       await docker.ok(line)
   },

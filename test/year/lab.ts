@@ -69,7 +69,7 @@ export class Lab {
     await Promise.all(this.stacks.map((stack) => this.deploy(stack)))
   }
 
-  /** Gives the swarm a target for backups, unless it has one. Only the long form needs it. */
+  /** Gives the swarm a target for backups, unless it has one. */
   async ensureBucket(): Promise<void> {
     if (this.#bucket !== undefined) return
     const bucket = (this.#bucket = new Bucket())

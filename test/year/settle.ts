@@ -8,7 +8,7 @@ import type { Service, Stack } from './stack.js'
 /** A problem that lasts this long gets its cure. Earlier is allowed too, but would hide that Skep recovers by itself. */
 const cureAfterMs = 1500
 
-const onlyShows = /^(skep (explain|history)|docker service logs) /
+const onlyShows = /^(skep (explain|history)|docker service (logs|ps)) /
 
 type Problem = Status['problems'][number]
 
@@ -51,14 +51,6 @@ export async function settle(lab: Lab, stacks: readonly Stack[]): Promise<readon
   return administrator.cures
 }
 
-/**
- * Like `converged`, but ignores services that failed and restart by themselves. The status reports them for another
- * minute, which is too long to wait after each event. Their ledgers show whether they have recovered.
- */
-function needsNobody({ converged, problems }: Status): boolean {
-  return converged || problems.every(({ advice }) => advice[0]?.command?.startsWith('docker service logs'))
-}
-
 interface Cure {
   readonly command: string
   /** Set if the advice says that the command must run on this server. */
@@ -86,7 +78,7 @@ class Administrator {
     this.#offered = new Map(cures.map(({ command }) => [command, this.#offered.get(command) ?? nowMs]))
     const due = cures.find(({ command }) => nowMs - (this.#offered.get(command) ?? nowMs) >= cureAfterMs)
     if (due !== undefined) await this.#run(due)
-    return status !== undefined && needsNobody(status)
+    return status?.converged === true
   }
 
   async #run({ command, server, lost }: Cure): Promise<void> {

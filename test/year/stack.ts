@@ -101,7 +101,7 @@ export class Stack {
     })
     const server = {
       update_config: { monitor: '100ms' },
-      // Each tool has its own default condition, which a policy in the file would replace.
+      // With `on-failure`, a server that is stopped stays down until the administrator follows the advice.
       restart_policy: { condition: this.tool === 'skep' ? 'on-failure' : 'any', delay: '100ms' },
       resources: { limits: { memory: '200M' } },
     }

@@ -1,0 +1,3 @@
+import { testYear } from './year.js'
+
+testYear(1)
