@@ -2,9 +2,11 @@ import assert from 'node:assert/strict'
 import { copyFileSync, existsSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import type { HostStep } from '../../src/migrate/protocol.js'
+import { systemSkepdSocket } from '../../src/model/docker-socket.js'
 import type { Debian } from '../lib/debian.js'
 import { eventually } from '../lib/eventually.js'
-import type { MigrationLab } from './lab.js'
+import { request } from '../lib/http-client.js'
+import type { MigrationLab, Product } from './lab.js'
 
 /** Steps, each with a time in ms after which it is usually half done. */
 export type Crashes = readonly (readonly [HostStep, number])[]
@@ -53,8 +55,12 @@ export async function crash(
   await command
 }
 
-/** Runs `work`, and checks meanwhile that Docker's swarm and Skep's never both have a leader. */
-export async function withOneSwarm(lab: MigrationLab, work: () => Promise<unknown>): Promise<void> {
+/** Runs `work`, which must end with `product` in charge. Checks meanwhile that the two swarms never both have a leader. */
+export async function withOneSwarm(
+  lab: MigrationLab,
+  product: Product,
+  work: () => Promise<unknown>,
+): Promise<void> {
   const isOver = new AbortController()
   const counts: number[] = []
   const watched = (async () => {
@@ -64,17 +70,24 @@ export async function withOneSwarm(lab: MigrationLab, work: () => Promise<unknow
   await watched
   // The hosts respond at different moments, so one sighting proves nothing.
   assert.doesNotMatch(counts.join(''), /22/, 'both swarms had a leader')
+  await eventually(`a leader of ${product}`, async () => (await leaders(lab)).has(product))
 }
 
 /** Returns the products that have a leader which can commit. */
-async function leaders({ hosts, options }: MigrationLab): Promise<ReadonlySet<string>> {
-  const ask = (socket: string) =>
-    `$(timeout 1 docker -H unix://${socket} node inspect self --format '{{.ManagerStatus.Leader}}' 2>/dev/null)`
-  const script = `echo Skep ${ask('/var/lib/skep/skepd.sock')}
-if systemctl -q is-active docker && [ ! -e /run/skep-engine.sock ]; then echo Docker ${ask('/run/docker.sock')}; fi`
-  // A host without power has no leader.
-  const texts = await Promise.all(
-    hosts.slice(0, options.managers).map((host) => host.run(script).catch(() => '')),
+async function leaders({ hosts, options }: MigrationLab): Promise<ReadonlySet<Product>> {
+  const found = new Set<Product>()
+  const ask = async (host: Debian, index: number, product: Product) => {
+    // A request would start a stopped dockerd.
+    if (product === 'Docker') await host.run('systemctl -q is-active docker; [ ! -e /run/skep-engine.sock ]')
+    const socketPath = host.path(product === 'Docker' ? 'run/docker.sock' : systemSkepdSocket)
+    const reply = await request({ socketPath }, 'GET', `/nodes/host-${index + 1}`, { timeoutMs: 1000 })
+    if (reply.text.includes('"Leader":true')) found.add(product)
+  }
+  // A host without power has no leader, and neither has a stopped daemon.
+  await Promise.allSettled(
+    hosts
+      .slice(0, options.managers)
+      .flatMap((host, index) => [ask(host, index, 'Docker'), ask(host, index, 'Skep')]),
   )
-  return new Set(texts.join('').match(/^\w+(?= true$)/gm))
+  return found
 }

@@ -1,3 +1,40 @@
-import { roundTrip } from './round-trip.js'
+// Repeats the parts of `docker-28` that read Docker's files or depend on its API, on the smallest swarm.
+import { after, before, suite, test } from 'node:test'
+import { needs } from '../lib/needs.js'
+import { MigrationLab, migrationNeeds } from './lab.js'
+import {
+  addHardCases,
+  assertNoSecretsOnDisk,
+  assertRollback,
+  assertSlowShutdown,
+  assertStandaloneReturn,
+  assertSwitch,
+  assertUndo,
+  gatewayBridges,
+} from './round-trip.js'
 
-roundTrip({ docker: '20.10', managers: 3, workers: 1 })
+suite('a swarm of Docker 20.10 with one manager', { skip: needs(...migrationNeeds) }, () => {
+  let lab: MigrationLab
+  let bridges: readonly string[] = []
+
+  before(async () => {
+    lab = await MigrationLab.create({ docker: '20.10', managers: 1, workers: 1 })
+    bridges = await gatewayBridges(lab)
+    await addHardCases(lab)
+    await lab.install()
+  })
+  after(() => lab?.stop())
+
+  test('the switch keeps all objects and all data, and restarts each task once', async () => {
+    await assertSwitch(lab)
+    await assertSlowShutdown(lab)
+  })
+
+  test('standalone containers return, with their networks', () => assertStandaloneReturn(lab))
+
+  test('no file of Skep shows a secret or an unprotected key', () => assertNoSecretsOnDisk(lab))
+
+  test('--undo returns to Docker with all data and containers', () => assertUndo(lab, bridges))
+
+  test('after --undo, a rollback leads to the version before the last update', () => assertRollback(lab))
+})

@@ -8,6 +8,7 @@ import { importBusybox } from '../lib/busybox.js'
 import { Debian } from '../lib/debian.js'
 import { eventually } from '../lib/eventually.js'
 import type { Machine } from '../lib/machine.js'
+import type { Need } from '../lib/needs.js'
 import { online } from '../lib/sandbox.js'
 import { Switch } from '../lib/switch.js'
 
@@ -18,6 +19,9 @@ export interface MigrationLabOptions {
   readonly autolock?: boolean
 }
 
+export type Product = 'Docker' | 'Skep'
+
+export const migrationNeeds: readonly Need[] = ['debian', 'packages', 'current-docker', 'apt', 'conda']
 export const page = 'welcome to the shop'
 export const password = 'a-password-that-no-file-may-show'
 
@@ -45,7 +49,7 @@ export class MigrationLab {
     const hosts = await Promise.all(numbers.map((number) => Debian.boot({ ...engine, port: { at, number } })))
     const lab = new MigrationLab(options, hosts, at)
     try {
-      await Promise.all(hosts.map(importImages))
+      await Promise.all(hosts.map((host, index) => importImages(host, index < options.managers)))
       await lab.#formSwarm()
       await lab.#deploy()
       await lab.assertIntact('Docker')
@@ -61,6 +65,11 @@ export class MigrationLab {
     const host = this.hosts[number - 1]
     assert.ok(host, `there is no host ${number}`)
     return host
+  }
+
+  /** The last host. With one worker, it has the database. */
+  get worker(): Debian {
+    return this.host(this.hosts.length)
   }
 
   /** A machine in the hosts' network that is not in the swarm. */
@@ -120,7 +129,7 @@ rm password`)
   }
 
   /** Checks that one product runs the swarm on all hosts, and that no task has lost its data or started without it. */
-  async assertIntact(product: 'Docker' | 'Skep'): Promise<void> {
+  async assertIntact(product: Product): Promise<void> {
     await this.untilServing()
     const acknowledged = await this.acknowledged()
     const stored = new Set(await this.stored())
@@ -224,8 +233,9 @@ docker service create --quiet --name setup --mode replicated-job --no-resolve-im
 export const untilListening = (host: Debian): Promise<boolean> =>
   eventually('the migration service', async () => (await host.run('ss -Hltn sport 2378')) !== '')
 
-async function importImages(host: Debian): Promise<void> {
+async function importImages(host: Debian, isManager: boolean): Promise<void> {
   const socketPath = host.path('run/docker.sock')
   await importBusybox(socketPath, [])
-  for (const name of ['traefik', 'postgres'] as const) await importAppImage(socketPath, name)
+  await importAppImage(socketPath, 'postgres')
+  if (isManager) await importAppImage(socketPath, 'traefik')
 }
