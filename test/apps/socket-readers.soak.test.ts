@@ -97,7 +97,8 @@ describe(
     })
 
     test('Traefik finds the containers of other stacks after the user follows the warning', async () => {
-      for (const { socketPath } of hosts.all) await importAppImage(socketPath, 'traefik')
+      // The socket ties Traefik to the manager.
+      await importAppImage(hosts.host(1).socketPath, 'traefik')
       const networks = 'networks: { web: { name: web } }'
       laptop.write(
         'proxy/compose.yaml',
@@ -115,11 +116,11 @@ ${networks}`,
           `${name}/compose.yaml`,
           `services:
   web:
-    image: traefik
+    image: busybox
     entrypoint: httpd -f -h /etc
     hostname: ${name}
     stop_signal: SIGKILL
-    deploy: { placement: { constraints: [${constraints}] } }
+    deploy: { placement: { constraints: [${constraints}] }, update_config: { monitor: 100ms } }
     networks: [web]
     labels:
       traefik.enable: true

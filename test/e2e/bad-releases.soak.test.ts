@@ -10,12 +10,13 @@ import { cachedRoot } from '../lib/image.js'
 import { needs } from '../lib/needs.js'
 import { Registry } from '../lib/registry.js'
 import { skep } from '../lib/skep-cli.js'
+import { firstSeed } from '../sim/seeds.js'
 import { outsideRegistry } from './network-bed.js'
 import { SiteBed, siteNeeds, succeeded } from './site-bed.js'
 
 const publishedPort = 8000
-/** Each of these releases ends a little later, to meet every step of the node's check of its ports. */
-const crashes = 12
+/** How long each crashing release lives. Over many seeds, they meet every step of the node's check of its ports. */
+const lifetimesMs = [0, 90, 180, 270].map((ms) => ms + (firstSeed % 90))
 const site = `${outsideRegistry}/site`
 const postgres = `${outsideRegistry}/postgres`
 
@@ -37,42 +38,57 @@ interface BadRelease {
   /** Returns the keys that differ from the good release. */
   readonly change: (stack: Stack) => object
   /** Must match the first lines of the error output. */
-  readonly cause: RegExp
+  readonly cause: (stack: Stack) => RegExp
   /** Whether the fault shows only when the new container runs. Only then may the database stop. */
   readonly showsLate?: true
   readonly loginExpires?: true
+  /** The status of the database's new task, if `skep.start.protect` makes the deployment wait until its timeout. */
+  readonly protectedAs?: RegExp
 }
 
 const tagged = (tag: string) => (stack: Stack) => ({ image: good[stack].image.replace(/1$/, tag) })
-const listening = (address: string, port: number) => (stack: Stack) =>
+/** Each of the two faults takes a minute to show, so the stacks share them. */
+const hasWrongPort = (stack: Stack) => (firstSeed + stacks.indexOf(stack)) % 2 === 0
+const listening = (stack: Stack, address: string, port: number) =>
   stack === 'database'
     ? { command: `postgres -c listen_addresses=${address} -c port=${port - 8080 + 5432}` }
     : { environment: { ADDRESS: `${address}:${port}` } }
 const missingPath = { type: 'bind', source: '/srv/missing', target: '/x', bind: { create_host_path: false } }
 
 const badReleases: readonly BadRelease[] = [
-  { name: 'no such tag', change: tagged('1-alpin'), cause: /1-alpin.*(manifest unknown|not found)/s },
-  { name: 'expired login', change: tagged('2'), cause: /unauthorized|docker login/i, loginExpires: true },
-  { name: 'wrong architecture', change: tagged('s390x'), cause: /linux\/s390x/ },
+  { name: 'no such tag', change: tagged('1-alpin'), cause: () => /1-alpin.*(manifest unknown|not found)/s },
+  {
+    name: 'expired login',
+    change: tagged('2'),
+    cause: () => /unauthorized|docker login/i,
+    loginExpires: true,
+  },
+  { name: 'wrong architecture', change: tagged('s390x'), cause: () => /linux\/s390x/ },
   {
     name: 'missing path',
     change: (stack) => ({ volumes: [...(stack === 'database' ? good.database.volumes : []), missingPath] }),
-    cause: /\/srv\/missing/,
+    cause: () => /\/srv\/missing/,
   },
   {
     name: 'crash',
     change: () => ({ command: ['sh', '-c', 'echo cannot read the settings; exit 7'] }),
-    cause: /non-zero exit \(7\)/,
+    cause: () => /non-zero exit \(7\)/,
     showsLate: true,
   },
   {
     name: 'never healthy',
     change: () => ({ healthcheck: { test: ['CMD', 'false'], interval: '1s', retries: 2 } }),
-    cause: /unhealthy/,
+    cause: () => /unhealthy/,
+    protectedAs: /is unhealthy, and keeps running/,
     showsLate: true,
   },
-  { name: 'wrong port', change: listening('0.0.0.0', 8081), cause: /8081|5433/, showsLate: true },
-  { name: 'loopback only', change: listening('127.0.0.1', 8080), cause: /127\.0\.0\.1/, showsLate: true },
+  {
+    name: 'wrong port or loopback only',
+    change: (stack) =>
+      hasWrongPort(stack) ? listening(stack, '0.0.0.0', 8081) : listening(stack, '127.0.0.1', 8080),
+    cause: (stack) => (hasWrongPort(stack) ? /8081|5433/ : /127\.0\.0\.1/),
+    showsLate: true,
+  },
 ]
 
 describe('bad releases on three hosts', { skip: needs(...siteNeeds, 'registry', 'apt') }, () => {
@@ -80,18 +96,26 @@ describe('bad releases on three hosts', { skip: needs(...siteNeeds, 'registry', 
   let bed: SiteBed
   let registry: Registry
 
-  const deploy = (stack: Stack, change: object = {}) => {
+  const deploy = (stack: Stack, change: object = {}, wait = ['--timeout', '3m']) => {
     const file = join(dir, `${stack}.yaml`)
     const volumes = stack === 'database' ? { data: {} } : {}
     writeFileSync(file, stringify({ services: { app: { ...good[stack], ...change } }, volumes }))
     const env = { DOCKER_CONFIG: bed.swarm.manager.config }
     return skep(
       { skepd: bed.swarm.skepd(bed.via) },
-      ['deploy', '--with-registry-auth', '--timeout', '3m', '-c', file, stack],
+      ['deploy', '--with-registry-auth', ...wait, '-c', file, stack],
       env,
     )
   }
   const deployGood = () => Promise.all(stacks.map(async (stack) => succeeded(await deploy(stack))))
+  /** Lets the timeout begin only when a task has the status, so that a short one is enough on any machine. */
+  async function deployUntil(status: RegExp, stack: Stack, change: object) {
+    succeeded(await deploy(stack, change, ['--detach']))
+    await eventually('the status', async () =>
+      status.test((await bed.swarm.skepd(bed.via).request('GET', '/tasks')).text),
+    )
+    return deploy(stack, change, ['--timeout', '5s'])
+  }
   const sql = (query: string) =>
     eventually('the database', async () => {
       const [host = bed.via] = await bed.hostsOf('database_app')
@@ -127,7 +151,7 @@ describe('bad releases on three hosts', { skip: needs(...siteNeeds, 'registry', 
     rmSync(dir, { recursive: true, force: true })
   })
 
-  for (const { name, change, cause, showsLate, loginExpires } of badReleases) {
+  for (const { name, change, cause, showsLate, loginExpires, protectedAs } of badReleases) {
     test(name, async (t) => {
       const started = await databaseStart()
       const loads = [bed.post('shop.test'), bed.post('shop.test', { plainPort: publishedPort })]
@@ -137,20 +161,23 @@ describe('bad releases on three hosts', { skip: needs(...siteNeeds, 'registry', 
       const results = await Promise.all(
         stacks.map(async (stack) => {
           const startMs = performance.now()
-          const result = await deploy(stack, change(stack))
+          const result = await (stack === 'database' && protectedAs
+            ? deployUntil(protectedAs, stack, change(stack))
+            : deploy(stack, change(stack)))
           return { stack, ...result, seconds: Math.round((performance.now() - startMs) / 1000) }
         }),
       )
       registry.setUsers({ ci: 'a' })
-      await deployGood()
+      if (showsLate) await deployGood()
       const reports = await endLoads()
 
       for (const { stack, code, stdout, stderr, seconds } of results) {
         await t.test(stack, (one) => {
           const firstLines = stderr.split('\n').slice(0, 3).join('\n')
           one.diagnostic(`exit ${code} after ${seconds} s: ${stderr.split('\n')[0]}`)
-          assert.notEqual(code, 0, stdout + stderr)
-          assert.match(firstLines, cause, stdout + stderr)
+          const lateCode = stack === 'database' && protectedAs ? 3 : 2
+          assert.equal(code, showsLate ? lateCode : 1, stdout + stderr)
+          assert.match(firstLines, cause(stack), stdout + stderr)
         })
       }
       t.diagnostic(`${reports.map(({ sent }) => sent).join(' and ')} requests`)
@@ -163,11 +190,11 @@ describe('bad releases on three hosts', { skip: needs(...siteNeeds, 'registry', 
     })
   }
 
-  test(`a site loses no request in ${crashes} releases that crash at once`, async () => {
+  test(`a site loses no request in ${lifetimesMs.length} releases that crash at once`, async () => {
     const end = bed.post('shop.test')
     const codes = []
-    for (let count = 0; count < crashes; count++)
-      codes.push((await deploy('site', { command: ['sh', '-c', `usleep ${count * 30_000}; exit 7`] })).code)
+    for (const ms of lifetimesMs)
+      codes.push((await deploy('site', { command: ['sh', '-c', `usleep ${ms * 1000}; exit 7`] })).code)
     assert.deepEqual((await end()).failures, [])
     assert.deepEqual(new Set(codes), new Set([2]))
   })

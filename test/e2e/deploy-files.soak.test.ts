@@ -9,6 +9,7 @@ import { eventually } from '../lib/eventually.js'
 import { Hosts } from '../lib/hosts.js'
 import { Laptop, managersOn } from '../lib/laptop.js'
 import { needs } from '../lib/needs.js'
+import { firstSeed } from '../sim/seeds.js'
 
 const idle = 'command: sleep 9999, stop_signal: SIGKILL'
 const quick = 'update_config: { monitor: 100ms, parallelism: 0 }'
@@ -234,14 +235,13 @@ describe(
     test('an absolute path that one node has is used there, from a laptop and from that node', async () => {
       const server = new Laptop(hosts.host(2))
       for (const [at, machine] of [laptop, server].entries()) {
-        for (const access of ['ro', 'rw']) {
-          const name = `${access}${at}`
-          server.write(`../../mnt/${name}/file`, name)
-          machine.write('compose.yaml', appends(`/mnt/${name}:/d:${access}`))
-          await machine.ok(`skep deploy ${name} && skep deploy ${name} --plan`)
-          assert.deepEqual(await inside(`${name}_a`, 'cat /d/file'), [name])
-          assert.equal(await machine.ok(`docker service ps --format {{.Node}} ${name}_a`), 'node-2\n')
-        }
+        const access = (firstSeed + at) % 2 === 0 ? 'ro' : 'rw'
+        const name = `${access}${at}`
+        server.write(`../../mnt/${name}/file`, name)
+        machine.write('compose.yaml', appends(`/mnt/${name}:/d:${access}`))
+        await machine.ok(`skep deploy ${name} && skep deploy ${name} --plan`)
+        assert.deepEqual(await inside(`${name}_a`, 'cat /d/file'), [name])
+        assert.equal(await machine.ok(`docker service ps --format {{.Node}} ${name}_a`), 'node-2\n')
       }
       // The socket alone would tie the service to the manager.
       server.write('../../mnt/tool/file', 'tool')
@@ -253,7 +253,7 @@ describe(
     test('Podman builds, too, and an image that cannot be pulled is built', async () => {
       laptop.manager = hosts.host(3).address
       laptop.write('image/Dockerfile', 'FROM busybox\nCOPY Dockerfile /')
-      const deploy = 'deploy: { placement: { constraints: [node.hostname==node-1] } }'
+      const deploy = `deploy: { placement: { constraints: [node.hostname==node-1] }, ${quick} }`
       laptop.write(
         'compose.yaml',
         `services: { a: { build: image, image: 'example.test/a', ${idle}, ${deploy} } }`,
@@ -288,7 +288,7 @@ services:
       tags: ['other:1']
     scale: 0
   base: { build: { dockerfile_inline: "FROM busybox\\nRUN echo base >/log", network: none }, scale: 0 }
-  user: { image: 'other:1', ${idle}, deploy: { placement: { constraints: [node.hostname==node-2] } } }
+  user: { image: 'other:1', ${idle}, deploy: { placement: { constraints: [node.hostname==node-2] }, ${quick} } }
 secrets: { token: { environment: TOKEN }, key: { file: key } }`,
       )
       laptop.write('key', 'b')
