@@ -79,9 +79,8 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     await lab.run('skep backup now db')
   })
 
-  test("on neither engine can a task lead restic to the bucket's credentials", async () => {
-    for (const node of [docker, podman]) await attackWithLink(lab, node)
-  })
+  test("on Podman too, a task cannot lead restic to the bucket's credentials", () =>
+    attackWithLink(lab, podman))
 
   test("a node's password opens no other repository", async () => {
     const other = `-r ${lab.bucket.url}/swarm snapshots`

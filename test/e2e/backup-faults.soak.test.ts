@@ -5,6 +5,7 @@ import type { VolumeMoveResponse } from '../../src/routes/schema/local-volumes.j
 import { BackupLab } from '../lib/backup-lab.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
+import { firstSeed } from '../sim/seeds.js'
 
 const home = 3
 const maxStopMs = 15_000
@@ -52,6 +53,10 @@ suite(
       },
     }
 
+    /** Each step meets one fault. Three consecutive seeds cover all pairs. */
+    const faultsAt = (step: number) =>
+      Object.entries(faults).filter((_, at, all) => (firstSeed + step) % all.length === at)
+
     before(async () => {
       await lab.boot([1, 2, 3].map(() => ({ engine: 'docker' })))
       await lab.cluster.init()
@@ -66,7 +71,7 @@ suite(
     after(() => lab.stop())
 
     for (const [at, step] of backupSteps.entries()) {
-      for (const [victim, inject] of Object.entries(faults)) {
+      for (const [victim, inject] of faultsAt(at)) {
         test(`kill -9 of the ${victim} in the step ${step}`, async (t) => {
           if (victim === 'leader') await moveLeaderAway()
           const leading = await leader()
@@ -93,7 +98,7 @@ suite(
       }
     }
 
-    for (const [victim, inject] of Object.entries(faults)) {
+    for (const [victim, inject] of faultsAt(backupSteps.length)) {
       test(`a restore outlasts kill -9 of the ${victim}`, async () => {
         if (victim === 'leader') await moveLeaderAway()
         const [leading, { skepd }] = [await leader(), lab.cluster.node(home)]

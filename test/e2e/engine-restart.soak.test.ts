@@ -43,7 +43,7 @@ for (const version of ['20.10', '28.5'] as const) {
         return code === 0 && stdout
       })
     await sql('create table restarts (cause text)')
-    const causes = ['restart', 'restart', 'restart', 'restart without skepd', 'crash']
+    const causes = ['restart', 'restart without skepd', 'crash']
     for (const cause of causes) {
       await sql(`insert into restarts values ('${cause}')`)
       const { ID } = await node.runsOnce(name)

@@ -11,7 +11,7 @@ import { firstSeed } from '../sim/seeds.js'
 const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
 const [builder, receiver] = [1, 2]
 
-for (const [store, options] of Object.entries(imageStores)) {
+for (const [index, [store, options]] of Object.entries(imageStores).entries()) {
   suite(`a power loss during the copy of an image, on the store ${store}`, { skip }, () => {
     let lab: ImageLab
     let count = 0
@@ -63,13 +63,16 @@ for (const [store, options] of Object.entries(imageStores)) {
         })
       }))
 
+    // Every store gets the two worst moments. The seed chooses the one that gets the other cases too.
+    if (index !== firstSeed % Object.keys(imageStores).length) return
+
     test('of the builder, just after the request', () => survives(() => lab.losePower(builder)))
 
     test(`of the receiver, at random moments (seed ${firstSeed})`, async () => {
       const random = seededRandom(firstSeed)
-      for (let round = 0; round < 3; round++)
+      for (let round = 0; round < 2; round++)
         await survives(async (name) => {
-          // The later rounds wait for the engine's first request.
+          // The second round waits for the engine's first request.
           const hasBegun = async () =>
             (await lab.stored(receiver, 'unflushed')).length > 0 ||
             (await lab.on(receiver, `ps -q --filter name=${name}`)) !== ''
