@@ -3,10 +3,11 @@
 //   --system         runs the system tests
 //   --soak           runs long tests, without a row in the ledger
 //   --packaged-node  runs quick tests on the Node.js of the packages, as all other tests do
+//   --name PATTERN   runs only the tests whose names match
 //   --build-only     only compiles and downloads what the runner needs
 //   --out DIR        the folder for compiled files (default dist)
 import { join, relative, resolve } from 'node:path'
-import { run } from 'node:test'
+import { pipeline } from 'node:stream/promises'
 import { spec } from 'node:test/reporters'
 import { parseArgs } from 'node:util'
 import { unverifiedNode } from '../packaging/node.mjs'
@@ -19,6 +20,7 @@ const { values, positionals } = parseArgs({
     system: { type: 'boolean' },
     soak: { type: 'boolean' },
     'packaged-node': { type: 'boolean' },
+    name: { type: 'string' },
     'build-only': { type: 'boolean' },
   },
 })
@@ -58,58 +60,46 @@ if (!isApart) {
 }
 
 const { withSourcePositions } = await import(resolve(out, 'src/env/stack-trace.js'))
+const { runFiles } = await import(join(root, 'lib/run-files.js'))
 const files = selected.map(({ path }) => join(root, path.replace(/\.ts$/, '.js')))
 
-const counts = { passed: 0, failed: 0, skipped: 0 }
-// Most of what takes long waits for processes, not for the processor. The timeout is each file's, and ends a hang.
-// The rotation has a limit of its own, and a soak run by hand may take as long as its settings ask.
-const timeout = tier === 'soak' ? Infinity : 900_000
-const stream = run({ files, concurrency: 4, timeout })
+const counts = { passed: 0, failed: 0, skipped: 0, 'known fault': 0 }
 const secondsByFile = new Map()
 const skipsByReason = new Map()
-const count = (kind) => (event) => {
-  if (event.nesting === 0 && event.file !== undefined) {
-    const seconds = (secondsByFile.get(event.file) ?? 0) + event.details.duration_ms / 1000
-    secondsByFile.set(event.file, seconds)
-  }
-  if (event.skip !== undefined) skipsByReason.set(event.skip, (skipsByReason.get(event.skip) ?? 0) + 1)
-  // Suites and files are counted by what they hold.
-  if (event.details?.type === 'suite' || (event.nesting === 0 && files.includes(event.name))) {
-    if (kind === 'failed' && event.details?.error?.failureType !== 'subtestsFailed') counts.failed++
-    return
-  }
-  if (event.skip !== undefined || event.todo !== undefined) counts.skipped++
-  else counts[kind]++
-}
-stream.on('test:pass', count('passed'))
-stream.on('test:fail', count('failed'))
-stream
-  .compose(async function* (events) {
-    // The reporter would list a known fault among the failures, with its stack.
-    for await (const { type, data } of events) {
-      if (type !== 'test:fail' || data.todo === undefined) yield { type, data }
-      else {
-        const details = { ...data.details, error: undefined }
-        yield { type: 'test:pass', data: { ...data, details, skip: `known fault: ${data.todo}` } }
-      }
+// The rotation has a limit of its own, and a soak run by hand may take as long as its settings ask.
+const limitMs = tier === 'soak' ? undefined : 900_000
+await pipeline(
+  // Most of what takes long waits for processes, not for the processor.
+  runFiles(files, { concurrency: 4, limitMs, name: values.name }),
+  async function* (events) {
+    for await (const event of events) {
+      if (event.type === 'test:pass' || event.type === 'test:fail') count(event)
+      yield event
     }
-  })
-  .compose(new spec())
-  .compose(async function* (output) {
-    for await (const text of output) yield withSourcePositions(String(text))
-  })
-  .pipe(process.stdout)
-process.exitCode = await new Promise((resolve) => {
-  stream.once('end', () => resolve(counts.failed === 0 && (counts.passed > 0 || tier !== 'soak') ? 0 : 1))
-})
+  },
+  new spec(),
+  async function (output) {
+    for await (const text of output) process.stdout.write(withSourcePositions(String(text)))
+  },
+)
+process.exitCode = counts.failed === 0 && (counts.passed > 0 || tier !== 'soak') ? 0 : 1
 process.on('exit', () => {
   const slowest = [...secondsByFile].sort((a, b) => b[1] - a[1]).slice(0, 10)
   for (const [file, seconds] of slowest) console.log(`${seconds.toFixed(1)} s  ${relative(root, file)}`)
   for (const [reason, number] of skipsByReason) console.log(`Not run: ${number} tests or suites (${reason})`)
   if (positionals.length === 0 && tier !== 'soak') printOtherTiers()
   console.log(`Node.js ${process.versions.node}`)
+  console.log(`Known faults (todo): ${counts['known fault']}`)
   console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`)
 })
+
+function count({ data: { nesting, file, details, skip }, verdict }) {
+  if (verdict !== undefined) counts[verdict]++
+  if (nesting === 0 && file !== undefined)
+    secondsByFile.set(file, (secondsByFile.get(file) ?? 0) + details.duration_ms / 1000)
+  if (skip !== undefined && verdict !== 'known fault')
+    skipsByReason.set(skip, (skipsByReason.get(skip) ?? 0) + 1)
+}
 
 function printOtherTiers() {
   const advice = {

@@ -1,0 +1,66 @@
+// Runs test files and judges their tests, in the same way on every version of Node.js.
+import { PassThrough } from 'node:stream'
+import { run } from 'node:test'
+import type { TestEvent } from 'node:test/reporters'
+
+export type Verdict = 'passed' | 'failed' | 'skipped' | 'known fault'
+
+/** An event for a reporter. Only those that the totals count have a verdict. */
+export type JudgedEvent = TestEvent & { readonly verdict?: Verdict }
+
+export interface RunOptions {
+  readonly concurrency: number
+  /** A file that takes longer is ended, and fails. */
+  readonly limitMs?: number | undefined
+  /** Runs only the tests whose names match this regular expression. */
+  readonly name?: string | undefined
+}
+
+/** Runs each file in a process of its own. The oldest running file reports live, and the others follow it. */
+export async function* runFiles(
+  files: readonly string[],
+  { concurrency, limitMs, name }: RunOptions,
+): AsyncGenerator<JudgedEvent> {
+  const runs = files.map((file) => ({ file, events: new PassThrough({ objectMode: true }) }))
+  const waiting = runs.values()
+  const work = async () => {
+    for (const { file, events } of waiting) {
+      // The option `timeout` would limit each file on Node.js 20, but each test on Node.js 24.
+      const signal = limitMs === undefined ? undefined : AbortSignal.timeout(limitMs)
+      const stream: AsyncIterable<TestEvent> = run({ files: [file], signal, testNamePatterns: name })
+      for await (const event of stream) if (!isSummary(event)) events.write(judge(event, file))
+      events.end()
+    }
+  }
+  const workers = Promise.all(Array.from({ length: concurrency }, work))
+  for (const { events } of runs) yield* events
+  await workers
+}
+
+function isSummary({ type, data }: TestEvent): boolean {
+  // Node.js 20 lacks this event, and so do its types.
+  return String(type) === 'test:summary' || (type === 'test:diagnostic' && data.file === undefined)
+}
+
+/** Makes a failed `todo` test look skipped, and a passed one fail. */
+function judge(event: TestEvent, file: string): JudgedEvent {
+  if (event.type !== 'test:pass' && event.type !== 'test:fail') return event
+  const { todo, ...data } = event.data
+  const { duration_ms, type } = data.details
+  if (type === 'suite' || (data.nesting === 0 && data.name === file)) {
+    // Suites and files count only if they fail for a reason of their own, such as a hook or a crash.
+    const error: object | undefined = event.type === 'test:fail' ? event.data.details.error : undefined
+    const failsItself = error && !('failureType' in error && error.failureType === 'subtestsFailed')
+    return failsItself ? { ...event, verdict: 'failed' } : event
+  }
+  if (event.type === 'test:pass' && data.skip !== undefined) return { ...event, verdict: 'skipped' }
+  if (todo === undefined) return { ...event, verdict: event.type === 'test:pass' ? 'passed' : 'failed' }
+  if (event.type === 'test:fail') {
+    const skip = `known fault: ${todo}`
+    return { type: 'test:pass', data: { ...data, details: { duration_ms }, skip }, verdict: 'known fault' }
+  }
+  const cause = new Error(`this test passes, so remove its todo: ${todo}`)
+  const error = Object.assign(new Error(cause.message), { code: 'ERR_TEST_FAILURE', cause })
+  cause.stack = cause.message
+  return { type: 'test:fail', data: { ...data, details: { duration_ms, error } }, verdict: 'failed' }
+}

@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { basename, join } from 'node:path'
+import { after, test } from 'node:test'
+import { runFiles } from '../lib/run-files.js'
+
+const folder = mkdtempSync(join(tmpdir(), 'skep-run-'))
+after(() => rmSync(folder, { recursive: true }))
+
+async function verdicts(sources: Readonly<Record<string, string>>, limitMs?: number): Promise<string[]> {
+  // Node.js refuses to run test files from a test file.
+  delete process.env['NODE_TEST_CONTEXT']
+  const imports = "import { before, suite, test } from 'node:test'\nconst fail = () => { throw Error() }\n"
+  for (const [name, source] of Object.entries(sources)) writeFileSync(join(folder, name), imports + source)
+  const files = Object.keys(sources).map((name) => join(folder, name))
+  const lines: string[] = []
+  for await (const { data, verdict } of runFiles(files, { concurrency: 2, limitMs }))
+    if (verdict !== undefined && data !== undefined && 'name' in data)
+      lines.push(`${basename(data.name)}: ${verdict}`)
+  return lines
+}
+
+test('each test counts once, and a todo test must fail', async () => {
+  const source = `
+    suite('suite', () => {
+      test('good', () => {})
+      test('bad', fail)
+    })
+    test('unmet', { skip: 'why', todo: 'why' }, fail)
+    test('parent', (t) => t.test('open', { todo: 'why' }, fail))
+    test('fixed', { todo: 'why' }, () => {})`
+  assert.deepEqual(await verdicts({ 'kinds.mjs': source }), [
+    'good: passed',
+    'bad: failed',
+    'unmet: skipped',
+    'open: known fault',
+    'parent: passed',
+    'fixed: failed',
+  ])
+})
+
+test('a crash and a failed hook count, and a known fault does not fail its file', async () => {
+  const sources = {
+    'crash.mjs': 'fail()',
+    'hook.mjs': "suite('hook', () => before(fail))",
+    'open.mjs': "suite('suite', () => test('open', { todo: 'why' }, fail))",
+  }
+  assert.deepEqual(await verdicts(sources), ['crash.mjs: failed', 'hook: failed', 'open: known fault'])
+})
+
+test('a file that hangs is ended, and fails', async () => {
+  const sources = { 'busy.mjs': 'for (;;);', 'idle.mjs': 'setInterval(() => {}, 1000)' }
+  assert.deepEqual(await verdicts(sources, 500), ['busy.mjs: failed', 'idle.mjs: failed'])
+})
