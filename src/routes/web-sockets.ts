@@ -1,7 +1,8 @@
 import { request as httpRequest, STATUS_CODES, type IncomingMessage, type Server } from 'node:http'
-import { duplexPair, type Duplex } from 'node:stream'
+import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createWebSocketStream, WebSocketServer, type WebSocket } from 'ws'
+import { connectionPair } from '../env/connection-pair.js'
 import { refusedUpgrade } from '../worker/engine/docker/upgrade-request.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
@@ -73,12 +74,8 @@ export class WebSockets {
   async #attachToExec(access: RequestAccess, id: string, socket: WebSocket): Promise<void> {
     // Create the stream first, so that it buffers input that arrives before the process starts.
     const terminal = createWebSocketStream(socket).on('error', (error) => this.#note(error))
-    const [near, far] = duplexPair()
-    // Closing one end of the pair does not close the other.
+    const [near, far] = connectionPair(() => new Error('the output of the exec was cut off'))
     socket.once('close', () => far.destroy())
-    far.once('close', () => {
-      if (!far.writableEnded) near.destroy()
-    })
     this.#guard?.trust(far)
     this.#entrance.lend(access, far)
     this.#server.emit('connection', far)

@@ -1,7 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { duplexPair, Readable, type Duplex } from 'node:stream'
+import { Readable } from 'node:stream'
 import { Type } from 'typebox'
+import { connectionPair } from '../../src/env/connection-pair.js'
 import type { Env } from '../../src/env/env.js'
 import { FrameType } from '../../src/wire/rpc/channel.js'
 import {
@@ -32,14 +33,6 @@ export const aCallContext = (): CallContext => ({
   input: Readable.from([]),
   signal: new AbortController().signal,
 })
-
-/** Returns the two ends of a connection in memory. As with TCP, closing one end ends the other one's input. */
-export function connectionPair(): readonly [Duplex, Duplex] {
-  const [near, far] = duplexPair()
-  near.on('error', () => undefined).once('close', () => far.push(null))
-  far.on('error', () => undefined).once('close', () => near.push(null))
-  return [near, far]
-}
 
 /** Returns a node that serves `handlers` in memory. Its limits of time use `env`. */
 export function calleeServing(name: string, handlers: readonly Handler[], env: Env = realEnv): Callee {

@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { createServer, request as httpRequest, type IncomingMessage } from 'node:http'
-import { duplexPair, type Duplex } from 'node:stream'
+import type { Duplex } from 'node:stream'
+import { connectionPair } from '../../env/connection-pair.js'
 import type { Env } from '../../env/env.js'
 import { SwarmError } from '../../model/errors.js'
 import { engineCalls, relayedMediaTypes, type RelayedRequest } from '../../wire/calls/engine-call.js'
@@ -93,14 +94,9 @@ export class EngineProxy {
   /** Returns a connection in memory, whose one request goes to the engine. It closes when `signal` aborts. */
   #connect(path: string, apiVersion: string, signal: AbortSignal): Duplex {
     signal.throwIfAborted()
-    const [near, far] = duplexPair()
-    near.on('error', () => undefined)
-    far
-      .on('error', () => undefined)
-      .once('close', () => {
-        if (!far.writableEnded)
-          near.destroy(new SwarmError('Unavailable', 'the engine did not finish its response'))
-      })
+    const [near, far] = connectionPair(
+      () => new SwarmError('Unavailable', 'the engine did not finish its response'),
+    )
     signal.addEventListener('abort', () => far.destroy())
     createServer()
       .on('request', (request, response) => this.#engine.passThrough(request, response, path, apiVersion))

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { duplexPair } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { connect as connectTls, type ConnectionOptions } from 'node:tls'
+import { connectionPair } from '../../../src/env/connection-pair.js'
 import type { HostPort } from '../../../src/node/cluster-port/addresses.js'
 import { httpRequest, type HttpSample } from './http.js'
 import { mutateBytes, pick } from './mutations.js'
@@ -29,7 +29,7 @@ export async function respondsOverTls(address: HostPort, sample: HttpSample): Pr
  * key.
  */
 export async function handshakeProtocol(): Promise<StreamProtocol> {
-  const [near, far] = duplexPair()
+  const [near, far] = connectionPair()
   const client = connectTls({ socket: near })
   const [hello] = (await once(far, 'data')) as [Buffer]
   client.destroy()

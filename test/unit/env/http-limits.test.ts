@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
-import { duplexPair } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { connectionPair } from '../../../src/env/connection-pair.js'
 import { limitRequests } from '../../../src/env/http-limits.js'
 
 /** Connects a client in memory. @returns the client's end and the server's end. */
 function connect(listener: RequestListener, allowHalfOpen = false) {
   const server = createServer(listener)
   limitRequests(server, { allowHalfOpen })
-  const [client, accepted] = duplexPair()
+  const [client, accepted] = connectionPair()
   server.emit('connection', accepted)
   return { client, accepted }
 }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { duplexPair } from 'node:stream'
 import { test } from 'node:test'
 import type { FastifySchema, InjectOptions } from 'fastify'
+import { connectionPair } from '../../../src/env/connection-pair.js'
 import {
   ConfigSpecSchema,
   NetworkSpecSchema,
@@ -187,7 +187,7 @@ for (const line of ['POST /services/create', 'GET /services', 'POST /swarm/updat
   test(`${line}: a body that trickles in loses its connection`, async (t) => {
     const { app, env } = await userApp(t)
     await app.ready()
-    const [near, far] = duplexPair()
+    const [near, far] = connectionPair()
     app.server.emit('connection', far)
     const closed = once(far, 'close')
     near

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
-import { duplexPair } from 'node:stream'
 import type { TestContext } from 'node:test'
+import { connectionPair } from '../../../src/env/connection-pair.js'
 import type { ApiCaller, UserRole } from '../../../src/model/access.js'
 import { oldestFirst } from '../../../src/model/audit.js'
 import { stackLabel } from '../../../src/model/stack.js'
@@ -47,7 +47,7 @@ export async function userApp(t: TestContext, role: UserRole = 'deploy') {
   /** Sends a request on a new connection, and returns the client's end after the first bytes of the response. */
   const open = async (line: string, ...headers: string[]) => {
     await app.ready()
-    const [near, far] = duplexPair()
+    const [near, far] = connectionPair()
     app.server.emit('connection', far)
     near.write([`${line} HTTP/1.1`, 'Host: a', ...headers, '\r\n'].join('\r\n'))
     return { head: String((await once(near, 'data'))[0]), isOpen: () => !far.destroyed }

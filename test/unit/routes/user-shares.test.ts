@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
-import { duplexPair, PassThrough, Readable } from 'node:stream'
+import { PassThrough, Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
+import { connectionPair } from '../../../src/env/connection-pair.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { userPlaces } from '../../../src/routes/access/user-requests.js'
 import { RemoteExecs, userExecLimits } from '../../../src/routes/remote/remote-execs.js'
@@ -51,7 +52,7 @@ async function setUp(t: TestContext) {
 
   /** Sends a request on a new connection. `response` grows as it arrives. */
   const start = (caller: typeof root, line: string, body = '', ...headers: string[]) => {
-    const [near, far] = duplexPair()
+    const [near, far] = connectionPair()
     const client = { response: '', socket: far }
     made.callers.byConnection.set(far, caller)
     app.server.emit('connection', far)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { duplexPair } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { connectionPair } from '../../../src/env/connection-pair.js'
 import { AccessControl, guardedControl } from '../../../src/manager/access/index.js'
 import { controlOf } from '../../../src/manager/forwarding-control.js'
 import { existingCluster } from '../../../src/model/cluster-of.js'
@@ -126,7 +126,7 @@ test("a deployer's upload counts against its stack, and is cut off after an hour
   const { app, env, swarm } = await userApp(t)
   const receive = t.mock.method((await swarm.manager()).images, 'receive', text)
   await app.ready()
-  const [near, far] = duplexPair()
+  const [near, far] = connectionPair()
   app.server.emit('connection', far)
   const headers = ['Host: a', 'Content-Type: application/x-tar', 'Content-Length: 2']
   near.write(['POST /skep/v1/stacks/shop/images HTTP/1.1', ...headers, '', 'x'].join('\r\n'))

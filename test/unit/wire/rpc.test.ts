@@ -4,6 +4,7 @@ import { PassThrough, Readable, type Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { Type } from 'typebox'
+import { connectionPair } from '../../../src/env/connection-pair.js'
 import { sleep } from '../../../src/env/env.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { NodeRole } from '../../../src/model/node-identity.js'
@@ -18,7 +19,7 @@ import {
   type CallPeer,
   type Handler,
 } from '../../../src/wire/rpc/index.js'
-import { callBytes, connectionPair, frameBytes, looseCall } from '../../lib/calls.js'
+import { callBytes, frameBytes, looseCall } from '../../lib/calls.js'
 import { runFor } from '../../lib/run-for.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 

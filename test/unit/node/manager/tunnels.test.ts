@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { connectionPair } from '../../../../src/env/connection-pair.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { Tunnels } from '../../../../src/node/manager/tunnels.js'
 import type { TunnelRequest } from '../../../../src/wire/calls/manager-calls.js'
 import { CallServer, handle } from '../../../../src/wire/rpc/index.js'
-import { connectionPair, looseCall, managerSender } from '../../../lib/calls.js'
+import { looseCall, managerSender } from '../../../lib/calls.js'
 import { runFor } from '../../../lib/run-for.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { PassThrough } from 'node:stream'
+import { PassThrough, type Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { EngineProxy } from '../../../../src/worker/agent/index.js'
@@ -154,4 +154,27 @@ test('the input of an exec reaches the engine only if that has hijacked the conn
   // Engines answer like this to a detached exec, and then read the next request.
   for (const rest of ['Content-Length: 0\r\n\r\n', 'Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n'])
     assert.doesNotMatch(await sentToEngine(context, `HTTP/1.1 200 OK\r\n${rest}`), /containers\/create/)
+})
+
+test('a manager gets all output of a finished exec, and an error if the output is cut off', async (context) => {
+  const { engine, node } = await start(context)
+  const request = { method: 'POST', path: '/exec/aa/start', apiVersion: '1.41', body: '{}', isUpgrade: true }
+  const outputIf = async (close: (socket: Duplex) => unknown) => {
+    const hijacked = new Promise<Duplex>((resolve) => {
+      engine.upgrade = (_request, socket) => {
+        socket.write('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n')
+        resolve(socket)
+      }
+    })
+    const { output } = await node.open(engineCalls.attach, request, { input: new PassThrough() })
+    close(await hijacked)
+    return text(output)
+  }
+  const broken = new Error('broken')
+  assert.equal(await outputIf((socket) => socket.end('all', () => socket.destroy(broken))), 'all')
+  for (const error of [undefined, broken])
+    await assert.rejects(
+      outputIf((socket) => socket.destroy(error)),
+      /the engine did not finish its response/,
+    )
 })
