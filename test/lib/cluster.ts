@@ -94,9 +94,20 @@ export class TestCluster {
     return `swarm join --token ${token} ${addresses.join('')}${flags}${this.node(via).clusterAddr}`
   }
 
-  /** Runs `docker swarm join` on a node, and returns its stdout. */
+  /** Runs `docker swarm join` on a node, and returns its stdout when the node has joined. */
   async join(number: number, role: 'worker' | 'manager', via = 1): Promise<string> {
-    return this.node(number).docker.ok(this.joinLine(number, await this.token(role, via), via))
+    const { docker, name } = this.node(number)
+    const line = this.joinLine(number, await this.token(role, via), via)
+    const { code, stdout, stderr } = await docker.run(line.split(' '))
+    if (code === 0) return stdout
+    // As in Docker, the command gives up after 20 s, but the join continues. A busy machine can need longer.
+    if (!stderr.includes('Timeout was reached before node joined'))
+      throw new Error(`docker ${line}: ${stderr}`)
+    await eventually(
+      `${name} to join`,
+      async () => (await docker.ok('info -f {{.Swarm.LocalNodeState}}')) === 'active\n',
+    )
+    return stdout
   }
 
   /**
