@@ -25,7 +25,7 @@ export async function measureHttps(onRow: (row: Row) => void): Promise<void> {
   try {
     await bed.pebble.setRecords({ 'shop.test': bed.addresses })
     await bed.docker('node update --availability pause node-1')
-    succeeded(await bed.turnOn())
+    succeeded(await bed.turnOnWithMount())
     await bed.docker('network create --driver overlay proxy')
     await bed.docker(
       'service create --name web --replicas 2 --network proxy -l skep.http=shop.test:8080 --update-monitor 1s site',

@@ -23,7 +23,6 @@ import { ImageRoot } from '../lib/image.js'
 import type { Need } from '../lib/needs.js'
 import { condaProgram, goProgram } from '../lib/packages.js'
 import { Pebble } from '../lib/pebble.js'
-import { isSoak } from '../sim/seeds.js'
 import { NetworkBed } from './network-bed.js'
 
 export const siteNeeds: readonly Need[] = [
@@ -45,6 +44,7 @@ export class SiteBed {
   readonly hosts: readonly Host[]
   /** The manager that gets the commands. */
   via: Host
+  #traefikImported: Promise<unknown> | undefined
 
   private constructor(swarm: NetworkBed, pebble: Pebble) {
     this.swarm = swarm
@@ -59,10 +59,7 @@ export class SiteBed {
     process.env['NODE_EXTRA_CA_CERTS'] = pebble.serverRootFile
     const archive = siteImage()
     const bed = new SiteBed(await NetworkBed.create(role), pebble)
-    const images = bed.hosts.map(async ({ socketPath, docker }) => {
-      if (isSoak) await importAppImage(socketPath, 'traefik')
-      await docker.ok(`load -i ${archive}`)
-    })
+    const images = bed.hosts.map(({ docker }) => docker.ok(`load -i ${archive}`))
     await Promise.all([...images, pebble.start(bed.swarm.hosts)]).catch(async (error: unknown) => {
       await bed.stop()
       throw error
@@ -82,13 +79,20 @@ export class SiteBed {
     return this.swarm.skep(this.via, ...args)
   }
 
-  /**
-   * Runs `skep http on` with Pebble. Importing Traefik's 266 MB into three engines takes half a minute. So except in a
-   * soak run, the proxy exists already, and mounts the program.
-   */
+  /** Runs `skep http on` with Pebble and an image of Traefik. Importing its 266 MB first takes half a minute. */
   async turnOn(): Promise<CliResult> {
-    if (!isSoak) await this.createProxy()
-    const options = isSoak ? ['--image', 'traefik', '--read-timeout', '5m'] : []
+    this.#traefikImported ??= Promise.all(this.hosts.map((one) => importAppImage(one.socketPath, 'traefik')))
+    await this.#traefikImported
+    return this.#httpOn('--image', 'traefik', '--read-timeout', '5m')
+  }
+
+  /** Like `turnOn`, but saves the import: `skep http on` finds a proxy that mounts the program. */
+  async turnOnWithMount(): Promise<CliResult> {
+    await this.createProxy()
+    return this.#httpOn()
+  }
+
+  #httpOn(...options: readonly string[]): Promise<CliResult> {
     return this.skep('http', 'on', '--email', 'ops@example.org', '--acme', this.pebble.directory, ...options)
   }
 

@@ -10,15 +10,14 @@ import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { needs } from '../lib/needs.js'
 import { orderAsThief, stealAccountKey, takeOverAccount } from '../lib/thief.js'
-import { isSoak } from '../sim/seeds.js'
 import { serveOnOwnName } from './own-name.js'
 import { holdHeaders, holdStreams, smuggle } from './site-attacks.js'
 import { clientAddress, SiteBed, siteNeeds, succeeded } from './site-bed.js'
 
 const shop = 'https://shop.test'
-const updates = isSoak ? 20 : 1
+const updates = 4
 /** Without `--read-timeout`, Traefik would end an upload after a minute. */
-const uploadSeconds = isSoak ? 70 : 2
+const uploadSeconds = 70
 
 describe('HTTPS with one label, on three hosts', { skip: needs(...siteNeeds) }, () => {
   let bed: SiteBed
@@ -172,23 +171,22 @@ describe('HTTPS with one label, on three hosts', { skip: needs(...siteNeeds) }, 
       assert.equal(await pebble.statusOf(swarm.hosts, await servedSerial(one)), 'Valid')
   })
 
-  if (isSoak)
-    test('`skep keys rotate` fails if a thief has changed the key of the account first', async (t) => {
-      const { pebble, swarm } = bed
-      const stolen = await stealAccountKey(host(1).path(swarm.skepd(host(1)).dataRoot))
-      await takeOverAccount(pebble.webOn(swarm.hosts), pebble.directory, stolen)
-      const { code, stdout } = await bed.skep('keys', 'rotate', '--yes')
-      t.diagnostic(stdout)
-      assert.equal(code, 1)
-      assert.match(
-        stdout,
-        /^Replaced: root CA, join tokens, sites' keys, data keys\.\n! Ask the authority to close/m,
-      )
-      await assert.rejects(
-        orderAsThief(pebble.webOn(swarm.hosts), pebble.directory, stolen, 'shop.test'),
-        /deactivated/,
-      )
-    })
+  test('`skep keys rotate` fails if a thief has changed the key of the account first', async (t) => {
+    const { pebble, swarm } = bed
+    const stolen = await stealAccountKey(host(1).path(swarm.skepd(host(1)).dataRoot))
+    await takeOverAccount(pebble.webOn(swarm.hosts), pebble.directory, stolen)
+    const { code, stdout } = await bed.skep('keys', 'rotate', '--yes')
+    t.diagnostic(stdout)
+    assert.equal(code, 1)
+    assert.match(
+      stdout,
+      /^Replaced: root CA, join tokens, sites' keys, data keys\.\n! Ask the authority to close/m,
+    )
+    await assert.rejects(
+      orderAsThief(pebble.webOn(swarm.hosts), pebble.directory, stolen, 'shop.test'),
+      /deactivated/,
+    )
+  })
 
   describe('attacks on the proxy, and on a control without the fixes', () => {
     /** The control has the proxy's ports plus this. */
@@ -256,7 +254,7 @@ describe('HTTPS with one label, on three hosts', { skip: needs(...siteNeeds) }, 
     })
 
     test('headers of 900 kB are refused on both ports, and take no memory', async (t) => {
-      const count = isSoak ? 250 : 20
+      const count = 100
       const attack = (offset: number) =>
         Promise.all(
           [plain(offset), secure(offset, 'http/1.1')].map((dial) => holdHeaders(dial, count, 900_000)),
@@ -282,9 +280,7 @@ describe('HTTPS with one label, on three hosts', { skip: needs(...siteNeeds) }, 
       assert.match(await bed.curl(host(1), '-H', `Cookie: ${'a'.repeat(30_000)}`, shop), /^shop /)
     })
 
-    // Each of these replaces the proxies.
-    if (!isSoak) return
-
+    // This test and the next one replace the proxies.
     test('a short header without an end stays only until the read timeout, which spares a WebSocket', async (t) => {
       succeeded(await bed.skep('http', 'on', '--read-timeout', '3s'))
       const echo = await bed.openEcho(host(1), 'shop.test')

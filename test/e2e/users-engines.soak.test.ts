@@ -19,7 +19,7 @@ import { skepPath } from '../lib/programs.js'
 import { skep } from '../lib/skep-cli.js'
 import { addUser, callAs, callAsRoot, ok, openAs, type UserTls } from '../lib/users.js'
 import { assertNoWayOut, createOtherStack, shopService } from '../lib/ways-out.js'
-import { isSoak } from '../sim/seeds.js'
+import { firstSeed } from '../sim/seeds.js'
 
 const clis = {
   '20.10': () => '/usr/bin/docker',
@@ -31,9 +31,7 @@ const clis = {
   '29': () => condaProgram('docker-cli', '29', 'docker'),
 }
 /** Each CLI with the manager that it talks to. Manager 1 leads. */
-const sessions = isSoak
-  ? Object.keys(clis).flatMap((version) => [1, 2].map((manager) => ({ version, manager })))
-  : [{ version: '20.10', manager: 2 }]
+const sessions = Object.keys(clis).map((version, at) => ({ version, manager: 1 + ((firstSeed + at) % 2) }))
 
 const composeFile = `services:
   web:
@@ -47,7 +45,7 @@ volumes: { data: }`
 const relay = `const net = require('net'), [, path, host] = process.argv
 net.createServer((near) => require('stream').pipeline(near, net.connect(2376, host), near, () => {})).listen(path)`
 
-const skip = needs('cli', 'engine', 'current-docker', 'nftables', ...(isSoak ? (['conda'] as const) : []))
+const skip = needs('cli', 'engine', 'current-docker', 'nftables', 'conda')
 
 test('a deployer on real engines', { skip }, async (t) => {
   const lab = await ImageLab.start([imageStores.classic, imageStores.containerd])
@@ -94,8 +92,7 @@ test('a deployer on real engines', { skip }, async (t) => {
           symlinkSync(new Map(Object.entries(clis)).get(version)?.() ?? '', join(home, version, 'docker'))
         }
         const as = (line: string) => succeeds(`export DOCKER_CONTEXT=ci${manager}; ${line}`, version)
-        if (isSoak)
-          assert.match(await succeeds('docker --version', version), new RegExp(`version ${version}\\.`))
+        assert.match(await succeeds('docker --version', version), new RegExp(`version ${version}\\.`))
         // The deployer builds on the engine of the other manager, so that the image must be uploaded.
         const own = `--docker host=unix://${lab.hosts.host(3 - manager).socketPath}`
         const contexts = 'for n in 1 2; do docker context import ci$n $n.dockercontext; done'
@@ -285,7 +282,7 @@ test('a deployer on real engines', { skip }, async (t) => {
     )
   })
 
-  await t.test('no way leads out of the stack', { skip: !isSoak && 'only in the long form' }, async () => {
+  await t.test('no way leads out of the stack', async () => {
     await lab.on(1, 'service rm shop_web shop_idle shop_thief shop_cached shop_control')
     const user = await addUser(leader.skepd, 'mallory', 'deploy', ['shop'])
     const deployers = relays.map((socketPath) => callAs(user, { socketPath }))

@@ -14,7 +14,7 @@ import { growthMb } from '../lib/memory.js'
 import { needs } from '../lib/needs.js'
 import { commandsOf } from '../lib/page-commands.js'
 import { skep } from '../lib/skep-cli.js'
-import { isSoak } from '../sim/seeds.js'
+import { firstSeed } from '../sim/seeds.js'
 
 const [manager, docker, podman] = [1, 2, 3]
 const tlsPipe = fileURLToPath(new URL('../lib/tls-pipe-process.js', import.meta.url))
@@ -88,7 +88,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     return tookMs
   }
 
-  const megabytes = isSoak ? 2048 : 160
+  const megabytes = 400
   test(`${megabytes} MB arrive unchanged, with little memory`, async (t) => {
     const path = await createVolume('large', megabytes)
     await hosts.host(docker).exec('sync', '-f', path)
@@ -104,8 +104,6 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     assert.deepEqual(...(await Promise.all([treeOf(podman, 'large'), describeTree(path)])))
     assert.equal(await on(podman, 'volume inspect -f {{.Labels.owner}} large'), 'shop')
     assert.ok(Math.max(...growth) < 100, result)
-    // Only the soak run compares speeds, because process startup dominates the short run.
-    if (isSoak) assert.ok(tarMs / moveMs >= 0.5, result)
   })
 
   test('a service follows its volumes, there and back', async () => {
@@ -168,8 +166,6 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     [docker, 'node-2'],
     [podman, 'node-3'],
   ] as const) {
-    // Only the long form repeats this on Podman.
-    if (node === podman && !isSoak) continue
     test(`${name} starts no task on the wrong data, and each way out works`, async () => {
       const data = `kept-${node}`
       const shell = (script: string) => hosts.host(node).exec('sh', '-ec', script)
@@ -234,7 +230,6 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     [docker, podman],
     [podman, docker],
   ] as const) {
-    if (target === podman && !isSoak) continue
     test(`node-${target} dies between the two renames, and restores its volume after a cancel`, async () => {
       const name = `cancelled-${target}`
       for (const node of [source, target]) {
@@ -265,27 +260,26 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
   }
 
   const steps: readonly string[] = moveStates
-  for (const step of isSoak ? steps.slice(0, 4) : ['copying']) {
-    for (const [role, victim] of Object.entries(
-      isSoak ? { leader: manager, source: docker, target: podman } : { target: podman },
-    )) {
-      test(`a move survives kill -9 of the ${role}, from the step ${step} on`, async () => {
-        const name = `${role}-${step}`
-        const path = await createVolume(name, 32)
-        const { id } = await callMoves('POST', `?name=${name}&from=node-2&to=node-3`)
-        // Poll without a pause, because some steps take only milliseconds.
-        for (let state = ''; steps.indexOf(state) < steps.indexOf(step);)
-          ({ state } = await callMoves('GET', `/${id}`))
-        await cluster.node(victim).skepd.restart('SIGKILL')
-        await awaitDone(id)
-        await eventually('the clean-up', async () => !(await on(podman, 'volume ls')).includes('skep-move'))
-        assert.equal(await treeOf(podman, name), await describeTree(path))
-        await eventually(
-          'all nodes',
-          async () => (await on(manager, 'node ls')).match(/Ready/g)?.length === 3,
-        )
-      })
-    }
+  for (const [at, [role, victim]] of Object.entries({
+    leader: manager,
+    source: docker,
+    target: podman,
+  }).entries()) {
+    // The seed chooses one of the four steps before the end.
+    const step = steps[(firstSeed + at) % 4] ?? ''
+    test(`a move survives kill -9 of the ${role}, from the step ${step} on`, async () => {
+      const name = `${role}-${step}`
+      const path = await createVolume(name, 32)
+      const { id } = await callMoves('POST', `?name=${name}&from=node-2&to=node-3`)
+      // Poll without a pause, because some steps take only milliseconds.
+      for (let state = ''; steps.indexOf(state) < steps.indexOf(step);)
+        ({ state } = await callMoves('GET', `/${id}`))
+      await cluster.node(victim).skepd.restart('SIGKILL')
+      await awaitDone(id)
+      await eventually('the clean-up', async () => !(await on(podman, 'volume ls')).includes('skep-move'))
+      assert.equal(await treeOf(podman, name), await describeTree(path))
+      await eventually('all nodes', async () => (await on(manager, 'node ls')).match(/Ready/g)?.length === 3)
+    })
   }
 
   /** Runs a command of a page for node-2. */

@@ -9,7 +9,7 @@ import { attackWithLink } from '../lib/link-attack.js'
 import { needs } from '../lib/needs.js'
 import { commandsOf } from '../lib/page-commands.js'
 
-// The soak tests `backup-faults` and `backup-rebuild` have three hosts. `sim/cluster/backups` has the races.
+// `backup-faults` and `backup-rebuild` have three hosts. `sim/cluster/backups` has the races.
 
 suite('backups with real restic and S3', { skip: needs('cli', 'engine', 'nftables', 'conda') }, () => {
   const lab = new BackupLab()
