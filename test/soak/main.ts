@@ -1,5 +1,6 @@
 // The rotation: `npm run soak -- [--minutes N] [--jobs N] [--seed N] [PATH-PART...]` runs the long tests, and records
-// each in the ledger. With `--check`, it runs nothing, and fails unless the ledger allows a release of HEAD.
+// each in the ledger. `--minutes 0` only updates docs/tested.md.
+// With `--check`, it runs nothing, and fails unless the ledger allows a release of HEAD.
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
@@ -37,7 +38,10 @@ async function soak(): Promise<boolean> {
   const jobs = wholeNumber('jobs') ?? Math.floor((availableParallelism() * jobsOnTwoCores) / 2)
   const seed = wholeNumber('seed')
   const chosen = longTests(positionals)
+  if (jobs === 0) fail('--jobs must be at least 1')
   if (chosen.length === 0) fail(`no long test matches: ${positionals.join(' ')}`)
+  save()
+  if (limitSeconds === 0) return true
   const obstacle = sandboxObstacle()
   if (obstacle !== undefined) fail(`long tests run as root in their own namespaces, but ${obstacle}`)
   // Otherwise, the first files would all build the same things at once.
@@ -56,7 +60,7 @@ async function soak(): Promise<boolean> {
       console.log(`${row.result}  ${row.file}  ${row.seconds} s`)
       if (row.result === 'failed')
         console.log(`  Read ${logOf(row.file)}. To repeat it: npm run soak -- --seed ${row.seed} ${row.file}`)
-      write(row)
+      save(row)
     },
   })
   if (left.length > 0) console.log(`${left.length} files did not fit the time, and keep their rows.`)
@@ -88,9 +92,10 @@ async function play(file: string, seed: number, limitSeconds: number) {
   return { file, date, commit, seed, seconds, result, timedOut: child.killed } as const
 }
 
-/** Saves a row at once, so that an interrupted rotation loses nothing. */
-function write(row: Row): void {
-  const ledger = new Map(readLedger()).set(row.file, row)
+/** Writes the ledger and the dates of the page. Each row is saved at once, so an interrupted rotation loses none. */
+function save(row?: Row): void {
+  const ledger = new Map(readLedger())
+  if (row !== undefined) ledger.set(row.file, row)
   writeFileSync(ledgerPath, formatLedger(ledger, files.long))
   writeFileSync(pagePath, withDates(readFileSync(pagePath, 'utf8'), ledger, files))
 }
@@ -129,7 +134,7 @@ function ranOnThisCode({ commit, file }: Row): boolean {
 
 function wholeNumber(flag: 'minutes' | 'jobs' | 'seed'): number | undefined {
   const text = values[flag]
-  if (text !== undefined && !/^[1-9]\d{0,8}$/.test(text)) fail(`--${flag} must be a whole number above 0`)
+  if (text !== undefined && !/^(0|[1-9]\d{0,8})$/.test(text)) fail(`--${flag} must be a whole number`)
   return text === undefined ? undefined : Number(text)
 }
 
