@@ -39,16 +39,15 @@ export const quickPaths = [
 /** These take a minute or more. They start first and in this order, so that the run does not end with one of them alone. */
 const slowPaths = [
   'sim/cluster/',
+  'promises/',
   'apps/',
   'isolation/',
   'sdks/',
-  'e2e/backups',
   'e2e/compose',
   'e2e/documents',
   'e2e/doctor-faults',
   'e2e/network',
   'e2e/standalone',
-  'e2e/volume-move',
 ]
 
 /** A file that calls `needs` is a system test, wherever it is. */
