@@ -87,6 +87,25 @@ test(
     })
 
     await t.test(
+      'without its registry, a service starts again although a prune took the name of its image',
+      async () => {
+        const pinned = (await docker.ok(`inspect -f {{.Config.Image}} ${await container()}`)).trim()
+        await engine.ok(`tag ${pinned} second-name`)
+        await registry.kill()
+        for (let round = 1; round <= 2; round++) {
+          const before = await container()
+          await engine.ok('system prune -af')
+          assert.equal((await engine.run(['image', 'inspect', pinned])).code, 1)
+          await docker.ok('service update --detach --no-resolve-image --force shop_app')
+          await deploy()
+          assert.notEqual(await container(), before)
+        }
+        await registry.startAgain()
+        await dockerd.importBusybox()
+      },
+    )
+
+    await t.test(
       'a server without a restart policy, which exits with 0, survives a restart of its engine',
       async () => {
         const before = await container()

@@ -59,8 +59,6 @@ export class Lab {
     for (const [name, image] of Object.entries(images)) {
       await host.docker.ok(`tag ${name} ${image}`)
       await host.docker.ok(`push ${image}`)
-      // With a second name, even an image in use would lose its first one in a prune.
-      await host.docker.ok(`rmi ${name}`)
     }
     await docker.ok('swarm init --dispatcher-heartbeat 1s --task-history-limit 2')
     for (const server of this.servers.slice(1)) await this.join(server)

@@ -100,6 +100,10 @@ export class EngineApi extends DockerClient {
     return tolerating([404], this.read(imageShape, 'GET', `/images/${image}/json`, { signal }))
   }
 
+  async tagImage(image: string, name: string): Promise<void> {
+    await this.send('POST', `/images/${image}/tag?${imageQuery('repo', name)}`)
+  }
+
   listImages(): Promise<readonly ImageSummary[]> {
     return this.read(imageListShape, 'GET', '/images/json')
   }

@@ -91,6 +91,8 @@ const ContainerSummarySchema = Type.Object({
   /** Each name has a leading slash. */
   Names: texts,
   Labels: labels,
+  /** The name of the container's image. Docker gives the ID instead if the image has lost that name. */
+  Image: text,
   ImageID: text,
   /** The container's state, such as `created`, `running` or `exited`. */
   State: text,

@@ -7,6 +7,7 @@ import type { ImageInspect, ImageSummary } from '../../engine/responses.js'
 import type { EngineDisk, EngineSizes, PulledImage } from '../engine-disk.js'
 import type { PullProgress } from '../../../model/pull-progress.js'
 import { fullId, type EngineApi } from '../../engine/api.js'
+import { taskIdLabel } from '../container-config.js'
 import { finishedStates } from './container-states.js'
 import type { PullRecords } from './pull-records.js'
 
@@ -44,6 +45,23 @@ export class ImageCache implements EngineDisk {
   /** Describes an image that was just looked for or pulled. That usually takes no further call to the engine. */
   async inspect(image: string, signal: AbortSignal): Promise<ImageInspect | undefined> {
     return (this.#last?.image === image ? this.#last.found : undefined) ?? this.#find(image, signal)
+  }
+
+  /**
+   * Gives `tag` to the image of a task's container that was created from `image` or `tag`, if the engine has lost that
+   * name. `docker system prune -a` takes all names but one even from an image in use.
+   * @returns whether there is such a container.
+   */
+  async retag(image: string, tag: string, signal: AbortSignal): Promise<boolean> {
+    for (const { Id, Image, ImageID } of await this.#api.listContainers(taskIdLabel)) {
+      signal.throwIfAborted()
+      if (ImageID === undefined || Image !== ImageID) continue
+      const name = (await this.#api.findContainer(Id))?.Config.Image
+      if (name === undefined || (name !== tag && imageKey(name) !== imageKey(image))) continue
+      await this.#api.tagImage(ImageID, tag)
+      return true
+    }
+    return false
   }
 
   /** See `EngineApi.pullImage`. */

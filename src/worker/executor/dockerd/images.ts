@@ -23,7 +23,7 @@ export interface ImagesOptions {
   readonly credentials?: RegistryCredentials
 }
 
-type ImageApi = Pick<ImageCache, 'hasImage' | 'pullImage'>
+type ImageApi = Pick<ImageCache, 'hasImage' | 'pullImage' | 'retag'>
 
 /** Each report of a pull's progress is a write to the swarm's log. */
 const progressEveryMs = 5000
@@ -51,7 +51,8 @@ export class Images {
   }
 
   /**
-   * Gets a task's image from its registry. If that fails, a pinned image comes from another node.
+   * Gets a task's image from its registry. If that fails, a pinned image comes from the container of another task, or
+   * from another node.
    * @returns the name under which the engine has the image.
    * @throws {TaskError} with the reason why the image is unavailable.
    */
@@ -72,6 +73,7 @@ export class Images {
       return await pull()
     } catch (failure) {
       if (signal.aborted || !(failure instanceof TaskError)) throw failure
+      if (await this.#api.retag(image, copy, signal)) return copy
       let progress = ''
       const report = () => onProgress?.(`the pull failed; copying the image from another node: ${progress}`)
       const request = requestImage(pin, signal, (text) => (progress = text))

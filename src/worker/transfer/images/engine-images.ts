@@ -1,6 +1,6 @@
 import type { Env } from '../../../env/env.js'
 import { filtersQuery } from '../../../model/filters.js'
-import { EngineApi, fullId, imageQuery, transferImage } from '../../engine/api.js'
+import { EngineApi, fullId, transferImage } from '../../engine/api.js'
 import { infoShape, type EngineInfo } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 import type { Platform } from '../../../model/spec/index.js'
@@ -92,8 +92,8 @@ export class EngineImages {
     return !(DriverStatus ?? []).some(([, value]) => value?.startsWith('io.containerd.snapshotter'))
   }
 
-  async tag(reference: string, name: string): Promise<void> {
-    await this.#api.send('POST', `/images/${reference}/tag?${imageQuery('repo', name)}`)
+  tag(reference: string, name: string): Promise<void> {
+    return this.#api.tagImage(reference, name)
   }
 
   remove(reference: string): Promise<void> {

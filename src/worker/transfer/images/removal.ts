@@ -30,13 +30,15 @@ export function planRemoval(image: ListedImage): Removal | undefined {
   if (image.hasContainer) return undefined
   const isBuilt = image.labels[builtImageLabel] === 'true'
   const digest = taggedDigest(image)
+  const pins = image.tags.filter((tag) => tag.startsWith(localImageTag('', 'pinned')))
   if (digest === undefined) {
+    // The executor has tagged an image that had lost its name. The task's container may not exist yet.
+    if (pins.length > 0) return { graceMs: undeployedGraceMs, remove: pins }
     // An image with a name may belong to the user. The label `skep.built` survives a push, a pull and a `FROM`.
     const hasName = image.tags.length > 0 || image.digests.some(isFromRegistry)
     return isBuilt && !hasName ? { graceMs: undeployedGraceMs, remove: [image.id] } : undefined
   }
   const copyTag = localImageTag(digest, 'copy')
-  const pins = image.tags.filter((tag) => tag.startsWith(localImageTag('', 'pinned')))
   const ours = [...pins, localImageTag(digest), copyTag].filter((tag) => image.tags.includes(tag))
   const others = image.tags.filter((tag) => !tag.startsWith(`${ownRegistry}/`))
   if (ours.includes(copyTag)) return { graceMs: 0, remove: ours }

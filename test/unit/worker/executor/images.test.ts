@@ -1,13 +1,18 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
 import { abortable } from '../../../../src/env/abortable.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
+import { EngineApi } from '../../../../src/worker/engine/api.js'
+import { ImageCache } from '../../../../src/worker/executor/dockerd/image-cache.js'
+import { PullRecords } from '../../../../src/worker/executor/dockerd/pull-records.js'
 import { Images, type ImagesOptions } from '../../../../src/worker/executor/dockerd/images.js'
 import { TaskError } from '../../../../src/worker/executor/index.js'
 import { registryAuthHeader } from '../../../../src/worker/executor/registry/credentials.js'
 import { aTask } from '../../../contract/executor-suite.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { FakeEngine } from '../../routes/fake-backend.js'
 
 const never = new AbortController().signal
 const image = 'registry.example.com/app:1'
@@ -26,6 +31,10 @@ class FakeApi {
 
   hasImage(): Promise<boolean> {
     return Promise.resolve(this.local)
+  }
+
+  retag(): Promise<boolean> {
+    return Promise.resolve(false)
   }
 
   pullImage(_image: string, login: string | undefined): Promise<void> {
@@ -61,6 +70,37 @@ describe('pinned images after a failed pull', () => {
     )
   })
 
+  it('come from the container of another task, if a prune has taken their name', async () => {
+    const env = new SimulatedEnv()
+    const obtainBeside = async (createdFrom: string) => {
+      const engine = new FakeEngine()
+      const State = { Status: 'running', Running: true, Pid: 1, ExitCode: 0, Error: '', StartedAt: '' }
+      engine.respond = ({ method, path }) => {
+        if (path.startsWith('/containers/json'))
+          return { status: 200, json: [{ Id: 'c', Image: 'sha256:1', ImageID: 'sha256:1' }] }
+        if (path === '/containers/c/json')
+          return {
+            status: 200,
+            json: { Id: 'c', State, NetworkSettings: {}, Config: { Image: createdFrom, Tty: false } },
+          }
+        return method === 'POST' && path.startsWith('/images/sha256:1/tag') ? { status: 201 } : undefined
+      }
+      const cache = new ImageCache(new EngineApi(engine), new PullRecords(env, memoryFiles(), 'pulls'))
+      const requestImage = () => Promise.resolve(false)
+      const name = await new Images(env, cache, {}).obtain(
+        pinned,
+        aTask({ Image: pinned }),
+        { requestImage },
+        never,
+      )
+      assert.ok(engine.calls.at(-1)?.path.endsWith(`&tag=${name.split(':')[1]}`))
+      return name
+    }
+    const tag = await obtainBeside(pinned)
+    assert.equal(await obtainBeside(tag), tag, 'the next prune takes that tag too')
+    await assert.rejects(obtainBeside(image), /No such image/)
+  })
+
   it("fail with the registry's error first", async () => {
     const text = `No such image: ${pinned} (${refused})`
     await fails(
@@ -88,6 +128,7 @@ describe('images of tasks', () => {
     const env = new SimulatedEnv(1)
     const api = {
       hasImage: () => Promise.resolve(false),
+      retag: () => Promise.resolve(false),
       pullImage: (_image: string, _login: string | undefined, signal: AbortSignal) =>
         abortable(signal, new Promise<void>(() => undefined)),
     }

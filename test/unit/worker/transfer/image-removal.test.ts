@@ -92,6 +92,13 @@ const cases: readonly (readonly [string, string[], isBuilt: boolean, afterMs: nu
     ['a build that waits for its deployment stays', ['web:latest'], true, 0, ['web:latest']],
     ["a user's image stays", ['mine:1', ours], false, 0, ['mine:1']],
     ["a user's image stays after its tag has moved", [ours], false, 0, [unused]],
+    [
+      'the tag that stood for a pruned name goes after an hour',
+      ['mine:1', localImageTag(id, 'pinned')],
+      false,
+      60 * minute,
+      ['mine:1'],
+    ],
     ["a user's image without a tag stays", [], false, 0, []],
   ]
 for (const [name, tags, isBuilt, afterMs, expected] of cases) {
