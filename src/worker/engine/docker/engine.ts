@@ -245,7 +245,7 @@ export class DockerEngine implements HostEngine {
         ? error
         : new SwarmError('Unavailable', errorText(error), { cause: error })
     }
-    if (this.description !== before) {
+    if (this.description !== before && before !== unknownEngine(this.socketPath).facts.description) {
       this.#env.log.info(
         { engine: this.description, before },
         'the container engine has been replaced or upgraded',

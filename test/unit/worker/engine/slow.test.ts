@@ -4,7 +4,9 @@ import { createServer, type ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { silentLog } from '../../../../src/env/log.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
+import { unknownEngine } from '../../../../src/worker/engine/docker/facts.js'
 import { DockerEngine, openEngine } from '../../../../src/worker/engine/index.js'
 import { eventually } from '../../../lib/eventually.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
@@ -87,6 +89,22 @@ test('the previous response is used while the engine is slow', async (t) => {
   host.respond()
   await eventually('a new response', async () => !(await cpusOf(engine)).isOld)
   assert.deepEqual(await cpusOf(engine), { cpus: 3, isOld: false })
+})
+
+test('the log calls an engine replaced only if skepd has known another one', async (t) => {
+  const { host } = slowEngine(t)
+  await host.start()
+  const linesAfter = async (known: DockerEngine['known']) => {
+    const lines: string[] = []
+    const env = new SimulatedEnv(1, { log: { ...silentLog, info: (_fields, line) => void lines.push(line) } })
+    await DockerEngine.expect(env, known).call({ method: 'GET', path: '/volumes' })
+    return lines
+  }
+  const unknown = unknownEngine(host.socketPath)
+  assert.deepEqual(await linesAfter(unknown), [])
+  assert.deepEqual(await linesAfter({ ...unknown, facts: { ...unknown.facts, description: 'Docker 1' } }), [
+    'the container engine has been replaced or upgraded',
+  ])
 })
 
 test('a restart with a slow engine uses the responses from the previous run', async (t) => {
