@@ -6,14 +6,19 @@ import { table } from '../table.js'
 const barWidth = 24
 
 export function listText({ volumes }: NodeVolumeList): string {
-  const rows = volumes.map(({ name, hostname, driver, sizeBytes, users, containers, status }) => [
-    name,
-    hostname,
-    driver,
-    sizeBytes === undefined ? '-' : byteText(sizeBytes),
-    [...users, ...containers.map((container) => `container ${container}`)].join(', ') || '-',
-    status,
-  ])
+  const rows = volumes.map(
+    ({ name, hostname, driver, sizeBytes, users, removedUsers, containers, status }) => [
+      name,
+      hostname,
+      driver,
+      sizeBytes === undefined ? '-' : byteText(sizeBytes),
+      [
+        ...users.filter((user) => !removedUsers.includes(user)),
+        ...containers.map((container) => `container ${container}`),
+      ].join(', ') || '-',
+      status,
+    ],
+  )
   return table([['NAME', 'NODE', 'DRIVER', 'SIZE', 'USERS', 'STATUS'], ...rows]).join('\n')
 }
 

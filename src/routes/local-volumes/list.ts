@@ -1,6 +1,13 @@
 import { errorText } from '../../model/errors.js'
 import { secondOf } from '../../model/data-check.js'
-import { isCurrent, isTemplate, parseVolumeName, userOf, type VolumeName } from '../../model/local-volumes.js'
+import {
+  isCurrent,
+  isTemplate,
+  parseVolumeName,
+  serviceOfUser,
+  userOf,
+  type VolumeName,
+} from '../../model/local-volumes.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
 import { copyOn, isUnknown, tasksUsing } from '../../manager/policy/local-volumes.js'
 import type { View } from '../../store/schema.js'
@@ -82,6 +89,9 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
     task.slot === 0 ? task.serviceAnnotations.name : userOf(task),
   )
   const users = [...new Set([...(copy?.users ?? []), ...running])].toSorted()
+  const removedUsers = users.filter(
+    (user) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0,
+  )
   const leftBy = copy?.leftBy ?? []
   const move = activeMoveOf(view, volume.source)
   const recorded = copy !== undefined && isCurrent(copy) && copy.isFound !== true
@@ -92,7 +102,9 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   else if (leftBy.length > 0) status = `left behind by ${leftBy.join(', ')}`
   else if (copy?.oldSinceMs !== undefined) status = `old copy from ${secondOf(copy.oldSinceMs)}`
   else if (!recorded && users.length === 0 && !isUnknown(view, volume)) status = 'other copy'
-  return { users, leftBy, recorded, status }
+  else if (removedUsers.length > 0 && removedUsers.length === users.length)
+    status = `kept for the removed ${removedUsers.join(', ')}`
+  return { users, removedUsers, leftBy, recorded, status }
 }
 
 /** Explains why a volume recorded in the store is missing from its node's report. Returns '' if that is expected. */

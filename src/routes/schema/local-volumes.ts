@@ -18,6 +18,7 @@ const NodeVolumeSchema = responseStruct(
     driver: text('Driver of the volume, or `bind`.'),
     sizeBytes: optional(int64('Bytes in its files, without holes. Absent if unknown.')),
     users: names('Slots whose data this is, such as `db.1`, and other services that mount it now.'),
+    removedUsers: names('Those of `users` whose service no longer exists.'),
     containers: names('Standalone containers that mount it, running or not.'),
     leftBy: names('Slots that started on another node, without this data.'),
     recorded: flag('The scheduler knows this copy, and sends tasks to it.'),

@@ -289,6 +289,7 @@ export const skepExamples: Examples = {
           driver: 'local',
           sizeBytes: aMove.totalBytes,
           users: ['db.1'],
+          removedUsers: [],
           containers: [],
           leftBy: [],
           recorded: true,
