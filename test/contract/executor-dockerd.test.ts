@@ -24,7 +24,10 @@ const simulatedApi = async (): Promise<Bed> => {
   })
 }
 
-executorSuite('Docker’s API of the simulated engine', false, simulatedApi, { everyImageExists: true })
+executorSuite('Docker’s API of the simulated engine', false, simulatedApi, {
+  everyImageExists: true,
+  cannotPause: true,
+})
 
 for (const version of usualDockerVersions) {
   executorSuite(`dockerd ${version}`, needs(needOf(version)), async () => {

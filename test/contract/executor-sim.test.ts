@@ -20,5 +20,5 @@ executorSuite(
       close: () => engine.close(),
     })
   },
-  { restartEndsTask: true },
+  { restartEndsTask: true, cannotPause: true },
 )

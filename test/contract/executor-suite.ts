@@ -50,6 +50,8 @@ export interface Capabilities {
   readonly everyImageExists?: boolean
   /** Set if the executor takes the restart of a container for its end. */
   readonly restartEndsTask?: boolean
+  /** Set if the engine has no `docker pause`. */
+  readonly cannotPause?: boolean
   /** Set if the engine reports log timestamps only in whole seconds. */
   readonly logTimesInSeconds?: boolean
 }
@@ -405,6 +407,21 @@ export function executorSuite(
         const waiting = assert.rejects(ended, isTaskError(/non-zero exit \(137\)/))
         await bed.engine.call({ method: 'POST', path: `${path}/restart?t=0` })
         assert.equal(hasEnded, false)
+        await bed.engine.call({ method: 'POST', path: `${path}/kill` })
+        await waiting
+        await controller.remove(never)
+      })
+
+    if (options.cannotPause !== true)
+      it('notices that somebody pauses a container, and resumes it', async () => {
+        const { controller } = await running(bed.behaviours.stubborn)
+        const path = `/containers/${await idOf(controller)}`
+        let isPaused: boolean | undefined
+        const waiting = assert.rejects(controller.wait(never, (value) => (isPaused = value)))
+        for (const verb of ['pause', 'unpause']) {
+          assert.equal((await bed.engine.call({ method: 'POST', path: `${path}/${verb}` })).status, 204)
+          await eventually(`the report of the ${verb}`, () => isPaused === (verb === 'pause'))
+        }
         await bed.engine.call({ method: 'POST', path: `${path}/kill` })
         await waiting
         await controller.remove(never)

@@ -45,6 +45,8 @@ export interface FakeContainer {
 export class FakeExecutor implements Executor {
   /** IDs of the tasks whose containers have lost an interface. */
   readonly lostInterfaces = new Set<string>()
+  /** The IDs of the tasks whose containers are paused. */
+  readonly paused = new Set<string>()
   readonly containers = new Map<string, FakeContainer>()
   readonly behaviours = new Map<string, Behaviour>()
   /** The containers' logs, by task ID. */
@@ -204,7 +206,7 @@ class FakeController implements Controller {
     return this.#executor.behaviour(this.#task).isIsolated === true
   }
 
-  async wait(signal: AbortSignal): Promise<void> {
+  async wait(signal: AbortSignal, onPause?: (isPaused: boolean) => void): Promise<void> {
     this.#called('wait')
     for (;;) {
       const container = this.#mustFind()
@@ -218,6 +220,7 @@ class FakeController implements Controller {
         if (container.exitCode === 0) return
         throw new TaskError(`task: non-zero exit (${container.exitCode})`, { exitCode: container.exitCode })
       }
+      onPause?.(this.#executor.paused.has(this.#task.id))
       await sleep(this.#env, exit === undefined ? 1000 : Math.max(1, exit.afterMs - ranMs), signal)
     }
   }

@@ -135,6 +135,13 @@ export const events = {
   'docker-restart': async (scene) =>
     void (await scene.home.host.docker.run(['restart', await containerOf(scene)])),
 
+  async 'docker-pause'(scene) {
+    const [{ docker }, id] = [scene.home.host, await containerOf(scene)]
+    await docker.ok(`pause ${id}`)
+    await untilStatusFails(scene.lab)
+    await docker.ok(`unpause ${id}`)
+  },
+
   'docker-rm': async (scene) => void (await scene.home.host.docker.ok(`rm -f ${await containerOf(scene)}`)),
 
   prune: ({ lab }) => prune(lab, lab.servers),

@@ -21,8 +21,11 @@ export function isLostNode(node: Node | undefined): boolean {
 }
 
 /** Whether a global service or job has a slot on the node. */
-export function belongsOn({ spec }: Service, node: Node | undefined): boolean {
-  if (node === undefined || isInvalidNode(node)) return false
+export function belongsOn(service: Service, node: Node | undefined): boolean {
+  return node !== undefined && !isInvalidNode(node) && meetsConstraints(service, node)
+}
+
+export function meetsConstraints({ spec }: Service, node: Node): boolean {
   return nodeMatches(tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? [], node)
 }
 

@@ -26,7 +26,7 @@ import { problemId, type Advice, type Problem, type ProblemFacts, type Warning }
 export function serviceProblems(facts: ProblemFacts, service: Service): readonly Problem[] {
   const { view, nowMs } = facts
   const state = serviceState(view, service, nowMs)
-  const isIdle = state.state === 'stopped' || state.state === 'scheduled'
+  const isIdle = state.state === 'stopped' || state.state === 'scheduled' || awaitsRun(service)
   return [
     ...(isSettled(state) ? [] : [unsettled(facts, service, state)]),
     ...(isIdle ? unreachableDataProblems(view, service) : []),
@@ -35,6 +35,8 @@ export function serviceProblems(facts: ProblemFacts, service: Service): readonly
     ...skippedRun(service),
   ]
 }
+
+const awaitsRun = ({ cron }: Service) => cron !== undefined && cron.run === undefined
 
 /** Docker's default stop grace period. A stop that takes no longer needs no mention. */
 const usualStopNanos = 10 * second
@@ -119,6 +121,7 @@ function usualAdvice(
   }
   switch (state.state) {
     case 'pending':
+      if (awaitsRun(service)) return [{ text: 'Correct its constraints, or add a node that meets them.' }]
       return [{ text: 'See what it waits for.', command: shell`skep explain ${name}` }]
     case 'rolled-back':
       return [history]

@@ -38,6 +38,8 @@ export interface TaskManagerHost {
 /** Delay before a step is retried after a temporary failure. It doubles each time, up to the limit. */
 const stepBackoff = { firstMs: 1000, maxMs: 30_000 }
 
+const pausedText = "the container is paused: run 'docker unpause' on its node"
+
 /**
  * Drives one task through its states, one step at a time. It runs until it is closed, because the desired state can
  * change at any time.
@@ -240,7 +242,8 @@ export class TaskManager {
       const controller = this.resolve()
       // A task that was prepared while its predecessor had its cluster volumes has no container yet.
       if (step.action === 'start' && this.#task.volumes !== undefined) await controller?.prepare(signal)
-      if (step.action !== 'prepare') await controller?.[step.action](signal)
+      if (step.action === 'wait') await controller?.wait(signal, (isPaused) => this.#reportPause(isPaused))
+      else if (step.action !== 'prepare') await controller?.[step.action](signal)
       else
         await controller?.prepare(signal, (message) => this.#record({ state: this.#status.state, message }))
     } catch (error) {
@@ -336,6 +339,13 @@ export class TaskManager {
       serving === undefined && portless === result.portless && isDeepStrictEqual(portFault, result.portFault)
     if (status.state === TaskState.Running && !isKnown)
       this.#record({ ...status, ...result, ...this.#exposedPort() }, timestampMs)
+  }
+
+  /** A paused container keeps its task RUNNING, as in Docker, because a replacement would undo what the user meant. */
+  #reportPause(isPaused: boolean): void {
+    const { err, timestampMs, ...status } = this.#status
+    if (err !== (isPaused ? pausedText : undefined))
+      this.#record({ ...status, ...(isPaused && { err: pausedText }) }, timestampMs)
   }
 
   #exposedPort(): Pick<TaskStatus, 'exposedPort'> {

@@ -151,8 +151,11 @@ export interface Controller {
   isIsolated?(): boolean
   /** True if another program has deleted an interface of the container, or a past problem kept it from getting one. */
   hasLostInterface?(): boolean
-  /** Resolves when the container exits with 0. Rejects with a fatal `TaskError` if it fails. */
-  wait(signal: AbortSignal): Promise<void>
+  /**
+   * Resolves when the container exits with 0. Rejects with a fatal `TaskError` if it fails.
+   * @param onPause learns whether the running container is paused, whenever that may have changed.
+   */
+  wait(signal: AbortSignal, onPause?: (isPaused: boolean) => void): Promise<void>
   /** Stops the container with its stop signal and grace period. Resolves when it has stopped. */
   shutdown(signal: AbortSignal): Promise<void>
   /** Deletes the secrets and configs of a task that has ended. Its container stays, for its logs. */

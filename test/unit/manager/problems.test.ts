@@ -23,7 +23,7 @@ import { aCluster, aNode, aService, aTask, newObject } from '../../lib/builders.
 import { instantStore } from '../../lib/instant-store.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { addCronJob } from '../../sim/orchestrator/cron-job.js'
-import { Harness, type Behaviour } from '../../sim/orchestrator/harness.js'
+import { Harness, replicated, type Behaviour } from '../../sim/orchestrator/harness.js'
 
 const minuteMs = 60_000
 const down: Node['status'] = { state: 'down', message: '', addr: '' }
@@ -459,6 +459,48 @@ test('a run that the managers have missed is a problem', async () => {
   await untilMinute(14)
   assert.deepEqual(outline(problems().open), [['cron-skipped', 'skep run backup']])
   assert.match(problems().open[0]?.text ?? '', /^backup skipped its run of \S+:10:00Z, because its catch-up/)
+})
+
+test('a cron job whose constraints fit no node is a problem before its first run', async () => {
+  const { h, nodes, problems, kinds } = await runningSwarm()
+  const [node = ''] = nodes
+  const TaskTemplate = { Placement: { Constraints: ['node.labels.tape==yes'] } }
+  await addCronJob(h, 'backup', { 'skep.cron': '@yearly' }, { TaskTemplate })
+  await h.run(1000)
+  assert.equal(problems().open[0]?.text, 'service backup is pending: no node meets its constraints')
+  assert.deepEqual(outline(problems().open), [['service', undefined]])
+  await h.updateNode(node, { spec: { Labels: { tape: 'yes' }, Availability: 'drain' } })
+  assert.deepEqual(kinds(), [])
+})
+
+test(
+  'a cron job that reserves more than any node has is a problem before its first run',
+  { todo: 'only the scheduler compares resources, and it needs a task' },
+  async () => {
+    const { h, nodes, kinds } = await runningSwarm()
+    for (const id of nodes) await h.updateNode(id, { description: { Resources: { MemoryBytes: 2 ** 30 } } })
+    const TaskTemplate = { Resources: { Reservations: { MemoryBytes: 2 ** 40 } } }
+    await addCronJob(h, 'backup', { 'skep.cron': '@yearly' }, { TaskTemplate })
+    await h.run(1000)
+    assert.deepEqual(kinds(), ['service'])
+  },
+)
+
+test('a paused container is a problem, and keeps its task', async () => {
+  const { h, problems } = await runningSwarm()
+  const id = await h.createService(replicated('web', 1))
+  await h.run(minuteMs)
+  const task = h.running(id)[0] ?? assert.fail()
+  const textsWith = async (status: Task['status']) => {
+    await h.write((tx) => tx.update('tasks', task.id, { status }))
+    await h.run(minuteMs)
+    return problems().open.map(({ text }) => text)
+  }
+  assert.deepEqual(await textsWith({ ...task.status, err: 'paused' }), [
+    'service web is pending: web.1: paused',
+  ])
+  assert.deepEqual(await textsWith(task.status), [])
+  assert.equal(h.running(id)[0]?.id, task.id)
 })
 
 test('an acknowledgement covers one skipped run, and not the next', async () => {

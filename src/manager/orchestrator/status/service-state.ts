@@ -8,7 +8,7 @@ import { counted } from '../../../model/units.js'
 import { imageWaitText } from '../../policy/local-images.js'
 import { revisionsOf } from '../../policy/revisions.js'
 import type { View } from '../../../store/store.js'
-import { belongsOn } from '../node.js'
+import { belongsOn, meetsConstraints } from '../node.js'
 import { groupByNode, groupBySlot } from '../slot.js'
 import { isPaused, isRollingBack, isUpdating, replicasOf } from '../spec.js'
 import { slotFacts, slotState, waitingReason, type SlotFacts, type SlotState } from './slot-state.js'
@@ -192,6 +192,9 @@ function judgeCron(view: View, service: Service, { lastRun }: CronStatus): Judge
     .find((task) => isActiveTask(task) && !isRunning(task) && (task.status.err ?? '') !== '')
   if (waiting !== undefined)
     return { state: 'pending', reason: waitingReason(waiting, { nodeOf: (id) => view.nodes.get(id) }) }
+  // A node that is down or drained counts, because it may be back in time for the run.
+  if (!view.nodes.list().some((node) => node.witness !== true && meetsConstraints(service, node)))
+    return { state: 'pending', reason: 'no node meets its constraints' }
   if (lastRun?.error === undefined) return { state: 'scheduled', reason: '' }
   return { state: 'failing', reason: `run ${lastRun.iteration} did not succeed: ${lastRun.error}` }
 }

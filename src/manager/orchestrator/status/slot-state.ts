@@ -66,6 +66,9 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
       ? { state: 'done', reason: '', isOutdated }
       : { state: 'exited', reason: exitReason(task, facts), ended: task, isOutdated }
   }
+  // A running task has an error while its container is paused.
+  if (running !== undefined && isActiveTask(task) && (task.status.err ?? '') !== '')
+    return { state: 'waiting', reason: waitingReason(task, facts), isOutdated }
   const failed = lastFailure(tasks, task)
   if (running !== undefined && (failed === undefined || hasRecovered(running, failed, facts.nowMs))) {
     const holdup = holdupOf(running, tasks, facts)

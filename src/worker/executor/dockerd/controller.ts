@@ -387,12 +387,17 @@ export class DockerController implements Controller {
     return this.#host.networks.hasLostInterface(this.#task.id)
   }
 
-  async wait(signal: AbortSignal): Promise<void> {
+  async wait(signal: AbortSignal, onPause?: (isPaused: boolean) => void): Promise<void> {
     signal.throwIfAborted()
     const id = this.#outcome?.Id
     this.#outcome = undefined
+    const isOver = (container: ContainerInspect) => {
+      if (hasEnded(container) || isUnhealthy(container)) return true
+      onPause?.(container.State.Status === 'paused')
+      return false
+    }
     for (;;) {
-      const container = await this.#watch.until(signal, (state) => hasEnded(state) || isUnhealthy(state), id)
+      const container = await this.#watch.until(signal, isOver, id)
       if (!hasEnded(container) || !(await this.#runsAgain(signal))) return this.#reportEnd(container, signal)
     }
   }

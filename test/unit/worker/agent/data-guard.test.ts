@@ -152,3 +152,19 @@ test('a task that expects new data refuses a copy with an earlier stamp, but not
   assert.equal(manager.status.state, TaskState.Running)
   await manager.close()
 })
+
+test('a running task has an error while its container is paused, whatever its stamps do', async () => {
+  const { env, executor, manager } = setUp(right)
+  await runFor(env, 1000)
+  const { timestampMs } = manager.status
+  const statusLater = async () => {
+    await runFor(env, 20_000)
+    return [manager.status.state, manager.status.timestampMs, manager.status.err]
+  }
+  executor.paused.add('t')
+  const error = "the container is paused: run 'docker unpause' on its node"
+  assert.deepEqual(await statusLater(), [TaskState.Running, timestampMs, error])
+  executor.paused.clear()
+  assert.deepEqual(await statusLater(), [TaskState.Running, timestampMs, undefined])
+  await manager.close()
+})
