@@ -3,7 +3,7 @@ import type { Lab } from './lab.js'
 import { images } from './stack.js'
 import { testYear } from './year.js'
 
-testYear(2, { 'an init script outlasts the health check': deploySlowDatabase })
+testYear(2, (t, lab) => t.test('an init script outlasts the health check', () => deploySlowDatabase(lab)))
 
 async function deploySlowDatabase(lab: Lab): Promise<void> {
   const { name, host } = lab.homeOf(lab.stacks[0].db)

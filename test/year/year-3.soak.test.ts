@@ -3,7 +3,9 @@ import type { Lab } from './lab.js'
 import { settle } from './settle.js'
 import { testYear } from './year.js'
 
-testYear(3, { 'the checker notices a database that starts without its data': startDatabaseElsewhere })
+testYear(3, (t, lab) =>
+  t.test('the checker notices a database that starts without its data', () => startDatabaseElsewhere(lab)),
+)
 
 async function startDatabaseElsewhere(lab: Lab): Promise<void> {
   const { db } = lab.stacks[1]

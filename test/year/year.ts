@@ -1,6 +1,6 @@
 // Plays events on a new lab. The files `year-*.soak.test.ts` share the events, so that each file fits the rotation.
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { needs } from '../lib/needs.js'
 import { seededRandom } from '../lib/simulated-env.js'
 import { firstSeed } from '../sim/seeds.js'
@@ -19,11 +19,8 @@ function deckOf(third: number): readonly EventName[] {
   return names.map((name) => (isEventName(name) ? name : assert.fail(`there is no event ${name}`)))
 }
 
-/** Declares the test of a third of the events. @param afterwards further tests for the same lab, by name. */
-export function testYear(
-  third: 1 | 2 | 3,
-  afterwards: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {},
-): void {
+/** Declares the test of a third of the events. @param afterwards runs a further test in the same lab. */
+export function testYear(third: 1 | 2 | 3, afterwards: (t: TestContext, lab: Lab) => Promise<unknown>): void {
   const skip = needs('cli', 'current-docker', 'nftables', 'apt', 'registry')
   for (let seed = firstSeed; seed < firstSeed + Number(SKEP_YEAR_SEEDS); seed++) {
     test(`a year in the life, part ${third}, seed ${seed}`, { skip }, async (t) => {
@@ -38,7 +35,7 @@ export function testYear(
         console.log([`seed ${seed} failed after these events:`, ...played, await lab.describe()].join('\n'))
         throw error
       }
-      for (const [name, run] of Object.entries(afterwards)) await t.test(name, () => run(lab))
+      await afterwards(t, lab)
     })
   }
 }

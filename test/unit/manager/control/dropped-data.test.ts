@@ -197,3 +197,24 @@ test('data that the user has given up no longer counts as left behind', async ()
   await fixture.deploy([service('db', volume('new'))], { leaveData: ['shop_db:/data'] })
   assert.deepEqual(unmountedData(fixture.store.view), [])
 })
+
+test(
+  'a deployment that returns to left data is not advised to stay with the new folder',
+  { todo: 'the refusal takes the folder that docker stack deploy has mounted for the data' },
+  async () => {
+    const required = (path: string) => ({
+      ...service('db', bind(path)),
+      Labels: { ...Labels, 'skep.sticky': 'require' },
+    })
+    const fixture = await new DataFixture().run(required('/home/ann/shop/data'))
+    // `docker stack deploy` from another folder updates the service without a check, and its task writes there.
+    await fixture.write((tx) => {
+      for (const { id } of tx.services.list()) tx.update('services', id, { spec: required('/srv/shop/data') })
+      const copy = ensureCopy(tx, { type: 'bind', source: '/srv/shop/data' }, 'node1')
+      tx.update('localVolumes', copy.id, { users: ['shop_db.1'] })
+    })
+    assert.equal(unmountedData(fixture.store.view).length, 1)
+    const refusal = await fixture.deploy([required('/home/ann/shop/data')]).then(() => '', String)
+    assert.doesNotMatch(refusal, /To keep using the data, mount it as before/)
+  },
+)

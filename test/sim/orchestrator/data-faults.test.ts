@@ -1,0 +1,109 @@
+// Known faults of the data rule. In each of them, a service lacks its data, and the status passes.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { findProblems } from '../../../src/manager/problems/index.js'
+import { protectStartLabel } from '../../../src/model/protected-start.js'
+import { TaskState } from '../../../src/model/task-state.js'
+import { inspectPath } from '../../../src/worker/transfer/volumes/data-inspector.js'
+import { composed, database, on, specOf, World } from './data-world.js'
+
+const files = { isLocal: true, exists: true, hasFiles: true }
+const path = '/no-such-disk/data'
+const withPath = { sources: [path], Labels: composed }
+
+function assertStatusFails({ store: { view, clock } }: World): void {
+  const facts = { view, nowMs: clock.nowMs(), unixMs: 0, hasLeader: true, managerStatus: () => undefined }
+  assert.ok(findProblems(facts).open.length > 0, 'the status passes')
+}
+
+/** Lets new tasks report what a real node finds if `path` is on such a file system. */
+async function mount(world: World, type: string): Promise<void> {
+  const { isLocal } = await inspectPath(path, `20 1 8:1 / / rw - ${type} source rw`)
+  world.behaviours.set('app:1', { localMounts: isLocal ? [0] : [] })
+}
+
+test(
+  'a service does not leave its folder on a tmpfs without a word',
+  { todo: 'nodes do not count a folder on a tmpfs as data' },
+  async () => {
+    const world = await World.create()
+    await mount(world, 'tmpfs')
+    const db = await world.deploy('db', withPath)
+    await world.settled(world.setAvailability(world.where(db), 'drain'))
+    assertStatusFails(world)
+  },
+)
+
+test(
+  'the status fails if a task finds a local folder where its share was mounted',
+  { todo: 'nothing records that the path was on a network file system' },
+  async () => {
+    const world = await World.create()
+    await mount(world, 'nfs4')
+    const db = await world.deploy('db', withPath)
+    await mount(world, 'ext4')
+    await world.settled(world.report(world.running(db)[0]?.id ?? '', TaskState.Failed))
+    assertStatusFails(world)
+  },
+)
+
+test(
+  'the status fails if a service without replicas has lost its volume',
+  { todo: 'a node looks at a volume only for a task' },
+  async () => {
+    const { world, db, home } = await database()
+    world.disks.set(`${home} data`, files)
+    await world.scale(db, 0)
+    world.disks.clear()
+    await world.run(3_600_000)
+    assertStatusFails(world)
+  },
+)
+
+test(
+  'the status fails if an update swaps the targets of two volumes',
+  { todo: 'the status compares only which volumes a service mounts' },
+  async () => {
+    const { world, db } = await database({ sources: ['rows', 'logs'] })
+    await world.settled(world.updateService(db, () => specOf('db', { sources: ['logs', 'rows'] })))
+    assertStatusFails(world)
+  },
+)
+
+test(
+  'the status fails after the first start of a database has failed halfway',
+  { todo: 'only the deployment that sees the failure reports it, so a second one exits with 0' },
+  async () => {
+    const world = await World.create()
+    world.behaviours.set('app:1', { startMs: 30_000 })
+    const db = await world.deploy('db', { Labels: { ...composed, [protectStartLabel]: 'true' } })
+    const first = world.live(db)[0] ?? assert.fail()
+    assert.equal(first.status.state, TaskState.Starting)
+    await world.report(first.id, TaskState.Failed)
+    await world.run(120_000)
+    assertStatusFails(world)
+  },
+)
+
+test(
+  'a service that only reads a path follows it after a move by hand',
+  { todo: 'only a constraint from the last deployment keeps a reader with the data' },
+  async () => {
+    const world = await World.create()
+    const db = await world.deploy('db', { ...withPath, task: on('node001') })
+    await world.settled(world.updateService(db, () => specOf('db', { ...withPath, replicas: 0 })))
+    world.disks.set(`node001 ${path}`, files).set(`node002 ${path}`, files)
+    const stamp = { id: 'folder', atMs: 5, hasFiles: true }
+    await world.command((control) =>
+      control.useVolume({ name: path, nodeId: 'node002', from: undefined, stamp }),
+    )
+    await world.scale(db, 1)
+    assert.equal(world.where(db), 'node002')
+    const ContainerSpec = {
+      Image: 'dump',
+      Mounts: [{ Type: 'bind', Source: path, Target: '/in', ReadOnly: true }],
+    }
+    const reader = await world.deploy('backup', { Labels: composed, task: { ContainerSpec } })
+    assert.equal(world.where(reader), 'node002', 'the reader has another copy')
+  },
+)
