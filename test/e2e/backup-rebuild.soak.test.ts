@@ -3,8 +3,6 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { errorText } from '../../src/model/errors.js'
-import { joinTimeoutText } from '../../src/node/membership/refusals.js'
 import { importAppImage } from '../lib/app-images.js'
 import { BackupLab } from '../lib/backup-lab.js'
 import { cachedFile } from '../lib/cache.js'
@@ -51,18 +49,7 @@ test('docs/backups.md brings back a site whose three hosts were destroyed', { sk
     }
   }
   const joinOthers = async () => {
-    for (const number of [2, 3]) {
-      const { docker, skepd } = lab.cluster.node(number)
-      // On a busy machine, the command gives up first. The node then joins in the background.
-      await lab.cluster.join(number, 'manager').catch(async (error: unknown) => {
-        assert.ok(errorText(error).includes(joinTimeoutText), errorText(error))
-        await eventually(
-          'the join',
-          async () => (await docker.ok('info -f {{.Swarm.LocalNodeState}}')) === 'active\n',
-        )
-        t.diagnostic(`node ${number} joined late:\n${skepd.log()}\n${lab.cluster.node(1).skepd.log()}`)
-      })
-    }
+    for (const number of [2, 3]) await lab.cluster.join(number, 'manager')
   }
   const visit = () =>
     eventually(
