@@ -3,7 +3,8 @@ import { DatabaseError, type Database, type SqlOp, type SqlRow, type SqlValue } 
 
 type Awake = Omit<Database, 'copyTo'>
 
-const restAfterMs = 5000
+/** A new thread costs about 0.1 s of CPU time, so the thread outlasts the pauses of a deployment. */
+export const restAfterMs = 30_000
 
 /**
  * A database that stops its worker thread while idle, to save the thread's 10 MB of memory. The next call reopens the

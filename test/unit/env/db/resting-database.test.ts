@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RestingDatabase, type SqlOp } from '../../../../src/env/db/index.js'
+import { restAfterMs } from '../../../../src/env/db/resting-database.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
 
 const op = (sql: string): SqlOp[] => [{ sql, params: [] }]
@@ -26,15 +27,15 @@ async function open() {
   return { env, db, calls, disk }
 }
 
-test('a database stops its thread only after five seconds without calls', async () => {
+test('a database stops its thread only after a long time without calls', async () => {
   const { env, db, calls, disk } = await open()
-  await env.advanceAsync(4000)
+  await env.advanceAsync(restAfterMs - 1000)
   disk.delayMs = 10_000
   const written = db.write(op('slow'))
   await settle()
   await env.advanceAsync(10_000)
   await written
-  await env.advanceAsync(4999)
+  await env.advanceAsync(restAfterMs - 1)
   assert.deepEqual(calls, ['open', 'slow'])
   await env.advanceAsync(1)
   assert.deepEqual(calls, ['open', 'slow', 'close'])
@@ -43,7 +44,7 @@ test('a database stops its thread only after five seconds without calls', async 
 test('calls wait until the former thread has closed the file, and keep their order', async () => {
   const { env, db, calls, disk } = await open()
   disk.delayMs = 100
-  await env.advanceAsync(5000)
+  await env.advanceAsync(restAfterMs)
   const done = Promise.all([db.write(op('first')), db.write(op('second')), db.close()])
   await env.advanceAsync(1000)
   await done
@@ -53,7 +54,7 @@ test('calls wait until the former thread has closed the file, and keep their ord
 
 test('a file that does not open fails the waiting call, and the next call tries again', async () => {
   const { env, db, calls, disk } = await open()
-  await env.advanceAsync(5000)
+  await env.advanceAsync(restAfterMs)
   disk.isBroken = true
   await assert.rejects(db.write(op('lost')), /cannot open/)
   disk.isBroken = false
