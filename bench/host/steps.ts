@@ -128,14 +128,22 @@ async function measureReboot(lab: Lab): Promise<number> {
   const startDaemons = await lab.reboot()
   const startMs = performance.now()
   await startDaemons()
-  await eventually('all containers to run', async () => {
-    const { text } = await lab.host.request('GET', '/containers/json')
-    return (JSON.parse(text) as unknown[]).length >= networks
-  })
-  await eventually('all containers to resolve their service', async () => {
-    const containers = await lab.containers()
-    await Promise.all(containers.map((container) => resolveOwnService(lab.host, container)))
-    return containers.length === networks && (await lab.workloads.countRunning()) === networks
-  })
+  await eventually(
+    'all containers to run',
+    async () => {
+      const { text } = await lab.host.request('GET', '/containers/json')
+      return (JSON.parse(text) as unknown[]).length >= networks
+    },
+    { isTimed: true },
+  )
+  await eventually(
+    'all containers to resolve their service',
+    async () => {
+      const containers = await lab.containers()
+      await Promise.all(containers.map((container) => resolveOwnService(lab.host, container)))
+      return containers.length === networks && (await lab.workloads.countRunning()) === networks
+    },
+    { isTimed: true },
+  )
   return performance.now() - startMs
 }

@@ -1,5 +1,8 @@
 const firstPauseMs = 20
 const maxPauseMs = 250
+/** An attempt that starts programs is slow, and its repetition would take the CPU from the daemons that it waits for. */
+const pausePerAttempt = 2
+const maxPauseAfterSlowAttemptMs = 1500
 
 /**
  * How long tests wait for a condition. It is long because it only detects hangs: machine load must not decide whether a
@@ -10,14 +13,17 @@ export const waitTimeoutMs = 300_000
 /**
  * Retries `attempt` until it returns a value other than undefined or false without throwing, and resolves with that
  * value. After `waitTimeoutMs`, fails with `what` and the last error. The interval grows, to save CPU time.
+ * @param isTimed keeps the pauses short after slow attempts too, for a benchmark.
  */
 export async function eventually<T>(
   what: string,
   attempt: () => T | undefined | false | Promise<T | undefined | false>,
+  { isTimed = false } = {},
 ): Promise<T> {
   const startedMs = performance.now()
   let last: unknown
   for (;;) {
+    const attemptedMs = performance.now()
     try {
       const value = await attempt()
       if (value !== undefined && value !== false) return value
@@ -29,7 +35,11 @@ export async function eventually<T>(
     if (waitedMs > waitTimeoutMs) {
       throw new Error(`waited ${waitTimeoutMs} ms in vain for ${what}`, { cause: last })
     }
-    const pauseMs = Math.min(Math.max(firstPauseMs, waitedMs / 10), maxPauseMs)
+    const pauseMs = Math.max(
+      firstPauseMs,
+      Math.min(waitedMs / 10, maxPauseMs),
+      isTimed ? 0 : Math.min(pausePerAttempt * (performance.now() - attemptedMs), maxPauseAfterSlowAttemptMs),
+    )
     await new Promise((resolve) => setTimeout(resolve, pauseMs))
   }
 }

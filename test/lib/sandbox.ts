@@ -95,7 +95,14 @@ export async function runApart(args: readonly string[], options: ApartOptions): 
 function environment(temporaryFolder: string, kind: 'folder' | 'namespaces'): NodeJS.ProcessEnv {
   // Node.js parses these certificates at each start, which takes longer than the rest of the start.
   const { NODE_EXTRA_CA_CERTS: certificates, ...others } = process.env
-  return { ...others, SKEP_TEST_EXTRA_CA_CERTS: certificates, TMPDIR: temporaryFolder, [marker]: kind }
+  return {
+    ...others,
+    SKEP_TEST_EXTRA_CA_CERTS: certificates,
+    TMPDIR: temporaryFolder,
+    // This saves a fifth of each start of `skep` and skepd. Node.js 20 ignores it.
+    NODE_COMPILE_CACHE: join(temporaryFolder, 'compile-cache'),
+    [marker]: kind,
+  }
 }
 
 function spawnInNamespaces(args: readonly string[], scratch: string, { keep, runtime }: ApartOptions) {
