@@ -115,11 +115,10 @@ test(
       })
     })
 
-    await t.test('after down and up it is the same swarm', async () => {
-      await compose('down')
+    await t.test('a manager in a new container returns to the same swarm', async () => {
+      await compose('rm', '--stop', '--force', 'manager1', 'swarm')
       await up()
-      assert.match(await docker(2373, 'service', 'ls', '--format', '{{.Name}}'), /^web$/m)
-      await compose('down', '--volumes')
+      assert.match(await docker(2371, 'service', 'ls', '--format', '{{.Name}}'), /^web$/m)
     })
   },
 )

@@ -41,8 +41,9 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
 
   /** Returns a host's findings, except those about the disk, which other tests keep busy. */
   const faultsOf = async ({ number }: Host): Promise<readonly Finding[]> => {
-    const { stdout } = await skep(cluster.node(number), ['doctor', '--format', 'json'])
-    const { nodes } = JSON.parse(stdout) as Examination
+    const { nodes } = (
+      await cluster.node(number).skepd.request('GET', '/skep/v1/doctor')
+    ).json() as Examination
     const findings = nodes.flatMap(({ findings }) => findings)
     return findings.filter(
       ({ check, result }) => ['warn', 'fail'].includes(result) && !check.startsWith('disk'),

@@ -32,47 +32,47 @@ async function start(skepd: Skepd, docker: DockerCli): Promise<readonly string[]
 }
 
 describe('a restart of the daemon', () => {
-  for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-    test(
-      `containers keep running after ${signal}, and the next skepd takes them over`,
-      { skip: needs('cli', 'engine') },
-      async (t) => {
-        const dockerd = await Dockerd.start()
-        t.after(() => dockerd.stop())
-        await dockerd.importBusybox()
-        const skepd = await Skepd.start({
-          engine: dockerd.host,
-          wrap: (...command) => dockerd.inside(...command),
-        })
-        const docker = new DockerCli(skepd.host)
-        t.after(async () => {
-          docker.dispose()
-          await skepd.stop()
-        })
-        const before = await start(skepd, docker)
-        const containers = async () => {
-          const reply = await dockerd.request('GET', '/containers/json')
-          return (reply.json() as { Id: string }[]).map(({ Id }) => Id).sort()
-        }
-        const containersBefore = await containers()
-        assert.equal(containersBefore.length, 3)
+  test(
+    'containers keep running after SIGTERM and SIGKILL, and the next skepd takes them over',
+    { skip: needs('cli', 'engine') },
+    async (t) => {
+      const dockerd = await Dockerd.start()
+      t.after(() => dockerd.stop())
+      await dockerd.importBusybox()
+      const skepd = await Skepd.start({
+        engine: dockerd.host,
+        wrap: (...command) => dockerd.inside(...command),
+      })
+      const docker = new DockerCli(skepd.host)
+      t.after(async () => {
+        docker.dispose()
+        await skepd.stop()
+      })
+      const before = await start(skepd, docker)
+      const containers = async () => {
+        const reply = await dockerd.request('GET', '/containers/json')
+        return (reply.json() as { Id: string }[]).map(({ Id }) => Id).sort()
+      }
+      const containersBefore = await containers()
+      assert.equal(containersBefore.length, 3)
 
+      for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
         await skepd.restart(signal)
         assert.deepEqual(await containers(), containersBefore)
         await eventually('the node to be back', async () =>
           / Ready +Active +Leader/.test(await docker.ok('node ls')),
         )
         assert.deepEqual(await running(skepd), before)
+      }
 
-        // The daemon also watches the containers that it adopted, so it replaces one that ends.
-        await dockerd.request('POST', `/containers/${containersBefore[0]}/kill`)
-        await eventually('a replacement', async () => {
-          const now = await running(skepd)
-          return now.length === 3 && now.filter((task) => !before.includes(task)).length === 1
-        })
-      },
-    )
-  }
+      // The daemon also watches the containers that it adopted, so it replaces one that ends.
+      await dockerd.request('POST', `/containers/${containersBefore[0]}/kill`)
+      await eventually('a replacement', async () => {
+        const now = await running(skepd)
+        return now.length === 3 && now.filter((task) => !before.includes(task)).length === 1
+      })
+    },
+  )
 
   test('skepd refuses a data root that is in use, and exits with 0 when it is stopped', async (t) => {
     const skepd = await Skepd.start()
