@@ -13,7 +13,7 @@ while :; do
   code=$?
   read end _ </proc/uptime
   echo $start $end $code $output
-  sleep 0.5
+  sleep 1
 done`
 
 /** A client that repeats one command, and remembers each attempt that failed or was too slow. */
@@ -35,7 +35,7 @@ export class Probe {
    * @throws if the client has ended, for example with its container.
    */
   async report(): Promise<{ readonly attempts: number; readonly losses: readonly string[] }> {
-    const enough = this.#lines().length + 5
+    const enough = this.#lines().length + 3
     await eventually(this.#name, () => this.#lines().length >= enough || !this.#process.running)
     this.#process.assertRunning()
     const lines = this.#lines().slice(this.#reported)

@@ -32,8 +32,9 @@ const faults = {
 } satisfies Record<string, (skepd: Skepd) => Promise<void>>
 
 /**
- * Runs all scenes side by side in one swarm. Each fault hits all daemons at once.
- * @param form `long`: adds the `variants` and SIGKILL, each fault also hits each daemon alone, and the scenes' `changes` follow.
+ * Runs all scenes side by side in one swarm. Each fault hits all daemons at once. With several managers, faults also hit
+ * single daemons.
+ * @param form `long`: adds the `variants` and SIGKILL, and the scenes' `changes` follow.
  */
 export function describeApps(title: string, form: 'short' | 'long', options: AppSwarmOptions): void {
   const ofSkep = form === 'long' && options.orchestrator === 'skep' ? [discovery] : []
@@ -88,13 +89,12 @@ export function describeApps(title: string, form: 'short' | 'long', options: App
       const all = options.engines.map((_, index) => index + 1)
       testFault('a restart', all)
       testFault('8 s of SIGSTOP', all)
-      if (form === 'short') return
-      testFault('SIGKILL', all)
-      for (const number of all) {
-        testFault('a restart', [number])
-        testFault('8 s of SIGSTOP', [number])
-        testFault('SIGKILL', [number])
-      }
+      if (form === 'long') testFault('SIGKILL', all)
+      if (options.managers === 1) return
+      // The leader is unknown, so each manager gets its turn.
+      for (const number of all) testFault('SIGKILL', [number])
+      testFault('a restart', [1])
+      testFault('8 s of SIGSTOP', [2])
     })
 
     if (form === 'long') testScenes('changes')

@@ -1,45 +1,15 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { before, describe, test } from 'node:test'
+import { describe, test } from 'node:test'
 import { dockerVersions, type DockerVersion } from '../lib/docker-versions.js'
-import { needs } from '../lib/needs.js'
-import { isSoak } from '../sim/seeds.js'
 import { acceptedFrom, acceptedAs, acceptedDifferences } from './accepted-differences.js'
-import { compareRuns, formatDifference, type Difference } from './compare.js'
+import { compareWithRecordings } from './compare-recordings.js'
 import { readRecording } from './recording.js'
-import { runScript } from './runner.js'
 import { script } from './steps/index.js'
-import { openSimulated, openSkepd, type OpenTarget } from './targets.js'
-
-/** Compares skepd's responses with each dockerd's recorded responses to the same requests. */
-function compareWith(open: () => Promise<OpenTarget>): ReadonlyMap<DockerVersion, readonly Difference[]> {
-  const differences = new Map<DockerVersion, readonly Difference[]>()
-  before(async () => {
-    const skepd = await open()
-    try {
-      const exchanges = await runScript(skepd, script)
-      for (const version of dockerVersions)
-        differences.set(version, compareRuns(readRecording(version).exchanges, exchanges))
-    } finally {
-      await skepd.stop()
-    }
-  })
-  for (const version of dockerVersions) {
-    const accepted = acceptedFrom(version)
-    for (const { name } of script) {
-      test(`${name}: as ${version}`, () => {
-        const unexpected = differences
-          .get(version)
-          ?.filter((each) => each.step === name && acceptedAs(each, accepted) === undefined)
-        assert.equal(unexpected?.map(formatDifference).join('\n'), '')
-      })
-    }
-  }
-  return differences
-}
+import { openSimulated } from './targets.js'
 
 describe('skepd on the simulated engine responds as dockerd did', () => {
-  const differences = compareWith(openSimulated)
+  const differences = compareWithRecordings(openSimulated)
 
   for (const version of dockerVersions) {
     test(`every accepted difference from dockerd ${version} occurs`, () => {
@@ -52,13 +22,6 @@ describe('skepd on the simulated engine responds as dockerd did', () => {
     })
   }
 })
-
-// In the short form, `scenarios.test.ts` compares skepd on a real engine with a live dockerd.
-if (isSoak) {
-  describe('skepd on a real engine responds as dockerd did', { skip: needs('engine') }, () => {
-    compareWith(openSkepd)
-  })
-}
 
 for (const version of dockerVersions) {
   test(`the recording of dockerd ${version} covers the script`, () => {

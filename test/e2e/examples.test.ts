@@ -1,13 +1,7 @@
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { test, type TestContext } from 'node:test'
-import { promisify } from 'node:util'
+import { test } from 'node:test'
 import type { SwarmState } from '../../src/routes/schema/types.js'
 import type { Usage } from '../../src/routes/schema/usage.js'
-import { BackupLab } from '../lib/backup-lab.js'
 import { TestCluster } from '../lib/cluster.js'
 import { Dockerd } from '../lib/dockerd.js'
 import { DocumentedProxy } from '../lib/documented-proxy.js'
@@ -16,20 +10,8 @@ import { needs } from '../lib/needs.js'
 import { Registry } from '../lib/registry.js'
 import { Skepd } from '../lib/skepd.js'
 import { skep } from '../lib/skep-cli.js'
-import { isSoak } from '../sim/seeds.js'
 import { startWebhook } from '../lib/webhook.js'
-
-interface Operation {
-  readonly operationId: string
-  readonly 'x-codeSamples'?: readonly { readonly source: string }[]
-  readonly responses: Readonly<Record<string, { readonly content?: Readonly<Record<string, Media>> }>>
-}
-
-interface Media {
-  readonly example?: unknown
-}
-
-const words = (text: string): readonly string[] => text.trim().split(/\s+/)
+import { backupSession, operationsOf, play, terminal, words, type Replaced, type Run } from './examples.js'
 
 /** All swarm operations, ordered so that the objects that each example names already exist. */
 const session = words(`
@@ -61,79 +43,6 @@ const engineSession = words(`
   ImageTag ImagePush ImageDelete ImageBuild ImageGet ImageLoad
   ContainerPrune ImagePrune VolumePrune
 `)
-
-/** The operations that need restic, in the order in which they run. */
-const backupSession = words(`
-  BackupTargetSet BackupImageSet
-  BackupRun BackupList BackupSnapshotList BackupRestoreVolumes BackupRestoreSwarm BackupTargetDelete
-`)
-
-async function operationsOf(skepd: Skepd): Promise<ReadonlyMap<string, Operation>> {
-  const document = (await skepd.request('GET', '/openapi.json')).json() as {
-    readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>
-  }
-  const operations = Object.values(document.paths).flatMap((methods) => Object.values(methods))
-  return new Map(operations.map((operation) => [operation.operationId, operation]))
-}
-
-type Run = (
-  api: { readonly socketPath: string },
-  operationId: string,
-  ...replaced: readonly Replaced[]
-) => Promise<string>
-type Replaced = readonly [example: string | RegExp, here: string]
-
-/** Runs the examples' curl commands in a shell, as if a user had pasted them. */
-async function terminal(t: TestContext, operations: ReadonlyMap<string, Operation>): Promise<Run> {
-  const cwd = mkdtempSync(join(tmpdir(), 'skep-examples-'))
-  t.after(() => rmSync(cwd, { recursive: true }))
-  return async ({ socketPath }, operationId, ...replaced) => {
-    const [sample] = operations.get(operationId)?.['x-codeSamples'] ?? []
-    assert.ok(sample, `${operationId} has no example`)
-    const source = replaced.reduce((text, [example, here]) => text.replace(example, here), sample.source)
-    const curl = `command curl --unix-socket ${socketPath} --silent --show-error --fail-with-body`
-    const script = `set -e\ncurl() { ${curl} "$@"; }\n${source}`
-    return (await promisify(execFile)('bash', ['-c', script], { cwd })).stdout
-  }
-}
-
-/** Returns the fields of an example that the response lacks. In a list, only the first item is compared. */
-function missing(example: unknown, response: unknown, path = ''): readonly string[] {
-  if (response === null) return []
-  if (typeof example !== typeof response) return [path]
-  if (Array.isArray(example) && Array.isArray(response)) {
-    return example.length * response.length === 0 ? [] : missing(example[0], response[0], `${path}[]`)
-  }
-  if (typeof example !== 'object' || example === null) return []
-  return Object.entries(example).flatMap(([name, value]) =>
-    missing(value, (response as Readonly<Record<string, unknown>>)[name], `${path}.${name}`),
-  )
-}
-
-/** Returns the operation's example JSON response, if it has one. */
-function exampleResponse(operation: Operation | undefined): unknown {
-  const [, success] =
-    Object.entries(operation?.responses ?? {}).find(([status]) => status.startsWith('2')) ?? []
-  return Object.values(success?.content ?? {})[0]?.example
-}
-
-/** Runs the examples. Returns, by operation, the fields that an example shows but the response lacks. */
-async function play(
-  operations: ReadonlyMap<string, Operation>,
-  ids: readonly string[],
-  run: (id: string) => Promise<string>,
-): Promise<Readonly<Record<string, readonly string[]>>> {
-  const promisedTooMuch: Record<string, readonly string[]> = {}
-  for (const id of ids) {
-    const response = await run(id)
-    const example = exampleResponse(operations.get(id))
-    if (typeof example !== 'object') continue
-    const [firstLine = ''] = response.split('\n')
-    const paths = missing(example, JSON.parse(firstLine))
-    if (paths.length > 0) promisedTooMuch[id] = paths
-  }
-  return promisedTooMuch
-}
 
 test('the examples of the API work when they are pasted into a shell in their order', async (t) => {
   const cluster = await TestCluster.start(2)
@@ -261,30 +170,6 @@ test('the examples that need real containers work', { skip: needs('engine', 'reg
     // A failed pull, push or build also has status 200.
     assert.doesNotMatch(response, /errorDetail/, id)
     return response
-  })
-  assert.deepEqual(promisedTooMuch, {})
-})
-
-const skipBackups = isSoak ? needs('cli', 'engine', 'nftables', 'conda') : 'only in the long form'
-test('the examples of backups work', { skip: skipBackups }, async (t) => {
-  const lab = new BackupLab()
-  t.after(() => lab.stop())
-  await lab.boot([{ engine: 'docker' }])
-  await lab.cluster.init()
-  const { skepd } = lab.cluster.node(1)
-  const labels = '-l skep.backup=@daily -l skep.backup.mode=live'
-  await lab.run(
-    `docker service create -q --name db ${labels} --stop-signal KILL --mount src=db_data,dst=/d whoami`,
-  )
-  const operations = await operationsOf(skepd)
-  const run = await terminal(t, operations)
-  const isIdle = async (name: string) => (await lab.state(name)).activity === 'idle'
-  const promisedTooMuch = await play(operations, backupSession, async (id) => {
-    if (id === 'BackupList')
-      await eventually('the backups', async () => (await isIdle('db.1')) && isIdle('(swarm)'))
-    if (id === 'BackupRun') await eventually('the first backup', () => isIdle('(swarm)'))
-    if (id === 'BackupRestoreSwarm') await lab.run('docker swarm leave --force')
-    return run(skepd, id, ['/mnt/backups', lab.bucket.folder])
   })
   assert.deepEqual(promisedTooMuch, {})
 })

@@ -72,10 +72,9 @@ export class NetworkBed {
 
   /** Waits for a running container of the service on `host`, and returns its short ID. */
   taskOf(service: string, host: Host): Promise<string> {
-    return eventually(`a task of ${service} on ${host.name}`, async () => {
-      const ids = await this.at(host).ok(`ps -q --filter label=com.docker.swarm.service.name=${service}`)
-      return ids.trim().split('\n')[0] || undefined
-    })
+    return eventually(`a task of ${service} on ${host.name}`, async () =>
+      (await host.containersOf(service))[0]?.slice(0, 12),
+    )
   }
 
   /** Returns a client in a container's network namespace. Repeated calls return the same client. */
@@ -97,8 +96,8 @@ export class NetworkBed {
   /** Runs `nslookup` in a container, and returns the results for each name or address. */
   async lookUp(container: string, host: Host, names: readonly string[]): Promise<readonly string[][]> {
     const script = 'for name; do nslookup "$name" 2>&1; echo end; done'
-    const { stdout } = await this.at(host).run(['exec', container, 'sh', '-c', script, 'sh', ...names])
-    return stdout.split(/^end$/m).slice(0, names.length).map(recordsIn)
+    const output = await host.shellIn(container, script, ...names)
+    return output.split(/^end$/m).slice(0, names.length).map(recordsIn)
   }
 
   /**

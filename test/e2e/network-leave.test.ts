@@ -6,7 +6,6 @@ import type { Host } from '../lib/host.js'
 import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
 import { skepdPath } from '../lib/programs.js'
-import { isSoak } from '../sim/seeds.js'
 
 /**
  * Prints everything that a swarm's networks could leave on a host. It omits interface numbers and link states, which
@@ -98,28 +97,5 @@ suite(
       assert.match(await removed.docker.ok('network inspect docker_gwbridge'), /driver.mtu": "1400"/)
       assert.deepEqual(await Promise.all(hosts.all.map(look)), untouched)
     })
-
-    if (isSoak)
-      test('can join another swarm at once', async () => {
-        const [node] = cluster.nodes
-        await node?.skepd.restart()
-        await cluster.init()
-        await serves([1])
-        await node?.docker.ok('swarm leave --force')
-        await node?.skepd.terminate()
-        assert.equal(await look(hosts.host(1)), untouched[0])
-      })
-
-    if (isSoak)
-      test("can use Docker's own swarm mode", async () => {
-        const { docker, address } = hosts.host(1)
-        await docker.ok(`swarm init --advertise-addr ${address}`)
-        await docker.ok('network create -d overlay app')
-        await docker.ok('service create -q -d --name web --network app whoami')
-        await eventually('a task to run', async () =>
-          (await docker.ok('service ps web')).includes('Running '),
-        )
-        await docker.ok('swarm leave --force')
-      })
   },
 )

@@ -87,8 +87,7 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
     const get = async <T>(path: string) => JSON.parse((await api().request('GET', path)).text) as T
     const inspect = (name = 'box') => get<Container>(`/containers/${name}/json`)
     const endpoint = async (name = 'box') => (await inspect(name)).NetworkSettings.Networks['web']
-    const observe = async (script: string) =>
-      (await manager.run(['exec', observer, 'sh', '-c', script])).stdout
+    const observe = (script: string) => hosts.host(1).shellIn(observer, `${script}; true`)
     const lookUp = async (name: string) =>
       (await observe(`nslookup -type=a ${name}`)).match(/10\.44\.\S+/g) ?? []
     const vanishes = (name: string) =>

@@ -244,8 +244,8 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     },
   )
 
-  // `unit/routes/users` tests the expiry, with a simulated clock.
-  await t.test('the streams of a removed user end within two seconds on every manager', async () => {
+  // `unit/routes/users` tests how soon streams end, with a simulated clock.
+  await t.test('the streams of a removed user end on every manager', async () => {
     const paths = ['/services/shop_web/logs?stdout=1&follow=1', '/events', '/skep/v1/watch']
     const streams = await Promise.all(ports.flatMap((to) => paths.map((path) => openAs(ci, to, 'GET', path))))
     for (const { statusCode } of streams) assert.equal(statusCode, 200)
@@ -258,7 +258,6 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     await Promise.all(ends)
     const delayMs = Math.round(performance.now() - removalMs)
     t.diagnostic(`the last stream ended ${delayMs} ms after the removal`)
-    assert.ok(delayMs < 2000)
     assert.equal((await viaFollower('GET', '/services')).status, 401)
   })
 })

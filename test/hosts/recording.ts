@@ -1,14 +1,14 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { needs } from '../lib/needs.js'
 import type { Results } from './bed.js'
-import { profileNames, type ProfileName } from './profiles.js'
+import type { ProfileName } from './profiles.js'
 
 export const skip = needs('cli', 'current-docker', 'wireguard', 'apt')
 
-/** Returns the profiles that `SKEP_TEST_HOSTS` names. Without it: all in the long form, and one in the short form. */
-export function chosenProfiles(isLong: boolean): readonly ProfileName[] {
+/** Returns those of the profiles that `SKEP_TEST_HOSTS` names, or all of them. */
+export function chosenProfiles(names: readonly ProfileName[]): readonly ProfileName[] {
   const named = process.env['SKEP_TEST_HOSTS']?.split(',')
-  return profileNames.filter((name) => named?.includes(name) ?? (isLong || name === 'ufw-docker'))
+  return names.filter((name) => named?.includes(name) ?? true)
 }
 
 /** Docker's results. Each profile lists only those that differ from `plain`. */

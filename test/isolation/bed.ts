@@ -172,13 +172,10 @@ export class IsolationBed {
 
   async #task(service: string, hostNumber = 1): Promise<Place> {
     const host = this.hosts.host(hostNumber)
-    const filters = encodeURIComponent(
-      JSON.stringify({ label: [`com.docker.swarm.service.name=${service}`] }),
+    const id = await eventually(
+      `a task of ${service} on ${host.name}`,
+      async () => (await host.containersOf(service))[0],
     )
-    const id = await eventually(`a task of ${service} on ${host.name}`, async () => {
-      const { text } = await host.request('GET', `/containers/json?filters=${filters}`)
-      return (JSON.parse(text) as { Id: string }[])[0]?.Id
-    })
     return Place.inContainer(host, id)
   }
 

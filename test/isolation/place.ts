@@ -41,10 +41,8 @@ export class Place {
   }
 
   static async inContainer(host: Host, container: string): Promise<Place> {
-    const { State } = JSON.parse((await host.request('GET', `/containers/${container}/json`)).text) as {
-      State: { Pid: number }
-    }
-    return new Place((...line) => host.wrap('nsenter', '--target', String(State.Pid), '--net', ...line))
+    const pid = await host.pidOf(container)
+    return new Place((...line) => host.wrap('nsenter', '--target', pid, '--net', ...line))
   }
 
   /** Starts recording the probes that arrive. The listener exits when its machine stops. */

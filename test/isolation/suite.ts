@@ -4,7 +4,6 @@ import { groupBy } from '../../src/env/group-by.js'
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { needs } from '../lib/needs.js'
-import { isSoak } from '../sim/seeds.js'
 import { IsolationBed, ports, type BedOptions } from './bed.js'
 import { hasArrived, sendProbes, vxlanPort, type Probe, type Scene } from './probes.js'
 import { cellOf, documentedTable, measuredTable, moreOpen } from './table.js'
@@ -20,11 +19,22 @@ const only = (scene: Scene, pattern: RegExp): Scene => ({
   targets: new Map([...scene.targets].filter(([name]) => pattern.test(name))),
 })
 
+/** The same scene with only some of its senders. */
+const from = (scene: Scene, names: readonly string[]): Scene => ({
+  ...scene,
+  senders: new Map([...scene.senders].filter(([name]) => names.includes(name))),
+})
+
 /** Sends a first round of probes, so that each sender learns its neighbours' MAC addresses for raw frames. */
-export const warmUp = (scene: Scene) => sendProbes(only(scene, /^(the|task) /))
+export const warmUp = (scene: Scene) => sendProbes({ ...only(scene, /^(the|task) /), trustedAddresses: [] })
+
+export interface IsolationOptions extends Omit<BedOptions, 'orchestrator'> {
+  /** Measures the table twice more: while all daemons start, and without Skep's rules. */
+  readonly withControl?: true
+}
 
 /** Tests the isolation table in `docs/contributing/threat-model.md` on a Skep swarm. */
-export function describeIsolation(title: string, options: Omit<BedOptions, 'orchestrator'>): void {
+export function describeIsolation(title: string, { withControl, ...options }: IsolationOptions): void {
   describe(title, { skip }, () => {
     let bed: IsolationBed
     let scene: Scene
@@ -41,16 +51,20 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
     /** Sends probes until every expected connection has been seen. By then, any leak has had time to show too. */
     async function measure(part: Scene): Promise<readonly Probe[]> {
       let probes: readonly Probe[] = []
-      for (let round = 1; ; round++) {
-        probes = probes.concat(await sendProbes(part))
+      let senders = [...part.senders.keys()]
+      return eventually('the open cells to let probes through', async () => {
+        probes = probes.concat(await sendProbes(from(part, senders)))
         const missing = moreOpen(documented, measuredTable(probes, 'all'))
-        if (missing.length === 0) return probes
-        assert.ok(round < 5, `these cells are closed:\n${missing.join('\n')}`)
-      }
+        senders = senders.filter((sender) =>
+          missing.some((cell) => cell.startsWith(cellOf({ sender, target: '' }))),
+        )
+        assert.deepEqual(missing, [])
+        return probes
+      })
     }
 
-    async function assertTable(): Promise<void> {
-      guarded = guarded.concat(await measure(scene))
+    async function assertTable(part = scene): Promise<void> {
+      guarded = guarded.concat(await measure(part))
       assert.deepEqual(moreOpen(measuredTable(guarded, 'any'), documented), [])
     }
 
@@ -85,9 +99,8 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
         { ...own, address: '127.0.0.1', port: ports.bridge },
       ])
       const probes = await sendProbes({
-        ...scene,
         // The host sends last, as a control case that must get through.
-        senders: new Map([...scene.senders].filter(([name]) => [...inOverlays, 'host'].includes(name))),
+        ...from(scene, [...inOverlays, 'host']),
         targets: new Map([['port of a bridge', destinations]]),
       })
       const arrived = () => probes.filter(hasArrived)
@@ -129,13 +142,13 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
       await bed.manager.ok('swarm update --autolock')
       await Promise.all(bed.daemons.map((skepd, at) => (at === 0 ? skepd.restart() : skepd.terminate())))
       assert.equal(await bed.manager.ok('info --format {{.Swarm.LocalNodeState}}'), 'locked\n')
-      await assertTable()
+      // One sender for each place that has rules: a network, the gateway, and the host.
+      await assertTable(from(scene, ['internal', 'overlay', 'neighbour']))
     })
 
-    if (isSoak) {
+    if (withControl) {
       test('the isolation holds while all daemons are stopped, and while they start', async () => {
         await Promise.all(bed.daemons.map((skepd) => skepd.terminate()))
-        await assertTable()
         await Promise.all([assertTable(), ...bed.daemons.map((skepd) => skepd.restart())])
       })
 

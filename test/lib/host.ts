@@ -121,9 +121,30 @@ export class Host implements Site {
     return this.#booted.load(address, port, protocol)
   }
 
+  /** Returns the ID of a container's first process, as the host sees it. @throws unless the container runs. */
+  async pidOf(container: string): Promise<string> {
+    const { text } = await this.request('GET', `/containers/${container}/json`)
+    const { State } = JSON.parse(text) as { readonly State?: { readonly Pid: number } }
+    if (State === undefined || State.Pid === 0) throw new Error(`${container} does not run on ${this.name}`)
+    return String(State.Pid)
+  }
+
+  /** Lists the IDs of the running containers of a service. */
+  async containersOf(service: string): Promise<readonly string[]> {
+    const filters = JSON.stringify({ label: [`com.docker.swarm.service.name=${service}`] })
+    const { text } = await this.request('GET', `/containers/json?filters=${encodeURIComponent(filters)}`)
+    return (JSON.parse(text) as readonly { readonly Id: string }[]).map(({ Id }) => Id)
+  }
+
+  /** Runs a script with a container's files and network, at a fraction of the cost of `docker exec`. */
+  async shellIn(container: string, script: string, ...args: readonly string[]): Promise<string> {
+    const enter = ['--target', await this.pidOf(container), '--net', '--mount']
+    return this.exec('nsenter', ...enter, '/bin/sh', '-c', script, 'sh', ...args)
+  }
+
   /** Starts a client in a container's network namespace. Stop it before that namespace must be removed. */
   async clientIn(container: string): Promise<TrafficClient> {
-    const pid = (await this.docker.ok(`inspect --format {{.State.Pid}} ${container}`)).trim()
+    const pid = await this.pidOf(container)
     return new TrafficClient((command, ...args) =>
       this.wrap('nsenter', '--target', pid, '--net', command, ...args),
     )

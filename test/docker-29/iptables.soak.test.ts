@@ -1,3 +1,0 @@
-import { describeDocker29 } from './suites.js'
-
-await describeDocker29('iptables')

@@ -1,0 +1,4 @@
+import { testNames } from './dns.js'
+
+testNames('docker')
+testNames('docker-current', 'docker')

@@ -1,0 +1,3 @@
+import { describeStandalone } from './standalone.js'
+
+describeStandalone({ orchestrator: 'skep', engine: 'podman', role: 'worker' })

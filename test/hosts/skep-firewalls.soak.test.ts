@@ -1,0 +1,3 @@
+import { describeHosts } from './suite.js'
+
+describeHosts(['ufw', 'firewalld', 'nftables', 'iptables-legacy'])
