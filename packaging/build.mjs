@@ -2,7 +2,7 @@
 // target `folder` writes the installed files, for inspection or tests.
 //   --out DIR        the output folder (default build/packages)
 //   --version V      overrides the version in package.json
-//   --running-node   bundles the running Node.js instead of the one in node.json, which is faster for tests
+//   --running-node   bundles the running Node.js instead of the one in node.json, and compresses less. Both speed up tests
 //   --require-signed fails if the Node.js in node.json cannot be checked against its signed checksums
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -51,6 +51,7 @@ const date = new Date(Number(env.SOURCE_DATE_EPOCH) * 1000).toISOString().slice(
 const requireSigned = values['require-signed']
 if (requireSigned && values['running-node']) throw new Error('--require-signed cannot check --running-node')
 const runtime = values['running-node'] ? runningNode() : pinnedNode(arch, { requireSigned })
+const zstdLevel = values['running-node'] ? 1 : 9
 const folder = mkdtempSync(join(tmpdir(), 'skep-package-'))
 try {
   const { tarball } = npmPack('.', folder)
@@ -58,7 +59,7 @@ try {
   makeTree(root, { version, date, tarball, runtime })
   execFileSync('find', [root, '-exec', 'touch', '-h', '-d', `@${env.SOURCE_DATE_EPOCH}`, '{}', '+'])
   for (const name of chosen) {
-    console.log(builders[name]({ root, out, version, architecture }))
+    console.log(builders[name]({ root, out, version, architecture, zstdLevel }))
   }
 } finally {
   rmSync(folder, { recursive: true })

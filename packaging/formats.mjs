@@ -1,7 +1,7 @@
 // One function for each package format. Each returns the path of the package that it built.
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 
 const summary = 'Swarm mode for any container engine'
 const description = `Skep runs beside the engine of a host (Docker or Podman) and serves the Docker
@@ -19,12 +19,24 @@ export const architectures = {
  * @property {string} out absolute path of the folder for the packages
  * @property {string} version as in package.json
  * @property {{ debian: string, rpm: string }} architecture
+ * @property {number} zstdLevel
  */
+
+/**
+ * Returns the file name of each format's package.
+ * @param {Release['version']} version
+ * @param {Release['architecture']} architecture
+ */
+export const packageNames = (version, { debian, rpm }) => ({
+  deb: `skep_${packageVersion(version)}_${debian}.deb`,
+  rpm: `skep-${packageVersion(version)}-1.${rpm}.rpm`,
+  tar: `skep-${version}-linux-${debian}.tar.gz`,
+})
 
 /** A folder that works anywhere. @param {Release} release */
 export function buildTar({ root, out, version, architecture }) {
-  const name = `skep-${version}-linux-${architecture.debian}`
-  const path = join(out, `${name}.tar.gz`)
+  const path = join(out, packageNames(version, architecture).tar)
+  const name = basename(path, '.tar.gz')
   const owner = ['--owner=0', '--group=0', '--numeric-owner']
   const names = ['--sort=name', `--transform=flags=r;s,^,${name}/,`]
   const content = ['-C', join(root, 'usr'), 'bin', 'lib', 'libexec', 'share', '-C', '..', 'etc']
@@ -33,14 +45,13 @@ export function buildTar({ root, out, version, architecture }) {
 }
 
 /** @param {Release} release */
-export function buildDeb({ root, out, version, architecture }) {
-  const ownVersion = packageVersion(version)
+export function buildDeb({ root, out, version, architecture, zstdLevel }) {
   const kib = shell('du --summarize --apparent-size --block-size=1024 . | cut -f1', root)
   const control = join(root, 'DEBIAN')
   mkdirSync(control)
   const fields = {
     Package: 'skep',
-    Version: ownVersion,
+    Version: packageVersion(version),
     Architecture: architecture.debian,
     Maintainer: 'The Skep authors',
     'Installed-Size': kib,
@@ -60,8 +71,8 @@ export function buildDeb({ root, out, version, architecture }) {
   )
   for (const script of ['postinst', 'prerm', 'postrm'])
     cpSync(`packaging/deb/${script}`, join(control, script))
-  const path = join(out, `skep_${ownVersion}_${architecture.debian}.deb`)
-  const options = ['--root-owner-group', '-Zzstd', '-z9']
+  const path = join(out, packageNames(version, architecture).deb)
+  const options = ['--root-owner-group', '-Zzstd', `-z${zstdLevel}`]
   execFileSync('dpkg-deb', [...options, '--build', root, path], { stdio: ['ignore', 'ignore', 'inherit'] })
   rmSync(control, { recursive: true })
   return path
@@ -87,22 +98,24 @@ function libraryPackages(root) {
 }
 
 /** @param {Release} release */
-export function buildRpm({ root, out, version, architecture }) {
+export function buildRpm({ root, out, version, architecture, zstdLevel }) {
+  const name = packageNames(version, architecture).rpm
   const macros = {
     _topdir: `${root}-rpm`,
     _rpmdir: out,
-    _rpmfilename: '%{NAME}-%{VERSION}-%{RELEASE}.%{ARCH}.rpm',
+    _rpmfilename: name,
+    _binary_payload: `w${zstdLevel}.zstdio`,
     own_version: packageVersion(version),
     own_summary: summary,
     own_description: description,
     tree: root,
   }
-  const defines = Object.entries(macros).flatMap(([name, value]) => ['--define', `${name} ${value}`])
+  const defines = Object.entries(macros).flatMap((macro) => ['--define', macro.join(' ')])
   const target = ['--target', `${architecture.rpm}-linux`]
   execFileSync('rpmbuild', ['-bb', '--quiet', ...target, ...defines, 'packaging/skep.spec'], {
     stdio: ['ignore', 'ignore', 'inherit'],
   })
-  return join(out, `skep-${macros.own_version}-1.${architecture.rpm}.rpm`)
+  return join(out, name)
 }
 
 /** In both formats, `1.0.0~rc.1` comes before `1.0.0`. @param {string} version */

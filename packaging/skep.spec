@@ -18,7 +18,6 @@ Suggests: wireguard-tools
 %global __requires_exclude_from ^.*\\.js$
 %global __provides_exclude_from ^.*$
 
-%global _binary_payload w9.zstdio
 %global _buildhost localhost
 %global use_source_date_epoch_as_buildtime 1
 %global clamp_mtime_to_source_date_epoch 1

@@ -8,14 +8,13 @@ import { importArchive, importBusybox } from '../lib/busybox.js'
 import { Debian } from '../lib/debian.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
-import { online } from '../lib/sandbox.js'
 import { socketClient } from '../lib/socket-client.js'
 import { whoamiArchive } from '../lib/whoami.js'
 
 /** Paths that may remain after removal: Skep's data, home folders, and the records of apt, dpkg and systemd. */
 const mayStay = /^\/(var\/lib\/skep|home|var\/(cache|log|lib\/(apt|dpkg|systemd)))\//
 
-suite('the Debian package', { skip: needs('debian', 'packages') }, () => {
+suite('the Debian package', { skip: needs('debian') }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-packages-'))
   let debian: Debian
   let filesBefore: readonly string[]
@@ -35,11 +34,11 @@ suite('the Debian package', { skip: needs('debian', 'packages') }, () => {
   })
 
   const build = (version: string) => {
-    const args = ['packaging/build.mjs', '--out', folder, '--version', version, 'deb']
-    const path = execFileSync(...online(process.execPath, ...args), { encoding: 'utf8' }).trim()
-    copyFileSync(path, debian.path('root/skep.deb'))
+    const args = ['packaging/build.mjs', '--running-node', '--out', folder, '--version', version, 'deb']
+    const path = execFileSync(process.execPath, args, { encoding: 'utf8' }).trim()
+    copyFileSync(path, debian.path('home/skep.deb'))
   }
-  const install = () => debian.run('apt-get install --yes /root/skep.deb; rm /root/skep.deb')
+  const install = () => debian.run('apt-get install --yes --reinstall /home/skep.deb')
   const asAdmin = (script: string) => debian.run(`su --login admin <<'END'\nset -e\n${script}\nEND`)
   const files = async () => (await debian.run('find / -xdev -not -type d')).trim().split('\n')
   const containers = () =>
@@ -160,10 +159,12 @@ printf '[Socket]\\nExecStartPre=false\\n' >/run/systemd/system/skepd.socket.d/fa
   test('an upgrade keeps the socket file and the containers', async () => {
     await debian.run(`echo '{ "group": "skep" }' >/etc/skep/skepd.json`)
     const state = async () => [await debian.run('stat -c %i:%z /run/docker.sock'), await containers()]
-    const before = await state()
-    build('1.2.0')
+    const invocation = () => debian.run('systemctl show -P InvocationID skepd')
+    const [before, oldInvocation] = [await state(), await invocation()]
+    // dpkg runs the same scripts for the same version as for a newer one.
     await install()
-    assert.match(await debian.run('docker version'), /Skep 1\.2\.0/)
+    assert.notEqual(await invocation(), oldInvocation)
+    assert.match(await debian.run('docker version'), /Skep/)
     assert.deepEqual(await state(), before)
   })
 

@@ -5,17 +5,33 @@ import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } fro
 import { tmpdir, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
+import { proxySpec } from '../../src/cli/http/proxy-service.js'
+import { importAppImage } from '../lib/app-images.js'
 import { Bucket } from '../lib/bucket.js'
+import { copyPrograms, copySource } from '../lib/copy-source.js'
 import { Debian } from '../lib/debian.js'
 import { waitTimeoutMs } from '../lib/eventually.js'
 import type { Machine } from '../lib/machine.js'
+import { needs } from '../lib/needs.js'
+import { commandsIn, type PageCommand } from '../lib/page-commands.js'
 import { Pebble } from '../lib/pebble.js'
 import { removeFolder } from '../lib/remove-folder.js'
 import { Switch } from '../lib/switch.js'
 
+export const skip = needs('cli', 'debian', 'ssh', 'apt', 'conda', 'go', 'dnsmasq')
+
+const page = 'docs/tutorial.md'
 const sshSettings = 'StrictHostKeyChecking accept-new\nLogLevel ERROR\n'
 
-/** New Debian servers with sshd, and a laptop with a copy of the source. The laptop also plays DNS, CA and S3. */
+/** Returns the socket of the host's dockerd, after `skep host add`. */
+export const engineSocketOf = (host: Debian): string => host.path('run/skep-engine.sock')
+
+export async function importProxyImage(host: Debian): Promise<void> {
+  await importAppImage(engineSocketOf(host), 'traefik')
+  await host.run(`docker tag traefik ${proxySpec({}).TaskTemplate?.ContainerSpec?.Image}`)
+}
+
+/** Three new Debian servers with sshd, and a laptop with a copy of the source. The laptop also plays DNS, CA and S3. */
 export class TutorialLab {
   readonly hosts: Debian[] = []
   /** The laptop's home folder. */
@@ -34,9 +50,9 @@ export class TutorialLab {
   static async create(): Promise<TutorialLab> {
     const lab = new TutorialLab(await Switch.create())
     const { home, source } = lab
-    const copy = `mkdir "$1"; git ls-files -z --cached --others --exclude-standard | xargs -0 cp -P --parents -t "$1"`
-    execFileSync('sh', ['-ec', copy, 'sh', source])
+    copySource(source)
     // Stands in for `npm ci`, which would compile SQLite for minutes.
+    copyPrograms(source)
     await lab.laptop.exec(
       'mount',
       '--mkdir',
@@ -52,7 +68,24 @@ export class TutorialLab {
     await lab.laptop.exec('mount', '--mkdir', '--bind', join(home, '.ssh'), join(userInfo().homedir, '.ssh'))
     await lab.pebble.start({ all: [], outside: lab.laptop })
     await lab.bucket.start(lab.laptop)
+    writeFileSync(join(home, 'bucket.ini'), lab.bucket.credentials)
+    await lab.pebble.setRecords({ 'hello.test': ['10.201.0.1', '10.201.0.2', '10.201.0.3'] })
+    for (let count = 0; count < 3; count++) await lab.boot()
     return lab
+  }
+
+  /** The page's commands, with the lab's values for those that each reader has of their own. */
+  get commands(): readonly PageCommand[] {
+    const markdown = readFileSync(page, 'utf8')
+      .replaceAll('203.0.113.', '10.201.0.')
+      .replaceAll('hello.example.org', 'hello.test')
+      .replace('s3:https://s3.example.org/backups', this.bucket.url)
+      .replace('skep http on', `skep http on --acme ${this.pebble.directory}`)
+      // Saves the download of Node.js, and compiling SQLite for it.
+      .replace('package -- deb', 'package -- --running-node deb')
+    return commandsIn(page, markdown).flatMap((block) =>
+      block.output === undefined ? block.text.split('\n').map((text) => ({ ...block, text })) : block,
+    )
   }
 
   get laptop(): Machine {
@@ -119,11 +152,14 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
     return output
   }
 
-  /** Returns the end of each host's log of skepd, and what runs there. */
-  async describe(): Promise<string> {
+  /** If `work` fails, this prints the end of each host's log of skepd, and what runs there. */
+  async describingFailure(work: () => Promise<void>): Promise<void> {
     const script =
       'hostname; journalctl --unit skepd --lines 25 --output cat; ps -eo etime,args | cut -c -150 | tail -n 25'
-    return (await Promise.all(this.hosts.map((host) => host.run(script)))).join('\n')
+    await work().catch(async (error: unknown) => {
+      console.log((await Promise.all(this.hosts.map((host) => host.run(script)))).join('\n'))
+      throw error
+    })
   }
 
   async stop(): Promise<void> {

@@ -1,49 +1,15 @@
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
-import { proxySpec } from '../../src/cli/http/proxy-service.js'
-import { importAppImage } from '../lib/app-images.js'
-import { importRestic } from '../lib/bucket.js'
-import { importBusybox } from '../lib/busybox.js'
-import type { Debian } from '../lib/debian.js'
 import { eventually } from '../lib/eventually.js'
-import { needs } from '../lib/needs.js'
-import { assertShows, commandsIn, type PageCommand } from '../lib/page-commands.js'
-import { TutorialLab } from './tutorial-lab.js'
+import { importProxyImage, skip, TutorialLab } from './tutorial-lab.js'
 
-const page = 'docs/tutorial.md'
 const addAll = 'skep host add root@10.201.0.1 root@10.201.0.2 root@10.201.0.3'
 
-/** Returns the page's commands, with the lab's values for those that each reader has of their own. */
-function tutorialCommands({ bucket, pebble }: TutorialLab): readonly PageCommand[] {
-  const markdown = readFileSync(page, 'utf8')
-    .replaceAll('203.0.113.', '10.201.0.')
-    .replaceAll('hello.example.org', 'hello.test')
-    .replace('s3:https://s3.example.org/backups', bucket.url)
-    .replace('skep http on', `skep http on --acme ${pebble.directory}`)
-    // Saves the download of Node.js, and compiling SQLite for it.
-    .replace('package -- deb', 'package -- --running-node deb')
-  return commandsIn(page, markdown).flatMap((block) =>
-    block.output === undefined ? block.text.split('\n').map((text) => ({ ...block, text })) : block,
-  )
-}
-
-/** Stands in for Docker Hub, which the lab cannot reach. */
-async function importImages(host: Debian): Promise<void> {
-  const socketPath = host.path('run/skep-engine.sock')
-  await importBusybox(socketPath, [])
-  await importRestic(socketPath)
-  for (const name of ['traefik', 'nginx', 'postgres'] as const) await importAppImage(socketPath, name)
-  const proxyImage = proxySpec({}).TaskTemplate?.ContainerSpec?.Image
-  await host.run(`docker tag postgres postgres:15; docker tag traefik ${proxyImage}`)
-}
-
-const skip = needs('cli', 'debian', 'apt', 'conda', 'go', 'dnsmasq')
-
-describe('from empty servers to a running site', { skip }, () => {
+describe('"skep host" on the servers of the tutorial', { skip }, () => {
   let lab: TutorialLab
   const ok = (line: string) => lab.run(line)
+  const commandOf = (start: string) =>
+    lab.commands.find(({ text }) => text.startsWith(start))?.text ?? assert.fail(start)
   const onAll = (script: string) => Promise.all(lab.hosts.map((host) => host.run(script)))
   const releases = () => onAll('skep --version | cut -d " " -f 3 | tr -d "\\n"')
   const containers = () => onAll('docker ps --quiet --no-trunc')
@@ -53,11 +19,9 @@ describe('from empty servers to a running site', { skip }, () => {
   const step = (name: string, work: () => Promise<void>) =>
     void test(name, async (t) => {
       if (hasFailed) return t.skip('an earlier step has failed')
-      await work().catch(async (error: unknown) => {
-        hasFailed = true
-        console.log(await lab.describe())
-        throw error
-      })
+      hasFailed = true
+      await lab.describingFailure(work)
+      hasFailed = false
     })
 
   /** Gives the laptop's package another version. @param change a script that changes its files. */
@@ -69,38 +33,20 @@ describe('from empty servers to a running site', { skip }, () => {
 
   before(async () => {
     lab = await TutorialLab.create()
-    for (let count = 0; count < 3; count++) await lab.boot()
-    await lab.pebble.setRecords({ 'hello.test': ['10.201.0.1', '10.201.0.2', '10.201.0.3'] })
-    writeFileSync(join(lab.home, 'bucket.ini'), lab.bucket.credentials)
+    await ok(commandOf('npm run package'))
+    await ok(commandOf('export PATH'))
   })
   after(() => lab?.stop())
 
-  step("the tutorial's commands print what the page shows", async () => {
-    const commands = tutorialCommands(lab)
-    assert.ok(commands.length <= 8)
-    for (const command of commands.filter(({ text }) => text !== 'npm ci')) {
-      const isAdd = command.text.startsWith('skep host add')
-      if (isAdd) {
-        assert.match(await lab.run(command.text, { code: 1, answer: 'n' }), /cancelled; nothing has changed/)
-        const planFor = (ip: string) => ok(`skep host add --dry-run --advertise-addr ${ip} root@10.201.0.1`)
-        assert.match(await planFor('10.201.0.11'), /WARNING: host-1 does not have the address/)
-        assert.doesNotMatch(await planFor('10.201.0.1'), /WARNING/)
-        assert.deepEqual(await onAll('command -v docker skep || true'), ['', '', ''])
-      }
-      const output = await lab.run(command.text, { answer: isAdd ? 'y' : undefined })
-      if (command.output !== undefined) assertShows(command, output)
-      if (isAdd) await Promise.all(lab.hosts.map(importImages))
-    }
-  })
-
-  step('they end at three managers, an HTTPS page with a database, and its backup', async () => {
-    assert.equal((await ok('docker node ls')).match(/Ready +Active +(Leader|Reachable)/g)?.length, 3)
-    await eventually('the database to run again', () => ok('skep status'))
-    for (const number of [1, 2, 3]) {
-      const curl = `curl -fsS --cacert ${lab.pebble.rootFile} --connect-to ::10.201.0.${number}: https://hello.test`
-      assert.equal(await ok(curl), `Hello, visitor ${number}\n`)
-    }
-    assert.match(await ok('skep backup ls hello_data'), /^TIME.*\n\S+ +[\d.]+ MiB /)
+  step('a plan changes nothing until the user agrees', async () => {
+    assert.match(await lab.run(addAll, { code: 1, answer: 'n' }), /cancelled; nothing has changed/)
+    const planFor = (ip: string) => ok(`skep host add --dry-run --advertise-addr ${ip} root@10.201.0.1`)
+    assert.match(await planFor('10.201.0.11'), /WARNING: host-1 does not have the address/)
+    assert.doesNotMatch(await planFor('10.201.0.1'), /WARNING/)
+    assert.deepEqual(await onAll('command -v docker skep || true'), ['', '', ''])
+    await ok(`${addAll} --yes`)
+    await Promise.all(lab.hosts.map(importProxyImage))
+    await ok(commandOf('skep http on'))
   })
 
   step('a second run changes nothing, and a colleague gets only a context', async () => {
@@ -162,6 +108,7 @@ describe('from empty servers to a running site', { skip }, () => {
     await ok('docker swarm update --autolock >/dev/null')
     await repack('7.1.0')
     const before = await containers()
+    assert.notEqual(before.join(''), '')
     const output = await ok('skep host upgrade --yes --package ~')
     assert.deepEqual(output.match(/(?<=: upgrade the )\w+/g), ['manager', 'manager', 'leader', 'worker'])
     assert.match(output, /: run "skep host upgrade --images"\nNothing to change/)

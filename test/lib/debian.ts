@@ -1,9 +1,9 @@
-import { execFile, spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { execFile, execFileSync } from 'node:child_process'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { cacheFolder } from './cache.js'
+import { cachedFile } from './cache.js'
 import { removeCgroups } from './cgroups.js'
 import { currentDockerUsr } from './current-docker.js'
 import { DaemonProcess } from './daemon-process.js'
@@ -26,9 +26,6 @@ export interface DebianOptions {
 }
 
 const defaultSuite = process.env['SKEP_TEST_DEBIAN'] ?? 'trixie'
-/** The cached Debian installation. It takes a minute to create, and uses 470 MB. */
-const installed = (suite: string, bare: boolean) =>
-  join(cacheFolder(), `debian-${suite}${bare ? '-bare' : ''}`)
 const enginePrograms = [
   ...['dockerd', 'docker-proxy', 'runc'].map((name) => `sbin/${name}`),
   ...['containerd', 'containerd-shim-runc-v2'].map((name) => `bin/${name}`),
@@ -120,7 +117,6 @@ export class Debian {
   }
 
   static async boot({ suite = defaultSuite, bare = false, ...options }: DebianOptions = {}): Promise<Debian> {
-    if (!existsSync(installed(suite, bare))) install(suite, bare)
     const debian = new Debian(installed(suite, bare), options)
     try {
       await debian.#booted()
@@ -191,24 +187,33 @@ export class Debian {
   }
 }
 
-/** Downloads packages into the system in $1, and makes them the only source of its apt. Tests have no route outside. */
+/**
+ * Downloads packages into the system in $1, and makes them the only source of its apt. Tests have no route outside.
+ * The large packages lose their compression, so that they install faster.
+ */
 const makeMirror = (packages: string) => `
 mkdir -p "$1/srv/mirror/partial"
 chroot "$1" env -u APT_CONFIG apt-get install -qq --download-only --no-install-recommends -o Dir::Cache::archives=/srv/mirror ${packages}
-(cd "$1/srv/mirror" && dpkg-scanpackages . >Packages)
+(
+  cd "$1/srv/mirror"
+  for deb in $(find . -name '*.deb' -size +1M); do
+    dpkg-deb --raw-extract $deb files && dpkg-deb -Znone --build files $deb && rm -r files || exit
+  done
+  dpkg-scanpackages . >Packages
+)
 echo 'deb [trusted=yes] file:/srv/mirror ./' >"$1/etc/apt/sources.list"`
 
-function install(suite: string, bare: boolean): void {
+/** Returns the cached Debian installation. It takes a minute to create, and uses 470 MB. */
+function installed(suite: string, bare: boolean): string {
   const docker = suite === 'bookworm' ? 'docker.io' : 'docker.io docker-cli'
   const forSkep = `${docker} iptables nftables conntrack`
   const flags = [
     `--include=systemd dbus iproute2 procps ${bare ? 'openssh-server' : forSkep}`,
     ...(bare ? [`--customize-hook=${makeMirror(`${forSkep} apparmor ca-certificates ufw`)}`] : []),
   ]
-  const part = mkdtempSync(`${installed(suite, bare)}-`)
-  const done = spawnSync(...online('mmdebstrap', '--variant=apt', ...flags, suite, part), {
-    encoding: 'utf8',
+  return cachedFile(`debian-${suite}${bare ? '-bare' : ''}`, flags, (scratch) => {
+    const root = join(scratch, 'root')
+    execFileSync(...online('mmdebstrap', '--variant=apt', ...flags, suite, root), { stdio: 'pipe' })
+    return root
   })
-  if (done.status !== 0) throw new Error(`mmdebstrap: ${done.stderr}`)
-  renameSync(part, installed(suite, bare))
 }

@@ -14,7 +14,7 @@ import { online } from './sandbox.js'
  * `schedstat`: the processor time of a thread; `accounting`: the kernel's records of ended processes;
  * `socket-activation`: systemd's tool that passes a socket to a program;
  * `nfs`: the kernel's NFS client and server; `arm64`: an emulator and a cross compiler;
- * `gpg`, `musl`, `python`, `go`, `java`, `rust`: their tools.
+ * `ssh`, `rpm`, `gpg`, `musl`, `python`, `go`, `java`, `rust`: their tools.
  */
 export type Need =
   | 'engine'
@@ -40,6 +40,8 @@ export type Need =
   | 'apt'
   | 'conda'
   | 'dnsmasq'
+  | 'ssh'
+  | 'rpm'
   | 'gpg'
   | 'musl'
   | 'python'
@@ -158,7 +160,7 @@ function lacking(need: Need): string | undefined {
       return tried.status === 0 ? undefined : 'npm registry not reachable'
     }
     case 'debian':
-      return lacking('netns') ?? without('mmdebstrap', 'setpriv', 'busybox')
+      return lacking('netns') ?? without('mmdebstrap', 'dpkg-shlibdeps', 'setpriv', 'busybox')
     case 'apt': {
       const tried = spawnSync('apt-cache', ['show', 'postgresql-15'])
       return tried.status === 0 ? undefined : 'package lists of Debian 12 not found'
@@ -169,6 +171,10 @@ function lacking(need: Need): string | undefined {
       return without('systemd-socket-activate')
     case 'dnsmasq':
       return without('dnsmasq')
+    case 'ssh':
+      return without('ssh', 'ssh-keygen')
+    case 'rpm':
+      return without('rpm', 'rpmbuild')
     case 'gpg':
       return without('curl', 'gpg', 'gpg-agent')
     case 'musl':

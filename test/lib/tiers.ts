@@ -40,6 +40,7 @@ export const quickPaths = [
 const slowPaths = [
   'sim/cluster/',
   'promises/',
+  'e2e/tutorial',
   'apps/',
   'isolation/',
   'sdks/',

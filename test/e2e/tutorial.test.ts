@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { importAppImage } from '../lib/app-images.js'
+import { importRestic } from '../lib/bucket.js'
+import { importBusybox } from '../lib/busybox.js'
+import type { Debian } from '../lib/debian.js'
+import { eventually } from '../lib/eventually.js'
+import { assertShows } from '../lib/page-commands.js'
+import { engineSocketOf, importProxyImage, skip, TutorialLab } from './tutorial-lab.js'
+
+/** Stands in for Docker Hub, which the lab cannot reach. */
+async function importImages(host: Debian): Promise<void> {
+  const socketPath = engineSocketOf(host)
+  await importProxyImage(host)
+  await importBusybox(socketPath, [])
+  await importRestic(socketPath)
+  for (const name of ['nginx', 'postgres'] as const) await importAppImage(socketPath, name)
+  await host.run('docker tag postgres postgres:15')
+}
+
+test('the tutorial leads from empty servers to a site with HTTPS and a backup', { skip }, async (t) => {
+  const lab = await TutorialLab.create()
+  t.after(() => lab.stop())
+
+  await lab.describingFailure(async () => {
+    assert.ok(lab.commands.length <= 8)
+    for (const command of lab.commands.filter(({ text }) => text !== 'npm ci')) {
+      const isAdd = command.text.startsWith('skep host add')
+      const output = await lab.run(command.text, { answer: isAdd ? 'y' : undefined })
+      if (command.output !== undefined) assertShows(command, output)
+      if (isAdd) await Promise.all(lab.hosts.map(importImages))
+    }
+
+    assert.equal((await lab.run('docker node ls')).match(/Ready +Active +(Leader|Reachable)/g)?.length, 3)
+    assert.match(await lab.run('skep backup ls hello_data'), /^TIME.*\n\S+ +[\d.]+ MiB /)
+    await eventually('the database to run again', () => lab.run('skep status'))
+    for (const number of [1, 2, 3]) {
+      const curl = `curl -fsS --cacert ${lab.pebble.rootFile} --connect-to ::10.201.0.${number}: https://hello.test`
+      assert.equal(await lab.run(curl), `Hello, visitor ${number}\n`)
+    }
+  })
+})
