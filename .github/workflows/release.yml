@@ -1,4 +1,4 @@
-name: Packages
+name: Release
 
 on:
   push:
@@ -18,32 +18,42 @@ jobs:
     container: buildpack-deps:bookworm
     steps:
       - uses: actions/checkout@v4
+        with:
+          # The ledger names earlier commits.
+          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
-          node-version: lts/*
-      - name: Check that the tag names the version in package.json
-        run: test "$GITHUB_REF_NAME" = "v$(node -p 'require("./package.json").version')"
+          node-version: '24'
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends dpkg-dev rpm
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: npm ci && npm run package -- --require-signed deb rpm tar
+      - run: npm ci
+      - run: node packaging/release.mjs --build "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.runner }}
-          path: build/packages
+          path: build/release
           if-no-files-found: error
 
-  release:
+  draft:
     needs: build
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
       contents: write
     steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: '24'
+      - run: npm ci --ignore-scripts
       - uses: actions/download-artifact@v4
         with:
+          path: build/release
           merge-multiple: true
-      - run: sha256sum skep* >SHA256SUMS
-      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes 'See CHANGELOG.md.' skep* SHA256SUMS
+      - run: node packaging/release.mjs --draft "$GITHUB_REF_NAME"
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}

@@ -1,0 +1,66 @@
+// The steps of a release: `node packaging/release.mjs [--build] [--draft] TAG`. It first checks that HEAD may be
+// released as TAG, and without options it does nothing else.
+//   --build  builds this architecture's packages into build/release
+//   --draft  creates a draft release on GitHub, with the packages of all architectures in that folder
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { exit } from 'node:process'
+import { parseArgs } from 'node:util'
+import { architectures, packageNames } from './formats.mjs'
+
+const folder = 'build/release'
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { build: { type: 'boolean' }, draft: { type: 'boolean' } },
+})
+if (positionals.length !== 1) refuse('name one tag, such as v1.0.0')
+const [tag] = positionals
+const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
+
+checkTag()
+const notes = releaseNotes()
+run('npm', ['run', '--silent', 'soak', '--', '--check'])
+if (values.build)
+  run('npm', ['run', 'package', '--', '--require-signed', '--out', folder, 'deb', 'rpm', 'tar'])
+if (values.draft) createDraft()
+
+function checkTag() {
+  const git = (...args) => execFileSync('git', args, { encoding: 'utf8' })
+  if (tag !== `v${version}`) refuse(`the tag is ${tag}, but package.json has the version ${version}`)
+  if (git('tag', '--points-at', 'HEAD', '--list', tag) === '') refuse(`HEAD does not have the tag ${tag}`)
+  if (git('status', '--porcelain') !== '') refuse('the working tree has uncommitted changes')
+  // The ledger names earlier commits.
+  if (git('rev-parse', '--is-shallow-repository') === 'true\n')
+    refuse('the history is incomplete: run "git fetch --unshallow"')
+}
+
+/** Returns the text of the changelog's first section, which must be this version's. */
+function releaseNotes() {
+  const [, section = ''] = readFileSync('CHANGELOG.md', 'utf8').split(/^## /m)
+  const [, named, text] = /^(\S+) \(\d{4}-\d\d-\d\d\)\n([^]*)/.exec(section) ?? []
+  if (named !== version) refuse(`the first section of CHANGELOG.md must be "${version} (YYYY-MM-DD)"`)
+  return text.trim()
+}
+
+function createDraft() {
+  const packages = Object.values(architectures).flatMap((one) => Object.values(packageNames(version, one)))
+  const missing = packages.filter((name) => !existsSync(join(folder, name)))
+  if (missing.length > 0) refuse(`${folder} lacks ${missing.join(', ')}`)
+  writeFileSync(join(folder, 'SHA256SUMS'), execFileSync('sha256sum', packages, { cwd: folder }))
+  const flags = ['--draft', '--verify-tag', ...(version.includes('-') ? ['--prerelease'] : [])]
+  const files = [...packages, 'SHA256SUMS'].map((name) => join(folder, name))
+  run('gh', ['release', 'create', tag, ...flags, '--title', `Skep ${version}`, '--notes', notes, ...files])
+}
+
+function run(program, args) {
+  const { status, error } = spawnSync(program, args, { stdio: 'inherit' })
+  if (error !== undefined) throw error
+  if (status !== 0) exit(1)
+}
+
+function refuse(reason) {
+  console.error(`cannot release: ${reason}`)
+  exit(1)
+}
