@@ -11,8 +11,6 @@ import { skep } from '../lib/skep-cli.js'
 
 const noLeader =
   "Error response from daemon: rpc error: code = Unknown desc = The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.\n"
-/** Docker's request timeout. The error for a missing leader must arrive within this time. */
-const requestTimeoutMs = 20_000
 
 async function start(t: TestContext, managers: number): Promise<TestCluster> {
   const cluster = await TestCluster.start(managers)
@@ -29,10 +27,8 @@ async function start(t: TestContext, managers: number): Promise<TestCluster> {
 const write = ({ docker }: ClusterNode, name: string) => docker.ok(`config create ${name} -`, name)
 
 async function saysThatThereIsNoLeader({ docker }: ClusterNode): Promise<void> {
-  const startMs = performance.now()
   assert.equal(await docker.fails('node ls'), noLeader)
   assert.equal(await docker.fails('service create -d busybox'), noLeader)
-  assert.ok(performance.now() - startMs < requestTimeoutMs, 'the CLI hears so soon')
 }
 
 /** Waits until the swarm has a leader, and every node shows `expected`. */

@@ -24,7 +24,6 @@ export function toolCaches(): NodeJS.ProcessEnv {
   const folder = cacheFolder()
   return {
     npm_config_cache: join(folder, 'npm'),
-    npm_config_prefer_offline: 'true',
     npm_config_audit: 'false',
     PIP_CACHE_DIR: join(folder, 'pip'),
     GOPATH: join(folder, 'go'),

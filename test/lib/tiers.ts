@@ -45,10 +45,17 @@ const slowPaths = [
   'isolation/',
   'sdks/',
   'e2e/compose',
+  'e2e/dashboard.',
+  'e2e/deploy.',
   'e2e/documents',
   'e2e/doctor-faults',
+  'e2e/examples',
+  'e2e/faults-engine',
   'e2e/network',
+  'e2e/socket-mounts',
+  'e2e/spawn',
   'e2e/standalone',
+  'e2e/users.',
 ]
 
 /** A file that calls `needs` is a system test, wherever it is. */
