@@ -10,7 +10,7 @@ import { SwarmDirectory } from '../../src/node/membership/state-file.js'
 import { SqliteLog } from '../../src/raft/index.js'
 import { SimulatedEnv } from '../lib/simulated-env.js'
 import { Skepd } from '../lib/skepd.js'
-import { firstSeed, seedCount } from '../sim/seeds.js'
+import { seeds } from '../sim/seeds.js'
 import { realEnv } from '../lib/real-env.js'
 
 const pageBytes = 4096
@@ -91,13 +91,13 @@ test('the database of a manager that stopped cleanly', async (t) => {
   })
 
   await t.test('is exact or refused after a bit flip, a truncation or a lost page', async (t) => {
-    const seeds = seedCount(48)
+    const played = seeds(18, 180)
     let refused = 0
-    for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+    for (const seed of played) {
       put(damage(good, seed))
       if (await isRefused(`seed ${seed}`)) refused++
     }
-    t.diagnostic(`${refused} of ${seeds} were refused`)
+    t.diagnostic(`${refused} of ${played.length} were refused`)
   })
 
   await t.test('puts the node into the error state until the file is repaired', async () => {

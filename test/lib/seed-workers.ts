@@ -1,6 +1,4 @@
-import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
-import { isSoak } from '../sim/seeds.js'
 
 /** The seeds that one thread runs: every `step`th from `first` up to, but excluding, `end`. */
 export interface SeedShare {
@@ -19,7 +17,7 @@ export async function playSeeds(
   firstSeed: number,
   count: number,
   data: Readonly<Record<string, unknown>> = {},
-  threads = isSoak ? availableParallelism() : 1,
+  threads = 1,
 ): Promise<readonly unknown[]> {
   const step = Math.max(1, Math.min(threads, count))
   const messages: unknown[] = []

@@ -5,7 +5,16 @@ export const firstSeed = Number(process.env['SKEP_SIM_FIRST_SEED'] ?? 1)
 /** Whether tests are played in their long form, as `npm run soak` does. It runs all files that import this one. */
 export const isSoak = factor > 1
 
-/** How many seeds are played, where `usual` are enough for each run of the tests. */
-export function seedCount(usual: number): number {
-  return Math.ceil(usual * factor)
+/**
+ * Returns how many seeds a test plays.
+ * @param inGate the number for `npm test` and the system tests.
+ * @param inRotation the number at the rotation's factor of 10. A file's seeds should take a core two minutes at most.
+ */
+export function seedCount(inGate: number, inRotation = 10 * inGate): number {
+  return factor === 1 ? inGate : Math.ceil((inRotation * factor) / 10)
+}
+
+/** Returns `seedCount` seeds from `firstSeed` on. */
+export function seeds(inGate: number, inRotation?: number): readonly number[] {
+  return Array.from({ length: seedCount(inGate, inRotation) }, (_, at) => firstSeed + at)
 }

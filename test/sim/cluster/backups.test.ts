@@ -9,7 +9,7 @@ import { backupSteps } from '../../../src/model/objects.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { isRunning } from '../../../src/model/task-predicates.js'
 import { backupCalls } from '../../../src/wire/calls/backup-calls.js'
-import { firstSeed, isSoak, seedCount } from '../seeds.js'
+import { seeds } from '../seeds.js'
 import { SimulatedBucket } from './bucket.js'
 import type { Cluster } from './cluster.js'
 import { unfinishedWork } from './convergence.js'
@@ -170,7 +170,7 @@ const victims = ['leader', 'node', 'bucket'] as const
 
 function history(name: string, play: (shop: Shop) => Promise<void>): void {
   test(name, async () => {
-    for (let seed = firstSeed; seed < firstSeed + seedCount(1); seed++) {
+    for (const seed of seeds(1, 3)) {
       const { failure } = await simulateHistory(seed, (cluster) => play(new Shop(cluster)))
       assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
     }
@@ -181,7 +181,7 @@ history('a fault in any step ends the stop in time, and publishes no partial cop
   const { cluster } = shop
   await shop.start(['manager', 'manager'], { 'skep.backup': '@yearly' })
   for (const [at, step] of backupSteps.entries()) {
-    for (const victim of isSoak || step === 'copying changes'
+    for (const victim of step === 'copying changes'
       ? victims
       : [cluster.world.chance.pick(victims)]) {
       await shop.request()

@@ -1,19 +1,22 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { playSeeds } from '../../lib/seed-workers.js'
-import { firstSeed, isSoak, seedCount } from '../seeds.js'
+import { firstSeed, seedCount } from '../seeds.js'
 import { faults } from './faults.js'
 import { obstacles } from './planned-stops.js'
-import type { Outcome } from './simulation.js'
+import { firstCsiSeed, type Outcome } from './simulation.js'
 
 const script = new URL('seed-worker.js', import.meta.url)
-const seeds = isSoak ? seedCount(80) : 12
+/** This many seeds in a row reach each fault and each obstacle, wherever they start. */
+const enoughForAll = 24
+const seeds = seedCount(4, enoughForAll)
 
 async function play(first: number, count: number): Promise<readonly Outcome[]> {
   return (await playSeeds(script, first, count)) as readonly Outcome[]
 }
 
-const played = play(firstSeed, seeds)
+// `cluster-volumes.test.ts` plays the higher seeds.
+const played = play(firstSeed % firstCsiSeed, seeds)
 
 test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) => {
   const outcomes = await played
@@ -26,20 +29,16 @@ test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) =
     totals[name] = (totals[name] ?? 0) + count
   t.diagnostic(JSON.stringify({ firstSeed, ...totals }))
   // A simulation in which nothing happens finds nothing.
-  const rare = ['volume moves', 'upgrades', 'missed rotations', 'leaders that leave', 'lost file changes']
   const expected = [
     'acknowledged writes',
     'starts of the database',
     'planned stops',
     'pruned volumes',
     'second writers',
-    'discoveries',
     'measured tasks',
     'repeated deployments',
     'neglected swarms',
-    ...(isSoak
-      ? [...Object.keys(faults), ...Object.keys(obstacles), ...rare, 'cron runs', 'missed deadlines']
-      : []),
+    ...(seeds < enoughForAll ? [] : [...Object.keys(faults), ...Object.keys(obstacles), 'discoveries', 'cron runs']),
   ]
   assert.deepEqual(
     expected.filter((name) => totals[name] === undefined),

@@ -7,7 +7,7 @@ import type { Executor, ProxyConfig } from '../../../src/worker/executor/interfa
 import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
 import { FakeAcme } from '../../lib/fake-acme.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
-import { firstSeed, seedCount } from '../seeds.js'
+import { seeds } from '../seeds.js'
 import type { Cluster } from './cluster.js'
 import { faults } from './faults.js'
 import { Invariants } from './invariants.js'
@@ -122,7 +122,7 @@ async function play(cluster: Cluster): Promise<void> {
 }
 
 test('short certificates are renewed once each, while leaders fail in every step of an order', async () => {
-  for (let seed = firstSeed; seed < firstSeed + seedCount(1); seed++) {
+  for (const seed of seeds(1, 4)) {
     const { failure } = await simulateHistory(seed, play)
     assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
   }

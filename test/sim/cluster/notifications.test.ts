@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import { existingCluster } from '../../../src/model/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
-import { firstSeed, seedCount } from '../seeds.js'
+import { seeds } from '../seeds.js'
 import type { Cluster } from './cluster.js'
 import { Invariants } from './invariants.js'
 import { Operator } from './operator.js'
@@ -115,7 +115,7 @@ for (const [name, play] of [
   ['the chat hears that the only manager has paused for a full disk', fullDisk],
 ] as const) {
   test(name, async () => {
-    for (let seed = firstSeed; seed < firstSeed + seedCount(1); seed++) {
+    for (const seed of seeds(1, 6)) {
       const { failure } = await simulateHistory(seed, play)
       assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
     }

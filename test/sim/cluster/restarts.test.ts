@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers'
 import { formatUnlockKey } from '../../../src/ca/index.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
-import { firstSeed, seedCount } from '../seeds.js'
+import { seeds } from '../seeds.js'
 import type { Cluster } from './cluster.js'
 import { unfinishedWork } from './convergence.js'
 import { SimulatedStorage, writerName } from './csi-storage.js'
@@ -21,7 +21,7 @@ const build = { ...program, clusterVersion: latestClusterVersion }
 /** Declares a test that starts with a swarm of one manager, and plays it with a few seeds. */
 function history(name: string, play: (cluster: Cluster, operator: Operator) => Promise<void>): void {
   test(name, async () => {
-    for (let seed = firstSeed; seed < firstSeed + seedCount(2); seed++) {
+    for (const seed of seeds(1, 10)) {
       const { failure } = await simulateHistory(seed, async (cluster) => {
         const operator = new Operator(cluster, new Invariants(cluster))
         cluster.storage = new SimulatedStorage(cluster.world)

@@ -7,8 +7,8 @@ import { simulate } from './simulation.js'
 
 export type WorkerOptions = {
   readonly patches?: readonly Patch[]
-  /** All threads stop at the first failure that matches. `found` is their shared flag. */
-  readonly search?: { readonly until: RegExp; readonly found: Int32Array }
+  /** The thread stops at the first failure that matches. */
+  readonly until?: RegExp
   readonly printsTrace?: boolean
 }
 
@@ -17,7 +17,7 @@ const {
   end,
   step,
   patches = [],
-  search,
+  until,
   printsTrace = false,
 } = workerData as SeedShare & WorkerOptions
 const builds = {
@@ -25,8 +25,8 @@ const builds = {
   current: await loadBuild(latestClusterVersion + 1, patches),
 }
 
-for (let seed = first; seed < end && search?.found[0] !== 1; seed += step) {
+for (let seed = first; seed < end; seed += step) {
   const outcome = await simulate(seed, builds, printsTrace ? (line) => writeSync(1, `${line}\n`) : undefined)
   parentPort?.postMessage(outcome, [])
-  if (search?.until.test(outcome.failure ?? '') === true) Atomics.store(search.found, 0, 1)
+  if (until?.test(outcome.failure ?? '') === true) break
 }

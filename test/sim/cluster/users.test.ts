@@ -5,7 +5,7 @@ import { createCsr, fingerprintOf, generateKey, publicKeyDer } from '../../../sr
 import { existingCluster } from '../../../src/model/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import { stackLabel } from '../../../src/model/stack.js'
-import { firstSeed, seedCount } from '../seeds.js'
+import { seeds } from '../seeds.js'
 import type { Cluster } from './cluster.js'
 import { faults } from './faults.js'
 import { Invariants } from './invariants.js'
@@ -93,7 +93,7 @@ async function play(cluster: Cluster): Promise<void> {
 }
 
 test("each of a deployer's writes has exactly one audit record, while leaders fail", async () => {
-  for (let seed = firstSeed; seed < firstSeed + seedCount(1); seed++) {
+  for (const seed of seeds(1, 12)) {
     const { failure } = await simulateHistory(seed, play)
     assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
   }

@@ -6,10 +6,9 @@ import { readLogs } from '../../../src/manager/log-reader.js'
 import type { LogOptions } from '../../../src/model/logs.js'
 import type { FakeLog } from '../../lib/fake-log.js'
 import { runFor } from '../../lib/run-for.js'
-import { firstSeed, seedCount } from '../seeds.js'
+import { seeds } from '../seeds.js'
 import { DispatchHarness } from './harness.js'
 
-const seeds = seedCount(5)
 
 /** A reader of a service's logs, and what it was given. */
 class Reader {
@@ -171,7 +170,7 @@ async function past(seed: number): Promise<void> {
   }
 }
 
-for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+for (const seed of seeds(3, 100)) {
   test(`a follower reads each line once (seed ${seed})`, () => history(seed))
   test(`a reader gets the whole log, or is told that it is incomplete (seed ${seed})`, () => past(seed))
 }

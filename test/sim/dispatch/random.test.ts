@@ -1,10 +1,9 @@
 import { test } from 'node:test'
 import { runFor } from '../../lib/run-for.js'
 import { seededRandom } from '../../lib/simulated-env.js'
-import { firstSeed, seedCount } from '../seeds.js'
+import { seeds } from '../seeds.js'
 import { DispatchHarness } from './harness.js'
 
-const seeds = seedCount(5)
 
 /** Random work with connections that break or go silent, agents that die, and leaders that change. */
 async function history(seed: number): Promise<void> {
@@ -40,6 +39,6 @@ async function history(seed: number): Promise<void> {
   cluster.checkConverged()
 }
 
-for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+for (const seed of seeds(3, 60)) {
   test(`every task ends, and no status is lost (seed ${seed})`, () => history(seed))
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TaskState } from '../../../src/model/task-state.js'
 import { seededRandom } from '../../lib/simulated-env.js'
-import { firstSeed, seedCount } from '../seeds.js'
+import { seeds } from '../seeds.js'
 import { addCronJob } from './cron-job.js'
 import { Harness } from './harness.js'
 
@@ -116,7 +116,7 @@ async function playMonth(seed: number): Promise<ReadonlyMap<string, readonly num
 
 // The months are played before the first test begins, because the test runner's async hooks slow them down.
 const months = new Map<number, Awaited<ReturnType<typeof playMonth>>>()
-for (let seed = firstSeed; seed < firstSeed + seedCount(1); seed++) months.set(seed, await playMonth(seed))
+for (const seed of seeds(1, 6)) months.set(seed, await playMonth(seed))
 
 for (const [seed, starts] of months) {
   test(`seed ${seed}: in a month with leader changes, outages and clock steps, each time gets one run`, () => {

@@ -5,7 +5,7 @@ import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/manager/policy/local-volumes.js'
 import { dataLeftBy } from '../../../src/manager/policy/stickiness.js'
 import { seededRandom } from '../../lib/simulated-env.js'
-import { firstSeed, seedCount } from '../seeds.js'
+import { seeds } from '../seeds.js'
 import {
   composed,
   data,
@@ -303,7 +303,7 @@ test('the records of removed services are limited, and the least recently used a
   assert.deepEqual([localVolumes.size, localVolumes.countBy('volume', 'volume data')], [maxUnusedRecords, 1])
 })
 
-for (let seed = firstSeed; seed < firstSeed + seedCount(5); seed++) {
+for (const seed of seeds(5, 200)) {
   test(`with require, random faults never cause a second copy or a second writer (seed ${seed})`, async () => {
     const world = await World.create(seed)
     const random = seededRandom(seed)

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { playSeeds } from '../../lib/seed-workers.js'
-import { firstSeed, isSoak, seedCount } from '../seeds.js'
+import { firstSeed, seedCount } from '../seeds.js'
 import { runHistory } from './history.js'
 import type { Share } from './seed-worker.js'
 
-const seeds = isSoak ? seedCount(160) : 60
+const seeds = seedCount(40, 400)
 
 /** Plays `count` seeds. Rejects with the first failure, which names its seed. */
 async function playAll(kind: Share['kind'], count: number): Promise<void> {

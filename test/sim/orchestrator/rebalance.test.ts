@@ -13,12 +13,11 @@ import {
   rebalancerLoop,
   schedulerLoop,
 } from '../../../src/manager/scheduler/index.js'
-import { firstSeed, seedCount } from '../seeds.js'
+import { seeds } from '../seeds.js'
 import { searchOfEmptyNodes } from '../../lib/empty-nodes.js'
 import { Harness, replicated, withImage } from './harness.js'
 
 const auto = { 'skep.rebalance': 'auto' }
-const seeds = seedCount(5)
 
 /** A cluster with all control loops that create, place or move tasks. */
 class World extends Harness {
@@ -252,7 +251,7 @@ test('14.9 a new leader continues the move', async () => {
   await w.stop()
 })
 
-for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+for (const seed of seeds(5, 300)) {
   test(`14.5 random histories end evenly spread, and stay so (seed ${seed})`, async () => {
     const w = new World(seed)
     await w.cluster()

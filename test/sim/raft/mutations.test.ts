@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Message } from '../../../src/raft/index.js'
 import { raftRules } from '../../../src/raft/core/index.js'
-import { seedCount } from '../seeds.js'
 import { simulate, type SimulationOptions } from './simulation.js'
 
 /** Turns a rejected append into an acknowledgement, although the log does not match. */
@@ -13,8 +12,8 @@ function acknowledgesAnything(message: Message): Message {
 }
 
 /**
- * Proves that the simulation can fail. Each mutation breaks one rule on purpose, and some seed must detect it. The same
- * seeds must pass without the mutation.
+ * Proves that the simulation can fail. Each mutation breaks one rule on purpose, and some seed must detect it.
+ * `raft-simulation.test.ts` plays the same worlds without a mutation.
  */
 const mutations: readonly [string, number, Omit<SimulationOptions, 'seed'>][] = [
   ['a disk that acknowledges before it syncs', 40, { skipFsync: 'all' }],
@@ -53,10 +52,3 @@ for (const [name, seeds, mutation] of mutations) {
     assert.fail(`none of ${seeds} seeds noticed`)
   })
 }
-
-test('without a mutation the same worlds pass', async () => {
-  for (let seed = 1; seed <= seedCount(10); seed++) {
-    await simulate({ seed, deadlyLeadership: true, faultsMs: 40_000 })
-    await simulate({ seed, twoAndWitness: true })
-  }
-})

@@ -8,7 +8,7 @@ import { badReplies } from '../../lib/fuzz/bad-replies.js'
 import type { Random } from '../../lib/fuzz/mutations.js'
 import { runFor } from '../../lib/run-for.js'
 import { seededRandom, SimulatedEnv } from '../../lib/simulated-env.js'
-import { firstSeed, seedCount } from '../../sim/seeds.js'
+import { seeds } from '../../sim/seeds.js'
 
 const calls = await allCalls()
 
@@ -53,7 +53,7 @@ async function withstand(call: Call, manner: string, random: Random): Promise<vo
   assert.ok(near.destroyed, label)
 }
 
-for (let seed = firstSeed; seed < firstSeed + seedCount(1); seed++) {
+for (const seed of seeds(1)) {
   test(`each call to a node withstands each bad reply: seed ${seed}`, async () => {
     const random = seededRandom(seed)
     for (const call of calls.filter(({ servedBy }) => servedBy === 'node'))

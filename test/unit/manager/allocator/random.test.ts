@@ -9,7 +9,7 @@ import type { Tx, View } from '../../../../src/store/store.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
 import { memoryStore } from '../../../lib/memory-log.js'
 import { seededRandom, settle, SimulatedEnv } from '../../../lib/simulated-env.js'
-import { seedCount } from '../../../sim/seeds.js'
+import { seeds } from '../../../sim/seeds.js'
 
 const created = { state: TaskState.New, timestampMs: 0, message: 'created' } as const
 
@@ -175,10 +175,10 @@ function checkProgress(view: View, context: string): void {
   }
 }
 
-/** Seeds 44, 48, 65, 107 and 222 are regression tests for bugs in the allocator. */
-const seeds = new Set([...Array.from({ length: seedCount(2) }, (_, at) => at + 1), 44, 48, 65, 107, 222])
+/** These seeds once found bugs in the allocator. */
+const pastFaults = [44, 48, 65, 107, 222]
 
-for (const seed of seeds) {
+for (const seed of new Set([...seeds(2, 200), ...pastFaults])) {
   test(`nothing is allocated twice, and no task waits without a reason (seed ${seed})`, async () => {
     const env = new SimulatedEnv(seed)
     const { store, log } = memoryStore(env)

@@ -12,7 +12,7 @@ import { requirementsOf } from '../../../../src/manager/scheduler/requirements.j
 import { emptyTables } from '../../../../src/store/schema.js'
 import { aNetwork, aNode, aTask } from '../../../lib/builders.js'
 import { seededRandom } from '../../../lib/simulated-env.js'
-import { seedCount } from '../../../sim/seeds.js'
+import { seeds } from '../../../sim/seeds.js'
 
 const tables = emptyTables()
 tables.networks.set('web', aNetwork({ id: 'web', driverState: { name: 'overlay', options: {} } }))
@@ -213,9 +213,7 @@ function checkWaiting(cluster: Cluster, set: NodeSet, context: string): void {
   }
 }
 
-const seeds = Array.from({ length: seedCount(4) }, (_, at) => at + 1)
-
-for (const seed of seeds) {
+for (const seed of seeds(4, 150)) {
   test(`incremental counts are correct, and no task that fits keeps waiting (seed ${seed})`, () => {
     const cluster = new Cluster(seed)
     let nowMs = 0

@@ -7,6 +7,7 @@ import { newObject } from '../../../../lib/builders.js'
 import { instantStore } from '../../../../lib/instant-store.js'
 import { after, buildIndex, completeTables, nothing, sorted } from '../../../../lib/told-tables.js'
 import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { seeds } from '../../../../sim/seeds.js'
 import { balanced, carrier, overlay, runs } from './objects.js'
 
 const networkIds = ['ingress', 'a', 'b', 'c']
@@ -52,7 +53,7 @@ function change(tx: Tx, env: SimulatedEnv): void {
   }
 }
 
-for (let seed = 1; seed <= 12; seed++) {
+for (const seed of seeds(12, 400)) {
   test(`incremental tables are equal to complete ones (seed ${seed})`, async () => {
     const env = new SimulatedEnv(seed)
     const store = instantStore(env)
