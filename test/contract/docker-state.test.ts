@@ -1,5 +1,4 @@
 // Reads the swarm folder and the API of a real dockerd, as `skep migrate` does.
-// With SKEP_TEST_RECORD=1, it also writes the recording for `unit/cli/migrate` to `dist/test/odd-swarm.json`.
 import assert from 'node:assert/strict'
 import { createPrivateKey, randomBytes, X509Certificate } from 'node:crypto'
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -9,21 +8,15 @@ import { certificateIdentity, parseCertificate, parseUnlockKey } from '../../src
 import { apiAt } from '../../src/migrate/docker-api.js'
 import { readDockerAddresses, readDockerKeys } from '../../src/migrate/docker-state/node-files.js'
 import { readHiddenData } from '../../src/migrate/docker-state/raft-data.js'
-import { taskData } from '../../src/migrate/host/containers.js'
-import { obstaclesOf } from '../../src/migrate/plan/obstacles.js'
-import { hostnameOf, readUnlockKey, readSwarmObjects } from '../../src/migrate/swarm-objects.js'
+import { readUnlockKey, readSwarmObjects } from '../../src/migrate/swarm-objects.js'
 import { systemFiles } from '../../src/env/system-files.js'
 import { DockerCli } from '../lib/docker-cli.js'
 import { dockerVersions, needOf, type DockerVersion } from '../lib/docker-versions.js'
 import { Dockerd } from '../lib/dockerd.js'
 import { eventually } from '../lib/eventually.js'
-import { anInventory, assertKeepsTasks, takeOver } from '../lib/imported-swarm.js'
 import { needs } from '../lib/needs.js'
-import { createOddSwarm } from '../lib/odd-swarm.js'
-import { isSoak } from '../sim/seeds.js'
 
 const address = '10.200.0.2'
-const longForm = { skip: !isSoak && 'only in the long form' }
 
 describe("Docker's swarm", { concurrency: true }, () => {
   for (const version of dockerVersions)
@@ -55,7 +48,7 @@ async function check(t: TestContext, version: DockerVersion): Promise<void> {
   assert.equal(readDockerKeys(systemFiles, folder, undefined), undefined)
   assert.equal(readDockerAddresses(systemFiles, folder), undefined)
   await docker.ok(`swarm init --advertise-addr ${address}`)
-  const objects = isSoak ? await createOddSwarm(dockerd, docker, version) : await readSwarmObjects(api)
+  const objects = await readSwarmObjects(api)
   const [node = assert.fail()] = objects.nodes
 
   await t.test("the node's identity and addresses", () => {
@@ -63,23 +56,6 @@ async function check(t: TestContext, version: DockerVersion): Promise<void> {
     assert.deepEqual(identity, { nodeId: node.ID, role: 'manager', clusterId: objects.swarm.ID })
     assert.equal(readDockerAddresses(systemFiles, folder)?.AdvertiseAddr, `${address}:2377`)
   })
-
-  await t.test(
-    'unusual objects are no obstacle, and Skep replaces none of their tasks',
-    longForm,
-    async () => {
-      const data = await taskData(api)
-      if (version === '28.5' && process.env['SKEP_TEST_RECORD'] === '1')
-        writeFileSync(
-          new URL('../odd-swarm.json', import.meta.url),
-          `${JSON.stringify({ objects, ...data })}\n`,
-        )
-      const inventories = new Map([[node.ID, anInventory({ hostname: hostnameOf(node), ...data })]])
-      const swarm = { objects, hidden: await hiddenIn(folder), inventories }
-      assert.deepEqual(obstaclesOf(swarm, Date.now()), [])
-      assertKeepsTasks(swarm, await takeOver(swarm))
-    },
-  )
 
   const post = async (path: string, body: object, login = '') => {
     const reply = await dockerd.request('POST', path, { body, headers: { 'X-Registry-Auth': login } })

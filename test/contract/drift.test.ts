@@ -14,7 +14,6 @@ import { dualStackGateway } from '../lib/gateway.js'
 import { HeldTimers } from '../lib/held-timers.js'
 import { findProgram, needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
-import { isSoak } from '../sim/seeds.js'
 
 /**
  * In these tests, only timers shorter than half a second fire automatically. A repair that needs a longer one never
@@ -214,15 +213,11 @@ test('a foreign change made during one of skepd’s own is repaired', { skip }, 
   await dataPath.setTables(tables(11))
 })
 
-test(
-  'a change whose notification was lost is repaired',
-  { skip: skip || (!isSoak && 'only in npm run soak') },
-  async () => {
-    const routes = `seq 12000 | awk '{ print "route add 11.0." int($1 / 250) "." $1 % 250 " dev docker0" }'`
-    await assertRepaired(`${routes} | ip -batch -; ip route del 172.18.0.0/17; ip link del docker0`)
-    assert.match(suspicions().join('\n'), /lost notifications/)
-  },
-)
+test('a change whose notification was lost is repaired', { skip }, async () => {
+  const routes = `seq 12000 | awk '{ print "route add 11.0." int($1 / 250) "." $1 % 250 " dev docker0" }'`
+  await assertRepaired(`${routes} | ip -batch -; ip route del 172.18.0.0/17; ip link del docker0`)
+  assert.match(suspicions().join('\n'), /lost notifications/)
+})
 
 test("the plans follow the host's MTU", { skip }, async () => {
   timers.skip(60_000)

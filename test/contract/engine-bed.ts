@@ -4,6 +4,8 @@ import { join } from 'node:path'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 import { DockerExecutor } from '../../src/worker/executor/index.js'
+import type { DockerVersion } from '../lib/docker-versions.js'
+import { Dockerd } from '../lib/dockerd.js'
 import { openReadyEngine } from '../lib/open-engine.js'
 import type { Bed, Behaviours } from './executor-suite.js'
 import { removeFolder } from '../lib/remove-folder.js'
@@ -61,4 +63,11 @@ export async function engineBed(
       removeFolder(dataRoot)
     },
   }
+}
+
+/** Returns a bed on a real dockerd of its own. */
+export async function dockerdBed(version: DockerVersion): Promise<Bed> {
+  const dockerd = await Dockerd.start({ version })
+  await dockerd.importBusybox(image)
+  return engineBed(dockerd.socketPath, realBehaviours, () => dockerd.stop())
 }

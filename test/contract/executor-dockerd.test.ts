@@ -1,11 +1,9 @@
 import { SimulatedEngine, SimWorld } from '../../src/worker/engine/index.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
-import { needOf, usualDockerVersions } from '../lib/docker-versions.js'
-import { Dockerd } from '../lib/dockerd.js'
 import { EngineServer } from '../lib/engine-server.js'
 import { needs } from '../lib/needs.js'
-import { engineBed, image, realBehaviours } from './engine-bed.js'
+import { dockerdBed, engineBed } from './engine-bed.js'
 import { executorSuite, type Bed } from './executor-suite.js'
 import { simBehaviours } from './sim-behaviours.js'
 
@@ -29,10 +27,5 @@ executorSuite('Docker’s API of the simulated engine', false, simulatedApi, {
   cannotPause: true,
 })
 
-for (const version of usualDockerVersions) {
-  executorSuite(`dockerd ${version}`, needs(needOf(version)), async () => {
-    const dockerd = await Dockerd.start({ version })
-    await dockerd.importBusybox(image)
-    return engineBed(dockerd.socketPath, realBehaviours, () => dockerd.stop())
-  })
-}
+// `dockerd.soak.test.ts` has the older version.
+executorSuite('dockerd 28.5', needs('current-docker'), () => dockerdBed('28.5'))

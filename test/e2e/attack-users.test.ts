@@ -18,13 +18,13 @@ import { seededRandom } from '../lib/simulated-env.js'
 import { skep } from '../lib/skep-cli.js'
 import { addUser, callAs, callAsRoot, ok } from '../lib/users.js'
 import { shopService } from '../lib/ways-out.js'
-import { firstSeed, isSoak, seedCount } from '../sim/seeds.js'
+import { firstSeed, seedCount } from '../sim/seeds.js'
 
-const mutations = seedCount(60)
+const mutations = seedCount(30, 400)
 /** The number of operations whose costliest request gets a flood of its own. */
-const floods = isSoak ? 16 : 2
+const floods = seedCount(1, 6)
 const clientsPerManager = 32
-const writesPerFlood = isSoak ? 150 : 30
+const writesPerFlood = 30
 /** The shortest election timeout, less the time between heartbeats. A longer turn of the leader can cause an election. */
 const maxTurnMs = 900
 const maxWriteMs = 1000
@@ -170,36 +170,29 @@ test(
       return { wallMs, ownMs: wallMs - Math.max(...queuedMs().map((ms, at) => ms - (before[at] ?? 0))) }
     }
 
-    await t.test('a deployer deploys 30 services, as an administrator does', async (deploying) => {
+    await t.test('a deployer deploys 30 services with either CLI', async () => {
       for (const [name, pem] of Object.entries(colleague)) writeFileSync(join(folder, `${name}.pem`), pem)
       const file = join(folder, 'compose.yaml')
       const services = Array.from({ length: 30 }, (_, at) => `  s${at}: { image: busybox }`)
       writeFileSync(file, ['version: "3.8"', 'services:', ...services].join('\n'))
-      const tls = { DOCKER_HOST: `tcp://127.0.0.2:${port}`, DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: folder }
+      const env = { DOCKER_HOST: `tcp://127.0.0.2:${port}`, DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: folder }
       const follower = cluster.node(2)
-      for (const [caller, env] of Object.entries({
-        administrator: { DOCKER_HOST: follower.skepd.host },
-        deployer: tls,
-      })) {
-        const clis = {
-          'skep deploy': () => skep(follower, ['deploy', '-d', '-c', file, 'blog'], env),
-          'docker stack deploy': () =>
-            follower.docker.run(
-              ['-H', env.DOCKER_HOST, 'stack', 'deploy', '--resolve-image=never', '-c', file, 'blog'],
-              { env },
-            ),
-        }
-        for (const [cli, deploy] of Object.entries(clis)) {
-          const { wallMs } = await timed(() =>
-            deploy().then(({ code, stderr }) => assert.equal(code, 0, stderr)),
-          )
-          deploying.diagnostic(`${cli} as ${caller}: ${Math.round(wallMs)} ms`)
-          await leader.docker.ok('stack rm blog')
-          await eventually(
-            'the tasks to end',
-            async () => !(await admin('GET', '/tasks')).text.includes('blog'),
-          )
-        }
+      const clis = [
+        () => skep(follower, ['deploy', '-d', '-c', file, 'blog'], env),
+        () =>
+          follower.docker.run(
+            ['-H', env.DOCKER_HOST, 'stack', 'deploy', '--resolve-image=never', '-c', file, 'blog'],
+            { env },
+          ),
+      ]
+      for (const deploy of clis) {
+        const { code, stderr } = await deploy()
+        assert.equal(code, 0, stderr)
+        await leader.docker.ok('stack rm blog')
+        await eventually(
+          'the tasks to end',
+          async () => !(await admin('GET', '/tasks')).text.includes('blog'),
+        )
       }
     })
 

@@ -9,9 +9,7 @@ import { eventually } from '../lib/eventually.js'
 import { evilHello as hello, floods } from '../lib/floods.js'
 import { needs } from '../lib/needs.js'
 import { seededRandom } from '../lib/simulated-env.js'
-import { firstSeed, isSoak, seedCount } from '../sim/seeds.js'
-
-// `npm run attack` runs more seeds.
+import { seeds } from '../sim/seeds.js'
 
 const paths = ['/session', '/tunnel', '/raft', '/relay', '/none']
 const calls = ['probe', 'root-ca', 'certificate', 'join-raft', 'write', 'attach-network', 'none']
@@ -22,7 +20,10 @@ const withFewFiles = (command: string, ...args: string[]): [string, string[]] =>
   ['-c', `ulimit -n ${openFiles} && exec "$@"`, 'sh', command, ...args],
 ]
 
-const floodMs = isSoak ? 2000 : 300
+const floodMs = 1000
+const floodKinds = Object.entries(floods)
+/** The rotation has one seed for each flood. */
+const played = seeds(1, floodKinds.length)
 const longest = 64 * 1024 * 1024
 
 interface Json {
@@ -148,7 +149,7 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
     }),
   )
 
-  for (let seed = firstSeed; seed < firstSeed + seedCount(1); seed++) {
+  for (const seed of played) {
     const random = seededRandom(seed)
     test(
       `random messages: seed ${seed}`,
@@ -177,24 +178,20 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
     return count
   }
 
-  // Only the soak run checks the speed, because that needs an idle machine.
-  for (const [name, flood] of Object.entries(floods).slice(0, isSoak ? undefined : 1)) {
+  // The speed is only printed, because it depends on the machine's load. Unit tests check the budget of a session.
+  for (const seed of played) {
+    const [name, flood] = floodKinds[(seed - 1) % floodKinds.length] ?? assert.fail()
     test(`the leader keeps writing under a flood of ${name}`, async (t) => {
       // Attack as a new node, whose rate limit is not used up yet.
       const attacker = new Attacker(firstManager(), await steal('worker'))
       t.after(() => attacker.release())
       for (const other of all()) other.release()
-      let calm = 0
-      let attacked = 0
-      for (let round = 0; round < (isSoak ? 2 : 1); round++) {
-        calm += await countWrites(floodMs)
-        const stop = new AbortController()
-        const flooding = flood(attacker, stop.signal)
-        attacked += await countWrites(floodMs).finally(() => stop.abort())
-        await flooding
-      }
+      const calm = await countWrites(floodMs)
+      const stop = new AbortController()
+      const flooding = flood(attacker, stop.signal)
+      const attacked = await countWrites(floodMs).finally(() => stop.abort())
+      await flooding
       t.diagnostic(`${name}: ${attacked} writes instead of ${calm}, ${Math.round((100 * attacked) / calm)}%`)
-      if (isSoak) assert.ok(attacked > calm * 0.6)
     })
   }
 

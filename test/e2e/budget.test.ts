@@ -9,7 +9,6 @@ import { needs } from '../lib/needs.js'
 import { ProcessAccounting } from '../lib/process-accounting.js'
 import { Skepd } from '../lib/skepd.js'
 import type { TrafficClient } from '../lib/traffic.js'
-import { isSoak } from '../sim/seeds.js'
 
 /** The programs and engine calls that Skep's processes have run, by name. */
 interface Work {
@@ -80,11 +79,9 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
     assertWithin(t, budgets.stop, cheapest(stops))
   })
 
-  if (isSoak) {
-    test('in an idle minute stays within its budget', async (t) => {
-      assertWithin(t, budgets.idleMinute, await workOf(() => setTimeout(60_000)))
-    })
-  }
+  test('in an idle minute stays within its budget', async (t) => {
+    assertWithin(t, budgets.idleMinute, await workOf(() => setTimeout(60_000)))
+  })
 
   async function call(method: string, path: string, body?: object): Promise<string> {
     const { status, text } = await skepd.request(method, path, { body })

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TestCluster, type ClusterNode } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
-import { isSoak } from '../sim/seeds.js'
 
-const departures = isSoak ? 30 : 1
+/** The second departure shows that the first leader has rejoined as a voter. */
+const departures = 2
 
 interface ListedNode {
   readonly ID: string

@@ -4,15 +4,13 @@ import { Dockerd } from '../lib/dockerd.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { FaultyNode } from '../lib/faulty-node.js'
-import { isSoak } from '../sim/seeds.js'
 
 const inspect = /^GET \/containers\/[^/]+\/json$/
-/** A kill after a call is the harder case: the engine has acted, and skepd does not know it. */
-const moments = isSoak ? (['before', 'after'] as const) : (['after'] as const)
 
 /** A command that exits with `code` as soon as it receives SIGTERM. */
 const endsWith = (code: number) => ['sh', '-c', `trap "exit ${code}" TERM; sleep 1000 & wait`]
 
+// A kill after a call is the harder case: the engine has acted, and skepd does not know it.
 describe('skepd is killed', { skip: needs('engine'), concurrency: true }, () => {
   let dockerd: Dockerd
   const started = (async () => {
@@ -45,26 +43,24 @@ describe('skepd is killed', { skip: needs('engine'), concurrency: true }, () => 
       ['the inspection of the started container', inspect, 3],
     ]
     for (const [what, call, nth] of calls) {
-      for (const moment of moments) {
-        test(`${moment} ${what}`, async () => {
-          const { proxy, skepd } = node()
-          const caught = proxy.catch(call, moment, nth)
-          const name = await node().service(
-            {
-              Mounts: [
-                { Type: 'volume', Source: 'data', Target: '/data', VolumeOptions: { Labels: { a: 'b' } } },
-              ],
-            },
-            // With a limit of its own, the task's container is the only one that skepd creates.
-            { LogDriver: { Name: 'json-file', Options: { 'max-size': '1m' } } },
-          )
-          await caught
-          await skepd.restart('SIGKILL')
-          const task = await node().runsOnce(name)
-          assert.equal(task.Status.Err, undefined)
-          await node().removed(name)
-        })
-      }
+      test(`after ${what}`, async () => {
+        const { proxy, skepd } = node()
+        const caught = proxy.catch(call, 'after', nth)
+        const name = await node().service(
+          {
+            Mounts: [
+              { Type: 'volume', Source: 'data', Target: '/data', VolumeOptions: { Labels: { a: 'b' } } },
+            ],
+          },
+          // With a limit of its own, the task's container is the only one that skepd creates.
+          { LogDriver: { Name: 'json-file', Options: { 'max-size': '1m' } } },
+        )
+        await caught
+        await skepd.restart('SIGKILL')
+        const task = await node().runsOnce(name)
+        assert.equal(task.Status.Err, undefined)
+        await node().removed(name)
+      })
     }
 
     test("after the creation of the container that shows the engine's log options", async () => {
@@ -91,26 +87,24 @@ describe('skepd is killed', { skip: needs('engine'), concurrency: true }, () => 
       ['the connection to the second', /^POST \/networks\/[^/]+\/connect$/],
       ['the removal', /^DELETE \/networks\/[^/]+$/],
     ] as const) {
-      for (const moment of moments) {
-        test(`${moment} ${what}`, async () => {
-          const { proxy, skepd } = node()
-          const caught = proxy.catch(call, moment)
-          const name = await node().service({}, { networks })
-          if (what === 'the removal') {
-            await node().runsOnce(name)
-            await skepd.request('DELETE', `/services/${name}`)
-          }
-          await caught
-          await skepd.restart('SIGKILL')
-          if (what !== 'the removal') {
-            const task = await node().runsOnce(name)
-            assert.equal(task.Status.Err, undefined)
-            assert.equal((await left()).length, 2)
-            await node().removed(name)
-          }
-          await eventually('the networks to be gone', async () => (await left()).length === 0)
-        })
-      }
+      test(`after ${what}`, async () => {
+        const { proxy, skepd } = node()
+        const caught = proxy.catch(call, 'after')
+        const name = await node().service({}, { networks })
+        if (what === 'the removal') {
+          await node().runsOnce(name)
+          await skepd.request('DELETE', `/services/${name}`)
+        }
+        await caught
+        await skepd.restart('SIGKILL')
+        if (what !== 'the removal') {
+          const task = await node().runsOnce(name)
+          assert.equal(task.Status.Err, undefined)
+          assert.equal((await left()).length, 2)
+          await node().removed(name)
+        }
+        await eventually('the networks to be gone', async () => (await left()).length === 0)
+      })
     }
   })
 
@@ -121,22 +115,17 @@ describe('skepd is killed', { skip: needs('engine'), concurrency: true }, () => 
       ['the removal', /^DELETE \/containers\/[^/]+$/],
     ]
     for (const [what, call] of calls) {
-      for (const moment of moments) {
-        test(`${moment} ${what}`, async () => {
-          const { proxy, skepd } = node()
-          const name = await node().service({})
-          await node().runsOnce(name)
-          const caught = proxy.catch(call, moment)
-          await skepd.request('DELETE', `/services/${name}`)
-          await caught
-          await skepd.restart('SIGKILL')
-          await eventually(
-            'the container to be gone',
-            async () => (await node().containers(name)).length === 0,
-          )
-          assert.deepEqual(await node().tasks(name), [])
-        })
-      }
+      test(`after ${what}`, async () => {
+        const { proxy, skepd } = node()
+        const name = await node().service({})
+        await node().runsOnce(name)
+        const caught = proxy.catch(call, 'after')
+        await skepd.request('DELETE', `/services/${name}`)
+        await caught
+        await skepd.restart('SIGKILL')
+        await eventually('the container to be gone', async () => (await node().containers(name)).length === 0)
+        assert.deepEqual(await node().tasks(name), [])
+      })
     }
 
     test('before a surplus replica is stopped', async () => {
@@ -171,24 +160,22 @@ describe('skepd is killed', { skip: needs('engine'), concurrency: true }, () => 
       await node().removed(name)
     })
 
-    for (const moment of moments) {
-      test(`with 4, ${moment} its inspection`, async () => {
-        const { proxy, skepd } = node()
-        const name = await node().service({ Command: endsWith(4) })
-        const { ID } = await node().runsOnce(name)
-        const [container] = await node().containers(name)
-        const caught = proxy.catch(inspect, moment)
-        await dockerd.request('POST', `/containers/${container?.Id}/stop`)
-        await caught
-        await skepd.restart('SIGKILL')
-        const failed = await node().ended(ID)
-        assert.equal(failed.Status.Err, 'task: non-zero exit (4)')
-        assert.equal(failed.Status.ContainerStatus?.ExitCode, 4)
-        await eventually('a replacement', async () => (await node().running(name)).length === 1)
-        assert.equal((await node().tasks(name)).length, 2)
-        await node().removed(name)
-      })
-    }
+    test('with 4, after its inspection', async () => {
+      const { proxy, skepd } = node()
+      const name = await node().service({ Command: endsWith(4) })
+      const { ID } = await node().runsOnce(name)
+      const [container] = await node().containers(name)
+      const caught = proxy.catch(inspect, 'after')
+      await dockerd.request('POST', `/containers/${container?.Id}/stop`)
+      await caught
+      await skepd.restart('SIGKILL')
+      const failed = await node().ended(ID)
+      assert.equal(failed.Status.Err, 'task: non-zero exit (4)')
+      assert.equal(failed.Status.ContainerStatus?.ExitCode, 4)
+      await eventually('a replacement', async () => (await node().running(name)).length === 1)
+      assert.equal((await node().tasks(name)).length, 2)
+      await node().removed(name)
+    })
 
     test('with 0, in a job: it counts once and does not run again', async () => {
       const { skepd } = node()

@@ -15,7 +15,6 @@ import { realEnv } from '../lib/real-env.js'
 import { seededRandom } from '../lib/simulated-env.js'
 import { FrameType } from '../../src/wire/rpc/channel.js'
 import { frameBytes } from '../lib/calls.js'
-import { isSoak } from '../sim/seeds.js'
 
 // `unit/wire/calls` gives each bad reply to each call of the table. This test shows what real managers do with them.
 
@@ -90,7 +89,13 @@ test('managers withstand any reply of a worker', { skip: needs('cli', 'schedstat
   const elections = () => managers.map(({ skepd }) => skepd.log().match(/leader|election/g)?.length)
   const electionsBefore = elections()
 
-  const attack = (manager: ClusterNode, request: HttpSample, manner: string, seed: number): Attack => ({
+  const attack = (
+    manager: ClusterNode,
+    request: HttpSample,
+    manner: string,
+    seed: number,
+    holdMs = 50,
+  ): Attack => ({
     name: `${manner} for ${request.line} on ${manager.name}`,
     run: async (victim) => {
       // A repeated attack must be the same, because only its best run counts.
@@ -106,7 +111,7 @@ test('managers withstand any reply of a worker', { skip: needs('cli', 'schedstat
       if (random() < 0.5) client.resume()
       try {
         await eventually('the call', () => isCalled)
-        const untilMs = performance.now() + (isSoak ? 1000 : 50)
+        const untilMs = performance.now() + holdMs
         await victim.settle(() => performance.now() > untilMs)
         await victim.assertBounded()
       } finally {
@@ -116,9 +121,9 @@ test('managers withstand any reply of a worker', { skip: needs('cli', 'schedstat
     },
   })
   const manners = Object.keys(badReplies)
-  // The short form has the two requests with the largest replies that a manager parses, and the terminal.
+  // Each bad reply goes to the two requests with the largest replies that a manager parses, and to the terminal.
   const fixed = requests
-    .filter(({ line }) => isSoak || /containers.*json|ws$|volumes$/.test(line))
+    .filter(({ line }) => /containers.*json|ws$|volumes$/.test(line))
     .flatMap((request) =>
       manners.map((manner, at) => attack(at % 2 ? leader : follower, request, manner, at)),
     )
@@ -127,8 +132,16 @@ test('managers withstand any reply of a worker', { skip: needs('cli', 'schedstat
     log: () => managers.map(({ skepd }) => skepd.log()).join(),
     attacks: {
       fixed,
-      random: (random) =>
-        attack(pick(random, managers), pick(random, requests), pick(random, manners), below(random, 1e6)),
+      random: (random) => {
+        const [manager, request, manner] = [
+          pick(random, managers),
+          pick(random, requests),
+          pick(random, manners),
+        ]
+        const seed = below(random, 1e6)
+        // A few attacks last long enough to show a slow leak.
+        return attack(manager, request, manner, seed, seed % 10 === 0 ? 1000 : undefined)
+      },
     },
     serves: () => follower.docker.ok('node ls'),
   })

@@ -3,9 +3,9 @@ import { test } from 'node:test'
 import { eventually } from '../lib/eventually.js'
 import { seededRandom } from '../lib/simulated-env.js'
 import { Skepd } from '../lib/skepd.js'
+import { firstSeed, seedCount } from '../sim/seeds.js'
 
-const rounds = Number(process.env['SKEP_KILL_ROUNDS'] ?? 6)
-const seed = Number(process.env['SKEP_SEED'] ?? Date.now() % 100_000)
+const rounds = seedCount(3, 15)
 
 interface Stored {
   readonly ID: string
@@ -13,9 +13,8 @@ interface Stored {
   readonly Spec: { readonly Name: string; readonly Labels: Readonly<Record<string, string>> }
 }
 
-test(`kill -9 at any moment loses no acknowledged write (seed ${seed})`, async (t) => {
-  t.diagnostic(`SKEP_SEED=${seed}`)
-  const random = seededRandom(seed)
+test(`kill -9 at any moment loses no acknowledged write (seed ${firstSeed})`, async (t) => {
+  const random = seededRandom(firstSeed)
   const skepd = await Skepd.start()
   t.after(() => skepd.stop())
   const init = await skepd.request('POST', '/swarm/init', {

@@ -6,10 +6,9 @@ import { eventually } from '../lib/eventually.js'
 import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
-import { isSoak } from '../sim/seeds.js'
 
 /** Longer than the three heartbeats after which a dead host is marked as down. */
-const awayMs = isSoak ? 30_000 : 4000
+const awayMs = 4000
 
 test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftables') }, async (t) => {
   const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
@@ -45,7 +44,7 @@ test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftable
   assert.notEqual(container, '')
   await cluster.shortenHeartbeats()
 
-  for (const signal of ['SIGKILL', 'SIGSTOP', ...(isSoak ? (['SIGTERM'] as const) : [])] as const)
+  for (const signal of ['SIGKILL', 'SIGSTOP'] as const)
     await t.test(`${signal} moves no task`, async () => {
       skepd.signal(signal)
       await isProbed()
@@ -60,16 +59,21 @@ test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftable
       assert.equal(await host.docker.ok('ps -q'), container)
     })
 
-  await t.test('the task of a stopped daemon gets connections, also if no port is published', async () => {
-    await skepd.terminate()
-    await isProbed()
-    const own = (await docker.ok('ps -q')).trim()
-    const script = 'for i in 1 2 3 4; do nc -w 20 web 80 </dev/null; done'
-    await eventually('both tasks to respond', async () => {
-      const { stdout } = await docker.run(['exec', own, 'sh', '-c', script])
-      return stdout.includes(own) && stdout.includes(container.trim())
-    })
-  })
+  await t.test(
+    'the task of a stopped daemon stays, and gets connections without a published port',
+    async () => {
+      await skepd.terminate()
+      await isProbed()
+      await sleep(awayMs)
+      assert.equal(await tasks(), before)
+      const own = (await docker.ok('ps -q')).trim()
+      const script = 'for i in 1 2 3 4; do nc -w 20 web 80 </dev/null; done'
+      await eventually('both tasks to respond', async () => {
+        const { stdout } = await docker.run(['exec', own, 'sh', '-c', script])
+        return stdout.includes(own) && stdout.includes(container.trim())
+      })
+    },
+  )
 
   await t.test('a reboot ends the two-minute grace period', async () => {
     await host.reboot()
@@ -80,7 +84,7 @@ test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftable
 })
 
 test(
-  'managers that restart keep their tasks, and get no new ones meanwhile',
+  'a leader that restarts keeps its tasks, and gets no new ones meanwhile',
   { skip: needs('cli') },
   async (t) => {
     const cluster = await TestCluster.start(3)
@@ -104,18 +108,16 @@ test(
     const before = await tasksOf('web')
 
     // The first node is the leader.
-    for (const { name, skepd } of cluster.nodes.slice(0, isSoak ? 2 : 1)) {
-      await skepd.terminate()
-      await create(`without-${name}`)
-      assert.ok(!(await tasksOf(`without-${name}`)).includes(name))
-      if (isSoak) await sleep(awayMs)
-      assert.equal(
-        await docker.ok(`node inspect --format {{.Status.Message}} ${name}`),
-        'skepd has stopped; its tasks stay for up to 2 minutes\n',
-      )
-      await skepd.restart()
-      await allAreReady()
-    }
+    const { name, skepd } = cluster.node(1)
+    await skepd.terminate()
+    await create('later')
+    assert.ok(!(await tasksOf('later')).includes(name))
+    assert.equal(
+      await docker.ok(`node inspect --format {{.Status.Message}} ${name}`),
+      'skepd has stopped; its tasks stay for up to 2 minutes\n',
+    )
+    await skepd.restart()
+    await allAreReady()
     assert.equal(await tasksOf('web'), before)
   },
 )

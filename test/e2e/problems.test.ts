@@ -9,7 +9,6 @@ import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
 import { startWebhook } from '../lib/webhook.js'
-import { isSoak } from '../sim/seeds.js'
 
 const [leader, follower, worker] = [1, 2, 3]
 
@@ -117,7 +116,7 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
     await isFine('idle')
   })
 
-  test('a hung run is replaced', { skip: !isSoak && 'only in the long form' }, async () => {
+  test('a hung run is replaced', async () => {
     const everyMinute = '--mode replicated-job -l skep.cron=*/1\t*\t*\t*\t*'
     await create('job', everyMinute)
     await ok('skep run -d job')

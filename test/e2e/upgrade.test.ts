@@ -1,133 +1,106 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { test, type TestContext } from 'node:test'
-import { setTimeout } from 'node:timers/promises'
+import { test } from 'node:test'
 import { latestClusterVersion } from '../../src/model/cluster-version.js'
 import type { Versions } from '../../src/routes/node-versions.js'
 import { buildOfVersion } from '../lib/builds.js'
 import { TestCluster, type ClusterNode } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
-import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
 import { skepdPath } from '../lib/programs.js'
 import { skep } from '../lib/skep-cli.js'
-import { isSoak } from '../sim/seeds.js'
 
 const create = 'service create -d --no-resolve-image'
 
-// The soak run uses real engines, and keeps each skepd down for 30 s.
-test(
-  'a rolling upgrade to the next cluster version',
-  { skip: needs('cli', 'engine', 'nftables') },
-  async (t) => {
-    const cluster = await startCluster(t, isSoak)
-    const [first, last, worker] = [cluster.node(1), cluster.node(3), cluster.node(4)]
-    const nextVersion = latestClusterVersion + 1
-    const nextBuild = buildOfVersion(nextVersion)
-    await cluster.init()
-    for (const number of [2, 3]) await cluster.join(number, 'manager')
-    await cluster.join(4, 'worker')
-    await allReady(cluster)
-    await first.docker.ok('network create -d overlay app')
-    await first.docker.ok(`${create} --network app --replicas 8 whoami`)
-    await eventually('all replicas', async () => (await first.docker.ok('service ls')).includes('8/8'))
+// The engines are simulated. `e2e/packages` upgrades a host with real containers.
+test('a rolling upgrade to the next cluster version', { skip: needs('cli') }, async (t) => {
+  const cluster = await TestCluster.start(4)
+  t.after(() => cluster.stop())
+  const [first, last, worker] = [cluster.node(1), cluster.node(3), cluster.node(4)]
+  const nextVersion = latestClusterVersion + 1
+  const nextBuild = buildOfVersion(nextVersion)
+  await cluster.init()
+  for (const number of [2, 3]) await cluster.join(number, 'manager')
+  await cluster.join(4, 'worker')
+  await allReady(cluster)
+  await first.docker.ok('network create -d overlay app')
+  await first.docker.ok(`${create} --network app --replicas 8 whoami`)
+  await eventually('all replicas', async () => (await first.docker.ok('service ls')).includes('8/8'))
 
-    const before = await containers(cluster)
-    const awayMs = isSoak ? 30_000 : 0
-    const createProxy = `${create} --name proxy --label skep.api=discover --constraint node.hostname==node-4 whoami`
+  const before = await containers(cluster)
+  const createProxy = `${create} --name proxy --label skep.api=discover --constraint node.hostname==node-4 whoami`
 
-    await t.test('a new feature waits for the last manager, even while it is down', async () => {
-      for (const node of [first, cluster.node(2)]) await upgrade(cluster, node, nextBuild, awayMs)
-      const refusal = /an invented feature needs cluster version \d+: upgrade skepd on node-3\b/
-      assert.match(await first.docker.fails(createProxy), refusal)
-      assert.match((await skep(first, ['status'])).stdout, /mixed versions at .* on node-3, node-4; /)
-      await last.skepd.terminate()
-      await eventually('a leader', () => cluster.list())
-      assert.match(await first.docker.fails(createProxy), refusal)
-      await upgrade(cluster, last, nextBuild, awayMs)
-      await versionIs(first, nextVersion)
-    })
-
-    await t.test('an older worker is not promoted, and gets no task that needs a newer one', async () => {
-      assert.match(await first.docker.fails('node promote node-4'), /node node-4 cannot become a manager/)
-      await first.docker.ok(createProxy)
-      const shows = (text: string) =>
-        eventually(text, async () => (await first.docker.ok('service ps --no-trunc proxy')).includes(text))
-      await shows('skepd needs an upgrade on 1 node')
-      await upgrade(cluster, worker, nextBuild, awayMs)
-      await shows('node-4')
-      assert.doesNotMatch((await skep(first, ['status'])).stdout, /mixed versions/)
-      await first.docker.ok('service rm proxy')
-    })
-
-    await t.test('replaces no container', async () => {
-      await eventually(
-        'the proxy to go',
-        async () => ((await first.skepd.request('GET', '/tasks')).json() as unknown[]).length === 8,
-      )
-      assert.equal(before.length, 8)
-      assert.deepEqual(await containers(cluster), before)
-    })
-
-    await t.test('an older skepd refuses newer data, and a newer log stops only its manager', async () => {
-      const newest = buildOfVersion(nextVersion + 1)
-      for (const node of [last, cluster.node(2)]) await upgrade(cluster, node, newest)
-      await last.skepd.terminate()
-      await first.skepd.install(newest)
-      await versionIs(first, nextVersion + 1)
-      await assert.rejects(last.skepd.install(nextBuild), /cannot use the data in .* Install the newer skepd/)
-      // The first build finds the newer version in its database, the second one in the log.
-      for (const program of [skepdPath, nextBuild, nextBuild]) {
-        rmSync(join(last.skepd.dataRoot, 'format.json'))
-        await last.skepd.install(program)
-        await eventually('the reason', async () =>
-          (await last.docker.ok('info --format {{.Swarm.Error}}')).includes('the swarm uses cluster version'),
-        )
-      }
-      await eventually('its agent to work', async () =>
-        (await cluster.list()).includes('node-3 ready active unreachable'),
-      )
-      await upgrade(cluster, last, newest)
-      await versionIs(last, nextVersion + 1)
-    })
-
-    await t.test('an older skepd joins as a worker, but not as a manager', async () => {
-      await worker.docker.ok('swarm leave')
-      rmSync(join(worker.skepd.dataRoot, 'format.json'))
-      await worker.skepd.install(skepdPath)
-      await assert.rejects(
-        cluster.join(4, 'manager'),
-        /this node cannot become a manager: .* Upgrade its skepd/,
-      )
-      assert.equal((await cluster.list()).length, 4)
-      await cluster.join(4, 'worker')
-    })
-  },
-)
-
-async function startCluster(t: TestContext, hasEngines: boolean): Promise<TestCluster> {
-  const hosts = await Hosts.create(Array.from({ length: 4 }, () => (hasEngines ? { engine: 'docker' } : {})))
-  const started: { cluster?: TestCluster } = {}
-  t.after(async () => {
-    await started.cluster?.stop()
-    await hosts.stop()
+  await t.test('a new feature waits for the last manager, even while it is down', async () => {
+    for (const node of [first, cluster.node(2)]) await upgrade(cluster, node, nextBuild)
+    const refusal = /an invented feature needs cluster version \d+: upgrade skepd on node-3\b/
+    assert.match(await first.docker.fails(createProxy), refusal)
+    assert.match((await skep(first, ['status'])).stdout, /mixed versions at .* on node-3, node-4; /)
+    await last.skepd.terminate()
+    await eventually('a leader', () => cluster.list())
+    assert.match(await first.docker.fails(createProxy), refusal)
+    await upgrade(cluster, last, nextBuild)
+    await versionIs(first, nextVersion)
   })
-  if (hasEngines) await Promise.all(hosts.all.map((host) => host.startEngine()))
-  const engines = hasEngines ? hosts.all.map(({ socketPath }) => `unix://${socketPath}`) : []
-  started.cluster = await TestCluster.start(4, [], { sites: hosts.all, port: 2377, engines })
-  return started.cluster
-}
+
+  await t.test('an older worker is not promoted, and gets no task that needs a newer one', async () => {
+    assert.match(await first.docker.fails('node promote node-4'), /node node-4 cannot become a manager/)
+    await first.docker.ok(createProxy)
+    const shows = (text: string) =>
+      eventually(text, async () => (await first.docker.ok('service ps --no-trunc proxy')).includes(text))
+    await shows('skepd needs an upgrade on 1 node')
+    await upgrade(cluster, worker, nextBuild)
+    await shows('node-4')
+    assert.doesNotMatch((await skep(first, ['status'])).stdout, /mixed versions/)
+    await first.docker.ok('service rm proxy')
+  })
+
+  await t.test('replaces no container', async () => {
+    await eventually(
+      'the proxy to go',
+      async () => ((await first.skepd.request('GET', '/tasks')).json() as unknown[]).length === 8,
+    )
+    assert.equal(before.length, 8)
+    assert.deepEqual(await containers(cluster), before)
+  })
+
+  await t.test('an older skepd refuses newer data, and a newer log stops only its manager', async () => {
+    const newest = buildOfVersion(nextVersion + 1)
+    for (const node of [last, cluster.node(2)]) await upgrade(cluster, node, newest)
+    await last.skepd.terminate()
+    await first.skepd.install(newest)
+    await versionIs(first, nextVersion + 1)
+    await assert.rejects(last.skepd.install(nextBuild), /cannot use the data in .* Install the newer skepd/)
+    // The first build finds the newer version in its database, the second one in the log.
+    for (const program of [skepdPath, nextBuild, nextBuild]) {
+      rmSync(join(last.skepd.dataRoot, 'format.json'))
+      await last.skepd.install(program)
+      await eventually('the reason', async () =>
+        (await last.docker.ok('info --format {{.Swarm.Error}}')).includes('the swarm uses cluster version'),
+      )
+    }
+    await eventually('its agent to work', async () =>
+      (await cluster.list()).includes('node-3 ready active unreachable'),
+    )
+    await upgrade(cluster, last, newest)
+    await versionIs(last, nextVersion + 1)
+  })
+
+  await t.test('an older skepd joins as a worker, but not as a manager', async () => {
+    await worker.docker.ok('swarm leave')
+    rmSync(join(worker.skepd.dataRoot, 'format.json'))
+    await worker.skepd.install(skepdPath)
+    await assert.rejects(
+      cluster.join(4, 'manager'),
+      /this node cannot become a manager: .* Upgrade its skepd/,
+    )
+    assert.equal((await cluster.list()).length, 4)
+    await cluster.join(4, 'worker')
+  })
+})
 
 /** One step of the upgrade in docs/install.md. */
-async function upgrade(
-  cluster: TestCluster,
-  { skepd }: ClusterNode,
-  program: string,
-  awayMs = 0,
-): Promise<void> {
-  await skepd.terminate()
-  await setTimeout(awayMs)
+async function upgrade(cluster: TestCluster, { skepd }: ClusterNode, program: string): Promise<void> {
   await skepd.install(program)
   await allReady(cluster)
 }

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { measureWorkers } from '../../bench/workers.js'
-import { isSoak } from '../sim/seeds.js'
 
-const workers = isSoak ? 60 : 20
+const workers = 20
 
 test(`${workers} workers on three managers reconnect when the leader is killed, and no task is disturbed`, async (t) => {
   const figures = await measureWorkers(workers)

@@ -10,6 +10,8 @@ import type { History } from './history.js'
 import { surviveFaults } from './survive.js'
 
 const skip = needs('cli', 'nftables', 'packages', 'go')
+/** Short pauses make the calls of the clients overlap. */
+const busyLab = { isolated: true, pauseMs: 15 }
 
 /** Has Porcupine judge the history of each contested config. Returns the different verdicts. */
 function judge(t: TestContext, { calls }: History): readonly string[] {
@@ -35,7 +37,7 @@ function tally(words: readonly string[]): string {
 
 test('reads, writes and refusals are linearizable under all faults', { skip }, async (t) => {
   const names = faults.map(({ name }) => name)
-  const history = await surviveFaults(t, [...names, ...names], { isolated: true })
+  const history = await surviveFaults(t, names, busyLab)
   assert.deepEqual(judge(t, history), ['Ok'])
   const refusals = history.calls.filter(({ kind }) => kind !== 'read').map(({ outcome }) => outcome)
   for (const outcome of ['not-found', 'conflict', 'out-of-sequence'] as const)
@@ -46,6 +48,6 @@ test('caught: a store that refuses before the write behind the refusal is commit
   const deferredRefusal = /return\(\s*\)=>\s*reject\(\s*(\w+)\)(?=\}\s*finally)/
   const program = patchedBuild(deferredRefusal, (text) => text.replace(deferredRefusal, 'throw $1'))
   const names = Array.from({ length: 4 }, () => 'kill-follower')
-  const history = await surviveFaults(t, names, { isolated: true, program })
+  const history = await surviveFaults(t, names, { ...busyLab, program })
   assert.ok(judge(t, history).includes('Illegal'))
 })

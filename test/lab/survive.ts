@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { seededRandom } from '../lib/simulated-env.js'
-import { isSoak } from '../sim/seeds.js'
+import { firstSeed } from '../sim/seeds.js'
 import { faults } from './faults.js'
 import type { History } from './history.js'
 import { Lab, type LabOptions } from './lab.js'
@@ -11,16 +11,10 @@ import { describeRound } from './report.js'
 export async function surviveFaults(
   t: TestContext,
   names: readonly string[],
-  options: Pick<LabOptions, 'isolated' | 'program'>,
+  { pauseMs = 60, ...options }: Pick<LabOptions, 'isolated' | 'program'> & { readonly pauseMs?: number },
 ): Promise<History> {
-  const seed = Number(process.env['SKEP_SEED'] ?? Date.now() % 100_000)
-  t.diagnostic(`SKEP_SEED=${seed}`)
-  const lab = await Lab.start({
-    ...options,
-    random: seededRandom(seed),
-    holdMs: 500,
-    pauseMs: isSoak ? 15 : 60,
-  })
+  t.diagnostic(`seed ${firstSeed}`)
+  const lab = await Lab.start({ ...options, random: seededRandom(firstSeed), holdMs: 500, pauseMs })
   t.after(() => lab.stop())
   for (const name of names) {
     const fault = faults.find((fault) => fault.name === name)

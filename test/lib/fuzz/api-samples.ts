@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { maxJsonValues } from '../../../src/routes/http/body.js'
 import { examples } from '../../../src/routes/schema/examples/index.js'
-import { isSoak } from '../../sim/seeds.js'
 import type { Skepd } from '../skepd.js'
 import { httpRequest, type HttpSample } from './http.js'
 import { costlyJson, manyLabels } from './mutations.js'
@@ -51,7 +50,7 @@ export const endlessApiRequests: StreamProtocol['endless'] = {
 
 /** Returns requests with bodies just below each size limit, for Skep's own decoder and for the engine proxy. */
 export function costlyApiRequests(): Readonly<Record<string, Buffer>> {
-  const lines = ['POST /services/create', ...(isSoak ? ['POST /containers/create'] : [])]
+  const lines = ['POST /services/create', 'POST /containers/create']
   const longest = Object.entries(costlyJson(8_000_000)).flatMap(([shape, text]) =>
     lines.map((line) => [`${shape} in ${line}`, httpRequest({ line }, text)] as const),
   )

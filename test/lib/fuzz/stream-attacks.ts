@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
-import { isSoak } from '../../sim/seeds.js'
 import { closed } from '../attacker.js'
 import type { Attack, Attacks, Victim } from './fuzz.js'
 import { below, mutateBytes, pick, type Grammar, type Random } from './mutations.js'
@@ -21,8 +20,10 @@ export type Dial = () => { readonly socket: Socket; readonly tcp?: Socket }
 const block = 256 * 1024
 /** The size of an endless input. It exceeds what a process is allowed to buffer. */
 const endlessBytes = 32 * 2 ** 20
-/** Time limit for an endless input that the process consumes slowly. */
-const endlessMs = isSoak ? 3000 : 100
+/** Time limits for an endless input that the process consumes slowly. Only a long attack shows a slow leak. */
+const endlessMs = { short: 100, long: 3000 }
+/** The share of the random attacks that are long. */
+const longShare = 0.01
 const fleet = 300
 
 /** A connection whose errors are expected. */
@@ -99,20 +100,23 @@ export function streamAttacks(
       await use(client, victim).finally(() => client.reset())
     },
   })
-  const endless = Object.entries(protocol.endless).map(([name, [start, unit]]) =>
-    alone(`endless ${name}`, async (client, victim) => {
-      const units = Buffer.alloc(block - (block % unit.length), unit)
-      const deadlineMs = performance.now() + endlessMs
-      let isRead = await client.send(victim, start)
-      for (let sent = 0; isRead && sent < endlessBytes && performance.now() < deadlineMs; sent += block)
-        isRead = await client.send(victim, units)
-      if (!client.socket.destroyed) await victim.assertBounded()
-    }),
-  )
+  const endless = (limitMs: number) =>
+    Object.entries(protocol.endless).map(([name, [start, unit]]) =>
+      alone(`endless ${name} for ${limitMs} ms`, async (client, victim) => {
+        const units = Buffer.alloc(block - (block % unit.length), unit)
+        const deadlineMs = performance.now() + limitMs
+        let isRead = await client.send(victim, start)
+        for (let sent = 0; isRead && sent < endlessBytes && performance.now() < deadlineMs; sent += block)
+          isRead = await client.send(victim, units)
+        if (!client.socket.destroyed) await victim.assertBounded()
+      }),
+    )
   const costly = Object.entries(protocol.costly ?? {}).map(([name, input]) =>
     alone(name, ({ socket }) => closed(socket.resume().end(input))),
   )
+  const long = endless(endlessMs.long)
   const random = (random: Random) => {
+    if (long.length > 0 && random() < longShare) return pick(random, long)
     const nearlyValid = protocol.grammar(random)
     const input = random() < 0.3 ? mutateBytes(random, nearlyValid) : nearlyValid
     const [manner, use] = pick(random, Object.entries(manners))
@@ -121,7 +125,11 @@ export function streamAttacks(
     return alone(`${manner}: ${text}`, (client, victim) => use(client, victim, input, at))
   }
   return {
-    fixed: [...endless, ...costly, ...(maxClients === 'no flood' ? [] : [flood(dial, maxClients)])],
+    fixed: [
+      ...endless(endlessMs.short),
+      ...costly,
+      ...(maxClients === 'no flood' ? [] : [flood(dial, maxClients)]),
+    ],
     random,
   }
 }

@@ -181,9 +181,7 @@ history('a fault in any step ends the stop in time, and publishes no partial cop
   const { cluster } = shop
   await shop.start(['manager', 'manager'], { 'skep.backup': '@yearly' })
   for (const [at, step] of backupSteps.entries()) {
-    for (const victim of step === 'copying changes'
-      ? victims
-      : [cluster.world.chance.pick(victims)]) {
+    for (const victim of step === 'copying changes' ? victims : [cluster.world.chance.pick(victims)]) {
       await shop.request()
       await shop.until(
         step,

@@ -38,7 +38,9 @@ test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) =
     'measured tasks',
     'repeated deployments',
     'neglected swarms',
-    ...(seeds < enoughForAll ? [] : [...Object.keys(faults), ...Object.keys(obstacles), 'discoveries', 'cron runs']),
+    ...(seeds < enoughForAll
+      ? []
+      : [...Object.keys(faults), ...Object.keys(obstacles), 'discoveries', 'cron runs']),
   ]
   assert.deepEqual(
     expected.filter((name) => totals[name] === undefined),

@@ -17,11 +17,11 @@ interface PastFault {
 /** Defines a test for each fault: it puts the fault back, and some seed must find it. */
 export function findPastFaults(faults: Readonly<Record<string, PastFault>>): void {
   for (const [name, { patch, until, from }] of Object.entries(faults)) {
-  test(`finds a past fault: ${name}`, async (t) => {
-    const outcomes = (await playSeeds(script, from, 400, { patches: [patch], until })) as readonly Outcome[]
-    const found = outcomes.find(({ failure = '' }) => until.test(failure))
-    assert.ok(found !== undefined, 'no seed finds it')
-    t.diagnostic(`seed ${found.seed}: ${found.failure?.split('\n')[0]}`)
-  })
-}
+    test(`finds a past fault: ${name}`, async (t) => {
+      const outcomes = (await playSeeds(script, from, 400, { patches: [patch], until })) as readonly Outcome[]
+      const found = outcomes.find(({ failure = '' }) => until.test(failure))
+      assert.ok(found !== undefined, 'no seed finds it')
+      t.diagnostic(`seed ${found.seed}: ${found.failure?.split('\n')[0]}`)
+    })
+  }
 }

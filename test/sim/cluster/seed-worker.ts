@@ -12,14 +12,7 @@ export type WorkerOptions = {
   readonly printsTrace?: boolean
 }
 
-const {
-  first,
-  end,
-  step,
-  patches = [],
-  until,
-  printsTrace = false,
-} = workerData as SeedShare & WorkerOptions
+const { first, end, step, patches = [], until, printsTrace = false } = workerData as SeedShare & WorkerOptions
 const builds = {
   old: await loadBuild(latestClusterVersion, patches),
   current: await loadBuild(latestClusterVersion + 1, patches),

@@ -9,7 +9,6 @@ import { runFor } from '../../lib/run-for.js'
 import { seeds } from '../seeds.js'
 import { DispatchHarness } from './harness.js'
 
-
 /** A reader of a service's logs, and what it was given. */
 class Reader {
   readonly lines: string[] = []

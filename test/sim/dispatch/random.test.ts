@@ -4,7 +4,6 @@ import { seededRandom } from '../../lib/simulated-env.js'
 import { seeds } from '../seeds.js'
 import { DispatchHarness } from './harness.js'
 
-
 /** Random work with connections that break or go silent, agents that die, and leaders that change. */
 async function history(seed: number): Promise<void> {
   const cluster = new DispatchHarness(seed)

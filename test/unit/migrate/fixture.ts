@@ -15,7 +15,7 @@ import { anInventory } from '../../lib/imported-swarm.js'
 
 type Writable<T> = { -readonly [K in keyof T]: Writable<T[K]> }
 
-/** The responses of dockerd 28.5 for `lib/odd-swarm.ts`. `contract/docker-state` says how to record it again. */
+/** The responses of dockerd 28.5 for `lib/odd-swarm.ts`. `contract/dockerd.soak` says how to record it again. */
 const original = readFileSync('test/unit/migrate/recordings/odd-swarm.json', 'utf8')
 const recording = original.replaceAll(/(?<="NodeID":")\w+/.exec(original)?.[0] ?? assert.fail(), 'm1')
 
