@@ -1,11 +1,7 @@
-import { isSoak } from '../sim/seeds.js'
 import type { Need } from './needs.js'
 
 /** A current Docker, of Debian sid, and the one that the machine has installed. */
 export const dockerVersions = ['28.5', '20.10'] as const
 export type DockerVersion = (typeof dockerVersions)[number]
-
-/** The versions for tests that take a minute per version. Only soak runs include the older one. */
-export const usualDockerVersions: readonly DockerVersion[] = isSoak ? dockerVersions : ['28.5']
 
 export const needOf = (version: DockerVersion): Need => (version === '28.5' ? 'current-docker' : 'engine')

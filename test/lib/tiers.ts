@@ -74,7 +74,7 @@ export function selectTests(
   tier: Tier | undefined,
   parts: readonly string[] = [],
 ): readonly TestFile[] {
-  const hasLongForm = ({ text }: TestFile) => /\/(seeds|docker-versions|fuzz)\.js/.test(text)
+  const hasLongForm = ({ text }: TestFile) => /\/(seeds|fuzz)\.js/.test(text)
   const rank = ({ path }: TestFile) => [...slowPaths, ''].findIndex((start) => path.startsWith(start))
   return files
     .filter((file) => tier === undefined || tierOf(file) === tier || (tier === 'soak' && hasLongForm(file)))
