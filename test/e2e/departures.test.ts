@@ -3,9 +3,6 @@ import { test } from 'node:test'
 import { TestCluster, type ClusterNode } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 
-/** The second departure shows that the first leader has rejoined as a voter. */
-const departures = 2
-
 interface ListedNode {
   readonly ID: string
   readonly Spec: { readonly Role: string }
@@ -46,7 +43,7 @@ function writeAtAll(cluster: TestCluster): () => Promise<void> {
   }
 }
 
-test(`leaders leave a swarm of three managers during writes, and none remains a voter (${departures} times)`, async (t) => {
+test('a leader leaves three managers during writes, remains no voter, and rejoins at once', async (t) => {
   const cluster = await TestCluster.start(3)
   let stopWriting = () => Promise.resolve()
   t.after(async () => {
@@ -63,29 +60,31 @@ test(`leaders leave a swarm of three managers during writes, and none remains a 
   const one = cluster.node(1)
   await call(one, 'POST', '/swarm/init', addresses(one))
   const { JoinTokens } = (await call(one, 'GET', '/swarm')) as { JoinTokens: { Manager: string } }
-  const join = (node: ClusterNode, via: ClusterNode) =>
-    call(node, 'POST', '/swarm/join', {
-      ...addresses(node),
-      RemoteAddrs: [via.clusterAddr],
-      JoinToken: JoinTokens.Manager,
-    })
-  for (const number of [2, 3]) await join(cluster.node(number), one)
-  stopWriting = writeAtAll(cluster)
-
-  for (let departure = 1; departure <= departures; departure++) {
-    const leaderId = await eventually('three managers that vote', async () => {
+  /** Returns the ID of the leader. */
+  const threeVoters = () =>
+    eventually('three managers that vote', async () => {
       const managers = (await list(one)).filter(({ ManagerStatus }) => ManagerStatus !== undefined)
       const reachable = managers.filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable')
       return reachable.length === 3 && managers.find(({ ManagerStatus }) => ManagerStatus?.Leader)?.ID
     })
-    const ids = await Promise.all(cluster.nodes.map(idOf))
-    const leader = cluster.node(ids.indexOf(leaderId) + 1)
-    const [other = one] = cluster.nodes.filter((node) => node !== leader)
-    await call(leader, 'POST', '/swarm/leave?force=1')
-    const left = (await list(other)).find(({ ID }) => ID === leaderId)
-    assert.equal(left?.ManagerStatus, undefined, `departure ${departure}: ${leader.name} stays as a voter`)
-    assert.equal(left?.Spec.Role, 'worker')
-    // Rejoin immediately, while the other managers may still be processing the departure.
-    await join(leader, other)
+  const join = async (node: ClusterNode, via: ClusterNode) => {
+    const body = { ...addresses(node), RemoteAddrs: [via.clusterAddr], JoinToken: JoinTokens.Manager }
+    const { status, text } = await node.skepd.request('POST', '/swarm/join', { body })
+    // On a busy machine, the call times out and the join continues. `threeVoters` shows that it ends.
+    assert.ok(status === 200 || text.includes('Timeout was reached before node joined'), text)
   }
+  for (const number of [2, 3]) await join(cluster.node(number), one)
+  stopWriting = writeAtAll(cluster)
+
+  const leaderId = await threeVoters()
+  const ids = await Promise.all(cluster.nodes.map(idOf))
+  const leader = cluster.node(ids.indexOf(leaderId) + 1)
+  const [other = one] = cluster.nodes.filter((node) => node !== leader)
+  await call(leader, 'POST', '/swarm/leave?force=1')
+  const left = (await list(other)).find(({ ID }) => ID === leaderId)
+  assert.equal(left?.ManagerStatus, undefined, `${leader.name} stays as a voter`)
+  assert.equal(left?.Spec.Role, 'worker')
+  // Rejoin immediately, while the other managers may still be processing the departure.
+  await join(leader, other)
+  await threeVoters()
 })
