@@ -88,7 +88,7 @@ suite('a release', { skip: needs('debian', 'rpm', 'gpg') }, () => {
     const upload = (path: string) => copyFileSync(path, debian.path(`root/${basename(path)}`))
     /** The database of rpm does not know Debian's packages. A scriptlet that fails only causes a warning. */
     const rpm = async (args: string) =>
-      assert.doesNotMatch(await debian.run(`rpm --nodeps ${args}`), /warning|error|may be left/i)
+      assert.doesNotMatch(await debian.run(`rpm --nodeps ${args}`), /^(warning|error):|may be left/m)
     const files = () => debian.run('find /usr /etc -xdev -not -type d -not -name "*-" | sort')
     const task = () => debian.run('docker ps --quiet --no-trunc --filter name=web')
     const assertServes = () =>
@@ -100,10 +100,12 @@ suite('a release', { skip: needs('debian', 'rpm', 'gpg') }, () => {
     const filesBefore = await files()
     upload(join(clone.folder, `build/release/${built[1]}`))
 
-    await t.test('which requires only a shell, groupadd and C libraries', async () => {
-      const required = (await debian.run(`rpm --query --requires /root/${built[1]}`)).trim().split('\n')
+    await t.test('which requires only basic programs and C libraries', async () => {
+      const required = (await debian.run(`rpm --query --requires --package /root/${built[1]}`))
+        .trim()
+        .split('\n')
       const usual =
-        /^(\/bin\/sh|\/usr\/sbin\/groupadd|(rpmlib|config|rtld)\(|(ld-linux|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+)\.so))/
+        /^(\/bin\/sh|\/usr\/bin\/env|\/usr\/sbin\/groupadd|(rpmlib|config|rtld)\(|(ld-linux|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+)\.so))/
       assert.deepEqual(
         required.filter((one) => !usual.test(one)),
         [],

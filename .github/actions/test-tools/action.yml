@@ -7,7 +7,7 @@ runs:
     # The system tests download the Node.js of the packages, and run on that.
     - uses: actions/setup-node@v4
       with:
-        node-version: '20'
+        node-version: '24'
     - uses: actions/setup-go@v5
       with:
         go-version-file: examples/sdk/go/go.mod
