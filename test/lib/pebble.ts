@@ -96,6 +96,17 @@ export class Pebble {
     return (JSON.parse(reply) as { Status: string }).Status
   }
 
+  /** Makes Pebble's renewal information ask for the immediate renewal of a certificate. */
+  async askForRenewal({ outside }: Pick<Hosts, 'outside'>, certificatePem: string): Promise<void> {
+    const suggestedWindow = { start: '2020-01-01T00:00:00Z', end: '2020-01-02T00:00:00Z' }
+    const body = JSON.stringify({
+      Certificate: certificatePem,
+      ARIResponse: JSON.stringify({ suggestedWindow }),
+    })
+    const url = `https://${address}:15000/set-renewal-info/`
+    await outside.exec('curl', '-sSf', '--cacert', this.serverRootFile, '--data-raw', body, url)
+  }
+
   /** Replaces all DNS records. @param records the addresses of each name. */
   async setRecords(records: Readonly<Record<string, readonly string[]>>): Promise<void> {
     const lines = Object.entries(records).flatMap(([name, addresses]) =>
@@ -105,12 +116,6 @@ export class Pebble {
     this.#write('hosts', lines.join(''))
     this.#dns?.signal('SIGHUP')
     await eventually('the DNS server to read its records', () => this.#reads() > before)
-  }
-
-  /** Keeps the ACME server from sending or answering requests while `action` runs. */
-  async whilePaused(action: () => Promise<void>): Promise<void> {
-    this.#server?.signal('SIGSTOP')
-    await action().finally(() => this.#server?.signal('SIGCONT'))
   }
 
   get counts(): { readonly orders: number; readonly validations: number; readonly certificates: number } {

@@ -92,7 +92,9 @@ export function afterFailure(
   const same = last?.settings === JSON.stringify(settings) ? last : undefined
   const count = (same?.count ?? 0) + 1
   const refusals = (same?.refusals ?? 0) + (cause === 'refused' ? 1 : 0)
-  const delayMs = cause === 'refused' ? backoffMs(refusalBackoff, refusals) : backoffMs(checkBackoff, count)
+  // A single refusal may only mean that a skepd died while it answered the challenge.
+  const isRefusedAgain = cause === 'refused' && refusals > 1
+  const delayMs = isRefusedAgain ? backoffMs(refusalBackoff, refusals) : backoffMs(checkBackoff, count)
   return {
     cause,
     text: failureText(text),

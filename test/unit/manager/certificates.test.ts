@@ -91,6 +91,16 @@ test('a name fails validation at most five times in an hour, and the status has 
   assert.match(problems().join(), /letsencrypt.org refuses: shop.test does not answer \(next attempt: /)
 })
 
+test('a validation that fails once, as when a skepd dies, is repeated within seconds', async (t) => {
+  const { acme, run, state } = await leader(t)
+  acme.blocked.add(host)
+  await run(1000)
+  assert.equal(acme.timesOf('challenge', host).length, 1)
+  acme.blocked.delete(host)
+  await run(30_000)
+  assert.deepEqual([state(), acme.orders.length], ['valid', 2])
+})
+
 test('the leader obeys Retry-After, and repeats a request whose nonce is refused', async (t) => {
   const { acme, run, state } = await leader(t)
   const refusals = [refusal(400, 'badNonce'), refusal(429, 'rateLimited', { 'retry-after': '7200' })]
