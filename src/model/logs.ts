@@ -16,8 +16,11 @@ export function sinceNs({ sinceMs = 0 }: Pick<LogOptions, 'sinceMs'>): bigint {
   return BigInt(Math.ceil(sinceMs * 1000)) * 1000n
 }
 
-/** The end of the `skep: node NAME…` line that a manager adds to `logs --follow` output when a node is unreachable. */
-export const absenceText = ' cannot be reached; logs of its tasks follow when it is back\n'
+/** The ends of the `skep: node NAME…` line that a manager adds to `logs --follow` output when a node sends no logs. */
+export const absenceTexts = {
+  unreachable: ' cannot be reached; logs of its tasks follow when it is back\n',
+  removed: ' was removed from the swarm; logs of its tasks are no longer available\n',
+} as const
 
 export interface LogMessage {
   readonly stream: 'stdout' | 'stderr'

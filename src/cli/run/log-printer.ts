@@ -1,7 +1,7 @@
 import type { Writable } from 'node:stream'
 import { sleep, type Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import { absenceText } from '../../model/logs.js'
+import { absenceTexts } from '../../model/logs.js'
 import { readOutput } from '../../worker/engine/docker/multiplexed.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { escapedLine } from '../../model/printable.js'
@@ -64,7 +64,7 @@ export class LogPrinter {
         if (stream === 3) throw new Error(data.toString().trim())
         // The manager inserts a "node cannot be reached" line, which will not be there when we fetch the log again.
         // Print it, but leave it out of the byte count that we use to skip output that is already printed.
-        if (stream === 2 && data.includes(absenceText)) {
+        if (stream === 2 && Object.values(absenceTexts).some((text) => data.includes(text))) {
           await this.#write(this.#stderr, data)
           continue
         }

@@ -3,7 +3,7 @@ import type { Env } from '../../env/env.js'
 import { isOlderThan } from '../../model/api-version.js'
 import { badRequest, errorText, SwarmError } from '../../model/errors.js'
 import {
-  absenceText,
+  absenceTexts,
   type LogOptions,
   type LogSelector,
   type TaskLogMessage,
@@ -81,11 +81,14 @@ export async function streamLogs(
  * tasks, because the Docker CLI stops reading when it gets an error frame or a line that belongs to no task.
  */
 function absenceNotice(env: Env, view: View, place: TaskLocation): TaskLogMessage {
-  const name = view.nodes.get(place.nodeId)?.description?.Hostname ?? place.nodeId
+  const node = view.nodes.get(place.nodeId)
+  const name = node?.description?.Hostname ?? place.nodeId
   return {
     source: { ...place, stream: 'stderr', attrs: {} },
     timestampNs: BigInt(env.nowMs()) * 1_000_000n,
-    data: Buffer.from(`skep: node ${name}${absenceText}`),
+    data: Buffer.from(
+      `skep: node ${name}${node === undefined ? absenceTexts.removed : absenceTexts.unreachable}`,
+    ),
   }
 }
 

@@ -8,7 +8,7 @@ import { SwarmError } from '../../../src/model/errors.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import type { LogBatch, LogOptions, LogSelector, LogSource, TaskLogMessage } from '../../../src/model/logs.js'
 import { taskHealth } from '../../../src/routes/events/task-health.js'
-import { aService, aTask, newObject } from '../../lib/builders.js'
+import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
 import { eventually } from '../../lib/eventually.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { systemEnv } from '../../../src/env/system.js'
@@ -136,10 +136,13 @@ describe('logs', () => {
   })
 
   test('report an unavailable node on stderr, if the client reads stderr', async (t) => {
-    const { app, swarm } = await logApp(t)
+    const { app, swarm, store } = await logApp(t)
     swarm.logMessages = async function* () {
       yield { messages: [message()], absent: [place] }
     }
+    const removed = await app.inject(`${logPath}?stdout=1&stderr=1&follow=1`)
+    assert.match(removed.body, /skep: node \w+ was removed from the swarm; logs of its tasks are no longer/)
+    await store.update((tx) => tx.create('nodes', newObject(aNode({ id: place.nodeId }))))
     const text =
       'skep: node 4sw12oa9y4j3rpem6rthv2a6w cannot be reached; logs of its tasks follow when it is back\n'
     const response = await app.inject(`${logPath}?stdout=1&stderr=1&details=1&follow=1`)
