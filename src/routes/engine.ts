@@ -54,7 +54,7 @@ export function engineRoutes(
           }
           const call = remote.find(request.access, request.method, request.url)
           if (call !== undefined) return remote.forward(call, reply)
-          await execs.admit(request.url)
+          await execs.admit(request.url, reply.raw)
           return handOver(engine, request, reply)
         },
         handler: (_request, reply) => reply,

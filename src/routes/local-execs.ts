@@ -1,10 +1,11 @@
+import type { Writable } from 'node:stream'
 import { Type } from 'typebox'
 import { SwarmError } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 import type { HostEngine } from '../worker/engine/interface.js'
 import { contentOf } from './http/engine.js'
 
-/** The number of exec IDs to remember. The oldest are dropped, because they have almost certainly finished. */
+/** The number of exec IDs to remember. The oldest are dropped, because their clients have almost certainly gone. */
 export const maxExecs = 10_000
 
 const startPath = /^\/exec\/([0-9a-f]{1,128})\/start(\?|$)/
@@ -24,22 +25,27 @@ const execShape = new Shape(
  * The docker CLI takes that for the end, inspects the exec, and would exit with 0 if the engine answered.
  */
 export class LocalExecs {
-  readonly #engine: HostEngine
+  readonly #engine: Pick<HostEngine, 'call'>
   /** The IDs of the execs that were started through this process. */
   readonly #started = new Set<string>()
 
-  constructor(engine: HostEngine) {
+  constructor(engine: Pick<HostEngine, 'call'>) {
     this.#engine = engine
   }
 
   /**
    * Call this before a request goes to the engine.
    * @param path the request path without the API version prefix.
+   * @param client receives the response.
    * @throws {SwarmError} NotFound if the request inspects an exec whose output has not passed through this process.
    */
-  async admit(path: string): Promise<void> {
+  async admit(path: string, client: Writable): Promise<void> {
     const [, startedId] = startPath.exec(path) ?? []
-    if (startedId !== undefined) this.#remember(startedId)
+    if (startedId !== undefined) {
+      this.#remember(startedId)
+      // Later execs may push out a long one before its client asks for the exit code.
+      client.once('finish', () => this.#remember(startedId))
+    }
     const [, id] = inspectPath.exec(path) ?? []
     if (id === undefined || this.#started.has(id)) return
     const response = await this.#engine.call({ method: 'GET', path: `/exec/${id}/json` })
@@ -53,6 +59,7 @@ export class LocalExecs {
   }
 
   #remember(id: string): void {
+    this.#started.delete(id)
     this.#started.add(id)
     const [oldest] = this.#started
     if (this.#started.size > maxExecs && oldest !== undefined) this.#started.delete(oldest)

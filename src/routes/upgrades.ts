@@ -80,7 +80,7 @@ async function prepare(
   // An exec got its record when it was created.
   if (route !== '/exec/:id/start') entrance.note(access, request, 'ok')
   if (call !== undefined) return () => remote.upgrade(call, request, socket, head, version)
-  await execs.admit(path)
+  await execs.admit(path, socket)
   return () => engine.upgrade(request, socket, head, path, version)
 }
 

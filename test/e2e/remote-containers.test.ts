@@ -197,6 +197,23 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
     }
   })
 
+  await t.test('attach and wait report the exit code', async () => {
+    const flags = '-d --no-resolve-image --constraint node.hostname==node-3 --restart-condition none'
+    const script = 'until [ -e /end ]; do echo waiting; sleep 0.1; done; exit 7'
+    await leader.docker.run([...`service create ${flags} --name ends busybox sh -c`.split(' '), script])
+    const container = await eventually('the follower to know its container', async () => {
+      const found = (await worker.docker.ok('ps -q --filter name=ends')).trim()
+      return (await follower.docker.run(['top', found])).code === 0 && found
+    })
+    const args = ['--host', follower.skepd.host, 'attach', '--no-stdin', container]
+    const client = new DaemonProcess('docker attach', findProgram('docker') ?? 'docker', args)
+    t.after(() => client.signal('SIGKILL'))
+    await eventually('its output', () => client.log().includes('waiting'))
+    await worker.docker.run(['exec', container, 'touch', '/end'])
+    assert.equal(await client.exit(), 7, client.log())
+    assert.equal(await follower.docker.ok(`wait ${container}`), '7\n')
+  })
+
   await t.test('the client gets an error when the node is lost', async () => {
     const waiting = follower.docker.run(['exec', name, 'sleep', '1000'])
     await eventually('the process to run', async () =>

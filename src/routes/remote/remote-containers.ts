@@ -44,7 +44,7 @@ const containerPath = /^\/containers\/([^/?]+)\/([a-z]+)(\?.*)?$/
 const execPath = /^\/exec\/([0-9a-f]+)\/([a-z]+)(\?.*)?$/
 const containerVerbs: Readonly<Record<string, readonly string[]>> = {
   GET: ['json', 'logs', 'top', 'stats', 'changes'],
-  POST: ['exec', 'attach', 'resize'],
+  POST: ['exec', 'attach', 'resize', 'wait'],
 }
 const maxRequestBytes = megabytes
 /** The limits of a response that this manager reads itself. They suffice for a container with the largest spec. */
@@ -248,7 +248,7 @@ export class RemoteContainers {
   }
 }
 
-const isFollowed = (verb: string) => verb === 'logs' || verb === 'stats'
+const isFollowed = (verb: string) => verb === 'logs' || verb === 'stats' || verb === 'wait'
 const isProcess = (verb: string) => verb === 'attach' || verb === 'start'
 
 function unreachable({ container: { containerId, nodeId } }: RemoteCall, cause: unknown): SwarmError {
@@ -258,6 +258,10 @@ function unreachable({ container: { containerId, nodeId } }: RemoteCall, cause: 
 
 /** Sends a node's output to the client. If the output breaks off, closes the client's connection. */
 function relayOutput({ exec, verb }: RemoteCall, output: Readable, client: Writable): void {
+  if (exec !== undefined && verb === 'start') {
+    exec.isOpen = true
+    output.once('close', () => (exec.isOpen = false))
+  }
   output.pipe(client)
   output.once('error', (error) => {
     // A client that has hung up knows that it lacks output, and may still wait for the exit code.

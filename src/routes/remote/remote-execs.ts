@@ -7,6 +7,8 @@ import type { TaskContainer } from './locate.js'
 export interface RemoteExec {
   readonly container: TaskContainer
   isStarted: boolean
+  /** True while the exec's output flows. Its client will then ask for the exit code. */
+  isOpen?: boolean
   /** Why the exec's output broke off, if it did. */
   interruption?: string
 }
@@ -36,8 +38,8 @@ export class RemoteExecs {
     const own = this.#byUser.get(user) ?? new Map<string, RemoteExec>()
     this.#byUser.set(user, own.set(id, { container, isStarted: false }))
     if (own.size <= (user === undefined ? maxExecs : userExecLimits.remembered)) return
-    for (const [oldest, { isStarted }] of own) {
-      if (user === undefined || isStarted) return void own.delete(oldest)
+    for (const [oldest, { isStarted, isOpen = false }] of own) {
+      if (!isOpen && (user === undefined || isStarted)) return void own.delete(oldest)
     }
   }
 

@@ -42,7 +42,7 @@ const engineCall = (name: string, perPeer: number) =>
 export const engineCalls = {
   /** Requests that end by themselves. */
   request: engineCall('request-engine', 16),
-  /** Logs and statistics, which a log shipper may follow for every task. A worker may have 256 connections. */
+  /** Logs, statistics and waits, which a log shipper may have open for every task. A worker may have 256 connections. */
   follow: engineCall('follow-engine', 160),
   /** The streams of processes. They have their own limit, so that followers cannot lock an administrator out. */
   attach: engineCall('attach-engine', 48),

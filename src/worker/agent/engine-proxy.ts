@@ -11,7 +11,7 @@ import type { HostEngine } from '../engine/interface.js'
 /** The container requests that managers may send, including those that hijack the connection. */
 const containerCalls: readonly (readonly [method: string, verb: RegExp])[] = [
   ['GET', /^(json|logs|top|stats|changes)$/],
-  ['POST', /^(exec|attach|resize)$/],
+  ['POST', /^(exec|attach|resize|wait)$/],
 ]
 const execCalls: readonly (readonly [method: string, verb: RegExp])[] = [
   ['GET', /^json$/],

@@ -164,17 +164,25 @@ test('a user may create only so many execs without starting them, and starts one
   assert.equal((await createExec(ci)).status, 201)
 })
 
-test("a user's execs push out only its own, and only those that have started", () => {
+test("a user's execs push out only its own, and only those that have ended", () => {
   const execs = new RemoteExecs()
   const container = { nodeId: 'node', containerId: 'c', task: aTask({ id: 'own' }) }
   execs.add(undefined, 'of admin', container)
   execs.add('key', 'unstarted', container)
+  execs.add('key', 'long', container)
+  Object.assign(execs.find('key', 'long') ?? {}, { isStarted: true, isOpen: true })
   for (let id = 0; id < 20_000; id++) {
     execs.add('key', String(id), container)
     Object.assign(execs.find('key', String(id)) ?? {}, { isStarted: true })
   }
   const isKnown = (id: string) => execs.find(undefined, id) !== undefined
-  assert.deepEqual(['of admin', 'unstarted', '0', '19999'].map(isKnown), [true, true, false, true])
+  assert.deepEqual(['of admin', 'unstarted', 'long', '0', '19999'].map(isKnown), [
+    true,
+    true,
+    true,
+    false,
+    true,
+  ])
 })
 
 test('a user has a share of the streams, which closing one frees', async (t) => {
