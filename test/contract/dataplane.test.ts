@@ -128,6 +128,17 @@ test('a connection survives its container’s drain, but not its removal', { ski
   }
 })
 
+test('a reply that belongs to no connection does not reach the client untranslated', { skip }, async () => {
+  await lab.setTables(all)
+  const chain = 'chain seen { type filter hook prerouting priority 0; tcp sport 9999 counter; }'
+  lab.run(1, 'ip netns exec c11 nft -f -', `table ip test {\n${chain}\n}\n`)
+  const straySynAck = `use Socket; socket(S, AF_INET, SOCK_RAW, 6) or die;
+    send(S, pack('nnNNCCnnn', 9999, 40000, 1, 1, 0x50, 0x12, 1000, 0, 0), 0, pack_sockaddr_in(0, inet_aton('10.0.2.11'))) or die`
+  lab.run(1, 'ip netns exec c12 perl', straySynAck)
+  assert.match(await neighbour.call('request', '10.0.2.11', port), /^c11 /)
+  assert.match(lab.run(1, 'ip netns exec c11 nft list table ip test'), /counter packets 0 /)
+})
+
 test('silent peers get new connections only when all are silent', { skip }, async () => {
   await lab.setTables([caller, endpoint(1, 12), endpoint(2, 13)])
   await lab.hosts[0]?.call('setSilentPeers', new Set(['node2']))

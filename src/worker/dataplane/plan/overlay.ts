@@ -31,6 +31,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   const isForProxies = network.id === proxyNetwork.id
   const guards = [
     sourceGuard,
+    invalidGuard,
     ...(isForProxies ? proxyNetworkRules([...input.endpoints.values()], input) : []),
   ]
   const hasListeners = input.local.length > 1 && !isForProxies
@@ -64,6 +65,12 @@ const sourceGuard = nftChain('sk_guard-addresses', [
   // Run this chain before the one from `broadcastRules`, so that spoofed packets are dropped rather than broadcast.
   'type filter hook prerouting priority -460; policy accept;',
   `iifname != "${overlayDevice}" ${dropForgedSource}`,
+])
+
+/** conntrack does not translate a packet that it finds invalid. The client would answer it with a reset. */
+const invalidGuard = nftChain('sk_drop-invalid', [
+  'type filter hook forward priority 2; policy accept;',
+  'meta l4proto tcp ct state invalid drop',
 ])
 
 export const routing4 = {

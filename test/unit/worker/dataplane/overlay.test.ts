@@ -136,6 +136,10 @@ chain sk_guard-addresses {
   type filter hook prerouting priority -460; policy accept;
   iifname != "vx0" fib saddr . iif oif missing drop
 }
+chain sk_drop-invalid {
+  type filter hook forward priority 2; policy accept;
+  meta l4proto tcp ct state invalid drop
+}
 set sk_peers {
   type classid
   elements = { none, 5b01:2 }
