@@ -1,75 +1,52 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
-import type { Heap, Question } from './probe-preload.js'
 
-type Ask = (question: Question) => Promise<string | undefined>
-
-/** Inspects the heaps of all Node.js programs and threads of one node. */
+/** Inspects the heaps of all Node.js programs and threads that run through its wrapper. */
 export class Probes {
   readonly #folder = mkdtempSync(join(tmpdir(), 'skep-heap-'))
   /** The path of a wrapper to run instead of `node`. */
   readonly node = join(this.#folder, 'node')
-  readonly #server = createServer((socket) => void this.#accept(socket))
-  readonly #threads = new Map<string, Ask>()
+  readonly #threads = new Set<Socket>()
+  readonly #server = createServer((socket) => {
+    this.#threads.add(socket.unref().resume())
+    socket.on('error', () => socket.destroy()).on('close', () => this.#threads.delete(socket))
+  })
 
   static async listen(): Promise<Probes> {
     const probes = new Probes()
     const preload = new URL('./probe-preload.js', import.meta.url)
     preload.searchParams.set('folder', probes.#folder)
-    const script = `#!/bin/sh\nexec '${process.execPath}' --expose-gc --import '${preload.href}' "$@"\n`
+    const script = `#!/bin/sh\nexec '${process.execPath}' --import '${preload.href}' "$@"\n`
     writeFileSync(probes.node, script, { mode: 0o755 })
     await once(probes.#server.listen(join(probes.#folder, 'probe.sock')), 'listening')
     return probes
   }
 
-  /** Returns the heap sizes by program name, such as `skepd` or `thread`. Duplicate names get a number. */
-  heaps(): Promise<ReadonlyMap<string, Heap>> {
-    return this.#askAll('heap', [...this.#threads])
+  /** Makes each thread keep `text` in its variable `plantedLeak`. */
+  leak(text: string): void {
+    for (const socket of this.#threads) socket.write(`${JSON.stringify(['leak', text])}\n`)
   }
 
-  /** The contents of a `.heapsnapshot` file for the main thread of each program. Each takes seconds. */
-  snapshots(): Promise<ReadonlyMap<string, string>> {
-    return this.#askAll(
-      'snapshot',
-      [...this.#threads].filter(([name]) => !name.startsWith('thread')),
-    )
+  /** Pauses all threads for seconds, and returns the paths of their `.heapsnapshot` files. */
+  async snapshots(moment: string): Promise<readonly string[]> {
+    const folder = join(process.env['SKEP_HEAP_SNAPSHOTS'] ?? this.#folder, moment)
+    rmSync(folder, { recursive: true, force: true })
+    mkdirSync(folder, { recursive: true })
+    const written = Array.from(this.#threads, (socket) => {
+      socket.write(`${JSON.stringify(['snapshot', folder])}\n`)
+      return new Promise((resolve) => socket.once('data', resolve).once('close', resolve))
+    })
+    await Promise.all(written)
+    const files = readdirSync(folder).map((name) => join(folder, name))
+    writeFileSync(join(folder, 'complete'), '')
+    return files
   }
 
   close(): void {
     this.#server.close()
     rmSync(this.#folder, { recursive: true, force: true })
-  }
-
-  async #askAll<T>(question: Question, threads: readonly [string, Ask][]): Promise<ReadonlyMap<string, T>> {
-    const responses = new Map<string, T>()
-    for (const [name, ask] of threads) {
-      const line = await ask(question)
-      if (line !== undefined) responses.set(name, JSON.parse(line) as T)
-    }
-    return responses
-  }
-
-  async #accept(socket: Socket): Promise<void> {
-    const reader = createInterface(socket.unref())
-    const lines = reader[Symbol.asyncIterator]()
-    // A program that has exited sends no response.
-    const next = () =>
-      lines.next().then(
-        (line) => (line.done === true ? undefined : line.value),
-        () => undefined,
-      )
-    socket.on('error', () => reader.close())
-    const program = JSON.parse((await next()) ?? '""') as string
-    let name = program
-    for (let number = 2; this.#threads.has(name); number++) name = `${program}-${number}`
-    socket.on('close', () => this.#threads.delete(name))
-    this.#threads.set(name, (question) => {
-      socket.write(`${question}\n`)
-      return next()
-    })
   }
 }

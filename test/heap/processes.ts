@@ -1,30 +1,15 @@
 import { readdirSync, readFileSync } from 'node:fs'
 
-const msPerTick = 10
-
-export interface ProcessFacts {
-  readonly pid: number
-  /** CPU time of the process, including its children that have exited. */
-  readonly cpuMs: number
-}
-
-/** A process and all its descendants. */
-export function processTree(root: number): readonly ProcessFacts[] {
+/** Returns the IDs of a process and all its descendants. */
+export function processTree(root: number): readonly number[] {
   const all = readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
-    .flatMap((name) => {
-      const stat = unlessGone(() => readFileSync(`/proc/${name}/stat`, 'utf8'))
-      if (stat === undefined) return []
-      // The fields of `/proc/PID/stat` from `state` on. See proc(5).
-      const fields = stat
-        .slice(stat.lastIndexOf(')') + 2)
-        .split(' ')
-        .map(Number)
-      const ticks = fields.slice(11, 15).reduce((sum, field) => sum + field, 0)
-      return [{ pid: Number(name), parent: fields[1], cpuMs: ticks * msPerTick }]
+    .map((name) => {
+      const status = unlessGone(() => readFileSync(`/proc/${name}/status`, 'utf8')) ?? ''
+      return { pid: Number(name), parent: Number(/^PPid:\s+(\d+)/m.exec(status)?.[1]) }
     })
-  const tree = all.filter(({ pid }) => pid === root)
-  for (const { pid } of tree) tree.push(...all.filter(({ parent }) => parent === pid))
+  const tree = [root]
+  for (const pid of tree) tree.push(...all.filter(({ parent }) => parent === pid).map((child) => child.pid))
   return tree
 }
 

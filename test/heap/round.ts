@@ -7,8 +7,8 @@ import { eventually } from '../lib/eventually.js'
 import { request } from '../lib/http-client.js'
 
 const namespaceLabel = 'com.docker.stack.namespace'
-/** All rounds use this name, because the swarm keeps the records of 10,000 unused volumes on purpose. */
-const volume = 'db_data'
+/** Two managers, with two APIs each. */
+export const roundKinds = 4
 
 interface Stack {
   readonly networks: readonly NetworkSpec[]
@@ -32,7 +32,7 @@ interface Listed {
 export async function playRound(cluster: TestCluster, round: number): Promise<void> {
   const name = `stack${round}`
   const manager = cluster.node(1 + (round % 2))
-  const deploy = round % 4 < 2 ? deployAsDocker : deployAsSkep
+  const deploy = round % roundKinds < 2 ? deployAsDocker : deployAsSkep
   const streams = [await open(manager, '/events'), await open(manager, '/skep/v1/watch')]
   for (const version of [1, 2]) {
     await done(`${name} to be deployed`, () => deploy(manager, name, stackOf(name, round, version)))
@@ -51,34 +51,6 @@ export async function playRound(cluster: TestCluster, round: number): Promise<vo
   streams.pop()?.destroy()
   await remove(cluster, manager, name)
   for (const stream of streams) stream.destroy()
-}
-
-/** Fills the audit log, and the lists of the last 10,000 removals and events, as 700 rounds would. */
-export async function fillHistories(manager: ClusterNode): Promise<void> {
-  const Replicas = 500
-  const filler = {
-    Name: 'filler',
-    Labels: { [namespaceLabel]: 'filler' },
-    Mode: { Replicated: { Replicas } },
-    TaskTemplate: { ContainerSpec: { Image: 'busybox' }, Placement: { Constraints: ['node.id==none'] } },
-  }
-  for (let step = 0; step < 22; step++) {
-    await done('the filler', () => call(manager, 'POST', '/skep/v1/stacks/filler', { services: [filler] }))
-    await taskCountIs(manager, Replicas)
-    await removeAll(manager, 'services', 'filler')
-    await taskCountIs(manager, 0)
-    for (let write = 0; write < 50; write++) {
-      await call(manager, 'POST', '/configs/create', { Name: 'filler', Data: 'Cg==' })
-      await call(manager, 'DELETE', '/configs/filler')
-    }
-  }
-}
-
-async function taskCountIs(manager: ClusterNode, count: number): Promise<void> {
-  await eventually(
-    `${count} tasks`,
-    async () => (JSON.parse(await call(manager, 'GET', '/tasks')) as readonly Listed[]).length === count,
-  )
 }
 
 /** Version 2 changes `web` and the config. */
@@ -116,7 +88,7 @@ function stackOf(name: string, round: number, version: number): Stack {
       Networks,
       ContainerSpec: {
         ...container('exec sleep 100000'),
-        Mounts: [{ Type: 'volume', Source: volume, Target: '/data', VolumeOptions: { Labels } }],
+        Mounts: [{ Type: 'volume', Source: `${name}_data`, Target: '/data', VolumeOptions: { Labels } }],
       },
     },
   }
@@ -176,7 +148,11 @@ async function deployAsDocker(manager: ClusterNode, name: string, stack: Stack):
 /** Removes a stack as `docker stack rm` does. Also removes its volume, which the swarm would otherwise keep track of. */
 async function remove(cluster: TestCluster, manager: ClusterNode, name: string): Promise<void> {
   for (const kind of ['services', 'secrets', 'configs', 'networks']) await removeAll(manager, kind, name)
-  await taskCountIs(manager, 0)
+  await eventually(
+    `the tasks of ${name} to go`,
+    async () => !(await call(manager, 'GET', '/tasks')).includes(`"${name}"`),
+  )
+  const volume = `${name}_data`
   await done(`${volume} to go`, async () => {
     for (const node of cluster.nodes) await call(node, 'DELETE', `/volumes/${volume}?force=1`)
     if ((await call(manager, 'GET', '/skep/v1/volumes')).includes(volume))
