@@ -107,16 +107,20 @@ suite('images are copied between the classic store, the containerd store and Pod
   })
 })
 
-suite('a node with too little room', { skip }, () => {
+suite('a node with a small disk', { skip: skip || needs('registry') }, () => {
+  const registryHost = '10.201.0.1:5000'
   let lab: ImageLab
+  let laptop: Laptop
 
   before(async () => {
-    lab = await ImageLab.start([imageStores.classic, { ...imageStores.classic, diskMb: 100 }], 'worker')
+    const host = { ...imageStores.classic, args: ['--insecure-registry', registryHost] }
+    lab = await ImageLab.start([host, { ...host, diskMb: 100 }], 'worker')
+    laptop = new Laptop(lab.hosts.host(1))
   })
   after(() => lab?.stop())
 
-  const status = async () =>
-    await new Laptop(lab.hosts.host(1)).run(`DOCKER_HOST=${lab.cluster.node(1).skepd.host} skep status`)
+  const atManager = (line: string) => `export DOCKER_HOST=${lab.cluster.node(1).skepd.host}; ${line}`
+  const status = () => laptop.run(atManager('skep status'))
 
   test('gets no copy and no bytes, and the status warns', async () => {
     await lab.build(1, 'app', '1', { large: 'head -c 100000000 /dev/urandom' })
@@ -136,23 +140,9 @@ suite('a node with too little room', { skip }, () => {
       /node-2 .*Rejected.* has room for /.test(await lab.on(1, 'service ps --no-trunc zeros')),
     )
   })
-})
-
-suite('hosts with other faults', { skip: skip || needs('registry') }, () => {
-  const registryHost = '10.201.0.1:5000'
-  let lab: ImageLab
-  let laptop: Laptop
-
-  before(async () => {
-    const host = { ...imageStores.classic, args: ['--insecure-registry', registryHost] }
-    lab = await ImageLab.start([host, host], 'worker')
-    laptop = new Laptop(lab.hosts.host(1))
-  })
-  after(() => lab?.stop())
-
-  const run = (line: string) => laptop.ok(`export DOCKER_HOST=${lab.cluster.node(1).skepd.host}; ${line}`)
 
   test('over a slow link, a deployment shows the bytes of copies and pulls', async (t) => {
+    await lab.on(1, 'service rm app zeros')
     const host = lab.hosts.host(1)
     const registry = await Registry.start({ inNetwork: host.wrap }, undefined, registryHost)
     t.after(() => registry.stop())
@@ -166,7 +156,7 @@ suite('hosts with other faults', { skip: skip || needs('registry') }, () => {
       'compose.yaml',
       `services: { a: { build: ., ${rest} }, b: { image: "${registryHost}/app", ${rest} } }`,
     )
-    const output = await run('skep deploy shop && docker stack rm shop')
+    const output = await laptop.ok(atManager('skep deploy shop && docker stack rm shop'))
     assert.match(output, /^shop_a .* waits for its image to reach node-2 \([\d.]+ \w+ of [\d.]+ MiB\)$/m)
     assert.match(
       output,

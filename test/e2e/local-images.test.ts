@@ -7,7 +7,6 @@ import { TestCluster } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
-import { isSoak } from '../sim/seeds.js'
 
 const [leader, follower, worker] = [1, 2, 3]
 
@@ -68,33 +67,27 @@ suite('local images on simulated engines', { skip: needs('cli') }, () => {
     await on(leader, 'service rm db')
   })
 
-  test(
-    'a task whose image no node has is rejected, and runs after a new build',
-    { skip: !isSoak && 'only in the long form' },
-    async () => {
-      const image = await on(follower, 'image inspect -f {{.Id}} first')
-      await on(leader, 'service scale -d web=0')
-      await eventually('the containers to go', async () => (await on(worker, 'ps -q')) === '')
-      await eventually('all copies to go', async () => {
-        await Promise.all(
-          cluster.nodes.map(({ skepd }) => skepd.request('DELETE', `/images/${image}?force=1`)),
-        )
-        for (const { skepd } of cluster.nodes)
-          rmSync(join(skepd.dataRoot, 'swarm/images'), { recursive: true, force: true })
-        const { problems } = (
-          await cluster.node(leader).skepd.request('GET', '/skep/v1/status')
-        ).json() as SwarmState
-        return problems.some(({ kind }) => kind === 'image-missing')
-      })
-      await on(leader, 'service scale -d web=1')
-      await eventually('the rejection', async () =>
-        /Rejected.*No such image: app:latest@sha256:\w+ \(no node holds the image: build it and deploy again\)/.test(
-          await on(leader, 'service ps --no-trunc web'),
-        ),
-      )
-      await build('first')
-      await on(follower, 'service update -d --image app web')
-      await runs(image)
-    },
-  )
+  test('a task whose image no node has is rejected, and runs after a new build', async () => {
+    const image = await on(follower, 'image inspect -f {{.Id}} first')
+    await on(leader, 'service scale -d web=0')
+    await eventually('the containers to go', async () => (await on(worker, 'ps -q')) === '')
+    await eventually('all copies to go', async () => {
+      await Promise.all(cluster.nodes.map(({ skepd }) => skepd.request('DELETE', `/images/${image}?force=1`)))
+      for (const { skepd } of cluster.nodes)
+        rmSync(join(skepd.dataRoot, 'swarm/images'), { recursive: true, force: true })
+      const { problems } = (
+        await cluster.node(leader).skepd.request('GET', '/skep/v1/status')
+      ).json() as SwarmState
+      return problems.some(({ kind }) => kind === 'image-missing')
+    })
+    await on(leader, 'service scale -d web=1')
+    await eventually('the rejection', async () =>
+      /Rejected.*No such image: app:latest@sha256:\w+ \(no node holds the image: build it and deploy again\)/.test(
+        await on(leader, 'service ps --no-trunc web'),
+      ),
+    )
+    await build('first')
+    await on(follower, 'service update -d --image app web')
+    await runs(image)
+  })
 })
