@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, readlinkSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { PortHolder } from '../../src/worker/dataplane/ports/holder.js'
+import { Ipv6Proxy } from '../../src/worker/dataplane/ports/ipv6-proxy.js'
+import { realEnv } from '../lib/real-env.js'
 import { SimulatedEnv } from '../lib/simulated-env.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
@@ -43,3 +47,24 @@ test('a port moves to other addresses while a starting program still has its soc
   holder.close()
   assert.deepEqual(addresses, [['127.0.0.1']])
 })
+
+test(
+  'the IPv6 proxy of a former data root is not called another program',
+  { skip, todo: 'skepd finds a proxy only through the socket in its own data root' },
+  async (t) => {
+    const socket = {
+      protocol: 'tcp',
+      address: '::',
+      port: 8081,
+      to: { host: '127.0.0.1', port: 80 },
+    } as const
+    const publish = () => {
+      const folder = mkdtempSync(join(tmpdir(), 'skep-proxy-'))
+      // A proxy exits when its folder is gone.
+      t.after(() => rmSync(folder, { recursive: true }))
+      return new Ipv6Proxy(realEnv, folder).update([socket])
+    }
+    assert.deepEqual(await publish(), [''])
+    assert.doesNotMatch((await publish()).join(), /another program/)
+  },
+)

@@ -854,17 +854,26 @@ history('a manager logs the failures that it can survive', async (swarm, first) 
   )
 })
 
-history('a node that leaves closes its tunnels to the managers', async (swarm, first) => {
-  const worker = await swarm.join('worker')
-  // This manager keeps the tunnel open, so it could make more calls.
-  const tunnels: Duplex[] = []
-  mock.method(Tunnels.prototype, 'accept', (socket: Duplex) => tunnels.push(socket.resume()) > 0)
-  void Promise.allSettled([nodeOf(first).calleeOf(idOf(worker)).call(doctorCall, null)])
-  await swarm.until(() => tunnels.length > 0)
-  await nodeOf(worker).leave(false)
-  await pause(swarm.cluster.world, 1000)
-  assert.equal(tunnels[0]?.readable, false)
-})
+for (const ending of ['leaves', 'stops'])
+  history(`a node that ${ending} closes its tunnels, after its manager has stopped`, async (swarm, first) => {
+    const worker = await swarm.join('worker')
+    // This manager keeps the tunnel open, so it could make more calls.
+    const tunnels: Duplex[] = []
+    mock.method(Tunnels.prototype, 'accept', (socket: Duplex) => tunnels.push(socket.resume()) > 0)
+    void Promise.allSettled([nodeOf(first).calleeOf(idOf(worker)).call(doctorCall, null)])
+    await swarm.until(() => tunnels.length > 0)
+    const close = mock.method(WorkerRole.prototype, 'closeTunnels')
+    const stop = mock.method(ManagerRole.prototype, 'stop', async () => {
+      await pause(swarm.cluster.world, 100)
+      assert.equal(close.mock.callCount(), 0)
+    })
+    // The machine stays up, because its end would close all sockets.
+    const end = () => (ending === 'leaves' ? nodeOf(worker).leave(false) : nodeOf(worker).stop('daemon'))
+    assert.ok((await swarm.time(end)) < 1000, 'the client of a remote exec waits this long')
+    assert.ok(stop.mock.callCount() > 0)
+    await pause(swarm.cluster.world, 1000)
+    assert.equal(tunnels[0]?.readable, false)
+  })
 
 history('a half-open tunnel causes a warning, unless the node has left', async (swarm, first) => {
   const worker = await swarm.join('worker')

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NotLeaderError } from '../../../src/raft/core/index.js'
+import { NotLeaderError, type Message } from '../../../src/raft/core/index.js'
 import { coreOf, CoreNetwork, entry, learner, voter } from './core-network.js'
 
 test('a single member leads at once, without a tick, once its vote is on disk', () => {
@@ -283,3 +283,24 @@ test('transfer: learners and unknown members cannot be the target, and followers
   assert.throws(() => net.core('a').transferLeadership('x'), NotLeaderError)
   assert.throws(() => net.core('b').transferLeadership('a'), NotLeaderError)
 })
+
+test(
+  'members elect a leader although each message takes longer than the election timeout',
+  { todo: 'the timeout does not grow after failed elections' },
+  () => {
+    const net = CoreNetwork.of('a', 'b', 'c')
+    const delayTicks = 25
+    const inFlight: Message[][] = Array.from({ length: delayTicks }, () => [])
+    net.delivers = (message) => {
+      inFlight.at(-1)?.push(message)
+      return false
+    }
+    const hasCommitted = () => [...net.cores.values()].some(({ log }) => log.committed > 0)
+    for (let tick = 0; tick < 100 * delayTicks && !hasCommitted(); tick++) {
+      inFlight.push([])
+      for (const message of inFlight.shift() ?? []) net.core(message.to).step(message)
+      net.tickAll()
+    }
+    assert.ok(hasCommitted())
+  },
+)

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { setMaxListeners } from 'node:events'
 import { afterEach, beforeEach, describe, it } from 'node:test'
+import { NamedNamespaces } from '../../../../src/worker/dataplane/attach/index.js'
 import { gatewayNetworkId } from '../../../../src/worker/dataplane/local-endpoint.js'
 import { DockerEngine, SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
 import type { NetworkSummary } from '../../../../src/worker/engine/responses.js'
@@ -13,6 +14,7 @@ import { taskIdLabel } from '../../../../src/worker/executor/container-config.js
 import { EngineApi } from '../../../../src/worker/engine/api.js'
 import { GatewayNetwork, namespaceGateway } from '../../../../src/worker/executor/dockerd/gateway-network.js'
 import { EngineNetworks } from '../../../../src/worker/executor/dockerd/networks.js'
+import { TaskNamespaces } from '../../../../src/worker/executor/dockerd/task-namespaces.js'
 import { TaskError } from '../../../../src/worker/executor/index.js'
 import { nodeLocalNetwork } from '../../../../src/worker/executor/task-networks.js'
 import { aTask, attached } from '../../../contract/executor-suite.js'
@@ -445,6 +447,21 @@ describe('networks of the swarm on an engine', () => {
     const spec = { ...network.spec, Driver: 'macvlan', IPAM: { Config } }
     assert.deepEqual(nodeLocalNetwork({ ...network, spec }, undefined, 'lan').IPAM.Config, Config)
   })
+
+  it(
+    'include on Podman a macvlan beside an overlay, or else the task is rejected',
+    { todo: "a task's prepared namespace gets only its overlays" },
+    async (t) => {
+      t.mock.method(NamedNamespaces.prototype, 'build', () => Promise.resolve())
+      const { network, ...place } = attached('lan', 61, 2)
+      const lan = { ...place, network: { ...network, spec: { ...network.spec, Driver: 'macvlan' } } }
+      const task = aTask({}, { networks: [attached('web', 60, 2), lan] })
+      const outcome = await new TaskNamespaces(env, api, new MemoryDataPath())
+        .plan(task, never)
+        .then(async () => (await api.listNetworks()).map(({ Name }) => Name).join(), String)
+      assert.match(outcome, /\blan\b/)
+    },
+  )
 
   it('wait for an earlier network of the same name or subnet', async () => {
     const former = taskIn(['web', 60, 2])
