@@ -9,6 +9,7 @@ import { eventually } from '../lib/eventually.js'
 import { attackWithLink } from '../lib/link-attack.js'
 import { findProgram, needs } from '../lib/needs.js'
 import { startUi } from '../lib/ui-process.js'
+import { firstSeed } from '../sim/seeds.js'
 
 const [docker, podman] = [2, 3]
 const skip = needs('cli', 'current-docker', 'podman', 'nftables', 'conda', 'chromium')
@@ -175,33 +176,40 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     )
   })
 
+  async function sharedFolder(): Promise<string> {
+    await lab.run('mkdir shared')
+    return join(lab.folder, 'shared')
+  }
+
+  async function sftpServer(): Promise<string> {
+    await lab.run(
+      'mkdir sftp && ssh-keygen -q -t ed25519 -N "" -f id && ssh-keygen -q -t ed25519 -N "" -f host',
+    )
+    const keys = ['--authorized-keys', join(lab.folder, 'id.pub'), '--key', join(lab.folder, 'host')]
+    lab.hosts.outside.spawn('sftp', rclonePath(), [
+      'serve',
+      'sftp',
+      '--addr',
+      ':22',
+      ...keys,
+      join(lab.folder, 'sftp'),
+    ])
+    await eventually('the server', () => lab.laptop.ok('(cat id; ssh-keyscan 10.201.0.254) >ssh.txt'))
+    assert.match(readFileSync(join(lab.folder, 'ssh.txt'), 'utf8'), /ssh-ed25519/)
+    return 'sftp:skep@10.201.0.254:/backups --credentials ssh.txt'
+  }
+
+  // A new target is the costliest case, so the seed chooses one.
+  const isSftp = firstSeed % 2 === 1
   test(
-    'a shared folder and an SFTP server work as targets',
-    { skip: !findProgram('ssh') && 'skipped: needs ssh' },
+    `${isSftp ? 'an SFTP server' : 'a shared folder'} works as a target`,
+    { skip: isSftp && !findProgram('ssh') && 'skipped: needs ssh' },
     async () => {
+      const target = await (isSftp ? sftpServer() : sharedFolder())
       await lab.run(
-        'mkdir shared sftp && ssh-keygen -q -t ed25519 -N "" -f id && ssh-keygen -q -t ed25519 -N "" -f host',
+        `skep backup target ${target} --key-file backup.key && skep backup now db && skep volume restore data`,
       )
-      const keys = ['--authorized-keys', join(lab.folder, 'id.pub'), '--key', join(lab.folder, 'host')]
-      lab.hosts.outside.spawn('sftp', rclonePath(), [
-        'serve',
-        'sftp',
-        '--addr',
-        ':22',
-        ...keys,
-        join(lab.folder, 'sftp'),
-      ])
-      await eventually('the server', () => lab.laptop.ok('(cat id; ssh-keyscan 10.201.0.254) >ssh.txt'))
-      assert.match(readFileSync(join(lab.folder, 'ssh.txt'), 'utf8'), /ssh-ed25519/)
-      for (const target of [
-        join(lab.folder, 'shared'),
-        'sftp:skep@10.201.0.254:/backups --credentials ssh.txt',
-      ]) {
-        await lab.run(
-          `skep backup target ${target} --key-file backup.key && skep backup now db && skep volume restore data`,
-        )
-        assert.equal(await treeOf(podman, 'data'), tree)
-      }
+      assert.equal(await treeOf(podman, 'data'), tree)
     },
   )
 })
