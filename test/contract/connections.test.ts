@@ -51,3 +51,24 @@ for (const suite of [undefined, 'sid']) {
     }
   })
 }
+
+test(
+  'a connection that changes its state after the listing is deleted too',
+  { skip: needs('nftables'), todo: 'conntrack deletes only the states that the listing had' },
+  async (t) => {
+    const machine = await Machine.boot('host')
+    t.after(() => machine.stop())
+    const host = new HostPrograms()
+    const connection = '-p tcp -s 10.0.0.9 -d 10.0.0.1 --sport 5000 --dport 80'
+    machine.run(`conntrack -I -t 100 ${connection} --state ESTABLISHED 2>&1`)
+    const programs: Programs = {
+      async run(program, args) {
+        const output = await host.run(...machine.wrap(program, ...args))
+        if (args.includes('-L')) machine.run(`conntrack -U ${connection} --state FIN_WAIT 2>&1`)
+        return output
+      },
+    }
+    await forgetConnections(programs, undefined, ['10.0.0.1'])
+    assert.equal(await host.run(...machine.wrap('conntrack', '-L')), '')
+  },
+)
