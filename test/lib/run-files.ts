@@ -39,7 +39,8 @@ export async function* runFiles(
 
 function isSummary({ type, data }: TestEvent): boolean {
   // Node.js 20 lacks this event, and so do its types.
-  return String(type) === 'test:summary' || (type === 'test:diagnostic' && data.file === undefined)
+  const name: string = type
+  return name === 'test:summary' || (type === 'test:diagnostic' && data.file === undefined)
 }
 
 /** Makes a failed `todo` test look skipped, and a passed one fail. */
