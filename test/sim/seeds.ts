@@ -1,9 +1,7 @@
+// The rotation runs each test file that imports this one, with a random first seed.
 const factor = Number(process.env['SKEP_SIM_FACTOR'] ?? 1)
 
 export const firstSeed = Number(process.env['SKEP_SIM_FIRST_SEED'] ?? 1)
-
-/** Whether tests are played in their long form, as `npm run soak` does. It runs all files that import this one. */
-export const isSoak = factor > 1
 
 /**
  * Returns how many seeds a test plays.
