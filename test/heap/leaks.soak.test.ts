@@ -72,8 +72,8 @@ test('nothing grows while stacks come and go', { skip: needs('cli', 'engine', 'n
 
   let round = 0
   async function censusAfter(rounds: number): Promise<Census> {
-    while (round < rounds) {
-      const batch = Array.from({ length: roundKinds }, () => round++)
+    for (; round < rounds; round += roundKinds) {
+      const batch = Array.from({ length: roundKinds }, (_, at) => round + at)
       await Promise.all(batch.map((number) => playRound(cluster, number)))
       for (const number of batch) probes.leak(`stack${number}`)
     }

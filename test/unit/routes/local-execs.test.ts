@@ -12,7 +12,7 @@ function execsOf(exec: object) {
   const headers = { 'content-type': 'application/json' }
   const execs = new LocalExecs({ call: () => Promise.resolve({ status: 200, headers, body }) })
   return {
-    async start(id: string) {
+    start: async (id: string) => {
       const client = new PassThrough()
       await execs.admit(`/exec/${id}/start`, client)
       return client
