@@ -34,9 +34,13 @@ test('the tutorial leads from empty servers to a site with HTTPS and a backup', 
     assert.equal((await lab.run('docker node ls')).match(/Ready +Active +(Leader|Reachable)/g)?.length, 3)
     assert.match(await lab.run('skep backup ls hello_data'), /^TIME.*\n\S+ +[\d.]+ MiB /)
     await eventually('the database to run again', () => lab.run('skep status'))
-    for (const number of [1, 2, 3]) {
-      const curl = `curl -fsS --cacert ${lab.pebble.rootFile} --connect-to ::10.201.0.${number}: https://hello.test`
-      assert.equal(await lab.run(curl), `Hello, visitor ${number}\n`)
-    }
+    const visit = (number: number) =>
+      lab.run(
+        `curl -fsS --cacert ${lab.pebble.rootFile} --connect-to ::10.201.0.${number}: https://hello.test`,
+      )
+    // `skep deploy` has visited the site, too.
+    const [, first] = /^Hello, visitor (\d+)\n$/.exec(await visit(1)) ?? assert.fail('this is not the page')
+    assert.equal(await visit(2), `Hello, visitor ${Number(first) + 1}\n`)
+    assert.equal(await visit(3), `Hello, visitor ${Number(first) + 2}\n`)
   })
 })
