@@ -2,18 +2,16 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { Agent, request } from 'node:http'
-import { Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as wait } from 'node:timers/promises'
 import { connect } from 'node:tls'
 import { WebSocket } from 'ws'
-import { libc } from '../../src/env/libc.js'
 import { proxySpec } from '../../src/cli/http/proxy-service.js'
 import type { ListedSite } from '../../src/cli/status/sites.js'
 import type { ContainerSpec, ServiceSpec } from '../../src/model/spec/index.js'
-import { AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC } from '../../src/worker/dataplane/netlink/constants.js'
-import { socketAddress } from '../../src/worker/dataplane/netlink/messages.js'
+import { connectInside } from '../../src/worker/executor/dockerd/proxy-link.js'
 import { importAppImage } from '../lib/app-images.js'
 import { cachedFile } from '../lib/cache.js'
 import type { CliResult } from '../lib/docker-cli.js'
@@ -171,11 +169,7 @@ export class SiteBed {
 
   /** Opens a TCP connection from outside the swarm. */
   dial(host: Host, port: number): Socket {
-    const namespace = `/proc/${this.swarm.hosts.outside.initPid}/ns/net`
-    const fd = libc.inNamespace(namespace, () => libc.socket(AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC, 0))
-    const address = socketAddress(host.address, port)
-    libc.connect(fd, address, address.length)
-    return new Socket({ fd })
+    return connectInside(`/proc/${this.swarm.hosts.outside.initPid}/ns/net`, host.address, port)
   }
 
   /** Opens a TLS connection from outside the swarm. */

@@ -128,8 +128,7 @@ function hasMarker(sandbox: string, path: string, signal: AbortSignal): Promise<
 export function statusInside(sandbox: string, url: URL, signal: AbortSignal): Promise<number> {
   return new Promise((resolve, reject) => {
     const isSecure = url.protocol === 'https:'
-    const address = socketAddress('127.0.0.1', isSecure ? 443 : 80)
-    const socket = new Socket({ fd: openSocket(sandbox, (fd) => libc.connect(fd, address, address.length)) })
+    const socket = connectInside(sandbox, '127.0.0.1', isSecure ? 443 : 80)
     const stream = isSecure
       ? connect({ socket, servername: url.hostname, rejectUnauthorized: false })
       : socket
@@ -144,11 +143,18 @@ export function statusInside(sandbox: string, url: URL, signal: AbortSignal): Pr
   })
 }
 
+/** Connects to an IPv4 address from a network namespace. @throws {SystemCallError} */
+export function connectInside(sandbox: string, address: string, port: number): Socket {
+  // Node.js itself must connect. On a socket that is connected already, the reply to a TLS hello can arrive before an
+  // HTTP request takes the socket. Node.js 24 then fails the request with "socket hang up".
+  return new Socket({ fd: openSocket(sandbox) }).connect(port, address)
+}
+
 /** Opens a TCP socket in a network namespace. @throws {SystemCallError} */
-function openSocket(sandbox: string, prepare: (fd: number) => void): number {
+function openSocket(sandbox: string, prepare?: (fd: number) => void): number {
   const fd = libc.inNamespace(sandbox, () => libc.socket(AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC, 0))
   try {
-    prepare(fd)
+    prepare?.(fd)
     return fd
   } catch (error) {
     closeSync(fd)
