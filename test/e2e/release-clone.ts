@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import { copySource } from '../lib/copy-source.js'
 import { formatLedger, ledgerPath, type Row } from '../soak/ledger.js'
 
-export const longTest = 'long.soak.test.ts'
+const longTest = 'long.soak.test.ts'
 
 /** A temporary repository for a release of version 1.2.3. It has one long test. */
 export class ReleaseClone {

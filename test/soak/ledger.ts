@@ -20,7 +20,7 @@ export interface Row {
 export type Ledger = ReadonlyMap<string, Row>
 
 /** A release refuses an older row. */
-export const maxAgeDays = 14
+const maxAgeDays = 14
 
 const columns = ['file', 'date', 'commit', 'seed', 'seconds', 'result'] as const
 const rowPattern =

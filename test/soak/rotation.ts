@@ -2,7 +2,7 @@
 import type { Ledger, Row } from './ledger.js'
 
 /** A file that takes longer fails. */
-export const fileLimitSeconds = 15 * 60
+const fileLimitSeconds = 15 * 60
 /** The most that a complete pass may take on two cores. */
 export const passLimitSeconds = 5 * 3600
 /** Most tests wait for much of their time, so two cores carry three. */
