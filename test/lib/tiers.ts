@@ -66,7 +66,7 @@ export function tierOf({ path, text }: TestFile): Tier {
 
 /**
  * Returns the files that a command runs, in the order in which they start.
- * @param tier `soak` includes the files of other tiers that have a long form. Undefined: files of all tiers.
+ * @param tier `soak` includes the files of other tiers that play seeds. Undefined: files of all tiers.
  * @param parts if there are any, the path from the project's root must contain one of them.
  */
 export function selectTests(
@@ -74,10 +74,10 @@ export function selectTests(
   tier: Tier | undefined,
   parts: readonly string[] = [],
 ): readonly TestFile[] {
-  const hasLongForm = ({ text }: TestFile) => /\/(seeds|fuzz)\.js/.test(text)
+  const playsSeeds = ({ text }: TestFile) => /\/(seeds|fuzz)\.js/.test(text)
   const rank = ({ path }: TestFile) => [...slowPaths, ''].findIndex((start) => path.startsWith(start))
   return files
-    .filter((file) => tier === undefined || tierOf(file) === tier || (tier === 'soak' && hasLongForm(file)))
+    .filter((file) => tier === undefined || tierOf(file) === tier || (tier === 'soak' && playsSeeds(file)))
     .filter(({ path }) => parts.length === 0 || parts.some((part) => `test/${path}`.includes(part)))
     .sort((a, b) => rank(a) - rank(b) || (a.path < b.path ? -1 : 1))
 }
