@@ -89,8 +89,9 @@ process.on('exit', () => {
   for (const [reason, number] of skipsByReason) console.log(`Not run: ${number} tests or suites (${reason})`)
   if (positionals.length === 0 && tier !== 'soak') printOtherTiers()
   console.log(`Node.js ${process.versions.node}`)
-  console.log(`Known faults (todo): ${counts['known fault']}`)
-  console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`)
+  const { passed, failed, skipped, 'known fault': knownFaults } = counts
+  console.log(`Known faults (todo), counted as skipped: ${knownFaults}`)
+  console.log(`${passed} passed, ${failed} failed, ${skipped + knownFaults} skipped`)
 })
 
 function count({ data: { nesting, file, details, skip }, verdict }) {
