@@ -28,13 +28,31 @@ export async function* runFiles(
       // The option `timeout` would limit each file on Node.js 20, but each test on Node.js 24.
       const signal = limitMs === undefined ? undefined : AbortSignal.timeout(limitMs)
       const stream: AsyncIterable<TestEvent> = run({ files: [file], signal, testNamePatterns: name })
-      for await (const event of stream) if (!isSummary(event)) events.write(judge(event, file))
+      for await (const event of judgeFile(stream, file)) events.write(event)
       events.end()
     }
   }
   const workers = Promise.all(Array.from({ length: concurrency }, work))
   for (const { events } of runs) yield* events
   await workers
+}
+
+async function* judgeFile(stream: AsyncIterable<TestEvent>, file: string): AsyncGenerator<JudgedEvent> {
+  let hasFailed = false
+  let badExit: TestEvent | undefined
+  for await (const event of stream) {
+    if (event.type === 'test:complete' && event.data.name === file) {
+      const { duration_ms, error } = event.data.details
+      if (error !== undefined)
+        badExit = { type: 'test:fail', data: { ...event.data, details: { duration_ms, error } } }
+    }
+    if (isSummary(event)) continue
+    const judged = judge(event, file)
+    hasFailed ||= judged.verdict === 'failed'
+    yield judged
+  }
+  // Node.js does not report a crash after a test has failed, even if that test is a `todo`.
+  if (badExit !== undefined && !hasFailed) yield { ...badExit, verdict: 'failed' }
 }
 
 function isSummary({ type, data }: TestEvent): boolean {

@@ -49,6 +49,15 @@ test('a crash and a failed hook count, and a known fault does not fail its file'
   assert.deepEqual(await verdicts(sources), ['crash.mjs: failed', 'hook: failed', 'open: known fault'])
 })
 
+test('a known fault does not hide a crash of its file', async () => {
+  const source = "test('open', { todo: 'why' }, fail); test('late', () => void setTimeout(fail, 100))"
+  assert.deepEqual(await verdicts({ 'late.mjs': source }), [
+    'open: known fault',
+    'late: passed',
+    'late.mjs: failed',
+  ])
+})
+
 test('a file that hangs is ended, and fails', async () => {
   const sources = { 'busy.mjs': 'for (;;);', 'idle.mjs': 'setInterval(() => {}, 1000)' }
   assert.deepEqual(await verdicts(sources, 500), ['busy.mjs: failed', 'idle.mjs: failed'])
