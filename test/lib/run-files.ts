@@ -61,6 +61,8 @@ function isSummary({ type, data }: TestEvent): boolean {
   return name === 'test:summary' || (type === 'test:diagnostic' && data.file === undefined)
 }
 
+const failureType = (error: object) => ('failureType' in error ? error.failureType : undefined)
+
 /** Makes a failed `todo` test look skipped, and a passed one fail. */
 function judge(event: TestEvent, file: string): JudgedEvent {
   if (event.type !== 'test:pass' && event.type !== 'test:fail') return event
@@ -68,13 +70,16 @@ function judge(event: TestEvent, file: string): JudgedEvent {
   const { duration_ms, type } = data.details
   if (type === 'suite' || (data.nesting === 0 && data.name === file)) {
     // Suites and files count only if they fail for a reason of their own, such as a hook or a crash.
-    const error: object | undefined = event.type === 'test:fail' ? event.data.details.error : undefined
-    const failsItself = error && !('failureType' in error && error.failureType === 'subtestsFailed')
+    const failsItself =
+      event.type === 'test:fail' && failureType(event.data.details.error) !== 'subtestsFailed'
     return failsItself ? { ...event, verdict: 'failed' } : event
   }
   if (event.type === 'test:pass' && data.skip !== undefined) return { ...event, verdict: 'skipped' }
   if (todo === undefined) return { ...event, verdict: event.type === 'test:pass' ? 'passed' : 'failed' }
   if (event.type === 'test:fail') {
+    // A hang or a failed hook does not show the fault.
+    if (failureType(event.data.details.error) !== 'testCodeFailure')
+      return { type: 'test:fail', data: { ...data, details: event.data.details }, verdict: 'failed' }
     const skip = `known fault: ${todo}`
     return { type: 'test:pass', data: { ...data, details: { duration_ms }, skip }, verdict: 'known fault' }
   }

@@ -29,6 +29,7 @@ test('each test counts once, and a todo test must fail', async () => {
     })
     test('unmet', { skip: 'why', todo: 'why' }, fail)
     test('parent', (t) => t.test('open', { todo: 'why' }, fail))
+    test('slow', { todo: 'why', timeout: 1 }, () => new Promise((done) => setTimeout(done, 50)))
     test('fixed', { todo: 'why' }, () => {})`
   assert.deepEqual(await verdicts({ 'kinds.mjs': source }), [
     'good: passed',
@@ -36,6 +37,7 @@ test('each test counts once, and a todo test must fail', async () => {
     'unmet: skipped',
     'open: known fault',
     'parent: passed',
+    'slow: failed',
     'fixed: failed',
   ])
 })
