@@ -26,7 +26,7 @@ const columns = ['file', 'date', 'commit', 'seed', 'seconds', 'result'] as const
 const rowPattern =
   /^(\S+)\t(\d{4}-\d\d-\d\dT\d\d:\d\dZ)\t([\da-f]+(?:-dirty)?)\t(\d+)\t(\d+)\t(passed|failed)$/
 
-/** @throws if a line is not a row, as after a merge conflict. */
+/** @throws if a line is not a row or a file has several, as after a merge conflict. */
 export function parseLedger(text: string): Ledger {
   const rows = text
     .trimEnd()
@@ -38,7 +38,10 @@ export function parseLedger(text: string): Ledger {
       assert.ok(Date.parse(date) > 0, `${ledgerPath} has a malformed date: ${line}`)
       return { file, date, commit, seed: Number(seed), seconds: Number(seconds), result }
     })
-  return new Map(rows.map((row) => [row.file, row]))
+  const ledger = new Map(rows.map((row) => [row.file, row]))
+  const hidden = rows.find((row) => ledger.get(row.file) !== row)
+  assert.ok(hidden === undefined, `${ledgerPath} has several rows for ${hidden?.file}: keep the newest`)
+  return ledger
 }
 
 /** Returns the ledger's text, without the rows of files that no longer exist. */
@@ -60,6 +63,8 @@ export function objectionTo(
   if (row === undefined) return 'has never run'
   if (row.result === 'failed') return `failed on ${row.commit} with seed ${row.seed}`
   const days = Math.floor((nowMs - Date.parse(row.date)) / 86_400_000)
+  // Clocks differ, so a row may be up to a day ahead.
+  if (days < -1) return `has a date in the future (${row.date})`
   if (days > maxAgeDays) return `last ran ${days} days ago`
   return isCurrent(row) ? undefined : `last ran on other code (${row.commit})`
 }

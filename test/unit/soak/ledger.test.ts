@@ -16,6 +16,7 @@ test('the ledger keeps its rows, except those of deleted files', () => {
   assert.deepEqual([...parseLedger(text).values()], rows)
   assert.throws(() => parseLedger(`${text}<<<<<<< HEAD\n`), /malformed line: <<<<<<< HEAD/)
   assert.throws(() => parseLedger(text.replace('-03-', '-13-')), /malformed date/)
+  assert.throws(() => parseLedger(text.replace('a.test', 'b.test')), /several rows for b\.test\.ts/)
 })
 
 test('a release needs a row that is green, recent and of the same code', () => {
@@ -23,6 +24,7 @@ test('a release needs a row that is green, recent and of the same code', () => {
   const same = () => true
   assert.equal(objectionTo(aRow('a'), after(14), same), undefined)
   assert.equal(objectionTo(aRow('a'), after(15), same), 'last ran 15 days ago')
+  assert.equal(objectionTo(aRow('a'), after(-2), same), 'has a date in the future (2026-03-01T12:00Z)')
   assert.equal(
     objectionTo(aRow('a'), after(0), () => false),
     'last ran on other code (0123abcd)',
