@@ -66,6 +66,14 @@ suite('the release script', () => {
     assertRefuses(/^long\.soak\.test\.ts last ran on other code .*\nnew\.soak\.test\.ts has never run$/m)
   })
 
+  test('refuses a row from before a change of the bundler, or of a helper of the tests', () => {
+    for (const path of ['scripts/bundle.mjs', 'test/lib/tiers.ts']) {
+      clone.sh(`git reset --hard ready; echo // >>${path}`)
+      clone.commit()
+      assertRefuses(/^long\.soak\.test\.ts last ran on other code/m)
+    }
+  })
+
   test('accepts a green ledger, but creates no draft without the packages of all architectures', () => {
     const { code, output } = clone.release('--draft', 'v1.2.3')
     assert.match(output, /^All 1 long tests have passed[^]*lacks skep_1\.2\.3_amd64\.deb, .*arm64\.tar\.gz$/m)

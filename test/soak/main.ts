@@ -116,20 +116,15 @@ function allowsRelease(): boolean {
   return true
 }
 
-/** Whether the test and what ships are the same in the row's commit and in HEAD, but for the version number. */
+/** Whether the test, its helpers and what ships are the same in the row's commit and in HEAD, but for the version number. */
 function ranOnThisCode({ commit, file }: Row): boolean {
-  const paths = ['src', 'dashboard', 'packaging', 'package-lock.json', `test/${file}`, ':!*.md']
-  const diff = [
-    'diff',
-    '--unified=0',
-    '--ignore-matching-lines=^ *"version":',
-    commit,
-    'HEAD',
-    '--',
-    ...paths,
-  ]
-  const { status, stdout } = spawnSync('git', diff, { encoding: 'utf8' })
-  return status === 0 && stdout === ''
+  const isSame = (...paths: string[]) => {
+    const diff = ['diff', '--unified=0', '--ignore-matching-lines=^ *"version":', commit, 'HEAD', '--']
+    const { status, stdout } = spawnSync('git', [...diff, ...paths], { encoding: 'utf8' })
+    return status === 0 && stdout === ''
+  }
+  const ships = ['src', 'dashboard', 'bin', 'packaging', 'scripts', 'package.json', 'package-lock.json']
+  return isSame(`test/${file}`) && isSame(...ships, 'test', ':!*.test.ts', ':!test/soak', ':!*.md')
 }
 
 function wholeNumber(flag: 'minutes' | 'jobs' | 'seed'): number | undefined {
