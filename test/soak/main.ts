@@ -69,8 +69,8 @@ async function soak(): Promise<boolean> {
 }
 
 async function play(file: string, seed: number, limitSeconds: number) {
-  const changes = git('status', '--porcelain', '--', '.', `:!${ledgerPath}`, `:!${pagePath}`)
-  const commit = git('rev-parse', '--short=8', 'HEAD') + (changes === '' ? '' : '-dirty')
+  const head = git('rev-parse', '--short=8', 'HEAD')
+  const wasChanged = differsFrom(head)
   mkdirSync(dirname(logOf(file)), { recursive: true })
   const log = openSync(logOf(file), 'w')
   const startMs = performance.now()
@@ -88,8 +88,16 @@ async function play(file: string, seed: number, limitSeconds: number) {
   closeSync(log)
   const date = `${new Date().toISOString().slice(0, 16)}Z`
   const seconds = Math.round((performance.now() - startMs) / 1000)
+  // The start of another file compiles changes into the programs that this one runs.
+  const commit = wasChanged || differsFrom(head) ? `${head}-dirty` : head
   const result = code === 0 ? 'passed' : 'failed'
   return { file, date, commit, seed, seconds, result, timedOut: child.killed } as const
+}
+
+/** Whether the working tree differs from a commit, except in what the rotation writes. */
+function differsFrom(commit: string): boolean {
+  const changed = git('diff', '--name-only', commit, '--', '.', `:!${ledgerPath}`, `:!${pagePath}`)
+  return changed !== '' || git('ls-files', '--others', '--exclude-standard') !== ''
 }
 
 /** Writes the ledger and the dates of the page. Each row is saved at once, so an interrupted rotation loses none. */
