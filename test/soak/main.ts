@@ -74,8 +74,13 @@ async function play(file: string, seed: number, limitSeconds: number) {
   mkdirSync(dirname(logOf(file)), { recursive: true })
   const log = openSync(logOf(file), 'w')
   const startMs = performance.now()
-  // A row stands for the whole file, so a missing tool must not skip a part of it.
-  const env = { ...process.env, SKEP_TEST_REQUIRE: 'all', SKEP_SIM_FIRST_SEED: String(seed) }
+  // A row stands for the whole file, so neither a setting nor a missing tool may skip a part of it.
+  const inherited = Object.entries(process.env).filter(([name]) => !/^SKEP_(?!TEST_CACHE$)/.test(name))
+  const env = {
+    ...Object.fromEntries(inherited),
+    SKEP_TEST_REQUIRE: 'all',
+    SKEP_SIM_FIRST_SEED: String(seed),
+  }
   const line = ['--pdeathsig', 'TERM', process.execPath, 'scripts/test.mjs', '--soak', `test/${file}`]
   const child = spawn('setpriv', line, {
     env,
