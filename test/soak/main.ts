@@ -11,7 +11,7 @@ import { parseArgs } from 'node:util'
 import { sandboxObstacle } from '../lib/sandbox.js'
 import { readTestFiles, selectTests } from '../lib/tiers.js'
 import { formatLedger, ledgerPath, objectionTo, parseLedger, type Row } from './ledger.js'
-import { inTurn, jobsOnTwoCores, passLimitSeconds, passSeconds, rotate } from './rotation.js'
+import { failedSeed, inTurn, jobsOnTwoCores, passLimitSeconds, passSeconds, rotate } from './rotation.js'
 import { pagePath, withDates } from './tested-page.js'
 
 const { values, positionals } = parseArgs({
@@ -54,7 +54,7 @@ async function soak(): Promise<boolean> {
     ledger,
     jobs,
     secondsLeft: () => limitSeconds - process.uptime(),
-    play: (file, seconds) => play(file, seed ?? randomInt(1, 1e9), seconds),
+    play: (file, seconds) => play(file, seed ?? failedSeed(ledger.get(file)) ?? randomInt(1, 1e9), seconds),
     record(row) {
       counts[row.result]++
       console.log(`${row.result}  ${row.file}  ${row.seconds} s`)

@@ -31,6 +31,11 @@ export function inTurn(files: readonly string[], ledger: Ledger): readonly strin
   return files.toSorted((a, b) => hasFailed(b) - hasFailed(a) || dateOf(a).localeCompare(dateOf(b)))
 }
 
+/** Returns the seed with which a file has failed. Another seed could miss the fault, and turn the row green. */
+export function failedSeed(row: Row | undefined): number | undefined {
+  return row?.result === 'failed' ? row.seed : undefined
+}
+
 /**
  * Runs each file at most once. It passes over a file whose last duration does not fit the time that is left.
  * @returns the files that got no new row.

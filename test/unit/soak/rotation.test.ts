@@ -4,7 +4,7 @@ import { sleep } from '../../../src/env/env.js'
 import { runFor } from '../../lib/run-for.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import type { Ledger, Row } from '../../soak/ledger.js'
-import { inTurn, rotate } from '../../soak/rotation.js'
+import { failedSeed, inTurn, rotate } from '../../soak/rotation.js'
 import { aRow, ledgerOf } from './rows.js'
 
 /** Plays a rotation in simulated time. @param takes the seconds that each file really needs, in the order of their turns. */
@@ -40,6 +40,11 @@ test('failed files run first, then new ones, then those that have waited longest
     aRow('red', { date: '2026-03-03T00:00Z', result: 'failed' }),
   )
   assert.deepEqual(inTurn(['fresh', 'old', 'new', 'red'], ledger), ['red', 'new', 'old', 'fresh'])
+})
+
+test('only a file that has failed plays its seed again', () => {
+  const rows = [aRow('red', { result: 'failed' }), aRow('green'), undefined]
+  assert.deepEqual(rows.map(failedSeed), [7, undefined, undefined])
 })
 
 test('without a limit, each file runs once, and several run at a time', async () => {
