@@ -14,7 +14,9 @@ import { Skepd } from '../lib/skepd.js'
 /** No distribution packages Kubernetes' host-path driver, so this variable names its program, `hostpathplugin`. */
 const driver = process.env['SKEP_TEST_CSI_HOSTPATH'] ?? ''
 const skip =
-  driver === '' ? 'skipped: needs SKEP_TEST_CSI_HOSTPATH' : needs('cli', 'engine', 'current-docker', 'nftables')
+  driver === ''
+    ? 'skipped: needs SKEP_TEST_CSI_HOSTPATH'
+    : needs('cli', 'engine', 'current-docker', 'nftables')
 
 const stack = `services:
   db:
