@@ -17,13 +17,13 @@ const watchedNodes = 10
 
 /** Sends probes through this node's data plane: all on request, and regularly those that no service notices. */
 export class NetworkExaminer {
-  readonly #env: Env
   readonly #network: NodeNetwork
-  readonly #programs = new HostPrograms()
+  readonly #probers: Readonly<Record<'doctor' | 'watch', Prober>>
   readonly #watch: FaultWatch
 
   constructor(env: Env, network: NodeNetwork) {
-    this.#env = env
+    const programs = new HostPrograms()
+    this.#probers = { doctor: new Prober(env, programs, 'doctor'), watch: new Prober(env, programs, 'watch') }
     this.#network = network
     this.#watch = new FaultWatch(env, () => this.#findFaults())
   }
@@ -38,7 +38,7 @@ export class NetworkExaminer {
     const scene = this.#scene()
     if (scene === undefined) return []
     this.#watch.hurry()
-    const prober = new Prober(this.#env, this.#programs, 'doctor')
+    const prober = this.#probers.doctor
     const outward = this.#outwardProbes(prober, scene)
     const own = scene.tables.nodes.get(scene.tables.nodeId)?.addr
     const address =
@@ -47,8 +47,9 @@ export class NetworkExaminer {
     return prober.run([...outward, ...virtualIpProbes(scene), ...ports, ...nodeProbes(scene)])
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.#watch.close()
+    await Promise.all(Object.values(this.#probers).map((prober) => prober.close()))
   }
 
   async #findFaults(): Promise<readonly DataPathFault[]> {
@@ -56,7 +57,7 @@ export class NetworkExaminer {
     if (failures.length > 0) return failures.map(({ what }) => ({ text: what }))
     const scene = this.#scene()
     if (scene === undefined) return []
-    const prober = new Prober(this.#env, this.#programs, 'watch')
+    const prober = this.#probers.watch
     const outward = this.#outwardProbes(prober, scene).filter(({ goal }) => goal !== 'host')
     // A router that does not even answer the host would cause a trace in every round.
     const results = await prober.run(

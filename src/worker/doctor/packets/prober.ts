@@ -25,6 +25,8 @@ export class Prober {
   readonly #programs: Programs
   readonly #sender: PacketSender
   readonly #table: string
+  #isClosed = false
+  #tracing: Promise<unknown> | undefined
 
   /** @param user names the nftables table of the traces. Probers that may run at the same time need different names. */
   constructor(env: Env, programs: Programs, user: string) {
@@ -72,19 +74,27 @@ export class Prober {
     const lost = results
       .filter(({ outcome }) => outcome === 'lost' || outcome === 'refused')
       .slice(0, maxTraces)
-    if (lost.length === 0) return results
+    if (lost.length === 0 || this.#isClosed) return results
     const tunnelPorts = [...new Set(lost.flatMap(({ probe }) => (probe.isEncrypted && probe.udpPorts) || []))]
     const options = { table: this.#table, mark: this.#mark(), tunnelPorts }
     const traced = new Map<PathProbeResult, PathProbeResult>()
-    await withTrace(this.#programs, options, async (trace) => {
+    this.#tracing = withTrace(this.#programs, options, async (trace) => {
       for (const result of lost) {
+        if (this.#isClosed) return
         const packet = { ...result.probe.packets[0], bytes: result.largestBytes ? result.bytes : smallBytes }
         const send = () => this.#sender.send(packet, options.mark, traceMs)
         const end = await trace(send, result.probe.isEncrypted === true)
         if (end !== undefined) traced.set(result, { ...result, end })
       }
     })
+    await this.#tracing
     return results.map((result) => traced.get(result) ?? result)
+  }
+
+  /** Ends a trace early, and waits until its table is gone. Later runs trace nothing. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await Promise.allSettled([this.#tracing])
   }
 
   async #try(probe: PathProbe): Promise<PathProbeResult> {
