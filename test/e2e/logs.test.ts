@@ -8,8 +8,9 @@ import { growthMb } from '../lib/memory.js'
 import { findProgram, needs } from '../lib/needs.js'
 
 const megabyte = 1024 * 1024
-/** How much a daemon's memory may grow while it relays 100 MB of logs. */
-const mostGrowthMb = 60
+const logMb = 200
+/** How much a daemon's memory may grow while it relays that log. Node.js 24 lets about 60 MB of garbage pile up. */
+const mostGrowthMb = 110
 /** Skep's default limit would drop the start of the long log. */
 const logFlags = '--log-driver json-file --log-opt max-size=1g'
 
@@ -49,7 +50,7 @@ test('logs of a service', { skip: needs('cli', 'engine') }, async (t) => {
     return leader.docker.run([...`service create ${flags} --name ${name} busybox`.split(' '), ...command])
   }
   await create('count', 'sh', '-c', counting)
-  await create('long', 'sh', '-c', `yes ${'x'.repeat(1023)} | head -c ${100 * megabyte}`)
+  await create('long', 'sh', '-c', `yes ${'x'.repeat(1023)} | head -c ${logMb * megabyte}`)
 
   const follow = ({ skepd }: ClusterNode, ...flags: string[]) => {
     const line = ['--host', skepd.host, 'service', 'logs', '--raw', '--follow', ...flags, 'count']
@@ -97,7 +98,7 @@ test('logs of a service', { skip: needs('cli', 'engine') }, async (t) => {
     await two.docker.ok('service rm count')
   })
 
-  await t.test('100 MB of logs do not stay in the memory of the daemons that relay them', async () => {
+  await t.test(`${logMb} MB of logs do not stay in the memory of the daemons that relay them`, async () => {
     const read = async (then: string) => {
       const line = `docker --host ${two.skepd.host} service logs --raw long | (${then})`
       const client = new DaemonProcess('sh', 'sh', ['-c', line])
@@ -107,7 +108,7 @@ test('logs of a service', { skip: needs('cli', 'engine') }, async (t) => {
     const growth = await growthMb(
       [two, three, worker].map(({ skepd }) => skepd.pid),
       async () => {
-        assert.equal(await read('wc -c'), String(100 * megabyte))
+        assert.equal(await read('wc -c'), String(logMb * megabyte))
         // A slow reader: a daemon without backpressure would buffer the whole log.
         assert.equal(await read('head -c 1000 | wc -c; sleep 2'), '1000')
       },

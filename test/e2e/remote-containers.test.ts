@@ -15,8 +15,9 @@ import { skep } from '../lib/skep-cli.js'
 import { assertOpensShell } from '../lib/terminal.js'
 
 const megabyte = 1024 * 1024
-/** How much a daemon's memory may grow while it relays 100 MB of output. */
-const mostGrowthMb = 60
+const outputMb = 200
+/** How much a daemon's memory may grow while it relays that output. Node.js 24 lets about 60 MB of garbage pile up. */
+const mostGrowthMb = 110
 
 test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, async (t) => {
   const dockerd = await Dockerd.start()
@@ -98,20 +99,23 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
     await once(socket, 'close')
   })
 
-  await t.test('100 MB of output do not stay in the memory of the daemons that relay it', async () => {
-    const processes = [leader, follower, worker].map(({ skepd }) => skepd.pid)
-    await follower.docker.run(['exec', name, 'dd', 'if=/dev/zero', 'bs=1M', 'count=5'])
-    const growth = await growthMb(processes, async () => {
-      const counted = new DaemonProcess('sh', 'sh', [
-        '-c',
-        `docker --host ${follower.skepd.host} exec ${name} dd if=/dev/zero bs=1M count=100 2>/dev/null | wc -c`,
-      ])
-      assert.equal(await counted.exit(), 0)
-      assert.equal(counted.log().trim(), String(100 * megabyte))
-    })
-    t.diagnostic(`leader, follower and worker grew by ${growth.join(', ')} MB`)
-    for (const mb of growth) assert.ok(mb < mostGrowthMb, `${growth.join(', ')} MB`)
-  })
+  await t.test(
+    `${outputMb} MB of output do not stay in the memory of the daemons that relay it`,
+    async () => {
+      const processes = [leader, follower, worker].map(({ skepd }) => skepd.pid)
+      await follower.docker.run(['exec', name, 'dd', 'if=/dev/zero', 'bs=1M', 'count=5'])
+      const growth = await growthMb(processes, async () => {
+        const counted = new DaemonProcess('sh', 'sh', [
+          '-c',
+          `docker --host ${follower.skepd.host} exec ${name} dd if=/dev/zero bs=1M count=${outputMb} 2>/dev/null | wc -c`,
+        ])
+        assert.equal(await counted.exit(), 0)
+        assert.equal(counted.log().trim(), String(outputMb * megabyte))
+      })
+      t.diagnostic(`leader, follower and worker grew by ${growth.join(', ')} MB`)
+      for (const mb of growth) assert.ok(mb < mostGrowthMb, `${growth.join(', ')} MB`)
+    },
+  )
 
   await t.test('the remote process ends when its client disconnects', async () => {
     // This client's stdin stays open until the client is killed.
