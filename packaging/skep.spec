@@ -60,14 +60,16 @@ if [ $1 -eq 0 ]; then
   # Otherwise nothing would serve /var/run/docker.sock.
   skep socket off >/dev/null || :
   systemctl --no-reload disable --now skepd.service >/dev/null 2>&1 || :
+  # rpm 4.20 can give this script its own network and mounts, so systemd runs what must change those of the host.
+  on_host='systemd-run --quiet --wait --pipe --collect'
   # Docker's own swarm mode cannot work beside Skep's networks and rules.
-  timeout 120 skepd --config-file /etc/skep/skepd.json --clean-host ||
+  $on_host timeout 120 skepd --config-file /etc/skep/skepd.json --clean-host ||
     echo 'Containers and networks of the swarm may be left. Remove them and docker_gwbridge, and reboot.'
   # End the processes that outlive skepd.
   systemctl kill skepd.service >/dev/null 2>&1 || :
   systemctl stop 'skep-*.scope' 'skep-migrate*.service' >/dev/null 2>&1 || :
   # The secrets of tasks. Containers that still run keep theirs.
-  umount --lazy /var/lib/skep/task-files >/dev/null 2>&1 || :
+  $on_host umount --lazy /var/lib/skep/task-files >/dev/null 2>&1 || :
   # The copy of the package that `skep host` has left.
   rm -rf /var/cache/skep
 fi
