@@ -38,13 +38,15 @@ export function failedSeed(row: Row | undefined): number | undefined {
 
 /**
  * Runs each file at most once. It passes over a file whose last duration does not fit the time that is left.
+ * A file that has never run counts as an average one.
  * @returns the files that got no new row.
  */
 export async function rotate(rotation: Rotation): Promise<readonly string[]> {
   const waiting = new Set(rotation.files)
   const interrupted: string[] = []
+  const averageSeconds = totalSeconds(rotation.ledger) / Math.max(1, rotation.ledger.size)
   const fits = (file: string) => {
-    const expected = (rotation.ledger.get(file)?.seconds ?? Infinity) * margin
+    const expected = (rotation.ledger.get(file)?.seconds ?? averageSeconds) * margin
     return Math.min(expected, fileLimitSeconds) <= rotation.secondsLeft()
   }
   const work = async () => {
@@ -63,5 +65,9 @@ export async function rotate(rotation: Rotation): Promise<readonly string[]> {
 
 /** Estimates a complete pass on two cores. */
 export function passSeconds(ledger: Ledger): number {
-  return [...ledger.values()].reduce((sum, { seconds }) => sum + seconds, 0) / jobsOnTwoCores
+  return totalSeconds(ledger) / jobsOnTwoCores
+}
+
+function totalSeconds(ledger: Ledger): number {
+  return [...ledger.values()].reduce((sum, { seconds }) => sum + seconds, 0)
 }

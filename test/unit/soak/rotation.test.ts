@@ -64,6 +64,14 @@ test('a file that does not fit the time that is left gives way to a shorter one'
   })
 })
 
+test('a file that has never run starts if an average one would fit', async () => {
+  assert.deepEqual(await play({ a: 100, b: 100 }, lasted({ x: 50, y: 150 }), { seconds: 200 }), {
+    recorded: ['a passed'],
+    left: ['b'],
+    seconds: 100,
+  })
+})
+
 test('the rotation ends in time, and a file that it interrupts keeps its row', async () => {
   assert.deepEqual(await play({ slow: 700, next: 10 }, lasted({ slow: 100, next: 10 }), { seconds: 600 }), {
     recorded: [],
