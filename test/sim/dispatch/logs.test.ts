@@ -173,3 +173,9 @@ for (const seed of seeds(3, 100)) {
   test(`a follower reads each line once (seed ${seed})`, () => history(seed))
   test(`a reader gets the whole log, or is told that it is incomplete (seed ${seed})`, () => past(seed))
 }
+
+test(
+  'a reader that resumes a log gets no line twice',
+  { todo: 'about one seed in 25 repeats lines after a reconnection' },
+  () => past(107_356_244),
+)
