@@ -24,7 +24,7 @@ interface SmallDiskOptions {
   readonly diskMegabytes: number
   /** Enough to fill the disk, if no image were removed. */
   readonly deployments: number
-  /** What runs out while skepd is down. */
+  /** The test uses up this resource of the disk while skepd is down. */
   readonly resources: readonly ('bytes' | 'inodes')[]
 }
 

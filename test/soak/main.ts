@@ -129,7 +129,7 @@ function allowsRelease(): boolean {
   return true
 }
 
-/** Whether the test, its helpers and what ships are the same in the row's commit and in HEAD, but for the version number. */
+/** Whether HEAD has the same product, test file and test helpers as the commit of the row. The version number may differ. */
 function ranOnThisCode({ commit, file }: Row): boolean {
   const isSame = (...paths: string[]) => {
     const diff = ['diff', '--unified=0', '--ignore-matching-lines=^ *"version":', commit, 'HEAD', '--']
