@@ -45,7 +45,7 @@ test('execs in a container of Podman', { skip: needs('cli', 'podman') }, async (
     const client = new DaemonProcess('sh', 'sh', ['-c', `exec ${exec(worker, script).replace(' -i', '')}`])
     t.after(() => client.signal('SIGKILL'))
     await eventually('its output', () => client.log().includes('begun'))
-    client.signal('SIGSTOP')
+    await client.suspend()
     await worker.skepd.kill()
     const engine = new DockerCli(podman.host)
     t.after(() => engine.dispose())

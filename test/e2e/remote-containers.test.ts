@@ -174,7 +174,7 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
       t.after(() => clients.forEach((client) => client.signal('SIGKILL')))
       await eventually('their output', () => clients.every((client) => client.log().includes('begun')))
       // Like a client whose output goes to a slow program, these ask for the exit code only after the restart.
-      for (const client of clients) client.signal('SIGSTOP')
+      for (const client of clients) await client.suspend()
       await worker.skepd.restart()
       await eventually('the node', async () => (await follower.docker.run(['exec', name, 'true'])).code === 0)
       for (const client of clients) {

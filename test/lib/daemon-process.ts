@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
-import { waitTimeoutMs } from './eventually.js'
+import { readdirSync, readFileSync } from 'node:fs'
+import { eventually, waitTimeoutMs } from './eventually.js'
 
 /** A child process whose output is recorded, and which must not outlive its test. */
 export class DaemonProcess {
@@ -67,6 +67,14 @@ export class DaemonProcess {
     // nsenter is suspended together with its command, so it must be resumed too.
     if (pid === this.child.pid || signal === 'SIGCONT') this.child.kill(signal)
     if (pid !== this.child.pid) endProcess(pid, signal)
+  }
+
+  /** Sends SIGSTOP, and waits for its effect: the other threads run on until one of them gets to handle the signal. */
+  async suspend(): Promise<void> {
+    this.signal('SIGSTOP')
+    const threads = `/proc/${this.pid}/task`
+    const isStopped = (id: string) => readFileSync(`${threads}/${id}/stat`, 'utf8').includes(') T ')
+    await eventually(`${this.#name} to be suspended`, () => readdirSync(threads).every(isStopped))
   }
 
   /** Resolves with the exit code (null after a signal) once the process has exited and its output is complete. */
