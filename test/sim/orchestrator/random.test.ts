@@ -30,12 +30,5 @@ test(`3.8 random updates and drains keep as many replicas running as their setti
 test('the seeds that once found a bug pass', async () => {
   await runHistory(288, false)
   await runHistory(72, true)
+  await runHistory(377_018_799, false)
 })
-
-test(
-  'no more slots are down at a time than the settings allow',
-  { todo: 'in this history, three slots are down where one may be' },
-  async () => {
-    await runHistory(377_018_799, false)
-  },
-)

@@ -154,6 +154,8 @@ function replacementFor(
   // A task that must leave its node needs a successor, whatever the update's state and the restart policy say.
   const isNeeded = left.some((task) => isLeaving(task, view.nodeOf))
   if (left.length > 0 && isPaused(service) && !isNeeded) return undefined
+  // The attempt of an earlier update has failed. A retry would start the current update out of this slot's turn.
+  if (left.some(isServing) && isDirtyTask(last, view) && !isNeeded) return undefined
   const inherited: NewTaskOptions = { desiredState, ...(last.mustListen && { mustListen: last.mustListen }) }
   if (!endedByItself(last)) return { ...inherited, ...movedRestart(service, last) }
   if (!shouldRestart(last) && !isNeeded) return undefined
