@@ -13,6 +13,7 @@ import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
 import type { Store, Tx, View } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
 import { Allocation, AllocationError } from './allocation.js'
+import { isIngress, portKey } from './port-space.js'
 import { WaitingList } from './waiting-list.js'
 
 /** Maximum number of objects per transaction. */
@@ -355,16 +356,21 @@ class Allocator implements Loop {
   }
 
   /**
-   * When allocation fails for an updated service, frees the ports that it no longer publishes and that other services
-   * want. Otherwise, two services that swap ports would deadlock.
+   * When allocation fails for an updated service, frees the ingress ports that it no longer publishes and that other
+   * services want. Otherwise, two services that swap ports would deadlock.
    */
   #freeFormerPorts(tx: Tx, service: Service | undefined): void {
     if (service?.endpoint === undefined) return
     const { id, endpoint } = service
     const held = heldPorts(service)
-    const isRequested = ({ PublishedPort, Protocol = 'tcp' }: PortConfig) =>
-      tx.services.by('publishedPort', `${PublishedPort}/${Protocol}`).some((other) => other.id !== id)
-    const ports = endpoint.ports.filter((port) => held.includes(port) || !isRequested(port))
+    const isRequested = (port: PortConfig) =>
+      tx.services
+        .by('publishedPort', portKey(port))
+        .flatMap((other) => (other.id === id ? [] : (other.spec.EndpointSpec?.Ports ?? [])))
+        .some((wanted) => isIngress(wanted) && portKey(wanted) === portKey(port))
+    const ports = endpoint.ports.filter(
+      (port) => held.includes(port) || !isIngress(port) || !isRequested(port),
+    )
     if (ports.length === endpoint.ports.length) return
     this.#allocation.keepPorts(id, ports)
     tx.update('services', id, { endpoint: { ...endpoint, ports } })

@@ -54,13 +54,13 @@ export class PortSpace {
 
   /** Returns the ID of the service that holds this ingress port, if any. */
   ownerOf(port: PortConfig): string | undefined {
-    return isIngress(port) ? this.#owners.get(`${protocolOf(port)}/${port.PublishedPort}`) : undefined
+    return isIngress(port) ? this.#owners.get(portKey(port)) : undefined
   }
 
   free(serviceId: string): void {
     for (const { protocol, number } of this.#heldBy.get(serviceId) ?? []) {
       this.#space(protocol).free(number)
-      this.#owners.delete(`${protocol}/${number}`)
+      this.#owners.delete(`${number}/${protocol}`)
     }
     this.#heldBy.delete(serviceId)
   }
@@ -102,7 +102,7 @@ export class PortSpace {
   }
 
   #note(serviceId: string, protocol: string, number: number): void {
-    this.#owners.set(`${protocol}/${number}`, serviceId)
+    this.#owners.set(`${number}/${protocol}`, serviceId)
     const held = this.#heldBy.get(serviceId)
     if (held === undefined) this.#heldBy.set(serviceId, [{ protocol, number }])
     else held.push({ protocol, number })
@@ -119,6 +119,11 @@ export class PortSpace {
 /** Whether the port is published in ingress mode, which is the default. */
 export function isIngress({ PublishMode }: PortConfig): boolean {
   return PublishMode !== 'host'
+}
+
+/** Returns a port's key in the store's index `publishedPort`: `8080/tcp`. */
+export function portKey(port: PortConfig): string {
+  return `${port.PublishedPort}/${protocolOf(port)}`
 }
 
 function protocolOf({ Protocol }: PortConfig): string {

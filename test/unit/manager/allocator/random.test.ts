@@ -176,76 +176,67 @@ function checkProgress(view: View, context: string): void {
 }
 
 /** These seeds once found bugs in the allocator. */
-const pastFaults = [44, 48, 65, 107, 222]
-const knownFault = {
-  seed: 366_261_954,
-  todo: "only a new leader removes a host port from a service's endpoint",
-}
+const pastFaults = [44, 48, 65, 107, 222, 366_261_954]
 
-for (const seed of new Set([...seeds(2, 200), ...pastFaults, knownFault.seed])) {
-  const todo = seed === knownFault.seed && knownFault.todo
-  test(
-    `nothing is allocated twice, and no task waits without a reason (seed ${seed})`,
-    { todo },
-    async () => {
-      const env = new SimulatedEnv(seed)
-      const { store, log } = memoryStore(env)
-      const chaos = new Chaos(seed)
-      const defaultPools = ['10.0.0.0/26', '10.1.0.0/27']
-      await store.update((tx) =>
-        tx.create('clusters', {
-          id: 'c',
-          spec: { Name: 'default' },
-          rootCa: { certPem: '', lastForcedRotation: 0 },
-          joinTokens: { worker: '', manager: '' },
-          defaultAddressPools: defaultPools,
-          subnetSize: 28,
-          dataPathPort: 4789,
-          blacklistedCertificates: {},
+for (const seed of new Set([...seeds(2, 200), ...pastFaults])) {
+  test(`nothing is allocated twice, and no task waits without a reason (seed ${seed})`, async () => {
+    const env = new SimulatedEnv(seed)
+    const { store, log } = memoryStore(env)
+    const chaos = new Chaos(seed)
+    const defaultPools = ['10.0.0.0/26', '10.1.0.0/27']
+    await store.update((tx) =>
+      tx.create('clusters', {
+        id: 'c',
+        spec: { Name: 'default' },
+        rootCa: { certPem: '', lastForcedRotation: 0 },
+        joinTokens: { worker: '', manager: '' },
+        defaultAddressPools: defaultPools,
+        subnetSize: 28,
+        dataPathPort: 4789,
+        blacklistedCertificates: {},
+      }),
+    )
+    let runner = new LoopRunner(env, store, [allocatorLoop])
+    runner.start()
+    const run = async () => {
+      for (let turn = 0; turn < 12; turn++) {
+        await env.advanceAsync(10)
+        await settle()
+      }
+    }
+    for (let round = 0; round < 60; round++) {
+      const context = `seed ${seed}, round ${round}`
+      const writes = Array.from({ length: 1 + chaos.below(4) }, () =>
+        store.update((tx) => {
+          for (let changes = chaos.below(6); changes >= 0; changes--) chaos.change(tx)
         }),
       )
-      let runner = new LoopRunner(env, store, [allocatorLoop])
-      runner.start()
-      const run = async () => {
-        for (let turn = 0; turn < 12; turn++) {
-          await env.advanceAsync(10)
-          await settle()
-        }
-      }
-      for (let round = 0; round < 60; round++) {
-        const context = `seed ${seed}, round ${round}`
-        const writes = Array.from({ length: 1 + chaos.below(4) }, () =>
-          store.update((tx) => {
-            for (let changes = chaos.below(6); changes >= 0; changes--) chaos.change(tx)
-          }),
-        )
-        if (chaos.below(8) === 0) {
-          // Simulates a leader change that loses some of the uncommitted writes.
-          log.held = true
-          await env.advanceAsync(0)
-          log.commit(chaos.below(6))
-          const stopped = runner.stop()
-          log.lose()
-          store.leadershipLost()
-          await Promise.allSettled([...writes, stopped])
-          log.held = false
-          runner = new LoopRunner(env, store, [allocatorLoop])
-          runner.start()
-        }
-        await Promise.allSettled(writes)
-        await run()
-        checkHoldings(store.view, context)
-        checkProgress(store.view, context)
-        if (chaos.below(8) > 0) continue
-        // A restarted allocator reads everything again, and must find nothing left to allocate.
-        const before = handedOut(store.view)
-        await runner.stop()
+      if (chaos.below(8) === 0) {
+        // Simulates a leader change that loses some of the uncommitted writes.
+        log.held = true
+        await env.advanceAsync(0)
+        log.commit(chaos.below(6))
+        const stopped = runner.stop()
+        log.lose()
+        store.leadershipLost()
+        await Promise.allSettled([...writes, stopped])
+        log.held = false
         runner = new LoopRunner(env, store, [allocatorLoop])
         runner.start()
-        await run()
-        assert.deepEqual(handedOut(store.view), before, `${context}: a new leader found more to do`)
       }
+      await Promise.allSettled(writes)
+      await run()
+      checkHoldings(store.view, context)
+      checkProgress(store.view, context)
+      if (chaos.below(8) > 0) continue
+      // A restarted allocator reads everything again, and must find nothing left to allocate.
+      const before = handedOut(store.view)
       await runner.stop()
-    },
-  )
+      runner = new LoopRunner(env, store, [allocatorLoop])
+      runner.start()
+      await run()
+      assert.deepEqual(handedOut(store.view), before, `${context}: a new leader found more to do`)
+    }
+    await runner.stop()
+  })
 }
