@@ -9,25 +9,25 @@ import {
 
 export type ReadLog = Controller['logs']
 
-/** When resuming a log, search this many of the latest messages first. A client is rarely further behind than that. */
-const nearMessages = 10_000
+/** How many of the latest messages to search for a position, in turn. A client is rarely further behind than that. */
+const nearMessages = [1000, 10_000, 100_000]
 /** If a client asks for a longer tail than this, it gets the whole log. */
 const maxTail = 100_000_000
 /** How many messages `findTail` reads beyond the requested tail on its first try, to find a safe start timestamp. */
 const firstMargin = 100
 
 /**
- * Finds the position where the last `tail` messages of a log begin, so that the caller can follow the log from there.
- * The messages are not buffered. Like dockerd, it counts both stdout and stderr, even if the client wants only one.
+ * Finds the position where the last `tail` messages of a log begin, and counts those that the client wants.
+ * The messages are not buffered. Like dockerd, `tail` counts both stdout and stderr, even if the client wants only one.
  */
-export async function findTail(
+async function findTail(
   read: ReadLog,
   options: LogOptions,
   tail: number,
   signal: AbortSignal,
-): Promise<LogPosition> {
+): Promise<{ readonly position: LogPosition; readonly count: number }> {
   const all = { sinceNs: sinceNs(options), skip: 0 }
-  if (tail > maxTail) return all
+  if (tail > maxTail) return { position: all, count: tail }
   for (let margin = firstMargin; ; margin *= 10) {
     const asked = tail + margin
     let firstNs: bigint | undefined
@@ -60,20 +60,19 @@ export async function findTail(
         seen.selected += selected
       }
     }
-    const skip = seen.selected - last.subarray(0, seen.count).reduce((sum, selected) => sum + selected, 0)
+    const count = last.subarray(0, seen.count).reduce((sum, selected) => sum + selected, 0)
+    const skip = seen.selected - count
     // Fewer messages than requested means that the engine returned the whole log.
-    if (seen.count < asked || signal.aborted) return { ...all, skip }
+    if (seen.count < asked || signal.aborted) return { position: { ...all, skip }, count }
     if (markNs !== undefined && before.count <= seen.count - tail)
-      return { sinceNs: markNs, skip: skip - before.selected }
+      return { position: { sinceNs: markNs, skip: skip - before.selected }, count }
   }
 }
 
 /**
- * Yields the last `tail` messages of a log, without following it. Uses the engine's `tail` option instead of
- * `findTail`, because reading from a position also returns newer messages, and might never catch up with a busy
- * container.
- * @param onBegin receives the position of the first message, for resuming later. The position is only a timestamp, so
- * resuming there may also return earlier messages with that same timestamp.
+ * Yields a log from the start of its last `tail` messages. Unless it follows the log, it ends after those, because it
+ * might never catch up with a busy container.
+ * @param onBegin receives the position of the first message, for resuming later.
  */
 export async function* readTail(
   read: ReadLog,
@@ -82,35 +81,33 @@ export async function* readTail(
   onBegin: (position: LogPosition) => void,
   signal: AbortSignal,
 ): AsyncGenerator<readonly LogMessage[], void, undefined> {
-  if (tail === 0) return
-  let hasBegun = false
-  for await (const messages of read({ ...options, tail }, signal)) {
-    const [first] = messages
-    if (!hasBegun && first !== undefined) onBegin({ sinceNs: first.timestampNs, skip: 0 })
-    hasBegun = true
-    yield messages
+  const { position, count } = await findTail(read, options, tail, signal)
+  onBegin(position)
+  let left = options.follow ? Infinity : count
+  if (left === 0) return
+  for await (const messages of readFrom(read, options, position, signal, tail)) {
+    yield messages.slice(0, left)
+    left -= messages.length
+    if (left <= 0) return
   }
 }
 
 /**
  * Reads a log from the given position. Looks for the position in the latest messages first, because engines serve
  * `tail` quickly but must scan the whole log for `since`.
+ * @param behind how many messages are known to follow the position.
  */
 export async function* readFrom(
   read: ReadLog,
   { follow, stdout, stderr }: LogOptions,
   { sinceNs: fromNs, skip }: LogPosition,
   signal: AbortSignal,
+  behind = 0,
 ): AsyncGenerator<readonly LogMessage[], void, undefined> {
   const options = { follow, stdout, stderr }
   const sinceMs = Number(fromNs / 1_000_000n)
-  const attempts =
-    sinceMs === 0
-      ? [options]
-      : [
-          { ...options, tail: nearMessages },
-          { ...options, sinceMs },
-        ]
+  const near = nearMessages.map((count) => ({ ...options, tail: behind + count }))
+  const attempts = sinceMs === 0 ? [options] : [...near, { ...options, sinceMs }]
   for (const [index, attempt] of attempts.entries()) {
     let reachesBack = index === attempts.length - 1
     let toSkip = skip

@@ -11,7 +11,7 @@ import {
   type LogSubscribeMessage,
 } from '../../wire/index.js'
 import { LogFeed, type TaskLog } from './log-feed.js'
-import { findTail, readFrom, readTail, type ReadLog } from './log-position.js'
+import { readFrom, readTail, type ReadLog } from './log-position.js'
 import type { TaskManager } from './task-manager.js'
 
 /** The log publisher's connection to the manager. */
@@ -122,18 +122,7 @@ async function* readLog(
   const controller = manager.resolve()
   if (controller === undefined) return
   const read: ReadLog = (...args) => controller.logs(...args)
-  if (start === undefined) {
-    yield* read(options, signal)
-    return
-  }
-  let position = start
-  if ('tail' in position) {
-    if (!options.follow) {
-      yield* readTail(read, options, position.tail, onBegin, signal)
-      return
-    }
-    position = await findTail(read, options, position.tail, signal)
-    onBegin(position)
-  }
-  yield* readFrom(read, options, position, signal)
+  if (start === undefined) yield* read(options, signal)
+  else if ('tail' in start) yield* readTail(read, options, start.tail, onBegin, signal)
+  else yield* readFrom(read, options, start, signal)
 }

@@ -174,8 +174,5 @@ for (const seed of seeds(3, 100)) {
   test(`a reader gets the whole log, or is told that it is incomplete (seed ${seed})`, () => past(seed))
 }
 
-test(
-  'a reader that resumes a log gets no line twice',
-  { todo: 'about one seed in 25 repeats lines after a reconnection' },
-  () => past(107_356_244),
-)
+test('a tail that begins among lines of one timestamp resumes without a repeated line', () =>
+  past(107_356_244))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findTail, readFrom, type ReadLog } from '../../../../src/worker/agent/log-position.js'
+import { readFrom, readTail, type ReadLog } from '../../../../src/worker/agent/log-position.js'
 import type { LogOptions } from '../../../../src/model/logs.js'
 import { FakeLog } from '../../../lib/fake-log.js'
 
@@ -23,16 +23,15 @@ function logOf(count: number, atMs: (number: number) => number = (number) => 100
 /** Returns the messages that a reader gets if it starts at the last `tail` messages. */
 async function tailOf(log: FakeLog, tail: number, options = both): Promise<number[]> {
   const read: ReadLog = (...args) => log.read(...args)
-  const position = await findTail(read, options, tail, signal)
   const numbers: number[] = []
-  for await (const messages of readFrom(read, options, position, signal))
+  for await (const messages of readTail(read, options, tail, () => undefined, signal))
     numbers.push(...messages.map(({ data }) => Number(data.toString())))
   return numbers
 }
 
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, at) => from + at)
 
-test('a follower starts with exactly as many messages as it requested', async () => {
+test('a reader gets exactly as many messages as it requested', async () => {
   const log = logOf(1000)
   assert.deepEqual(await tailOf(log, 0), [])
   assert.deepEqual(await tailOf(log, 2), [999, 1000])
@@ -54,12 +53,11 @@ test('messages of both streams are counted, even if the reader wants only one', 
   assert.deepEqual(await tailOf(log, 4, { ...both, stdout: false }), [999])
 })
 
-test('a tail longer than any log returns the whole log without a search', async () => {
-  const read: ReadLog = () => {
-    throw new Error('the log was searched')
-  }
-  const options = { ...both, sinceMs: 7 }
-  assert.deepEqual(await findTail(read, options, 100_000_001, signal), { sinceNs: 7_000_000n, skip: 0 })
+test('a tail longer than any log returns the whole log without a search', async (t) => {
+  const log = logOf(3)
+  const read = t.mock.method(log, 'read')
+  assert.deepEqual(await tailOf(log, 100_000_001), [1, 2, 3])
+  assert.equal(read.mock.callCount(), 1)
 })
 
 test('a reader that reconnects much later resumes at its position', async () => {
