@@ -45,6 +45,8 @@ export function censusOf(text: string, skipped: readonly string[]): Census {
   ): void {
     // The bundler puts an underscore before some class names.
     const name = strings[nameAt(node)]?.replace(/^_/, '') ?? ''
+    // This table retains nothing, but Node.js 24 does not mark its references as weak.
+    if (name === '(Internalized strings)') return
     const isInstance = typeOf(node) === 'object' && !containers.has(name)
     for (let at = firstEdges[node] ?? 0; at < (firstEdges[node + 1] ?? 0); at += 3) {
       const [type, field] = [edgeTypes[0][edges[at] ?? 0], strings[edges[at + 1] ?? 0]]

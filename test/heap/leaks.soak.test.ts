@@ -26,6 +26,8 @@ const bounded = [
   'NodeSet.journal', // `limit` in `NodeSet`
   'UsageHistory.#services', // `maxFormerServices`
   'SortedRows.#list', // a cache of `#rows`, which do count
+  'BootFile.#state', // the last saved copy of other fields, which do count
+  'variable ofObjects', // `memoize` keeps a result only as long as its key lives
   // Tables of the store:
   'Object.audit', // `auditLimits`
   'Object.removedServices', // `maxRemovedServices`
