@@ -21,7 +21,8 @@ import { Switch } from '../lib/switch.js'
 export const skip = needs('cli', 'debian', 'ssh', 'apt', 'conda', 'go', 'dnsmasq')
 
 const page = 'docs/tutorial.md'
-const sshSettings = 'StrictHostKeyChecking accept-new\nLogLevel ERROR\n'
+/** The default key exchange of Debian 12 takes a third of a second of CPU time for each connection. */
+const sshSettings = 'StrictHostKeyChecking accept-new\nLogLevel ERROR\nKexAlgorithms curve25519-sha256\n'
 
 /** Returns the socket of the host's dockerd, after `skep host add`. */
 export const engineSocketOf = (host: Debian): string => host.path('run/skep-engine.sock')
