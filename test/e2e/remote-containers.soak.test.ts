@@ -27,10 +27,9 @@ test('execs in a container of Podman', { skip: needs('cli', 'podman') }, async (
 
   await t.test(
     'an exec on another node that leaves its input unread fails, or has all its output',
-    { todo: 'Podman cuts the output off, and the relay takes that for its end' },
     async () => {
       const bytes = 1_000_000
-      // About every second attempt shows the fault.
+      // Podman cuts the output off in about every second attempt.
       for (let attempt = 0; attempt < 15; attempt++) {
         const line = `{ yes | ${exec(manager, `head -c ${bytes} /dev/zero`)}; echo "code $?" >&2; } | wc -c`
         const client = new DaemonProcess('sh', 'sh', ['-c', line])
