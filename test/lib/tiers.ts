@@ -43,8 +43,6 @@ const slowPaths = [
   'e2e/tutorial',
   'apps/',
   'isolation/',
-  'sdks/',
-  'e2e/compose',
   'e2e/dashboard.',
   'e2e/deploy.',
   'e2e/documents',
