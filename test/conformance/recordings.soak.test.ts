@@ -7,17 +7,14 @@ import { readRecording, recordDockerd } from './recording.js'
 
 // These tests fail if dockerd or the script changes. They do not depend on Skep's code.
 for (const version of dockerVersions) {
-  test(`dockerd ${version} still responds as recorded`, { skip: needs(needOf(version)) }, async (t) => {
+  test(`dockerd ${version} still responds as recorded`, { skip: needs(needOf(version)) }, async () => {
     const recording = readRecording(version)
     const now = await recordDockerd(version)
-    if (now.engine !== recording.engine) {
-      t.skip(`skipped: needs dockerd ${recording.engine}, found ${now.engine}`)
-      return
-    }
     // Skip this step: because of a race inside dockerd, it reports its own node's event only sometimes.
     const changes = compareRuns(recording.exchanges, now.exchanges).filter(
       ({ step }) => step !== 'events of nodes made',
     )
-    assert.equal(changes.map(formatDifference).join('\n'), '')
+    const advice = `The recording is of ${recording.engine}, and this is ${now.engine}. See record.ts.`
+    assert.equal(changes.length, 0, [...changes.map(formatDifference), advice].join('\n'))
   })
 }
