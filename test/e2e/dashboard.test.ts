@@ -244,4 +244,10 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
       assert.equal(response.statusCode, 403)
     }
   })
+
+  await t.test('without a leader, the page says so, and counts no managers', async () => {
+    await cluster.node(3).skepd.kill()
+    const sentence = page.locator('.sentence', { hasText: 'the swarm has no leader' })
+    assert.doesNotMatch(await sentence.innerText(), /managers/)
+  })
 })
