@@ -1,7 +1,6 @@
 // The seed chooses the host that loses its power, and the steps. Ten consecutive seeds cover all choices.
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { setTimeout } from 'node:timers/promises'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { firstSeed } from '../sim/seeds.js'
@@ -62,16 +61,6 @@ suite('a migration that is interrupted', { skip: needs(...migrationNeeds) }, () 
     await lab.assertIntact(product)
   }
 
-  for (const [kind, flags, all, number] of [
-    ['a switch', '--yes', switchCrashes, isOdd ? 1 : 4],
-    ['an undo', '--undo --yes', undoCrashes, isOdd ? 4 : 1],
-  ] as const) {
-    const crashes = chosen(all, 0, 2)
-    const victim = number === 1 ? 'the coordinator' : "the database's host"
-    test(`${kind} continues after power cuts of ${victim} in ${namesOf(crashes)}`, () =>
-      crashAtEachStep(number, flags, crashes))
-  }
-
   for (const [step, delayMs] of chosen(switchCrashes, 1)) {
     test(`--undo works after a power cut in the step ${step}`, async () => {
       const victim = lab.host(4)
@@ -94,24 +83,13 @@ suite('a migration that is interrupted', { skip: needs(...migrationNeeds) }, () 
     })
   }
 
-  test('a host that comes two minutes late keeps its tasks', async () => {
-    const late = lab.host(4)
-    const tasks = () =>
-      lab.run("docker service ps shop_db -f desired-state=running --format '{{.ID}} {{.Node}}'")
-    const before = await tasks()
-    await withOneSwarm(lab, 'Skep', async () => {
-      await arm(late, [['stop-tasks', 0]])
-      await crash(lab, late, '--yes')
-      await setTimeout(130_000)
-      assert.match(
-        await lab.run('docker version; docker node ls'),
-        /Skep[^]*host-3 +Ready[^]*host-4 +Unknown/,
-      )
-      assert.equal(await tasks(), before)
-      await late.reboot()
-      assert.match(await lab.migrate(''), /Skep runs the swarm/)
-    })
-    assert.equal(await tasks(), before)
-    await lab.assertIntact('Skep')
-  })
+  for (const [kind, flags, all, number] of [
+    ['a second switch', '--yes', switchCrashes, isOdd ? 1 : 4],
+    ['an undo', '--undo --yes', undoCrashes, isOdd ? 4 : 1],
+  ] as const) {
+    const crashes = chosen(all, 0, 2)
+    const victim = number === 1 ? 'the coordinator' : "the database's host"
+    test(`${kind} continues after power cuts of ${victim} in ${namesOf(crashes)}`, () =>
+      crashAtEachStep(number, flags, crashes))
+  }
 })

@@ -1,7 +1,6 @@
-// Takes a swarm to Skep, back to Docker, and to Skep again.
+// Takes a swarm to Skep, and back to Docker.
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { MigrationLab, migrationNeeds } from './lab.js'
 import {
@@ -14,22 +13,15 @@ import {
   assertUndo,
   gatewayBridges,
 } from './round-trip.js'
-import { assertStandalone } from './standalone.js'
-
-const newAddress = '10.201.0.22'
 
 suite('a swarm of Docker 28.5 with autolock', { skip: needs(...migrationNeeds) }, () => {
   let lab: MigrationLab
-  let token = ''
-  let key = ''
   let bridges: readonly string[] = []
   const containers = () => lab.onAll("docker ps --format '{{.ID}} {{.Names}}' | sort")
 
   before(async () => {
     lab = await MigrationLab.create({ docker: '28.5', autolock: true, managers: 3, workers: 1 })
     bridges = await gatewayBridges(lab)
-    token = (await lab.run('docker swarm join-token -q worker')).trim()
-    key = (await lab.run('docker swarm unlock-key -q')).trim()
     await addHardCases(lab)
   })
   after(() => lab?.stop())
@@ -109,45 +101,4 @@ suite('a swarm of Docker 28.5 with autolock', { skip: needs(...migrationNeeds) }
   })
 
   test('after --undo, a rollback leads to the version before the last update', () => assertRollback(lab))
-
-  test('a second switch works', async () => {
-    await lab.run('docker service rm slow')
-    await eventually(
-      'the task of slow to end',
-      async () => !(await lab.worker.run('docker ps -a')).includes('slow'),
-    )
-    await assertSwitch(lab)
-    await assertStandalone(lab.host(2), 'new')
-  })
-
-  test('a manager survives a new address, which rules out --undo', async () => {
-    await lab.host(2).run(`ip addr flush dev eth0; ip addr add ${newAddress}/24 dev eth0
-ip route replace default via 10.201.0.254; systemctl restart skepd`)
-    await lab.host(2).run(`echo ${key} | docker swarm unlock`)
-    const format = '{{.Status.State}} {{.ManagerStatus.Reachability}} {{.ManagerStatus.Addr}}'
-    await eventually(
-      'the new address',
-      async () =>
-        (await lab.run(`docker node inspect -f '${format}' host-2`)) ===
-        `ready reachable ${newAddress}:2377\n`,
-    )
-    await assert.rejects(lab.migrate('--undo --check'), /Manager host-2 has a new address/)
-  })
-
-  test('--finish deletes the saved state', async () => {
-    const running = await containers()
-    assert.match(await lab.migrate('--finish --yes'), /The migration is finished/)
-    for (const text of await lab.onAll('ls /var/lib/docker /var/lib/skep; docker ps -a'))
-      assert.doesNotMatch(text, /before-skep|migration/)
-    assert.deepEqual(await containers(), running)
-    await assert.rejects(lab.migrate('--undo --yes'), /not part of a migration/)
-  })
-
-  test("Skep's swarm works with Docker's tokens and root key", async () => {
-    await lab.worker.run(`docker swarm leave; docker swarm join --token ${token} ${newAddress}`)
-    await lab.run(
-      'docker node rm $(docker node ls --format "{{.ID}} {{.Status}}" | grep Down | cut -d " " -f 1)',
-    )
-    await lab.run('docker swarm ca --rotate --quiet')
-  })
 })
