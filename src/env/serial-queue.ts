@@ -13,7 +13,11 @@ export class SerialQueue {
     const done = this.#last.then(task).finally(() => {
       this.#length--
     })
-    this.#last = done.catch(() => undefined)
+    // An idle queue must not keep its last result alive.
+    this.#last = done.then(
+      () => undefined,
+      () => undefined,
+    )
     return done
   }
 
