@@ -47,8 +47,7 @@ export class Listeners {
   async listen(address: ListenAddress, socketName = 'unix socket'): Promise<ListenAddress> {
     // Clients may half-close the connection after their last request and still wait for the response.
     const server = createServer({ allowHalfOpen: true }, (socket) => {
-      this.#sockets.add(socket)
-      socket.on('error', () => socket.destroy()).once('close', () => this.#sockets.delete(socket))
+      this.#track(socket)
       void accepting.then((accept) => accept(socket))
     })
     if (address.kind === 'unix') await prepareSocketPath(address.path)
@@ -68,10 +67,17 @@ export class Listeners {
       : address
   }
 
-  /** Passes a connection to the HTTP server. */
+  /** Passes a connection to the HTTP server. `close` ends it. */
   serve(socket: Socket, caller: ConnectionCaller): void {
+    this.#track(socket)
     this.#options.callers?.set(socket, caller)
     this.#http.emit('connection', socket)
+  }
+
+  #track(socket: Socket): void {
+    if (this.#sockets.has(socket)) return
+    this.#sockets.add(socket)
+    socket.on('error', () => socket.destroy()).once('close', () => this.#sockets.delete(socket))
   }
 
   /** Returns the connection handler of a listening server. Only now is the kind of a socket from systemd known. */
@@ -98,7 +104,10 @@ export class Listeners {
     return secured(serve)
   }
 
-  /** Stops listening, and ends all connections. */
+  /**
+   * Stops listening, and ends all connections. Clients repeat a request on a new connection, whereas the status 503 of a
+   * closing Fastify makes Traefik drop routes.
+   */
   close(): void {
     for (const server of this.#servers) server.close()
     for (const socket of this.#sockets) socket.destroy()

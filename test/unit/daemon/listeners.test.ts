@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
-import { connect } from 'node:net'
+import { connect, Socket } from 'node:net'
 import { test, type TestContext } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { createRootCa } from '../../../src/ca/issue.js'
@@ -13,14 +13,15 @@ import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 
+const guard = new BrowserGuard({
+  hosts: [],
+  isCertified: () => false,
+  acceptsPrivateNames: false,
+  origins: [],
+})
+
 /** Opens an API listener for `http`, and returns its address. */
 async function listen(t: TestContext, http: Server, tls?: TlsFiles): Promise<{ port: number; host: string }> {
-  const guard = new BrowserGuard({
-    hosts: [],
-    isCertified: () => false,
-    acceptsPrivateNames: false,
-    origins: [],
-  })
   const listeners = new Listeners(silentLog, http, guard, { tls })
   t.after(() => {
     listeners.close()
@@ -40,6 +41,16 @@ async function responseTo(t: TestContext, http: Server, text: string, tls?: TlsF
   await once(socket, 'close')
   return received
 }
+
+test('a stop also ends the connections that other servers have passed on', (t) => {
+  const http = createServer()
+  t.after(() => http.close())
+  const listeners = new Listeners(silentLog, http, guard, {})
+  const socket = new Socket()
+  listeners.serve(socket, { name: 'local', from: 'the discovery socket' })
+  listeners.close()
+  assert.ok(socket.destroyed)
+})
 
 test('a request whose headers do not end times out', { timeout: 60_000 }, async (t) => {
   const http = createServer({ headersTimeout: 50, requestTimeout: 0, connectionsCheckingInterval: 10 })
