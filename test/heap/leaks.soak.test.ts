@@ -14,6 +14,11 @@ import { playRound, roundKinds } from './round.js'
 
 /** A leak adds at least one reference for each round. Less can come from calls in flight. */
 const roundsPerPeriod = 3 * roundKinds
+/**
+ * A leak grows in each period. A warm-up, or the start of a new leader's loops, adds its objects only once. Among
+ * thousands of fields, some rise twice in a row by chance.
+ */
+const periods = 3
 /** Longer than a manager keeps an idle connection to the leader. */
 const restMs = 20_000
 
@@ -28,6 +33,7 @@ const bounded = [
   'SortedRows.#list', // a cache of `#rows`, which do count
   'BootFile.#state', // the last saved copy of other fields, which do count
   'variable ofObjects', // `memoize` keeps a result only as long as its key lives
+  'KernelMeter.#folders', // the containers of the whole machine, as of the last search
   // Tables of the store:
   'Object.audit', // `auditLimits`
   'Object.removedServices', // `maxRemovedServices`
@@ -87,15 +93,14 @@ test('nothing grows while stacks come and go', { skip: needs('cli', 'engine', 'n
     )
     return takeCensus(cluster, probes, `round-${rounds}`)
   }
-  const first = await censusAfter(roundKinds)
-  const second = await censusAfter(roundKinds + roundsPerPeriod)
-  const third = await censusAfter(roundKinds + 2 * roundsPerPeriod)
+  const censuses: Census[] = []
+  for (let period = 0; period <= periods; period++)
+    censuses.push(await censusAfter(roundKinds + period * roundsPerPeriod))
 
-  // A leak grows in both periods. A warm-up, or the start of a new leader's loops, adds its objects only once.
-  const leaks = [...third].flatMap(([what, end]) => {
-    const [start = 0, middle = 0] = [first.get(what), second.get(what)]
-    const isLeak = start > 0 && Math.min(middle - start, end - middle) >= roundsPerPeriod
-    return isLeak ? `${what}: ${start}, ${middle}, ${end}` : []
+  const leaks = [...(censuses[0]?.keys() ?? [])].flatMap((what) => {
+    const counts = censuses.map((census) => census.get(what) ?? 0)
+    const isLeak = counts.slice(1).every((count, at) => count - (counts[at] ?? 0) >= roundsPerPeriod)
+    return isLeak ? `${what}: ${counts.join(', ')}` : []
   })
   const planted = leaks.filter((leak) => leak.includes('plantedLeak'))
   assert.deepEqual(
