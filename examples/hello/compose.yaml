@@ -19,10 +19,7 @@ services:
       PGPASSWORD: &password ${PASSWORD:-example}
     depends_on:
       migrate: { condition: service_completed_successfully }
-    deploy:
-      replicas: 2
-      # The image of PostgreSQL has a VOLUME, which its clients do not need.
-      labels: &stateless { skep.sticky: 'off' }
+    deploy: { replicas: 2 }
 
   migrate:
     image: postgres:15
@@ -31,7 +28,6 @@ services:
     volumes: ['./migrate.sql:/migrate.sql:ro']
     depends_on:
       db: { condition: service_healthy }
-    deploy: { labels: *stateless }
 
   db:
     image: postgres:15

@@ -1,3 +1,13 @@
+import { readFile } from 'node:fs/promises'
+
+/** Returns an empty table on systems without `/proc`, where every path then counts as local. */
+export function readMountInfo(): Promise<string> {
+  return readFile('/proc/self/mountinfo', 'utf8').catch((error: unknown) => {
+    if (['ENOENT', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return ''
+    throw error
+  })
+}
+
 /** Returns the type of the file system that contains a path. @param mountInfo see proc_pid_mountinfo(5). */
 export function fileSystemOf(path: string, mountInfo: string): string {
   let best = { mountPoint: '', type: '' }

@@ -1,3 +1,4 @@
+import type { VolumeRemoval } from '../wire/calls/volume-calls.js'
 import { allocatorLoop } from './allocator/allocator.js'
 import { AccessControl, guardedControl, UserShares } from './access/index.js'
 import type { Certificate, NodeCredentials, NodeIdentity, NodeRole } from '../ca/index.js'
@@ -8,6 +9,9 @@ import type { Control } from './control/interface.js'
 import { pinningControl } from './control/services/pin-images.js'
 import { localNetworksIn } from './control/services/resolve-networks.js'
 import { csiLoop } from './csi/csi-loop.js'
+import { dataLocateLoop } from './data/locate-loop.js'
+import { dataMarkLoop } from './data/mark-loop.js'
+import { dataSearchLoop } from './data/search-loop.js'
 import { Dispatcher, type HostProbe } from './dispatcher/index.js'
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
@@ -21,14 +25,9 @@ import { SwarmError } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
 import { hostnameOf, type Cluster, type Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
-import {
-  dataConfirmLoop,
-  dataSearchLoop,
-  obstaclesOn,
-  rebalancerLoop,
-  schedulerLoop,
-} from './scheduler/index.js'
+import { obstaclesOn, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
 import { LoopRunner, type LoopFactory } from './loop/loop.js'
+import { noteRemoval } from './data/choices.js'
 import type { Store, View } from '../store/store.js'
 import { backupLoop } from './transfer/backups/backup-loop.js'
 import { imageLoop } from './transfer/images/image-loop.js'
@@ -54,7 +53,7 @@ import { certificateLoop } from './certificates/certificate-loop.js'
 import { retirementLoop } from './certificates/retirement-loop.js'
 import type { TunnelRequest } from '../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
-import { inspectThrough } from '../wire/calls/inspect-data.js'
+import { inspectThrough, markThrough } from '../wire/calls/inspect-data.js'
 import { versionLoop } from './version-loop.js'
 
 /** The part of the Raft driver that a manager uses. */
@@ -159,7 +158,8 @@ export class Manager {
       volumeMoverLoop(obstaclesOn, options.calleeOf),
       imageLoop(options.calleeOf, own.nodeId),
       csiLoop({ ownNodeId: own.nodeId, calleeOf: options.calleeOf }),
-      dataConfirmLoop(inspectThrough(env, options.calleeOf)),
+      dataLocateLoop(inspectThrough(env, options.calleeOf)),
+      dataMarkLoop(markThrough(options.calleeOf)),
       backupLoop(obstaclesOn, options.calleeOf, own.nodeId),
     ]
     this.events = options.events
@@ -301,6 +301,11 @@ export class Manager {
 
   managerStatus(node: Node) {
     return this.members.statusOf(node.id)
+  }
+
+  /** Records that a user has removed a volume of a node. Works only on the leader. */
+  noteRemoval(nodeId: string, removal: VolumeRemoval): Promise<void> {
+    return this.#store.update((tx) => noteRemoval(tx, nodeId, removal))
   }
 
   /**

@@ -11,6 +11,7 @@ import { stageNode } from './host/stage.js'
 import { dockerNodeOf } from './host/steps.js'
 import { readJsonFile, writeJsonFile } from './json-file.js'
 import { Order, OrderSchema, type SavedOrder } from './order.js'
+import { pathsToExamine } from './plan/declared-data.js'
 import { lacksReplicas } from './plan/homes.js'
 import { idleData } from './plan/idle-data.js'
 import { isEncrypted } from './plan/networks.js'
@@ -233,7 +234,7 @@ export class Coordinator {
       throw wrongState('a new switch cannot skip a host: remove it with "docker node rm --force"')
     const node = await dockerNodeOf(this.#host)
     const objects = await readSwarmObjects(dockerd)
-    const paths = idleData(objects).flatMap(({ volume }) => (volume.type === 'bind' ? volume.source : []))
+    const paths = pathsToExamine(objects)
     const [hidden, responses, plugins] = await Promise.all([
       readHiddenData(env.files, folders.docker, node.keys.dataKeys),
       this.#ask(hostsOf(objects), 'switch', paths, objects.networks.some(isEncrypted)),

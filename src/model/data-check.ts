@@ -4,7 +4,7 @@ import { formatTime } from './time.js'
 
 /**
  * The last step of the data rule: before a task starts, its node compares the files on its disk with what the managers
- * have recorded. See "The data rule" in `manager/scheduler/DESIGN.md`.
+ * have recorded. See `worker/data/DESIGN.md`.
  */
 
 /** A volume or host path, as its node sees it. */
@@ -15,7 +15,7 @@ export interface DataFacts {
   /** Absent for a single file, and if skepd cannot see the folder. */
   readonly hasFiles?: boolean
   /** The stamp on the folder. */
-  readonly stamp?: { readonly id: string; readonly atMs: number }
+  readonly stamp?: Omit<Stamp, 'hasFiles'> & { readonly id: string }
   /** A running container that mounts it writable, and is not a task of this node. */
   readonly writer?: string
 }
@@ -45,32 +45,30 @@ export function mismatchText(
   const use = `'skep volume use ${volume.source} ${hostname}'`
   if (expected.oldSinceMs !== undefined && mayHaveData(facts))
     return `${subject} is an old copy from ${secondOf(expected.oldSinceMs)}: run ${use} to start on it, or move its files away to start empty`
-  const fault = faultOf(facts, expected)
+  const fault = faultOf(facts, expected.stamp)
   if (fault === undefined) return undefined
   const forget = `'skep volume forget ${volume.source} --node ${hostname}'`
   return `${subject} ${fault}: put the right data back, or run ${use} to accept what is there, or ${forget} to start without the data`
 }
 
 /** Says how the data differs from its record, such as `no longer exists`. */
-export function faultOf(
-  facts: DataFacts,
-  { stamp, mayBeReplaced, mayBeEmptied }: ExpectedData,
-): string | undefined {
+export function faultOf(facts: DataFacts, stamp: Stamp | undefined): string | undefined {
   if (stamp === undefined) return undefined
   if (!facts.exists) return 'no longer exists'
-  const isSameFolder = stamp.id === undefined || facts.stamp?.id === stamp.id
-  if (stamp.hasFiles === true && facts.hasFiles === false && !(isSameFolder && mayBeEmptied))
-    return 'is empty, but had files'
-  // Another empty folder loses nothing, but it may be the mount point of a disk that is missing.
-  if (!isSameFolder)
-    return mayBeReplaced && facts.hasFiles === true ? undefined : 'is not the folder that was used before'
-  if (facts.stamp === undefined || stamp.id === undefined || facts.stamp.atMs >= stamp.atMs) return undefined
-  return `has data from ${secondOf(facts.stamp.atMs)}, but was in use until ${secondOf(stamp.atMs)}`
+  const found = facts.stamp
+  if (found?.retiredAtMs !== undefined && found.retiredAtMs !== stamp.retiredAtMs)
+    return `is an old copy from ${secondOf(found.retiredAtMs)}`
+  const isEmptied = stamp.hasFiles === true && facts.hasFiles === false
+  if (isEmptied && (stamp.id === undefined || found?.id !== stamp.id)) return 'is empty, but had files'
+  if (stamp.id === undefined) return undefined
+  if (found?.id !== stamp.id) return 'is not the folder that was used before'
+  if (found.atMs >= stamp.atMs) return undefined
+  return `has data from ${secondOf(found.atMs)}, but was in use until ${secondOf(stamp.atMs)}`
 }
 
 /** Explains that a container outside the swarm writes to a task's data, with the way out. */
 export function writerText(volume: VolumeName, hostname: string, container: string): string {
-  return `container ${container} writes to ${volumeKey(volume)} on ${hostname}: stop it there with 'docker stop ${container}', and remove it so that no reboot starts it again. If both may use the data, make one of the mounts read-only, or set skep.sticky=off`
+  return `container ${container} writes to ${volumeKey(volume)} on ${hostname}: stop it there with 'docker stop ${container}', and remove it so that no reboot starts it again`
 }
 
 /** Formats Unix ms without the fraction of the second. */

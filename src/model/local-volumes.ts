@@ -1,15 +1,31 @@
 import { posix } from 'node:path'
-import type { FormerContainer, LocalVolume, Service, Task } from './objects.js'
-import type { Mount, TaskSpec } from './spec/index.js'
+import { readValidLabel } from './labels/index.js'
+import type { FormerContainer, LocalVolume, Node, Service, Task } from './objects.js'
+import type { Mount, ServiceSpec } from './spec/index.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from './template.js'
 
 /** A named volume, or the host path of a bind mount. */
 export type VolumeName = Pick<LocalVolume, 'type' | 'source'>
 
-/** A mount that may store data on the node's own disk. The node reports if it does, in `TaskStatus.localMounts`. */
-export interface DataMount extends VolumeName {
+/** A mount that may have its files on the node's own disk. The node reports if it does, in `TaskStatus.localMounts`. */
+export interface LocalMount extends VolumeName {
   /** The mount's index in the spec's `Mounts`. */
   readonly index: number
+  /** The path in the container, normalised. */
+  readonly target: string
+  /** The folder of the volume that the container sees, or ''. */
+  readonly subpath: string
+  readonly isReadOnly: boolean
+}
+
+/** What the templates of a mount can refer to, apart from the node. */
+export type TaskPlace = Pick<Task, 'slot' | 'serviceId' | 'serviceAnnotations'>
+
+/** Identifies the files that one replica sees in a mount. The source has the replica's templates expanded. */
+export interface DataId {
+  readonly type: string
+  readonly source: string
+  readonly subpath: string
 }
 
 /** Identifies a volume in the store's indexes, and names it in messages: `volume db_data`, `path /srv/db`. */
@@ -46,6 +62,18 @@ export function isBelow(name: string, folder: string): boolean {
   return name.startsWith('/') && folder.startsWith('/') && name !== folder && isWithin(name, folder)
 }
 
+/** Whether both are host paths, and one contains the other. */
+export function overlaps(a: VolumeName, b: VolumeName): boolean {
+  return (
+    a.type === 'bind' && b.type === 'bind' && (isWithin(a.source, b.source) || isWithin(b.source, a.source))
+  )
+}
+
+/** Whether a mount only reads a host path. It has no data of its own, and follows the service that writes there. */
+export function readsPath({ type, isReadOnly }: LocalMount): boolean {
+  return type === 'bind' && isReadOnly
+}
+
 /** Whether the mount source is a template, so that it depends on the task or the node. */
 export function isTemplate({ source }: VolumeName): boolean {
   return source.includes('{{')
@@ -61,6 +89,11 @@ export function isCurrent({ oldSinceMs }: LocalVolume): boolean {
   return oldSinceMs === undefined
 }
 
+/** Whether a task or a user has said that this copy is the data. */
+export function isChosen(copy: LocalVolume): boolean {
+  return isCurrent(copy) && copy.isFound !== true
+}
+
 /** Parses what users type for `skep volume`: the path of a bind mount, or else the name of a volume. */
 export function parseVolumeName(text: string): VolumeName {
   return text.startsWith('/')
@@ -72,16 +105,29 @@ const withoutEndSlash = (path: string) => path.replace(/(?<=[^/])\/+$/, '')
 
 const none: readonly never[] = []
 
-/** The named local volumes and writable bind mounts of a spec. Templates are not expanded. */
-export function declaredDataMounts(spec: TaskSpec | undefined): readonly DataMount[] {
-  const mounts = spec?.ContainerSpec?.Mounts
+/**
+ * Returns the named local volumes and writable bind mounts of a spec, and the read-only bind mounts whose paths
+ * `skep.data` names. Templates are not expanded.
+ */
+export function localMountsIn({
+  Labels,
+  TaskTemplate,
+}: Pick<ServiceSpec, 'Labels' | 'TaskTemplate'>): readonly LocalMount[] {
+  const mounts = TaskTemplate?.ContainerSpec?.Mounts
   if (mounts === undefined) return none
-  return mounts.flatMap((mount, index): readonly DataMount[] => {
-    const { Type: type, Source: source = '' } = mount
-    if (type === 'volume') return source !== '' && isLocalVolume(mount) ? [{ type, source, index }] : none
-    if ((type || 'bind') !== 'bind' || mount.ReadOnly === true || systemPath.test(source)) return none
-    return [{ type: 'bind', source: withoutEndSlash(source), index }]
+  return mounts.flatMap((mount, index): readonly LocalMount[] => {
+    const { Type: type, Source: source = '', ReadOnly: isReadOnly = false } = mount
+    const place = { index, target: targetOf(mount), subpath: mount.VolumeOptions?.Subpath ?? '', isReadOnly }
+    if (type === 'volume') return source !== '' && isLocalVolume(mount) ? [{ type, source, ...place }] : none
+    if ((type || 'bind') !== 'bind' || systemPath.test(source)) return none
+    if (isReadOnly && readValidLabel(Labels, 'skep.data')?.includes(place.target) !== true) return none
+    return [{ type: 'bind', source: withoutEndSlash(source), ...place }]
   })
+}
+
+/** Returns a mount's path in the container, normalised. */
+export function targetOf({ Target = '' }: Mount): string {
+  return posix.resolve('/', Target)
 }
 
 /**
@@ -102,16 +148,12 @@ export function withNamedVolumes(
   return named
 }
 
-/** Whether a task may keep data on its node. */
-export function hasDataMounts({ spec }: Pick<Task, 'spec'>): boolean {
-  return declaredDataMounts(spec).length > 0
-}
-
-/** Returns the `volumeKey` of each volume that all tasks of a service share, because its name is not a template. */
-export function commonVolumeKeys(spec: Service['spec']): readonly string[] {
-  return declaredDataMounts(spec.TaskTemplate)
-    .filter((mount) => !isTemplate(mount))
-    .map(volumeKey)
+/** Whether a task may have files on its node, be they data or scratch. */
+export function hasLocalMounts({
+  spec,
+  serviceAnnotations,
+}: Pick<Task, 'spec' | 'serviceAnnotations'>): boolean {
+  return localMountsIn({ Labels: serviceAnnotations.labels, TaskTemplate: spec }).length > 0
 }
 
 /** Paths that hold no data: sockets, kernel interfaces and the time zone. Compose files often mount them writable. */
@@ -146,33 +188,52 @@ const anyNode = {
   platform: { Architecture: '{{.Node.Platform.Architecture}}', OS: '{{.Node.Platform.OS}}' },
 }
 
-/**
- * Returns a task's data mounts, with the service and slot placeholders expanded. Node placeholders stay, so that a
- * volume has the same name before and after scheduling. Omits volumes whose name contains the task ID, because no later
- * task can use them.
- */
-export function dataMountsOf(
-  task: Pick<Task, 'spec' | 'slot' | 'nodeId' | 'serviceId' | 'serviceAnnotations'>,
-): readonly DataMount[] {
-  const mounts = declaredDataMounts(task.spec)
-  if (!mounts.some(isTemplate)) return mounts
-  const context = taskTemplateContext({ ...task, id: anyTaskId }, anyNode)
+/** Expands all placeholders but those of the node and the task's ID. Returns '' if the template is invalid. */
+function sourceFor(source: string, replica: TaskPlace): string {
+  if (!source.includes('{{')) return source
   try {
-    const { Mounts } = expandContainerSpec(
-      { Mounts: mounts.map(({ source }) => ({ Source: source })) },
-      context,
-    )
-    return mounts
-      .map((mount, at) => ({ ...mount, source: Mounts?.[at]?.Source ?? '' }))
-      .filter(({ source }) => source !== '' && !source.includes(anyTaskId))
+    const context = taskTemplateContext({ ...replica, id: anyTaskId }, anyNode)
+    return expandContainerSpec({ Mounts: [{ Source: source }] }, context).Mounts?.[0]?.Source ?? ''
   } catch (error) {
-    // Ignore the mounts if a template is invalid. The node rejects the task later, and reports the error.
-    if (error instanceof TemplateError) return none
+    // The node rejects the task later, and reports the error.
+    if (error instanceof TemplateError) return ''
     throw error
   }
 }
 
-/** Expands the node placeholders that `dataMountsOf` leaves in a name. */
+/**
+ * Returns a task's local mounts, with the service and slot placeholders expanded. Node placeholders stay, so that a
+ * volume has the same name before and after scheduling. Omits volumes whose name contains the task ID, because no later
+ * task can use them.
+ */
+export function localMountsOf(task: TaskPlace & Pick<Task, 'spec'>): readonly LocalMount[] {
+  const mounts = localMountsIn({ Labels: task.serviceAnnotations.labels, TaskTemplate: task.spec })
+  if (!mounts.some(isTemplate)) return mounts
+  return mounts
+    .map((mount) => ({ ...mount, source: sourceFor(mount.source, task) }))
+    .filter(({ source }) => source !== '' && !source.includes(anyTaskId))
+}
+
+/** Returns what a task in this slot of the service would be. A service without an ID yet gets its name for one. */
+export function replicaOf(
+  { id, spec }: Pick<Service, 'spec'> & { readonly id?: string },
+  slot: number,
+): TaskPlace & Pick<Task, 'spec'> {
+  const { Name: name = '', Labels: labels = {}, TaskTemplate = {} } = spec
+  return { spec: TaskTemplate, slot, serviceId: id ?? name, serviceAnnotations: { name, labels } }
+}
+
+export function dataIdOf({ Type, Source = '', VolumeOptions }: Mount, replica: TaskPlace): DataId {
+  return { type: Type || 'bind', source: sourceFor(Source, replica), subpath: VolumeOptions?.Subpath ?? '' }
+}
+
+/** The only definition of "the same data". The refusals of a deployment and the status both use it. */
+export function isSameData(a: DataId, b: DataId): boolean {
+  const isSame = (one: string, other: string) => posix.join(one, '.') === posix.join(other, '.')
+  return a.type === b.type && isSame(a.source, b.source) && isSame(a.subpath, b.subpath)
+}
+
+/** Expands the node placeholders that `localMountsOf` leaves in a name. */
 export function volumeOn(
   { type, source }: VolumeName,
   { id, hostname, platform }: Parameters<typeof taskTemplateContext>[1],
@@ -185,6 +246,11 @@ export function volumeOn(
       .replaceAll(anyNode.platform.Architecture, platform.Architecture ?? '')
       .replaceAll(anyNode.platform.OS, platform.OS ?? ''),
   }
+}
+
+/** Like `volumeOn`, for a node of the store. */
+export function volumeOnNode(name: VolumeName, { id, description }: Node): VolumeName {
+  return volumeOn(name, { id, hostname: description?.Hostname ?? id, platform: description?.Platform ?? {} })
 }
 
 /** Whether a volume is a plain folder: the `local` driver, and no options except the UID/GID ones used with Podman. */

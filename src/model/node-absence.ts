@@ -25,8 +25,14 @@ export function awaitsMigration(task: Task): boolean {
   return task.migrated !== undefined && task.status.state < TaskState.Running && isDesired(task)
 }
 
-/** How long a task with `skep.sticky=prefer` waits for the node with its data while that node restarts. */
-export const restartWaitMs = 600_000
+/**
+ * Whether the node is removed or down, and so cannot report that its tasks have stopped. When many nodes go down at
+ * once, rescheduling is put on hold (see `Brake`), and they do not count as lost until the hold ends.
+ */
+export function isLostNode(node: Node | undefined): boolean {
+  if (node === undefined) return true
+  return node.status.state === 'down' && node.status.tasksHeldUntilMs === undefined
+}
 
 /** Whether the node is ready and active, so that it may get new tasks. */
 export function acceptsTasks(node: Node): boolean {

@@ -177,7 +177,7 @@ export interface Task extends Meta {
    * not answer. Not in the API.
    */
   readonly unsearchedNodes?: readonly string[]
-  /** What the node must find in the mounts with these indexes. Set when a sticky task is assigned. Not in the API. */
+  /** The task's data mounts by index, with what the node must find in each. All others are scratch. Not in the API. */
   readonly expectedData?: readonly (ExpectedData & { readonly index: number })[]
   /** Set on tasks that `skep migrate` imported from a Docker swarm, if they were assigned to a node. Not in the API. */
   readonly migrated?: FormerContainer
@@ -227,7 +227,7 @@ export interface TaskStatus {
   readonly exposedPort?: number
   /** The indexes of the `Mounts` that keep data on the node's disks. Set from STARTING on. Not in the API. */
   readonly localMounts?: readonly number[]
-  /** The newest stamps of a sticky task's local mounts, by index. Not in the API. */
+  /** The newest stamps of the task's data, by index. Not in the API. */
   readonly stamps?: readonly { readonly index: number; readonly stamp: Stamp }[]
   /**
    * Set while the mount with this index has the wrong data, which keeps the task from starting, or while the container
@@ -292,8 +292,6 @@ export interface Node extends Meta {
     readonly tasksHeldUntilMs?: number
     /** The same moment in Unix time, for users. */
     readonly tasksHeldUntilUnixMs?: number
-    /** Set for `restartWaitMs` if the node is down, but only seems to restart its host, engine or skepd. */
-    readonly isRestarting?: true
     /** Indicates whether the node's containers are still running. Set only while it is `disconnected`. */
     readonly evidence?: Evidence
   }
@@ -409,7 +407,7 @@ export interface TaskVolume {
  */
 export interface LocalVolume extends Meta {
   readonly type: 'volume' | 'bind'
-  /** The volume's name, or the path on the host. `dataMountsOf` explains how templates in it are expanded. */
+  /** The volume's name, or the path on the host. `localMountsOf` explains how templates in it are expanded. */
   readonly source: string
   readonly nodeId: string
   /** Kept so that messages can still name the node after its removal. */
@@ -419,16 +417,20 @@ export interface LocalVolume extends Meta {
    * listed on only one node.
    */
   readonly users: readonly string[]
-  /**
-   * The replicas, such as `db.1`, that used the volume here but then moved to another node and left the data behind.
-   */
-  readonly leftBy: readonly string[]
+  /** How each service has mounted the copy. The status compares this with the service's spec. */
+  readonly mountedBy: readonly RecordedMount[]
   /** When this copy lost its last replica (Unix ms). Tasks then start on it only if a user names it. */
   readonly oldSinceMs?: number
+  /** Set once the node has written `oldSinceMs` into the stamp of the folder. */
+  readonly isMarkedOld?: true
   /** Set if only a search of the nodes has seen this copy. No task has used it, and no user has chosen it. */
   readonly isFound?: true
-  /** Set after a restore of the swarm, until the node shows these files. Meanwhile, their tasks start nowhere else. */
+  /** For a found copy: the replicas whose data a user has removed here. They take no copy of another replica. */
+  readonly formerUsers?: readonly string[]
+  /** Set after a restore of the swarm, until the nodes show where the newest files are. Meanwhile, their tasks wait. */
   readonly isUnconfirmed?: true
+  /** For an unconfirmed copy: the hostname of a node with other, newer files under this name. A user must choose. */
+  readonly newerOn?: string
   /** The newest stamp that the node has reported. Absent if the data may never have existed. */
   readonly stamp?: Stamp
   /**
@@ -438,8 +440,19 @@ export interface LocalVolume extends Meta {
   readonly hold?: string
 }
 
+/** A mount through which a task has used a copy. A service has one for each subpath. */
+export interface RecordedMount {
+  readonly serviceName: string
+  /** A service that was removed and created again has a new ID, so its first task counts as a first start. */
+  readonly serviceId: string
+  readonly slot: number
+  readonly target: string
+  readonly subpath: string
+  readonly isReadOnly: boolean
+}
+
 /**
- * Describes a volume at a moment when a task used it. The node writes `id` and `atMs` onto the volume's folder, and
+ * Describes a volume at a moment when a task used it. The node writes all but `hasFiles` onto its folder, and
  * the managers record the newest stamp. So a folder that was replaced, or restored from a snapshot, no longer matches.
  */
 export interface Stamp {
@@ -447,6 +460,10 @@ export interface Stamp {
   readonly id?: string
   /** Unix ms. It grows with each stamp, even if the node's clock steps back. */
   readonly atMs: number
+  /** The node whose task wrote the stamp. It stays the same when somebody copies the folder. */
+  readonly nodeId?: string
+  /** When the copy became an old one (Unix ms). In a record, it means that a user has chosen that copy again. */
+  readonly retiredAtMs?: number
   readonly hasFiles?: boolean
 }
 
@@ -454,10 +471,8 @@ export interface Stamp {
 export interface ExpectedData {
   /** The data must be at least as new as this stamp. */
   readonly stamp?: Stamp
-  /** Accepts a different folder, if it has files. */
-  readonly mayBeReplaced?: true
-  /** Accepts the recorded folder, even if its files are gone. */
-  readonly mayBeEmptied?: true
+  /** The service is new to this data, so no other container may write there. */
+  readonly isFirstStart?: true
   /** The node's copy has been out of date since this time (Unix ms), so the task may start only if it has no files. */
   readonly oldSinceMs?: number
   /** The swarm knows no copy on this node, so one with a stamp is old: the node had it before it joined again. */

@@ -14,17 +14,17 @@ const causes: Readonly<Record<PinCause, readonly [Constraint['operator'], string
   proxy: ['==', "another service finds it through the engine's socket", ownConstraint],
   'host-network': ['==', "it uses the host's network", ownConstraint],
   'memory-volume': ['==', 'it shares a volume that is in memory', ownConstraint],
-  files: [
-    '==',
-    'it mounts files of that node',
-    'To move it, put the files into its image or a named volume, and deploy again',
-  ],
   'missing-path': ['!=', 'a path that it mounts is missing there', 'Create the path, and deploy again'],
 }
 
 /** Returns the words that follow "because". */
 export function pinReason(cause: PinCause): string {
   return causes[cause][1]
+}
+
+/** Whether `skep deploy` has chosen one node for the service. */
+export function isPinnedToHost({ Labels }: ServiceSpec): boolean {
+  return (readValidLabel(Labels, pinnedLabel) ?? []).some((cause) => causes[cause][0] === '==')
 }
 
 /** Adds constraints on `node.id` to a service, and records their cause. */

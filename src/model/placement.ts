@@ -7,14 +7,10 @@ import type { PlacementPreference } from './spec/index.js'
 /** How the eligible nodes of a task are ranked. */
 export type Strategy = NonNullable<LabelValue<'skep.placement.strategy'>>
 
-/** If the node with a task's data cannot run it, the task moves elsewhere (`prefer`) or waits (`require`). */
-export type Stickiness = NonNullable<LabelValue<'skep.sticky'>>
-
 /** Placement of a service's tasks, from its `skep.*` labels. */
 export interface PlacementLabels {
   readonly strategy: Strategy | undefined
   readonly rebalance: LabelValue<'skep.rebalance'>
-  readonly sticky: Stickiness | undefined
   /** `one`: all tasks that mount a local volume run on one node. `per-node`: replicas spread, as in Docker. */
   readonly volumeCopies: LabelValue<'skep.volume-copies'>
   readonly affinity: readonly AffinityTerm[]
@@ -26,7 +22,6 @@ type Labels = Readonly<Record<string, string>>
 const parsePlacement = memoize((labels: Labels): PlacementLabels => ({
   strategy: readValidLabel(labels, 'skep.placement.strategy'),
   rebalance: readValidLabel(labels, 'skep.rebalance'),
-  sticky: readValidLabel(labels, 'skep.sticky'),
   volumeCopies: readValidLabel(labels, 'skep.volume-copies'),
   affinity: readValidLabel(labels, 'skep.affinity') ?? [],
   antiAffinity: readValidLabel(labels, 'skep.anti-affinity') ?? [],

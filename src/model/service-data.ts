@@ -1,5 +1,6 @@
 import { posix } from 'node:path'
-import { declaredDataMounts } from './local-volumes.js'
+import { localMountsIn, targetOf } from './local-volumes.js'
+import { isDeclaredScratch } from './mount-kinds.js'
 import type { Mount, ServiceSpec } from './spec/index.js'
 
 /**
@@ -16,6 +17,16 @@ export interface StoredData {
   readonly target: string
   /** The nodes that have the data. Empty if the swarm keeps no record, as for NFS or a global service. */
   readonly nodes: readonly { readonly nodeId: string; readonly hostname: string }[]
+  /** The slots that have written to it, as far as the swarm keeps a record. */
+  readonly slots: readonly number[]
+}
+
+/** The node on which a deployment has found, or will create, the files of a service's mount. */
+export interface DataHome {
+  readonly serviceName: string
+  /** The mount's path in the container. */
+  readonly target: string
+  readonly nodeId: string
 }
 
 /** A service with data. The service may have been removed, because its data outlives it. */
@@ -26,10 +37,10 @@ export interface ServiceData {
   readonly data: readonly StoredData[]
 }
 
-/** Returns the mounts in which a service can store data that outlives its tasks, on a node or elsewhere. */
-export function writableMounts({ TaskTemplate: task }: ServiceSpec): readonly Mount[] {
-  const local = declaredDataMounts(task)
-  return (task?.ContainerSpec?.Mounts ?? []).filter((mount, at) => {
+/** Returns the mounts in which a service can store files that outlive its tasks, on a node or elsewhere. */
+export function writableMounts(spec: ServiceSpec): readonly Mount[] {
+  const local = localMountsIn(spec)
+  return (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter((mount, at) => {
     const { Type: type, Source: source = '', ReadOnly, VolumeOptions: options } = mount
     if (ReadOnly === true || source === '' || source.includes('.Task.ID')) return false
     if (type === 'volume') return options?.DriverConfig?.Options?.['type'] !== 'tmpfs'
@@ -37,8 +48,21 @@ export function writableMounts({ TaskTemplate: task }: ServiceSpec): readonly Mo
   })
 }
 
+/** Returns the writable mounts that a deployment protects: all but the declared scratch. */
+export function protectedMounts(spec: ServiceSpec): readonly Mount[] {
+  return writableMounts(spec).filter((mount) => !isDeclaredScratch(spec, targetOf(mount)))
+}
+
+export function mountAt({ TaskTemplate: task }: ServiceSpec, target: string): Mount | undefined {
+  return task?.ContainerSpec?.Mounts?.find((mount) => targetOf(mount) === target)
+}
+
 /** Returns a mount's type, source and target, with the paths normalised. */
-export function placeOf({ Type, Source = '', Target = '' }: Mount): Omit<StoredData, 'nodes'> {
+export function placeOf({
+  Type,
+  Source = '',
+  Target = '',
+}: Mount): Pick<StoredData, 'type' | 'source' | 'target'> {
   const type = Type || 'bind'
   const source = type === 'bind' && Source.startsWith('/') ? posix.resolve(Source) : Source
   return { type, source, target: posix.resolve('/', Target) }

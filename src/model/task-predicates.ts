@@ -1,4 +1,4 @@
-import type { Task } from './objects.js'
+import { madeAtMs, type Task } from './objects.js'
 import { isSite } from './sites.js'
 import { TaskState } from './task-state.js'
 
@@ -102,4 +102,16 @@ export function servesAsDesired(task: Desired & Parameters<typeof isServing>[0])
 /** Whether the task was told to stop, but may still be running. */
 export function isStopping(task: Desired & Observed): boolean {
   return !isDesired(task) && mayRun(task)
+}
+
+/** Returns the most recently created task. */
+export function newestTask(tasks: readonly Task[]): Task | undefined {
+  let newest: Task | undefined
+  for (const task of tasks) if (newest === undefined || isNewer(task, newest)) newest = task
+  return newest
+}
+
+function isNewer(a: Task, b: Task): boolean {
+  if (madeAtMs(a) !== madeAtMs(b)) return madeAtMs(a) > madeAtMs(b)
+  return (a.restart?.attempts ?? 0) > (b.restart?.attempts ?? 0)
 }

@@ -117,6 +117,10 @@ export class Node {
     return this.#roles?.worker.agent.dataPath?.problem
   }
 
+  get removals(): Roles['removals'] | undefined {
+    return this.#roles?.removals
+  }
+
   get disk(): Roles['worker']['agent']['disk'] {
     return this.#roles?.worker.agent.disk
   }

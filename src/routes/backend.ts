@@ -1,5 +1,6 @@
 import type { AccessControl, UserShares } from '../manager/access/index.js'
 import type { DiskKeeper, UsageSampler } from '../worker/agent/index.js'
+import type { VolumeRemovals } from '../worker/data/removals.js'
 import type { PortMapping } from '../worker/dataplane/local-endpoint.js'
 import type { Finding } from '../worker/doctor/index.js'
 import type { HostEngine } from '../worker/engine/interface.js'
@@ -98,6 +99,8 @@ export interface SwarmBackend {
   readonly usage?: Pick<UsageSampler, 'sample' | 'diskSpace'> | undefined
   /** Watches and cleans this node's disks. Undefined outside a cluster. */
   readonly disk?: Pick<DiskKeeper, 'pressure' | 'prune'> | undefined
+  /** Tells the swarm of the volumes that a user removes. Undefined outside a cluster. */
+  readonly removals?: Pick<VolumeRemovals, 'note'> | undefined
   /** Attaches this node's standalone containers to cluster networks. Undefined outside a cluster. */
   readonly attachments:
     | Pick<

@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { parseUnlockKey } from '../ca/index.js'
+import { hostnameOfCopy } from '../manager/data/copies.js'
 import {
   backupFault,
   backupPlans,
@@ -8,8 +9,7 @@ import {
   requiredTarget,
   swarmPlan,
   type BackupPlan,
-} from '../manager/policy/backups.js'
-import { hostnameOfCopy } from '../manager/policy/stickiness.js'
+} from '../manager/transfer/backups/plans.js'
 import {
   accessTo,
   chooseSnapshot,
@@ -184,8 +184,9 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
 /** Lists each replica's data with the state of its backup, and then the swarm's own jobs. */
 function backupStates({ view, clock }: ManagerReader): readonly BackupState[] {
   const plans = new Map(backupPlans(view).map((plan) => [plan.id, plan]))
-  const isLost = ({ nodeId, isUnconfirmed }: LocalVolume) =>
-    isUnconfirmed === true || (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down'
+  const isLost = ({ nodeId, isUnconfirmed, newerOn }: LocalVolume) =>
+    newerOn === undefined &&
+    (isUnconfirmed === true || (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down')
   const stateOf = (
     name: string,
     copies: readonly LocalVolume[],

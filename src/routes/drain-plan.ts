@@ -1,25 +1,25 @@
 import type { Env } from '../env/env.js'
-import { checkMove, mayMount, specOfUser } from '../manager/control/volume-moves.js'
+import { checkMove } from '../manager/control/volume-moves.js'
+import { declaringSpec, isTiedToNode, mayMount } from '../manager/data/mounts.js'
 import { holdupOf } from '../manager/orchestrator/index.js'
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
 import { SwarmError, wrongState } from '../model/errors.js'
 import {
-  dataMountsOf,
+  localMountsOf,
   isCurrent,
   isTemplate,
   parseVolumeName,
   userOf,
   volumeKey,
 } from '../model/local-volumes.js'
+import { isDeclaredScratch } from '../model/mount-kinds.js'
 import { acceptsTasks } from '../model/node-absence.js'
 import { hostnameOf, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
 import { isActiveTask, isAssigned, isLive, runsAsDesired } from '../model/task-predicates.js'
 import { TaskState } from '../model/task-state.js'
-import { copyOn, tasksUsing } from '../manager/policy/local-volumes.js'
+import { copyOn, hostnameOfCopy, serviceOfReplica, tasksUsing } from '../manager/data/copies.js'
 import { slotKey, type View } from '../store/schema.js'
-import { hostnameOfCopy } from '../manager/policy/stickiness.js'
-import { isTiedToNode } from '../manager/policy/successors.js'
-import { activeMoveOf } from '../manager/policy/volume-moves.js'
+import { activeMoveOf } from '../manager/data/moves.js'
 import type { DrainPlan } from './schema/drain.js'
 
 type Move = DrainPlan['moves'][number]
@@ -70,7 +70,7 @@ export class DrainPlanner {
   /** Whether a service that exists still mounts the copy. Only then does data that cannot move hold up a drain. */
   #isMounted(copy: LocalVolume): boolean {
     return copy.users.some(
-      (user) => specOfUser(this.#view, user) !== undefined && mayMount(this.#view, user, copy),
+      (user) => serviceOfReplica(this.#view, user) !== undefined && mayMount(this.#view, user, copy),
     )
   }
 
@@ -78,7 +78,7 @@ export class DrainPlanner {
   async #planMove(copy: LocalVolume): Promise<Move | string> {
     const view = this.#view
     if (copy.type === 'bind' || isTemplate(copy)) {
-      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run 'skep volume use ${copy.source} NODE --from ${hostnameOf(this.#node)}', and scale it up again. For a stack of 'skep deploy', deploy it again instead`
+      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run 'skep volume use ${copy.source} NODE --from ${hostnameOf(this.#node)}', and scale it up again`
     }
     const running = activeMoveOf(view, copy.source)
     if (running?.from.nodeId === this.#node.id)
@@ -182,9 +182,13 @@ export class DrainPlanner {
     })
     const [target] = moves.find(({ users }) => users.includes(userOf(task)))?.targets ?? []
     if (target !== undefined) return forecast('move with its data', '', [target.hostname])
-    // The swarm has no records for tasks that do not follow their data, but their node reports it.
-    const reported = dataMountsOf(task)
-      .filter(({ index }) => task.status.localMounts?.includes(index))
+    // Scratch has no record. But a user who has not declared it may not know that its files stay behind.
+    const { Labels = {} } = declaringSpec(this.#view, task)
+    const reported = localMountsOf(task)
+      .filter(
+        ({ index, target }) =>
+          task.status.localMounts?.includes(index) && !isDeclaredScratch({ Labels }, target),
+      )
       .map((mount) => `${volumeKey(mount)} is on ${hostnameOf(this.#node)}`)
     if (task.slot === 0 && this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob === undefined)
       return forecast('stop', ['its service is global', ...reported].join(', '))

@@ -35,6 +35,7 @@ export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
       return {
         ...named,
         paths: where(({ exists }) => exists),
+        shared: where(({ isLocal }) => !isLocal),
         withData: where((data) => data.isLocal && mayHaveData(data)),
       }
     })

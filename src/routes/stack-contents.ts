@@ -27,9 +27,7 @@ export function stackContents(
     secrets: namesIn('secrets'),
     configs: namesIn('configs'),
     volumes: volumes
-      .filter(
-        ({ name, users, leftBy }) => isNamedAfter(stack, name) || [...users, ...leftBy].some(isOwnReplica),
-      )
+      .filter(({ name, users }) => isNamedAfter(stack, name) || users.some(isOwnReplica))
       .map(({ name, hostname }) => `${name} on ${hostname}`),
     backups: view.backups
       .list()

@@ -9,6 +9,7 @@ import { inSlices } from '../env/turns.js'
 import { dependencyConditions, type Dependency } from '../model/dependencies.js'
 import { badRequest, SwarmError } from '../model/errors.js'
 import type { Task } from '../model/objects.js'
+import type { DataHome } from '../model/service-data.js'
 import { Shape } from '../model/shape.js'
 import type { NetworkSpec, ServiceSpec } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
@@ -28,7 +29,6 @@ import { isNetworkPlugin } from './networks/plugins.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { specChanges } from './services/spec-changes.js'
 import { reachWarning } from './networks/reach.js'
-import { volumeNotes } from './stack-volumes.js'
 import { printable } from '../model/printable.js'
 
 const LoginsSchema = Type.Record(Type.String(), Type.Object({}))
@@ -81,7 +81,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
 
   app.get('/skep/v1/service-data', { schema: operations.data }, async ({ access }, reply) => {
     const { view } = await access.manager()
-    const { servicesWithData } = await import('../manager/policy/service-data.js')
+    const { servicesWithData } = await import('../manager/data/services.js')
     return sendJson(reply, { services: servicesWithData(view) })
   })
 
@@ -95,10 +95,11 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     })
     const unplaced = access.withoutOthers(await findUnplaced(env, access, wholeView, changes, closing), body)
     const notes = await checkData(env, request, view)
+    const { volumeNotes } = await import('../manager/data/plan-notes.js')
     return sendJson(reply, {
       basis,
       changes: changes.map(described),
-      volumeNotes: [...volumeNotes(view, body.services ?? []), ...notes],
+      volumeNotes: [...volumeNotes(view, body.services ?? [], homesIn(body)), ...notes],
       unplaced,
       warnings: [reachWarning(view) ?? []].flat(),
     })
@@ -124,24 +125,24 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
 }
 
 async function checkData(env: Env, { access, body }: FastifyRequest<StackRequest>, view: View) {
-  const { checkStackData } = await import('./local-volumes/search.js')
+  const { checkStackData } = await import('../manager/data/check-stack.js')
   await access.turn()
-  return checkStackData(view, body.services ?? [], inspectorOf(env, access))
+  return checkStackData(view, body.services ?? [], homesIn(body), inspectorOf(env, access))
 }
 
-function completed({
-  networks = [],
-  configs = [],
-  secrets = [],
-  services = [],
-  dependencies = [],
-}: StackBody): StackSpec {
+function homesIn({ homes = [] }: StackBody): readonly DataHome[] {
+  return homes.map(({ serviceName = '', target = '', nodeId = '' }) => ({ serviceName, target, nodeId }))
+}
+
+function completed(body: StackBody): StackSpec {
+  const { networks = [], configs = [], secrets = [], services = [], dependencies = [] } = body
   return {
     networks,
     configs,
     secrets,
     services,
     dependencies: dependencies.map(toDependency),
+    homes: homesIn(body),
   }
 }
 

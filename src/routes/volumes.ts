@@ -67,29 +67,40 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
 
   app.delete<WithPath>(
     '/volumes/*',
-    { schema: operations.remove, onRequest: unless(isShared) },
-    async ({ access, url, query, params }, reply) => {
+    { schema: operations.remove, onRequest: unless(isShared, removeLocal) },
+    async (request, reply) => {
+      const { access, url, query, params } = request
       const force = lenientBoolean(query, 'force')
       // Check with GET whether the engine has this volume. DELETE is unsuitable for that: it has no timeout, and with
       // `force` it succeeds even for unknown volumes.
       const [path = ''] = url.split('?')
       const { status } = await engine.ask(path)
-      if (status !== 404) return relay(reply, await engine.call({ method: 'DELETE', path: url }))
+      if (status !== 404) return removeLocal(request, reply)
       const { control } = await access.manager()
       await control.removeVolume({ id: params['*'], force })
       return sendNothing(reply, 204)
     },
   )
 
+  /** Removes a volume of the engine. In a swarm, that is the user's word that its data is no longer needed. */
+  async function removeLocal({ url, params, apiVersion }: FastifyRequest, reply: FastifyReply) {
+    const response = await engine.call({ method: 'DELETE', path: url, apiVersion })
+    if (response.status === 204) await swarm.removals?.note((params as WithPath['Params'])['*'])
+    return relay(reply, response)
+  }
+
   /**
    * Returns a hook that proxies a request straight to the engine, without reading its body. Requests that involve a
    * cluster volume (as decided by `concerns`) continue to our own handler instead.
+   * @param inSwarm answers in place of the proxy, on a node of a swarm.
    */
-  function unless(concerns: (view: View, request: FastifyRequest) => boolean) {
+  function unless(concerns: (view: View, request: FastifyRequest) => boolean, inSwarm?: typeof removeLocal) {
     return async (request: FastifyRequest, reply: FastifyReply) => {
       if (request.access.restriction !== undefined) return
       const view = await viewFor(request)
-      if (view === undefined || !concerns(view, request)) handOver(engine, request, reply)
+      if (view !== undefined && concerns(view, request)) return
+      if (inSwarm === undefined || swarm.removals === undefined) handOver(engine, request, reply)
+      else await inSwarm(request, reply)
     }
   }
 

@@ -1,4 +1,5 @@
-import { commonVolumeKeys, dataMountsOf, serviceOfUser, volumeKey } from '../model/local-volumes.js'
+import { localMountsOf, volumeKey } from '../model/local-volumes.js'
+import { commonVolumeKeys } from '../model/mount-kinds.js'
 import type {
   AuditRecord,
   Cluster,
@@ -60,10 +61,10 @@ const indexes = {
       ({ users }: LocalVolume) => users,
       (users) => users,
     ),
-    /** Finds, by service name, the volumes that a service's tasks abandoned when they moved to another node. */
-    leftBy: indexBy(
-      ({ leftBy }: LocalVolume) => leftBy,
-      (users) => users.map(serviceOfUser),
+    /** Finds the copies that a service has mounted as data, by its name. */
+    service: indexBy(
+      ({ mountedBy }: LocalVolume) => mountedBy,
+      (mounts) => [...new Set(mounts.map(({ serviceName }) => serviceName))],
     ),
   },
   volumeMoves: {},
@@ -75,7 +76,7 @@ const indexes = {
     stack: byStack<Service>(),
     /** Finds the services that are attached to a network, by network ID. */
     network: indexBy(({ spec }: Service) => spec, targets),
-    /** Finds the services that mount a local volume or host path, by `volumeKey`. Templated mounts are not indexed. */
+    /** Finds the services that keep data in a local volume or host path, by `volumeKey`. Templated mounts are not indexed. */
     localVolume: indexBy(({ spec }: Service) => spec, commonVolumeKeys),
     /** Finds the services with the label `skep.http` by the key `site`, and the proxies by `proxy`. */
     http: indexBy(
@@ -118,10 +119,10 @@ const indexes = {
       ({ networks }: Task) => networks,
       (networks) => networks.map(({ networkId }) => networkId),
     ),
-    /** Finds the tasks that keep data in a local volume or host path, by `volumeKey`, such as `volume db_data`. */
+    /** Finds the tasks that mount a local volume or host path, by `volumeKey`, such as `volume db_data`. */
     localVolume: {
       hasSameKeys: (a: Task, b: Task) => a.spec === b.spec,
-      keysOf: (task: Task) => dataMountsOf(task).map(volumeKey),
+      keysOf: (task: Task) => localMountsOf(task).map(volumeKey),
     },
     /** Finds the tasks that a cluster volume is assigned to, by volume ID. */
     volume: indexBy(

@@ -134,3 +134,6 @@ function plainObject(
 function fieldOf(properties: Readonly<Record<string, SchemaNode>>, name: string): SchemaNode | undefined {
   return Object.hasOwn(properties, name) ? properties[name] : undefined
 }
+
+/** The fields of a `Stamp` that both a folder and a task's status have, apart from its ID. */
+export const stampFields = { atMs: Time, nodeId: Type.Optional(Id), retiredAtMs: Type.Optional(Time) }

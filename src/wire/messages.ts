@@ -6,7 +6,7 @@ import { DigestSchema } from '../model/local-images.js'
 import type { Node, TaskStatus } from '../model/objects.js'
 import { NodeDescriptionSchema, PortConfigSchema, type NodeDescription } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
-import { ContainerName, Id, Lines, Time, WholeNumber, bounded } from './bounds.js'
+import { bounded, ContainerName, Id, Lines, stampFields, Time, WholeNumber } from './bounds.js'
 import { LogStartsSchema } from './log-frame.js'
 import { DataPathDescriptionSchema, networkAgentSchemas, networkManagerSchemas } from './network-messages.js'
 
@@ -61,7 +61,11 @@ const TaskStatusSchema = Type.Unsafe<TaskStatus>(
       Type.Array(
         Type.Object({
           index: Type.Integer({ minimum: 0 }),
-          stamp: Type.Object({ id: Type.Optional(Id), atMs: Time, hasFiles: Type.Optional(Type.Boolean()) }),
+          stamp: Type.Object({
+            id: Type.Optional(Id),
+            ...stampFields,
+            hasFiles: Type.Optional(Type.Boolean()),
+          }),
         }),
         { maxItems: 1000 },
       ),

@@ -203,23 +203,22 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     async () => {
       const { docker } = cluster.node(2)
       const mount = '--mount source=data,target=/d'
-      const db = (
-        await docker.ok(`service create -d --name db --label skep.sticky=prefer ${mount} nginx`)
-      ).trim()
+      const db = (await docker.ok(`service create -d --name db ${mount} nginx`)).trim()
       await open(`/services/${db}`, 'converged')
       const home = (await docker.ok('service ps db --format {{.Node}}')).trim()
       await docker.ok(`service create -q --name reader --update-monitor 1ms ${mount} busybox`)
       await open('/nodes', home)
       await page.getByRole('link', { name: home }).click()
       await page.getByRole('button', { name: 'Drain' }).click()
-      await page.getByText(`without the data: volume data is on ${home}`).waitFor()
       await page.getByText(`reader.1 will wait: volume data is on ${home}`).waitFor()
       await page.getByText(`skep drain --move-data ${home}`).waitFor()
       await docker.ok('service rm reader')
       await page.locator('dialog').getByRole('button', { name: 'Drain' }).click()
       await stateIs('drained')
       for (const path of ['/services', `/services/${db}`])
-        await open(path, `its data in volume data stayed on ${home}`)
+        await open(path, `volume data is on ${home}, which is drained`)
+      await page.getByText('--label-add skep.scratch=/d db').waitFor()
+      await docker.ok('service update -d --label-add skep.scratch=/d db')
     },
   )
 

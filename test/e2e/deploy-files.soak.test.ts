@@ -99,7 +99,7 @@ describe(
       )
       const service = (labels: string) =>
         `{ build: { context: cached, network: none }, ${idle}, volumes: ['./site:/site:ro', '/etc/passwd:/site/users:ro'], deploy: { mode: global, labels: [${labels}], ${quick} } }`
-      laptop.write('compose.yaml', `services: { kept: ${service('')}, lost: ${service('skep.sticky=off')} }`)
+      laptop.write('compose.yaml', `services: { kept: ${service('')}, lost: ${service('skep.scratch=all')} }`)
       await laptop.ok('skep deploy below')
       for (const name of ['below_kept', 'below_lost']) {
         assert.deepEqual(

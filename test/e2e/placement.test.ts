@@ -94,31 +94,25 @@ test('reasons, strategies and rebalancing on three nodes', { skip: needs('cli') 
     )
   })
 
-  await t.test('drain, status, explain and an event say which data stays behind', async () => {
-    await service(
-      'db',
-      '--mount source=data,target=/d --label skep.sticky=prefer --constraint node.hostname==node-3',
-    )
-    await runsOn('db', 'node-3')
-    await docker.ok('service update -d --constraint-rm node.hostname==node-3 db')
-    await eventually('the record', async () =>
-      (await skep(first, 'explain', 'db')).includes('Its volume data is on node-3.'),
-    )
-    assert.match(
-      await skep(first, 'drain', 'node-3'),
-      /db\.1\.\w+ will move without its data: volume data is on node-3/,
-    )
-    const left = /db\.1 moved to node-[12], but its data in volume data stayed on node-3/
-    await eventually('the status to fail', async () => {
-      const { code, stdout } = await runSkep(cluster.node(2), ['status'])
-      return code === 1 && left.test(stdout)
-    })
-    assert.match(await skep(first, 'explain', 'db'), left)
-    assert.match(
-      await docker.ok(`events --since 1 --until ${Date.now() / 1000} --filter volume=data`),
-      /volume left-behind data .*node\.name=node-3, replica=db\.1/,
-    )
-  })
+  await t.test(
+    'explain says where the data is, and a drain names the files that nobody has declared',
+    async () => {
+      const onNode = '--constraint node.hostname==node-3'
+      await service('db', `--mount source=data,target=/d ${onNode}`)
+      await service('logs', `--mount type=bind,source=/srv/logs,target=/d ${onNode}`)
+      for (const name of ['db', 'logs']) {
+        await runsOn(name, 'node-3')
+        await docker.ok(`service update -d --constraint-rm node.hostname==node-3 ${name}`)
+      }
+      await eventually('the record', async () =>
+        (await skep(first, 'explain', 'db')).includes('Its volume data is on node-3.'),
+      )
+      const drained = await skep(first, 'drain', 'node-3')
+      assert.match(drained, /db\.1\.\w+ will wait: volume data is on node-3/)
+      assert.match(drained, /logs\.1\.\w+ will move without its data: path \/srv\/logs is on node-3/)
+      await docker.ok('service rm db logs')
+    },
+  )
 
   await t.test('skep explain says why a task cannot use a cluster volume', async () => {
     await docker.ok('volume create --driver csi --type mount --scope multi --sharing all --group g shared')

@@ -58,19 +58,25 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
     await ok(`docker service update -d --constraint-rm node.role==worker ${name}`)
   }
 
-  test('a replica returns to the data that it left behind', async () => {
-    await createWithData('db', '-l skep.sticky=prefer --restart-delay 0s')
-    await ok('docker node update --availability drain node-3')
-    const left = await finds('db', /^db.1 moved to node-[12], but its data in volume db stayed on node-3$/)
-    await ok('docker node update --availability active node-3')
+  test('a replica returns to the data that an update has dropped', async () => {
+    await createWithData('db', '--restart-delay 0s --update-monitor 1ms')
+    await ok('docker service update -q --mount-add src={{.Service.Name}}-{{.Task.Slot}},dst=/d db')
+    const dropped = await finds('db', /^db no longer mounts volume db at \/d, and its data is on node-3$/)
     assert.equal((await run('skep status')).code, 1)
-    await follow(left)
+    await follow(dropped)
     await runsOn(worker, 'db')
-    for (const problem of await problemsOf('db'))
-      if (problem.kind === 'data-left-behind') await follow(problem, 1)
+    await follow(await finds('db', /^db no longer mounts volume db-1/), 1)
     await isFine('db')
-    const volumes = await Promise.all(cluster.nodes.map(({ docker }) => docker.ok('volume ls -q')))
-    assert.equal(volumes.filter((names) => names === 'db\n').length, 2)
+  })
+
+  test('one label frees a service that waits for its node', async () => {
+    await createWithData('cache', '--restart-delay 0s')
+    await ok('docker node update --availability drain node-3')
+    const waiting = await finds('cache', /volume cache is on node-3, which is drained/)
+    await follow(waiting, waiting.advice.length - 1)
+    await isFine('cache')
+    await ok('docker service rm cache')
+    await ok('docker node update --availability active node-3')
   })
 
   test('a stopped server starts again', async () => {

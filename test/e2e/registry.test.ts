@@ -107,10 +107,10 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     await runsImage('app', 'three')
   })
 
-  /** Deploys one service. With `skep.sticky=off`, the deployment does not pull its image on the manager. */
+  /** Deploys one service. With `skep.scratch=all`, the deployment does not pull its image on the manager. */
   const deploy = (user: DockerCli, name: string, ...flags: readonly string[]) => {
     const file = join(dir, 'compose.yaml')
-    const settings = { labels: ['skep.sticky=off'], update_config: { monitor: '100ms' } }
+    const settings = { labels: ['skep.scratch=all'], update_config: { monitor: '100ms' } }
     const app = { image: name, command: 'sleep 1000', init: true, deploy: settings }
     writeFileSync(file, JSON.stringify({ services: { app } }, undefined, 1))
     return skep(node, ['deploy', 'shop', '-c', file, ...flags], { DOCKER_CONFIG: user.config })

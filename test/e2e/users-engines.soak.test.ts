@@ -136,7 +136,7 @@ test('a deployer on real engines', { skip }, async (t) => {
 
   await t.test('a node refuses an existing volume that mounts the host, and its cached images', async () => {
     await lab.on(1, 'volume create -o type=none -o o=bind -o device=/etc shop_host')
-    const where = '--constraint node.hostname==node-1 --mount src=shop_host,dst=/host -l skep.sticky=off'
+    const where = '--constraint node.hostname==node-1 --mount src=shop_host,dst=/host -l skep.scratch=all'
     const built = await lab.on(1, 'service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web')
     await succeeds(`docker -c ci1 ${create} --name shop_thief ${where} -l skep.image=local ${built}`)
     await succeeds(`docker -c ci1 ${create} --name shop_cached busybox true`)

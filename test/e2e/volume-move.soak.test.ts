@@ -322,11 +322,14 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     }
     await on(manager, 'node update --availability active node-3')
     assert.match(
-      await fromPage(page, 'skep drain --wait', 0, '--dry-run '),
+      await fromPage(page, 'skep drain --dry-run'),
       /^shop\S+ will wait: volume orders is on node-2\nsite\S+ will move without its data: path \S+ is on node-2\nNothing/,
     )
 
-    await fromPage(page, 'skep label')
+    await on(manager, 'service update -d --label-add skep.data=all site')
+    await eventually('the record', async () =>
+      (await skep(cluster.node(manager), ['volume', 'ls'])).stdout.includes('site.1'),
+    )
     assert.match(
       await fromPage(page, 'skep drain --wait'),
       /shop\S+ will wait.*\nsite\S+ will wait[^]*No task runs on node-2/,
@@ -335,7 +338,6 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     await hosts.host(docker).restartEngine()
     await fromPage(page, '--availability active')
     for (const name of Object.keys(mounts)) assert.equal(await inTask(docker, name, 'ls /d'), name)
-    await skep(cluster.node(manager), ['label', '--rm', 'skep.sticky'])
   })
 
   test('"Remove a host" drains the node only after all its data has moved', async () => {

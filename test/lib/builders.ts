@@ -1,5 +1,5 @@
 import { latestClusterVersion } from '../../src/model/cluster-version.js'
-import type { Cluster, Network, Node, Service, Task } from '../../src/model/objects.js'
+import type { Cluster, Network, Node, RecordedMount, Service, Task } from '../../src/model/objects.js'
 import { TaskState } from '../../src/model/task-state.js'
 
 /** Builders for complete test objects. Tests pass only the fields that matter to them. */
@@ -77,4 +77,9 @@ export function newObject<T extends { version: number; createdAtMs: number; upda
 ): Omit<T, 'version' | 'createdAtMs' | 'updatedAtMs'> {
   const { version: _version, createdAtMs: _created, updatedAtMs: _updated, ...fields } = object
   return fields
+}
+
+/** The record that replica 1 of a service has written to `/d`. */
+export function aRecordedMount(serviceName: string): RecordedMount {
+  return { serviceName, serviceId: serviceName, slot: 1, target: '/d', subpath: '', isReadOnly: false }
 }

@@ -1,4 +1,4 @@
-import { dataSearchLoop } from '../../src/manager/scheduler/index.js'
+import { dataSearchLoop } from '../../src/manager/data/search-loop.js'
 
 /** The leader's search for data, in a swarm whose nodes have no volumes. Tasks with data mounts wait for this loop. */
 export const searchOfEmptyNodes = dataSearchLoop((_node, names) =>

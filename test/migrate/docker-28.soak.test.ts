@@ -47,7 +47,7 @@ suite('a swarm of Docker 28.5 with autolock', { skip: needs(...migrationNeeds) }
     assert.match(report, /12 services, 1 stack/)
     assert.doesNotMatch(report, /could not be examined|get no answer/)
     assert.match(report, /shop_writer: Anonymous volumes are kept/)
-    assert.match(report, /shop_db, shop_shard, .*a task waits for it \(skep.sticky=require\)/)
+    assert.match(report, /shop_db, shop_shard, .*a task waits for it/)
     assert.match(report, /idle runs no task, and its path \/srv\/idle is on host-2\./)
     assert.match(
       report,

@@ -13,6 +13,7 @@ const layers: readonly (readonly string[])[] = [
   ['model'],
   ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose', 'systemd'],
   ['manager/loop', 'manager/policy', 'client'],
+  ['manager/data'],
   [
     ...[
       'events',
@@ -26,6 +27,7 @@ const layers: readonly (readonly string[])[] = [
     ].map((name) => `manager/${name}`),
     ...['executor', 'doctor', 'transfer', 'csi'].map((name) => `worker/${name}`),
   ],
+  ['worker/data'],
   ['worker/agent', 'manager'],
   ['node'],
   ['routes'],

@@ -17,7 +17,9 @@ const shared = [
   /^src\/manager\/orchestrator\/(status\/|(equal|node|slot|spec|restart-policy|dirty)\.)/,
   /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
-  /^src\/manager\/policy\/(backups|cluster-volumes|completion|local-images|local-volumes|revisions|stickiness|stop-task|volume-moves)\./,
+  /^src\/manager\/policy\/(cluster-volumes|completion|local-images|revisions|stop-task)\./,
+  /^src\/manager\/data\/(copies|mounts|moves)\./,
+  /^src\/manager\/transfer\/backups\/plans\./,
 ]
 
 /** Returns the source files of a bundle and of its static imports. */

@@ -5,7 +5,7 @@ import { cp, rm } from 'node:fs/promises'
 import { skepPath } from '../lib/programs.js'
 import type { Lab, Place } from './lab.js'
 import type { Server } from './server.js'
-import { images, scripts, type Service, type Stack } from './stack.js'
+import { cacheFolder, images, scripts, type Service, type Stack } from './stack.js'
 
 /** What the seed has chosen for an event. */
 export interface Scene {
@@ -23,18 +23,15 @@ export const events = {
   reboot: ({ lab, home }) => reboot(lab, home, () => home.shutDown()),
 
   async 'power-loss'({ lab, home }) {
-    allowStraying(lab)
     await reboot(lab, home, () => home.cutPower())
   },
 
   async 'power-loss-everywhere'({ lab }) {
-    allowStraying(lab)
     await Promise.all(lab.servers.map((server) => server.cutPower()))
     await Promise.all(lab.servers.map((server) => server.boot()))
   },
 
   async 'drain-and-reboot'({ lab, home, pick }) {
-    allowStraying(lab)
     await lab.ok(`${pick(['skep drain', 'docker node update --availability drain'])} ${home.name}`)
     await lab.until(`${home.name} to be empty`, async () => (await home.containers()).length === 0)
     await reboot(lab, home, () => home.shutDown())
@@ -68,7 +65,6 @@ export const events = {
   'kill-skepd': ({ home }) => home.skepd.restart('SIGKILL'),
 
   async partition({ lab, home }) {
-    allowStraying(lab)
     home.isUp = false
     home.host.cut('both')
     await untilMissed(lab, home)
@@ -83,7 +79,6 @@ export const events = {
   },
 
   async 'leave-and-join'({ lab, home }) {
-    allowStraying(lab)
     home.isUp = false
     await changeRole(lab, home, 'demote')
     await home.docker.ok('swarm leave')
@@ -294,6 +289,71 @@ export const events = {
       await lab.ok(`skep volume restore ${service.source}`)
     })
   },
+
+  /** A panel restores its own backup of a database: into a new volume of the old name, on any node. */
+  async 'replace-volume'({ lab, stack: { db }, pick }) {
+    const [home, target] = [lab.homeOf(db), pick(lab.servers)]
+    await whileScaledTo0({ lab, service: db }, async () => {
+      const archive = `${home.host.dir}/backup.tar`
+      await home.sh(`tar -C ${db.folder} -cf ${archive} .`)
+      for (const server of new Set([home, target])) await removeVolume(lab, server, db.source)
+      await target.docker.ok(`volume create ${db.source}`)
+      await target.sh(`tar -C ${db.folder} -xpf ${archive}`)
+    })
+  },
+
+  async 'start-afresh'({ lab, stack, place }) {
+    const { db } = stack
+    await remove(lab, stack)
+    await removeVolume(lab, lab.homeOf(db), db.source)
+    db.ledger.lose(0)
+    db.ledger.acceptLoss()
+    await lab.deploy(stack, place)
+  },
+
+  async 'clear-caches'({ lab, stack }) {
+    const folders = `${cacheFolder} /srv/docker/volumes/${stack.name}_cache/_data`
+    for (const server of lab.servers) await server.sh(`for d in ${folders}; do rm -f $d/file; done`)
+    await lab.ok(`docker service update --detach --force ${stack.name}_cache`)
+  },
+
+  /** Docker's API cannot refuse it, so the status must report it. Only node-2 has an engine with subpaths. */
+  async 'swap-subpath'({ lab, pick }) {
+    const server = lab.servers[1] ?? assert.fail()
+    const mount = (rest: string) => `type=volume,dst=/d,src=${rest}`
+    const first = mount('parts,volume-subpath=a')
+    const second = mount(pick(['parts,volume-subpath=b', '{{.Service.Name}}-{{.Task.Slot}}']))
+    await server.docker.ok('volume create parts')
+    await server.sh('cd /srv/docker/volumes/parts/_data; mkdir a b')
+    const flags = `--constraint node.hostname==${server.name} --update-monitor 1ms --stop-grace-period 0s`
+    await lab.ok(
+      `docker service create -q --name parts ${flags} --mount ${first} ${images.busybox} sleep 1000000`,
+    )
+    await lab.ok(`docker service update -q --mount-add ${second} parts`)
+    const { code, stdout } = await lab.run('skep status parts')
+    assert.equal(code, 1)
+    assert.match(stdout, /parts no longer mounts the folder a of volume parts/)
+    await lab.ok('docker service rm parts')
+    for (const name of ['parts', 'parts-1']) await removeVolume(lab, server, name)
+  },
+
+  /** The only manager goes back to a backup from before a move. */
+  async 'restore-manager'({ lab, stack: { db }, home, pick }) {
+    const workers = lab.servers.filter((server) => server !== home)
+    for (const worker of workers) worker.isUp = false
+    for (const worker of workers) await changeRole(lab, worker, 'demote')
+    const files = '/srv/swarm.backup --key-file /srv/swarm.key'
+    await lab.ok(`rm -f /srv/swarm.backup /srv/swarm.key; skep backup --output ${files}`)
+    const target = pick(lab.servers.filter((server) => server !== lab.homeOf(db)))
+    await lab.ok(`skep volume move --replace ${db.source} ${target.name}`)
+    await lab.until(`an entry on ${target.name}`, () => lab.homeOf(db) === target)
+    await lab.ok(`docker swarm leave --force && skep restore ${files}`)
+    for (const worker of workers) {
+      await lab.untilNodeIs('ready', worker)
+      await changeRole(lab, worker, 'promote')
+    }
+    for (const worker of workers) worker.isUp = true
+  },
 } satisfies Record<string, (scene: Scene) => Promise<void>>
 
 export type EventName = keyof typeof events
@@ -302,7 +362,7 @@ const renamed = (name: string) => (name.endsWith('2') ? name.slice(0, -1) : `${n
 
 async function labelForBackups({ lab, service }: Scene): Promise<void> {
   await lab.ensureBucket()
-  service.labels = { 'skep.backup': '@yearly', 'skep.backup.mode': 'stop' }
+  service.labels = { ...service.labels, 'skep.backup': '@yearly', 'skep.backup.mode': 'stop' }
   const flags = Object.entries(service.labels).map(([key, value]) => `--label-add ${key}=${value}`)
   await lab.ok(`docker service update --detach ${flags.join(' ')} ${service.name}`)
 }
@@ -311,10 +371,11 @@ function untilStatusFails(lab: Lab): Promise<void> {
   return lab.until('skep status to fail', async () => (await lab.status())?.converged === false)
 }
 
-/** Waits until the managers have given up on a server, so that they could start its tasks elsewhere. */
+/** Waits until the managers have given up on a server, and have started the caches elsewhere. */
 async function untilMissed(lab: Lab, server: Server): Promise<void> {
   await lab.untilNodeIs('down', server)
   await untilStatusFails(lab)
+  await lab.untilCachesRun(server)
 }
 
 async function reboot(lab: Lab, server: Server, turnOff: () => Promise<void>): Promise<void> {
@@ -330,11 +391,6 @@ async function changeRole(lab: Lab, server: Server, verb: 'promote' | 'demote'):
   await lab.until(`the new role of ${server.name}`, async () => (await isManager()) === (verb === 'promote'))
 }
 
-/** Lets the only service with `skep.sticky=prefer` start on another node, until the swarm has settled. */
-function allowStraying(lab: Lab): void {
-  lab.stacks[1].app.ledger.mayStray = true
-}
-
 /** Moves a bind mount as `docs/hosts.md` says. */
 function moveByHand(lab: Lab, service: Service, target: Server): Promise<void> {
   return whileScaledTo0({ lab, service }, async () => {
@@ -343,6 +399,15 @@ function moveByHand(lab: Lab, service: Service, target: Server): Promise<void> {
     await cp(from, to, { recursive: true })
     await lab.ok(`skep volume use ${service.source} ${target.name}`)
   })
+}
+
+/** Removes a volume through skepd, once the engine has removed the containers of ended tasks. */
+function removeVolume(lab: Lab, { docker, name }: Server, volume: string): Promise<void> {
+  lab.note(`${name}$ docker volume rm -f ${volume}`)
+  return lab.until(
+    `${name} to remove ${volume}`,
+    async () => (await docker.run(['volume', 'rm', '-f', volume])).code === 0,
+  )
 }
 
 async function containerOf({ lab, service }: Scene): Promise<string> {

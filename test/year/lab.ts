@@ -11,7 +11,7 @@ import { Laptop } from '../lib/laptop.js'
 import { Registry } from '../lib/registry.js'
 import { parseEntries } from './ledger.js'
 import { hostOptions, registryHost, Server, type Container } from './server.js'
-import { images, schema, Stack, type Service } from './stack.js'
+import { cacheFolder, images, schema, Stack, type Service } from './stack.js'
 
 const patienceMs = Number(process.env['SKEP_YEAR_PATIENCE'] ?? waitTimeoutMs / 1000) * 1000
 
@@ -36,6 +36,8 @@ export class Lab {
   readonly #journal: string[] = []
   readonly #hosts: Hosts
   readonly registry: Registry
+  /** The problems with data that lasted, although all data was intact and reachable. */
+  readonly needlessWaits: string[] = []
   #clones = 0
   #bucket: Bucket | undefined
 
@@ -63,7 +65,9 @@ export class Lab {
     await docker.ok('swarm init --dispatcher-heartbeat 1s --task-history-limit 2')
     for (const server of this.servers.slice(1)) await this.join(server)
     // Docker's users create the folder of a bind mount on every node.
-    await Promise.all(this.servers.map((server) => server.sh(`mkdir ${this.stacks[1].app.source}`)))
+    await Promise.all(
+      this.servers.map((server) => server.sh(`mkdir ${this.stacks[1].app.source} ${cacheFolder}`)),
+    )
     await Promise.all(this.stacks.map((stack) => this.deploy(stack)))
   }
 
@@ -163,6 +167,15 @@ export class Lab {
       .filter(({ isUp }) => isUp)
       .map(async (server) => (await server.containers()).map((container) => ({ ...container, server })))
     return (await Promise.all(lists)).flat().filter(({ Labels }) => Labels['ledger'] === ledger.name)
+  }
+
+  /** Waits until each stack's cache runs on a server that is up, and is not `except`. */
+  untilCachesRun(except?: Server): Promise<void> {
+    return this.until('the caches to run', async () => {
+      const servers = this.servers.filter((server) => server.isUp && server !== except)
+      const containers = (await Promise.all(servers.map((server) => server.containers()))).flat()
+      return this.stacks.every(({ tool }) => containers.some(({ Labels }) => Labels['cache'] === tool))
+    })
   }
 
   untilStopped(service: Service): Promise<void> {

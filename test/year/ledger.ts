@@ -28,8 +28,6 @@ export function parseEntries(text: string): Entry[] {
 /** The acknowledged entries of one service. No check depends on the order in which they arrive. */
 export class Ledger {
   readonly name: string
-  /** While true, writers on other hosts may start without the data. Their entries do not count. */
-  mayStray = false
   #entries: Acknowledged[] = []
   readonly #ignored = new Set<string>()
   #loss: Loss | undefined
@@ -49,7 +47,6 @@ export class Ledger {
   }
 
   acknowledge(entry: Acknowledged): void {
-    if (this.mayStray && entry.host !== this.last?.host) this.#ignored.add(entry.writer)
     if (this.#ignored.has(entry.writer)) return
     this.#entries.splice(this.#entries.findLastIndex(({ n }) => n <= entry.n) + 1, 0, entry)
   }

@@ -8,6 +8,9 @@ import type { Service, Stack } from './stack.js'
 /** A problem that lasts this long gets its cure. Earlier is allowed too, but would hide that Skep recovers by itself. */
 const cureAfterMs = 1500
 
+/** After this time, a problem with intact data counts as a needless wait, whether or not it ends by itself. */
+const needlessAfterMs = 10_000
+
 const onlyShows = /^(skep (explain|history)|docker service (logs|ps)) /
 
 type Problem = Status['problems'][number]
@@ -35,6 +38,7 @@ export async function settle(lab: Lab, stacks: readonly Stack[]): Promise<readon
     })
   }
   await untilAllWrite()
+  await lab.untilCachesRun()
 
   const due = lab.stacks.filter((stack) => stacks.includes(stack) || stack.backup.ledger.loss !== undefined)
   for (const { backup } of due) {
@@ -46,7 +50,6 @@ export async function settle(lab: Lab, stacks: readonly Stack[]): Promise<readon
     await lab.until(`the entry of ${backup.name}`, () => backup.ledger.last !== last)
   }
 
-  for (const { ledger } of lab.services) ledger.mayStray = false
   await Promise.all(lab.services.map((service) => lab.compare(service)))
   return administrator.cures
 }
@@ -64,6 +67,9 @@ class Administrator {
   readonly #lab: Lab
   /** When each command was first offered, in monotonic ms. */
   #offered = new Map<string, number>()
+  /** When each problem with intact data was first seen, by its text. */
+  #seen = new Map<string, number>()
+  readonly #counted = new Set<string>()
 
   constructor(lab: Lab) {
     this.#lab = lab
@@ -76,9 +82,33 @@ class Administrator {
     // The status may repeat an advice until the node has looked again.
     const cures = this.#curesIn(status).filter(({ command }) => !this.cures.includes(command))
     this.#offered = new Map(cures.map(({ command }) => [command, this.#offered.get(command) ?? nowMs]))
-    const due = cures.find(({ command }) => nowMs - (this.#offered.get(command) ?? nowMs) >= cureAfterMs)
+    const isNeedless = ({ command, lost }: Cure) => lost === undefined && command.startsWith('skep volume')
+    const due = cures.find(
+      (cure) =>
+        nowMs - (this.#offered.get(cure.command) ?? nowMs) >=
+        (isNeedless(cure) ? needlessAfterMs : cureAfterMs),
+    )
+    this.#countWaits(status, nowMs)
     if (due !== undefined) await this.#run(due)
     return status?.converged === true
+  }
+
+  /** All hosts are back. So a problem that mentions data is needless, unless data was lost or has a second writer. */
+  #countWaits(status: Status | undefined, nowMs: number): void {
+    const { services, needlessWaits } = this.#lab
+    const hasCause = (text: string) =>
+      /container \S+ (both )?writes? to/.test(text) ||
+      services.some(({ ledger, source }) => ledger.loss !== undefined && text.includes(source))
+    const texts = (status?.problems ?? [])
+      .map(({ text }) => text)
+      .filter((text) => /\b(volume|path) /.test(text) && !hasCause(text))
+    this.#seen = new Map(texts.map((text) => [text, this.#seen.get(text) ?? nowMs]))
+    for (const [text, sinceMs] of this.#seen) {
+      if (nowMs - sinceMs < needlessAfterMs || this.#counted.has(text)) continue
+      this.#counted.add(text)
+      needlessWaits.push(text)
+      console.log(`needless wait: ${text}`)
+    }
   }
 
   async #run({ command, server, lost }: Cure): Promise<void> {
@@ -91,6 +121,7 @@ class Administrator {
     for (const { text } of status.problems) lab.note(`problem: ${text}`)
     lost?.ledger.acceptLoss()
     this.cures.push(command)
+    if (lost === undefined && command.startsWith('skep volume')) lab.needlessWaits.push(command)
     await lab.ok(command, undefined, server)
   }
 

@@ -11,6 +11,9 @@ const script = (...names: readonly string[]) =>
 
 export const scripts = { db: script('db'), app: script('append', 'app'), backup: script('append', 'backup') }
 
+/** The scratch of the cache in Docker's stack. It has no label. */
+export const cacheFolder = '/srv/cache'
+
 export const schema = 'create table ledger (n int primary key, writer text);\n'
 
 /** One service of a stack, and its ledger. */
@@ -53,7 +56,7 @@ export class Service {
   }
 }
 
-/** PostgreSQL, an application with a bind mount, and a backup job. None has a label that protects its data. */
+/** PostgreSQL, an application with a bind mount, a backup job and a cache. */
 export class Stack {
   name: string
   readonly tool: 'skep' | 'docker'
@@ -67,9 +70,10 @@ export class Stack {
     this.name = name
     this.tool = tool
     this.folder = `/srv/laptop/${name}`
-    this.db = new Service(this, 'db', `${name}-db`)
+    this.db = new Service(this, 'db', tool === 'skep' ? `${name}-db` : `${name}-db-1`)
     this.app = new Service(this, 'app', tool === 'skep' ? `${this.folder}/data` : `/srv/${name}`)
     this.backup = new Service(this, 'backup', `${name}-dumps`)
+    if (tool === 'docker') this.app.labels = { 'skep.data': '/data' }
     // The test starts each run itself.
     this.backup.labels = { 'skep.cron': '0 0 29 2 *' }
   }
@@ -114,9 +118,25 @@ export class Stack {
         },
         [app.key]: define(app, this.tool === 'skep' ? './data' : app.source, server),
         [backup.key]: define(backup, 'dumps', { mode: 'replicated-job' }),
+        cache: {
+          image: images.busybox,
+          command: ['sh', '-c', 'touch /cache/file; sleep 1000000'],
+          stop_grace_period: '0s',
+          labels: { cache: this.tool },
+          volumes: [`${this.tool === 'skep' ? 'cache' : cacheFolder}:/cache`],
+          deploy: {
+            ...server,
+            restart_policy: { delay: '100ms' },
+            labels: this.tool === 'skep' ? { 'skep.scratch': '/cache' } : {},
+          },
+        },
       },
       configs: { schema: { file: './schema.sql' } },
-      volumes: { db: { name: db.source }, dumps: { name: backup.source } },
+      volumes: {
+        db: { name: db.source.replace(/-1$/, '-{{.Task.Slot}}') },
+        dumps: { name: backup.source },
+        cache: {},
+      },
     })
   }
 }

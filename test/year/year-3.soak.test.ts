@@ -12,7 +12,7 @@ async function startDatabaseElsewhere(lab: Lab): Promise<void> {
   const flags = [
     // Skep refuses backups of a service that does not follow its data.
     ...Object.keys(db.labels).map((key) => `--label-rm ${key}`),
-    `--label-add skep.sticky=off --constraint-add node.hostname!=${lab.homeOf(db).name}`,
+    `--label-add skep.scratch=all --constraint-add node.hostname!=${lab.homeOf(db).name}`,
   ].join(' ')
   for (const server of lab.servers.filter((one) => one !== lab.homeOf(db)))
     await server.host.docker.run(['volume', 'rm', db.source])

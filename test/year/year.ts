@@ -31,6 +31,8 @@ export function testYear(third: 1 | 2 | 3, afterwards: (t: TestContext, lab: Lab
         await lab.install()
         await settle(lab, lab.stacks)
         await play(lab, deckOf(third), seed, played)
+        console.log(`seed ${seed}: ${played.length} events, ${lab.needlessWaits.length} needless waits`)
+        assert.deepEqual(lab.needlessWaits, [])
       } catch (error) {
         console.log([`seed ${seed} failed after these events:`, ...played, await lab.describe()].join('\n'))
         throw error

@@ -23,6 +23,7 @@ const steps: readonly DeployStep[] = [
   images.checkPlatforms,
   images.uploadBuilds,
   images.keepImageVolumes,
+  stack.tieByData,
   stack.chooseUpdateOrder,
   images.storeBuilds,
 ]

@@ -1,4 +1,6 @@
-import { mountName } from '../../model/service-data.js'
+import { readValidLabel } from '../../model/labels/index.js'
+import { withDeclared } from '../../model/mount-kinds.js'
+import { mountAt, mountName, type DataHome } from '../../model/service-data.js'
 import type { SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import type { DeployPlan } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
@@ -13,6 +15,7 @@ export interface StackDraft extends Required<Remarks> {
   readonly services: readonly ServiceSpec[]
   readonly secrets: readonly SecretSpec[]
   readonly leaveData: readonly string[]
+  readonly homes: readonly DataHome[]
   /** The builds that no pull has made unnecessary. */
   readonly builds: readonly ImageBuild[]
   /** The container paths at which the current tasks have anonymous volumes, by the name of the service. */
@@ -33,6 +36,7 @@ export function firstDraft({ written, builds, options }: DeployContext): StackDr
     services: written.services,
     secrets: written.secrets,
     builds,
+    homes: [],
     anonymous: new Map(),
     notes: [],
     warnings: [],
@@ -53,10 +57,22 @@ export function edited(draft: StackDraft, { notes = [], warnings = [], ...fields
 
 /** Returns the stack that the swarm receives for a draft. */
 export function draftedStack(
-  { services, secrets }: StackDraft,
+  { services, secrets, homes }: StackDraft,
   { written }: DeployContext,
 ): Omit<Stack, 'unused'> {
-  return { ...written, secrets, services: services.map(withLocalDataLabels).map(withProtectedStart) }
+  return { ...written, secrets, homes, services: services.map(withLocalDataLabels).map(withProtectedStart) }
+}
+
+/** The swarm refuses a path in `skep.data` that has no mount, but it may be a `VOLUME` that the draft still lacks. */
+function withoutUnmountedData(spec: ServiceSpec): ServiceSpec {
+  const { 'skep.data': _all, ...Labels } = spec.Labels ?? {}
+  const paths = readValidLabel(spec.Labels, 'skep.data')
+  if (paths === undefined) return spec
+  return withDeclared(
+    { ...spec, Labels },
+    'data',
+    paths.filter((path) => path === 'all' || mountAt(spec, path)?.Source),
+  )
 }
 
 /**
@@ -70,6 +86,6 @@ export function dryRun(draft: StackDraft, context: DeployContext): Promise<Deplo
   return call(api, 'POST /skep/v1/stacks/{id}/plan', {
     id: project.model.name,
     query: stackQuery(options.prune, all),
-    json: draftedStack(draft, context),
+    json: draftedStack({ ...draft, services: draft.services.map(withoutUnmountedData) }, context),
   })
 }

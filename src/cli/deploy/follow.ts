@@ -97,7 +97,11 @@ function conclude(
     expected.some((one) => one.name === service) &&
     services.some(({ serviceName, cron }) => serviceName === service && cron === undefined)
   const left = problems.filter(({ kind, services: names }) => kind !== 'service' || !names.some(isWatched))
-  if (left.length === 0) return 'converged'
+  // No deployment can repair a bucket, so a failed backup is only shown.
+  if (left.every(({ kind }) => kind === 'backup')) {
+    for (const problem of left) console.error(warningLine(problem))
+    return 'converged'
+  }
   console.error([...problemLines(left), '', `${name} is deployed, but needs attention`].join('\n'))
   return 'troubled'
 }

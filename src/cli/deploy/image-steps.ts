@@ -4,6 +4,7 @@ import { imageSourceLabel, usesLocalImage } from '../../model/local-images.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { DeployPlan } from '../../routes/schema/types.js'
 import { ComposeError } from '../compose/positions.js'
+import { isAwaited } from '../compose/stack/dependencies.js'
 import { asLocal, imageOf, toPlatform, withImage } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { dryRun, type DeployStep } from './draft.js'
@@ -70,13 +71,18 @@ export const keepImageVolumes: DeployStep = async (draft, context) => {
   const volumes = await readImageVolumes(images, draft.services)
   const kept = await Promise.all(
     draft.services.map((spec) =>
-      keepVolumes(spec, volumes, {
-        spec: known.deployed.find((before) => before.spec.Name === spec.Name)?.spec,
-        anonymous: draft.anonymous.get(spec.Name) ?? [],
-        leaveData: options.leaveData ?? [],
-        isUnchanged: async () =>
-          current.some(({ Name }) => Name === spec.Name) && keepsTasks(await dryRun(draft, context), spec),
-      }),
+      keepVolumes(
+        spec,
+        volumes,
+        {
+          spec: known.deployed.find((before) => before.spec.Name === spec.Name)?.spec,
+          anonymous: draft.anonymous.get(spec.Name) ?? [],
+          leaveData: options.leaveData ?? [],
+          isUnchanged: async () =>
+            current.some(({ Name }) => Name === spec.Name) && keepsTasks(await dryRun(draft, context), spec),
+        },
+        isAwaited(spec, context.written.dependencies),
+      ),
     ),
   )
   return {

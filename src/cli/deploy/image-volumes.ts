@@ -1,8 +1,11 @@
+import { readValidLabel } from '../../model/labels/index.js'
+import { targetOf } from '../../model/local-volumes.js'
+import { isDeclaredScratch } from '../../model/mount-kinds.js'
 import { keepsVolumes, keptTargets, withKeptVolumes } from '../compose/files/kept-volumes.js'
 import type { DeployedService } from '../compose/files/facts.js'
 import { errorText } from '../../model/errors.js'
 import { usesLocalImage } from '../../model/local-images.js'
-import { leaveDataFlags, mountName } from '../../model/service-data.js'
+import { leaveDataFlags, mountAt, mountName } from '../../model/service-data.js'
 import { isJob } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { imageOf } from './choose-image.js'
@@ -75,12 +78,14 @@ export interface FormerVolumes {
 
 /**
  * Converts a service's anonymous volumes to named ones, so that their data survives updates.
+ * @param isAwaited whether other services wait for it to complete. Like a job, it then gets no volumes for its image.
  * @throws {Error} if the deployment would delete data in anonymous volumes without the user's word.
  */
 export async function keepVolumes(
   spec: ServiceSpec,
   volumes: ReadonlyMap<string, ImageVolumes>,
   { spec: before, anonymous, leaveData, isUnchanged }: FormerVolumes,
+  isAwaited = false,
 ): Promise<{
   readonly spec: ServiceSpec
   readonly notes: readonly string[]
@@ -89,9 +94,12 @@ export async function keepVolumes(
   const { Name: name = '' } = spec
   const keptBefore = keptTargets(before ?? {})
   const found = volumes.get(referenceOf(spec)) ?? { paths: [] }
-  const kept = withKeptVolumes(spec, 'paths' in found ? found.paths : keptBefore)
-  const targets = keptTargets(kept)
-  const atRisk = anonymous.filter((target) => !leaveData.includes(mountName(spec, target)))
+  const kept = withKeptVolumes(spec, isAwaited ? [] : 'paths' in found ? found.paths : keptBefore)
+  const isData = (target: string) => !isDeclaredScratch(kept, target)
+  const targets = keptTargets(kept).filter(isData)
+  const atRisk = anonymous.filter(
+    (target) => !isAwaited && isData(target) && !leaveData.includes(mountName(spec, target)),
+  )
   // If the old image could not be read, the new one shows best where the tasks have data.
   const unnamed = anonymous.length > 0 || before === undefined || keptBefore.length > 0 ? atRisk : targets
   if (unnamed.length > 0 && (await isUnchanged())) {
@@ -106,18 +114,35 @@ export async function keepVolumes(
       `${name} has anonymous volumes at ${atRisk.join(', ')}, which an update deletes. To keep the data, copy it to a named volume with 'docker cp' first, and mount that. Then, or to go on without the data, add ${flags}`,
     )
   }
-  const notes = targets.map((target) =>
-    before === undefined || keptBefore.includes(target)
+  const notes = keptTargets(kept).map((target) => {
+    if (!isData(target))
+      return `${name}: ${target} is scratch. If it is data, add skep.data=${target} to deploy.labels`
+    return before === undefined || keptBefore.includes(target)
       ? `${name}: each replica keeps its data in ${target} across updates`
-      : `${name}: its new tasks start without the data that is in ${target} now. Later updates keep the data there`,
-  )
+      : `${name}: its new tasks start without the data that is in ${target} now. Later updates keep the data there`
+  })
+  const isMounted = (path: string) =>
+    path === 'all' ||
+    mountAt(kept, path) !== undefined ||
+    ('paths' in found && found.paths.some((one) => targetOf({ Target: one }) === path))
   const warnings =
     'failure' in found
       ? [
           `${name}: an update may lose data in a VOLUME of its image, which could not be pulled: ${found.failure}`,
         ]
-      : []
-  return { spec: kept, notes, warnings }
+      : (readValidLabel(spec.Labels, 'skep.scratch') ?? [])
+          .filter((path) => !isMounted(path))
+          .map((path) => `${name}: skep.scratch names ${path}, but the service mounts nothing there`)
+  const released = keptBefore
+    .filter(
+      (target) =>
+        !isDeclaredScratch(before ?? {}, target) && !isDeclaredScratch(spec, target) && !isData(target),
+    )
+    .map(
+      (target) =>
+        `${name}: with several replicas, ${target} becomes scratch. To keep it as data, add skep.data=${target} to deploy.labels`,
+    )
+  return { spec: kept, notes, warnings: [...warnings, ...released] }
 }
 
 /**

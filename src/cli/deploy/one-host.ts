@@ -1,13 +1,16 @@
+import { readsPath } from '../../model/local-volumes.js'
+import { commonVolumeKeys, isDeclaredScratch } from '../../model/mount-kinds.js'
+import type { DataHome } from '../../model/service-data.js'
 import { constraintsOf, mountsOf } from '../compose/files/binds.js'
 import type { DeployedService } from '../compose/files/facts.js'
-import { keepsVolumes } from '../compose/files/kept-volumes.js'
+import { nodesOf } from '../compose/files/on-node.js'
 import { usesDiscovery } from '../../model/discovery.js'
 import { isDockerSocket } from '../../model/docker-socket.js'
 import type { PinCause } from '../../model/labels/pins.js'
-import { commonVolumeKeys, declaredDataMounts } from '../../model/local-volumes.js'
-import { pinReason, withPin } from '../../model/pins.js'
+import { isPinnedToHost, pinReason, withPin } from '../../model/pins.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
+import { deployedDataMounts, withLocalDataLabels } from '../compose/stack/local-data.js'
 
 /** Services after a decision about their nodes, with the notes and warnings of `Remarks`. */
 interface Placed {
@@ -35,10 +38,15 @@ export function onOneHost(
   const causeOf = (spec: ServiceSpec) => hostCauseOf(spec, free) ?? 'proxy'
   const reasonOf = (spec: ServiceSpec) => pinReason(causeOf(spec))
   const deployedOf = (specs: readonly ServiceSpec[]) =>
-    deployed.map(({ spec }) => spec).filter(({ Name }) => specs.some((spec) => spec.Name === Name))
-  const known = deployedOf(hostBound)
-    .flatMap(constraintsOf)
-    .find((text) => text.startsWith('node.id=='))
+    deployed.filter(({ spec: { Name } }) => specs.some((spec) => spec.Name === Name))
+  const pinned = deployedOf(hostBound).filter(({ spec }) => isPinnedToHost(spec))
+  // A restore or a move takes the data to another node. The next deployment lets the other services follow.
+  const [known] = [
+    ...pinned.flatMap(({ data }) => nodesOf(data)).map((node) => `node.id==${node.nodeId}`),
+    ...deployedOf(hostBound)
+      .flatMap(({ spec }) => constraintsOf(spec))
+      .filter((text) => text.startsWith('node.id==')),
+  ]
   const constraint = known ?? `node.id==${nodeId}`
   const elsewhere = deployed.filter(({ nodeId: id }) => id !== undefined && `node.id==${id}` !== constraint)
   const isMovable = (spec: ServiceSpec) => !hasDataIn(spec, elsewhere, services)
@@ -47,7 +55,7 @@ export function onOneHost(
   const members = free.filter((spec) => hostBound.includes(spec) || (hasReader && isDiscoverable(spec)))
   // If these services are already running unpinned, for example after `docker stack deploy`, just warn the user.
   // Pinning them now could move them away from their data.
-  if (known === undefined && deployedOf(hostBound.filter(isMovable)).length > 0) {
+  if (known === undefined && pinned.length === 0 && deployedOf(hostBound.filter(isMovable)).length > 0) {
     const warnings = members.map(
       (spec) => `${spec.Name}: may need a placement constraint, because ${reasonOf(spec)}`,
     )
@@ -95,15 +103,46 @@ function hasDataIn(
   const group = new Set([spec])
   // Collect all services that share volumes, directly or indirectly. The loop also visits entries added along the way.
   for (const member of group) {
-    const keys = commonVolumeKeys(member)
+    const keys = commonVolumeKeys(withLocalDataLabels(member))
     for (const other of services.filter(({ Mode }) => Mode?.Global === undefined))
-      if (commonVolumeKeys(other).some((key) => keys.includes(key))) group.add(other)
+      if (commonVolumeKeys(withLocalDataLabels(other)).some((key) => keys.includes(key))) group.add(other)
   }
-  return deployed.some(
-    ({ spec: before }) =>
-      declaredDataMounts(before.TaskTemplate).length > 0 &&
-      [...group].some((member) => member.Name === before.Name && keepsVolumes(member)),
+  return deployed.some(({ spec: before }) =>
+    [...group].some((member) => member.Name === before.Name && mayHaveData(member, before)),
   )
+}
+
+/** The new spec does not have the volumes of its image yet, so the mounts of the deployed one count. */
+function mayHaveData(spec: ServiceSpec, before: ServiceSpec): boolean {
+  return deployedDataMounts(before).some(({ target }) => !isDeclaredScratch(spec, target))
+}
+
+/**
+ * Replaces the pins of services with data by homes for that data. The record of the data then keeps them on the node,
+ * and a restore can move it, unlike a constraint.
+ * @param shared the paths that are not on a local disk, so that the swarm keeps no record of them.
+ */
+export function withoutDataPins(
+  services: readonly ServiceSpec[],
+  shared: readonly string[],
+): { readonly services: readonly ServiceSpec[]; readonly homes: readonly DataHome[] } {
+  const results = services.map((spec) => {
+    const { Name: serviceName = '', TaskTemplate: task } = spec
+    const pin = isPinnedToHost(spec)
+      ? constraintsOf(spec).find((text) => text.startsWith('node.id=='))
+      : undefined
+    const mounts = deployedDataMounts(spec).filter(
+      (mount) => !readsPath(mount) && !shared.includes(mount.source),
+    )
+    if (pin === undefined || mounts.length === 0) return { spec, homes: [] }
+    const Constraints = constraintsOf(spec).filter((text) => text !== pin)
+    const nodeId = pin.slice('node.id=='.length)
+    return {
+      spec: { ...spec, TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints } } },
+      homes: mounts.map(({ target }) => ({ serviceName, target, nodeId })),
+    }
+  })
+  return { services: results.map(({ spec }) => spec), homes: results.flatMap(({ homes }) => homes) }
 }
 
 export function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolean {

@@ -1,7 +1,7 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { isSameTag, parseImageReference } from '../../model/image-reference.js'
 import { usesLocalImage } from '../../model/local-images.js'
-import { placeOf, writableMounts } from '../../model/service-data.js'
+import { placeOf, protectedMounts } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { comparePath, type KnownServices } from './bind-facts.js'
 import {
@@ -106,9 +106,9 @@ export function dataWriterOf(
 ): ServiceSpec | undefined {
   const hasTag = (other: ServiceSpec) => isSameTag(imageOf(other), imageOf(spec))
   const own = deployed.find((service) => service.spec.Name === spec.Name)?.spec
-  if (own !== undefined && (hasAnonymousData || writableMounts(own).length > 0))
+  if (own !== undefined && (hasAnonymousData || protectedMounts(own).length > 0))
     return hasTag(own) ? own : undefined
-  const sources = writableMounts(spec).map((mount) => placeOf(mount).source)
+  const sources = protectedMounts(spec).map((mount) => placeOf(mount).source)
   return [...deployed, ...others]
     .toSorted((a, b) => Number(a.isRemoved) - Number(b.isRemoved))
     .find((other) => hasTag(other.spec) && other.data.some(({ source }) => sources.includes(source)))?.spec
@@ -116,7 +116,7 @@ export function dataWriterOf(
 
 /** Whether the manager has a volume that the service writes to, or is this machine and has such a path. */
 async function hasDataOnManager(api: DaemonClient, spec: ServiceSpec): Promise<boolean> {
-  for (const { type, source } of writableMounts(spec).map(placeOf)) {
+  for (const { type, source } of protectedMounts(spec).map(placeOf)) {
     const isThere =
       type === 'bind'
         ? (await comparePath(api, source)).same

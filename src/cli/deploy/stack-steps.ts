@@ -1,14 +1,16 @@
 // The steps of a deployment that check a stack against the swarm, and decide where and how its services run.
+import { isPinnedToHost } from '../../model/pins.js'
 import { call } from '../api/call.js'
 import { servicesWithFoundData } from '../compose/files/found-data.js'
 import { placeBinds } from '../compose/files/place.js'
+import { deployedDataMounts } from '../compose/stack/local-data.js'
 import { withStartFirst } from '../compose/stack/update-order.js'
 import { bindFacts, withoutNodePaths } from './bind-facts.js'
 import type { DeployContext } from './context.js'
 import type { DeployStep } from './draft.js'
 import { checkExistingVolumes } from './existing-volumes.js'
 import { checkExternals } from './externals.js'
-import { isDiscoverable, onOneHost, readsSocket } from './one-host.js'
+import { isDiscoverable, onOneHost, readsSocket, withoutDataPins } from './one-host.js'
 import { proxyWarnings } from './proxies.js'
 import { checkPrune } from './refusals.js'
 
@@ -54,6 +56,19 @@ export const warnOfOtherProxies: DeployStep = async ({ services }, { api, isOneH
       networkNames,
     ),
   }
+}
+
+export const tieByData: DeployStep = async (draft, context) => {
+  const paths = draft.services
+    .filter(isPinnedToHost)
+    .flatMap(deployedDataMounts)
+    .flatMap(({ type, source }) => (type === 'bind' ? source : []))
+  const nodes = paths.length === 0 ? [] : await filesOf(context).findPaths(paths)
+  const { services, homes } = withoutDataPins(
+    draft.services,
+    nodes.flatMap(({ shared = [] }) => shared),
+  )
+  return { services, homes: [...draft.homes, ...homes] }
 }
 
 export const chooseUpdateOrder: DeployStep = ({ services }, { written }) => ({

@@ -6,7 +6,7 @@ type NodeVerdict = Explanation['nodes'][number]
 
 /** Formats an explanation as a summary and a table of nodes. */
 export function explanationText(explanation: Explanation): string {
-  const { taskName, summary, strategy, nodes, nodeId, localData, dataLeftBehind } = explanation
+  const { taskName, summary, strategy, nodes, nodeId, localData } = explanation
   const rows = nodes.map((node) => [
     nodeName(node, nodes),
     verdictText(node, nodeId),
@@ -30,7 +30,6 @@ export function explanationText(explanation: Explanation): string {
   const lines = [
     `${taskName} ${summary}.`,
     ...localData.map((text) => `Its ${text}.`),
-    ...dataLeftBehind.map(({ text }) => `${text}.`),
     `Nodes are ranked by: ${ranking}.`,
   ]
   return nodes.length === 0

@@ -96,7 +96,7 @@ volumeCommand
   .argument('<NAME>')
   .option(
     '--node <NODE>',
-    "Only this node's copy (default: those on unavailable nodes, or left behind, or else all)",
+    "Only this node's copy (default: those on unavailable nodes, or no longer mounted, or else all)",
     '',
   )
   .action(async (name, { node }) => {

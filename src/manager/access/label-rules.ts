@@ -100,6 +100,7 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.cron.overlap': free,
   'skep.cron.timeout': waits,
   'skep.cron.timezone': free,
+  'skep.data': free,
   'skep.devices': reachesHost,
   'skep.drain-delay': stops,
   'skep.files': long(),
@@ -122,6 +123,7 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.rebalance': free,
   'skep.security-opt': only('no-new-privileges', 'no-new-privileges=true'),
   'skep.shm-size': parsed(parseBytes, quantity),
+  'skep.scratch': free,
   'skep.sim.exit': waits,
   'skep.sim.health': waits,
   'skep.sim.log': durations(lasting('100ms', '744h')),
@@ -129,7 +131,6 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.sim.start': waits,
   'skep.sim.stop': stops,
   'skep.start.protect': free,
-  'skep.sticky': free,
   'skep.update.deadline': waits,
   'skep.volume-copies': free,
 }

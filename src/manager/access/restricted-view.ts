@@ -110,9 +110,10 @@ export const restrictedView = memoize((user: User, view: View): View => {
       (one) => ({ ...one, spec: { ...one.spec, Driver: { ...one.spec.Driver, Options: {} } } }),
     ),
     localVolumes: table(view.localVolumes, (copy) => {
-      const [users, leftBy] = [copy.users.filter(isNamed), copy.leftBy.filter(isNamed)]
-      const isVisible = users.length + leftBy.length > 0 || seesName(view, user, 'volume', copy.source)
-      return isVisible ? { ...copy, users, leftBy } : undefined
+      const users = copy.users.filter(isNamed)
+      const mountedBy = copy.mountedBy.filter(({ serviceName }) => isNamed(serviceName))
+      const isVisible = users.length > 0 || seesName(view, user, 'volume', copy.source)
+      return isVisible ? { ...copy, users, mountedBy } : undefined
     }),
     // An error may name the target, and quote the output of a command.
     volumeMoves: table(view.volumeMoves, (move) => {

@@ -7,6 +7,7 @@ import {
   isBelow,
   isCurrent,
   isPlainVolume,
+  overlaps,
   parseVolumeName,
   serviceOfUser,
   volumeKey,
@@ -24,14 +25,13 @@ import {
   requestBackup,
   requiredTarget,
   swarmPlan,
-} from '../policy/backups.js'
-import { copiesOf, copyOn } from '../policy/local-volumes.js'
-import { copyUsedBy, hostnameOfCopy } from '../policy/stickiness.js'
-import { activeMoveOf } from '../policy/volume-moves.js'
+} from '../transfer/backups/plans.js'
+import { copiesOf, copyOn, copyUsedBy, hostnameOfCopy, serviceOfReplica } from '../data/copies.js'
+import { activeMoveOf, mustNotBeMoving } from '../data/moves.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findNode } from './lookup.js'
-import { checkTarget, createMove, mustNotBeMoving, specOfUser } from './volume-moves.js'
+import { checkTarget, createMove } from './volume-moves.js'
 
 type TargetArgs = Parameters<Control['setBackupTarget']>[0]
 
@@ -64,7 +64,7 @@ export function startBackup(
     if (isRebuilding(tx, all))
       throw wrongState("backups are paused until all data is restored: see 'skep status'")
     const named = all.filter(({ id, kind }) => {
-      const spec = kind === 'data' ? specOfUser(tx, id) : undefined
+      const spec = kind === 'data' ? serviceOfReplica(tx, id)?.spec : undefined
       return name === '' || (spec !== undefined && [serviceOfUser(id), stackOf({ spec })].includes(name))
     })
     if (named.length === 0)
@@ -171,13 +171,13 @@ function residentOn(view: View, replica: string, names: readonly string[], node:
   return names.map(parseVolumeName).flatMap((volume) => {
     const sharers = copyUsedBy(view, replica, volumeKey(volume))?.users ?? [replica]
     const residents = copyOn(view, volume, node.id)?.users ?? []
-    return residents.filter((user) => !sharers.includes(user) && specOfUser(view, user) !== undefined)
+    return residents.filter((user) => !sharers.includes(user) && serviceOfReplica(view, user) !== undefined)
   })[0]
 }
 
 /**
- * Chooses where data is restored. It prefers, in this order: its own node, the node with the replica's other data, a
- * node with the old host name, and the node with the least data.
+ * Chooses where data is restored. It prefers, in this order: its own node, the node with the replica's other data or
+ * with a folder above or below it, a node with the old host name, and the node with the least data.
  */
 function chooseNode(
   view: View,
@@ -188,15 +188,18 @@ function chooseNode(
   const own = view.nodes.get(used?.nodeId)
   if (own !== undefined && own.status.state !== 'down') return own
   const constraints =
-    tryParseConstraints(specOfUser(view, replica)?.TaskTemplate?.Placement?.Constraints) ?? []
+    tryParseConstraints(serviceOfReplica(view, replica)?.spec?.TaskTemplate?.Placement?.Constraints) ?? []
   const fitting = view.nodes
     .list()
     .filter((node) => node.status.state === 'ready' && node.spec.Availability === 'active')
     .filter((node) => nodeMatches(constraints, node) && residentOn(view, replica, names, node) === undefined)
   const current = view.localVolumes.unsorted().filter(isCurrent)
+  const isNested = (copy: LocalVolume) =>
+    used !== undefined && copy.source !== used.source && overlaps(copy, used)
   const load = ({ id }: Node) => current.filter(({ nodeId }) => nodeId === id).length
   const node =
     fitting.find(({ id }) => view.localVolumes.by('user', replica).some(({ nodeId }) => nodeId === id)) ??
+    fitting.find(({ id }) => current.some((copy) => copy.nodeId === id && isNested(copy))) ??
     fitting.find((one) => hostnameOf(one) === used?.hostname) ??
     fitting.toSorted((a, b) => load(a) - load(b))[0]
   if (node !== undefined) return node

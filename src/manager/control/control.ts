@@ -1,8 +1,10 @@
 import type { Env } from '../../env/env.js'
+import { forgetCopies, useCopy } from '../data/choices.js'
 import { restoreVolume, setBackupTarget, startBackup } from './backups.js'
 import { membersInStore, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { rotateKeys } from './keys.js'
+import { findNode } from './lookup.js'
 import { createNetwork, removeNetwork } from './networks.js'
 import { removeNode, updateNode } from './nodes.js'
 import {
@@ -21,7 +23,6 @@ import { requestRebalance } from './rebalance.js'
 import { deployStack } from './stacks/deploy.js'
 import { acknowledgeProblem, noteBackup, updateSwarm } from './swarm.js'
 import { addUser, changeGrants, removeUser, uploadImage } from './users.js'
-import { forgetVolume, useVolume } from './volume-choices.js'
 import { cancelVolumeMove, moveVolume } from './volume-moves.js'
 import { createVolume, removeVolume, updateVolume } from './volumes.js'
 
@@ -66,8 +67,8 @@ export function createControl(
     removeVolume: (args) => removeVolume(context, args),
     moveVolume: (args) => moveVolume(context, args),
     cancelVolumeMove: (args) => cancelVolumeMove(context, args),
-    useVolume: (args) => useVolume(context, args),
-    forgetVolume: (args) => forgetVolume(context, args),
+    useVolume: (args) => store.update((tx) => useCopy(tx, { ...args, nodeId: findNode(tx, args.nodeId).id })),
+    forgetVolume: ({ name, node }) => store.update((tx) => ({ forgotten: forgetCopies(tx, name, node) })),
     deployStack: (args) => deployStack(context, args),
     acknowledgeProblem: (args) => acknowledgeProblem(context, args),
     noteBackup: () => noteBackup(context),

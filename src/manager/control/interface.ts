@@ -10,6 +10,7 @@ import type {
   Stamp,
   VolumeRestore,
 } from '../../model/objects.js'
+import type { DataHome } from '../../model/service-data.js'
 import type {
   ConfigSpec,
   NetworkSpec,
@@ -28,6 +29,7 @@ export interface StackSpec {
   readonly secrets: readonly SecretSpec[]
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
+  readonly homes?: readonly DataHome[]
 }
 
 export interface StackPlan {

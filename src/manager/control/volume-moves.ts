@@ -2,7 +2,7 @@ import { newId } from '../../env/id.js'
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
 import {
-  declaredDataMounts,
+  localMountsIn,
   isCurrent,
   isTemplate,
   parseVolumeName,
@@ -12,6 +12,7 @@ import {
   volumeKey,
   type VolumeName,
 } from '../../model/local-volumes.js'
+import { isData } from '../../model/mount-kinds.js'
 import {
   hostnameOf,
   type LocalVolume,
@@ -22,9 +23,9 @@ import {
 import { placementOf } from '../../model/placement.js'
 import { hasEnded, volumeNamePattern } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
-import { copiesOf, copyOn, tasksUsing } from '../policy/local-volumes.js'
-import { stickinessOfService } from '../policy/stickiness.js'
-import { abandonMove, activeMoveOf } from '../policy/volume-moves.js'
+import { copiesOf, copyOn, serviceOfReplica, tasksUsing } from '../data/copies.js'
+import { mayMount } from '../data/mounts.js'
+import { abandonMove, activeMoveOf, mustNotBeMoving } from '../data/moves.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findNode } from './lookup.js'
@@ -106,19 +107,6 @@ export function cancelVolumeMove(
   })
 }
 
-export function mustNotBeMoving(view: View, name: string): void {
-  const move = activeMoveOf(view, name)
-  if (move !== undefined) {
-    throw new SwarmError(
-      'AlreadyExists',
-      `volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or run \`skep volume move ${name} --cancel\``,
-    )
-  }
-  const [hold] = copiesOf(view, parseVolumeName(name)).flatMap((copy) => copy.hold ?? [])
-  if (hold !== undefined)
-    throw wrongState(`${hold}: wait for that, or remove the node if it is gone for good`)
-}
-
 /**
  * Returns the volume's only copy, which is the source of a move without `--from`.
  * @throws {SwarmError} NotFound if there is no copy; FailedPrecondition if there are several.
@@ -187,36 +175,19 @@ function withCompanions(view: View, name: string, source: Node, target: Node): r
   return [...names]
 }
 
-export function specOfUser(view: View, user: string): Service['spec'] | undefined {
-  return view.services.by('name', serviceOfUser(user).toLowerCase())[0]?.spec
-}
-
-/**
- * Whether the service that `user` belongs to may still mount the volume. `user` names a replica, such as `db.1`.
- * Returns true for a removed service, because it may be created again.
- */
-export function mayMount(view: View, user: string, volume: VolumeName): boolean {
-  const spec = specOfUser(view, user)
-  if (spec === undefined) return true
-  return declaredDataMounts(spec.TaskTemplate).some(
-    (mount) => isTemplate(mount) || volumeKey(mount) === volumeKey(volume),
-  )
-}
-
 /**
  * Refuses a move onto another replica's volume, even if that replica is not running. It would lose its data, and both
  * would share the files.
  */
 function mustNotMergeReplicas(view: View, name: string, source: Node, target: Node): void {
   const volume = parseVolumeName(name)
-  const { users = [], leftBy = [] } = copyOn(view, volume, source.id) ?? {}
-  const arriving = [...users, ...leftBy]
+  const arriving = copyOn(view, volume, source.id)?.users ?? []
   const residents = [
     ...(copyOn(view, volume, target.id)?.users ?? []),
     ...tasksUsing(view, volume, target.id).map(userOf),
   ]
   const isMerged = (user: string) =>
-    placementOf(specOfUser(view, user)?.Labels).volumeCopies === 'one' &&
+    placementOf(serviceOfReplica(view, user)?.spec?.Labels).volumeCopies === 'one' &&
     arriving.some((other) => serviceOfUser(other) === serviceOfUser(user))
   // A copy that no replica has used replaces the target's files only because the user has named both.
   const resident = residents.find(
@@ -239,18 +210,21 @@ function checkUsers(view: View, name: string, source: Node, target: Node): void 
   const recorded = copyOn(view, volume, source.id)?.users.map(serviceOfUser) ?? []
   const names = new Set([...running, ...recorded])
   for (const service of view.services.list().filter(({ spec }) => names.has(spec.Name ?? ''))) {
-    const obstacle = obstacleOf(view, service, target)
+    const obstacle = obstacleOf(service, volume, target)
     if (obstacle !== undefined) {
       throw wrongState(`service ${service.spec.Name ?? ''} cannot follow volume ${name}: ${obstacle}`)
     }
   }
 }
 
-function obstacleOf(view: View, { spec }: Service, target: Node): string | undefined {
+function obstacleOf({ spec }: Service, volume: VolumeName, target: Node): string | undefined {
   if (spec.Mode?.Global !== undefined || spec.Mode?.GlobalJob !== undefined) {
     return 'it is global, so each node has its own volume'
   }
-  if (stickinessOfService(view, spec) === 'off') return 'set its label skep.sticky to prefer or require'
+  const scratch = localMountsIn(spec).find(
+    (mount) => volumeKey(mount) === volumeKey(volume) && !isData(spec, mount),
+  )
+  if (scratch !== undefined) return `its label skep.scratch covers ${scratch.target}`
   const unmet = spec.TaskTemplate?.Placement?.Constraints?.find(
     (constraint) => !nodeMatches(tryParseConstraints([constraint]) ?? [], target),
   )

@@ -154,6 +154,7 @@ function isAlreadySent(sent: Task, task: Task): boolean {
     sent.serviceAnnotations === task.serviceAnnotations &&
     sent.logDriver === task.logDriver &&
     sent.assignedGenericResources === task.assignedGenericResources &&
+    sent.expectedData === task.expectedData &&
     sent.registryAuth === task.registryAuth
   )
 }

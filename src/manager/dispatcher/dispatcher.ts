@@ -9,7 +9,7 @@ import { madeAtMs, type TaskStatus } from '../../model/objects.js'
 import { checkedDataPath } from '../../model/peer-checks.js'
 import { TaskState } from '../../model/task-state.js'
 import type { TableChange } from '../../store/apply.js'
-import { recordStamps } from '../policy/local-volumes.js'
+import { recordStamps } from '../data/copies.js'
 import type { Commit, Store, Tx } from '../../store/store.js'
 import {
   CloseCode,

@@ -211,10 +211,10 @@ export class NodeLiveness {
     else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: this.#timeoutMs, evidence: `${scope}-stopped` })
   }
 
-  /** Marks a node as down because its host or its engine has stopped. Tasks with data there wait for it for a while. */
+  /** Marks a node as down because its host or its engine has stopped. */
   restarts(nodeId: string, reason: string): void {
     this.forget(nodeId)
-    this.#down(nodeId, reason, { isRestarting: true })
+    this.#down(nodeId, reason)
   }
 
   /** Marks a node as down because it is leaving. The node may still report task statuses. */
@@ -311,8 +311,6 @@ export class NodeLiveness {
     const isUnknown = this.#view.nodes.get(nodeId)?.status.state === 'unknown'
     this.#down(nodeId, `heartbeat failure${isUnknown ? ' for node in "unknown" state' : ''}`, {
       ...(heldUntilMs !== undefined && { tasksHeldUntilMs: heldUntilMs }),
-      // A host that does not announce its shutdown still stops skepd in order. Probes overwrite that evidence.
-      ...(evidence !== undefined && { isRestarting: true }),
     })
   }
 
@@ -347,11 +345,7 @@ export class NodeLiveness {
     }
   }
 
-  #down(
-    nodeId: string,
-    message: string,
-    more: Pick<Node['status'], 'tasksHeldUntilMs' | 'isRestarting'> = {},
-  ): void {
+  #down(nodeId: string, message: string, more: Pick<Node['status'], 'tasksHeldUntilMs'> = {}): void {
     this.#env.log.warn({ node: nodeId, reason: message }, 'node is down')
     this.#write(nodeId, { state: 'down', message, ...more })
   }

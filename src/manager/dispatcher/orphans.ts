@@ -1,5 +1,4 @@
 import type { Env } from '../../env/env.js'
-import { restartWaitMs } from '../../model/node-absence.js'
 import type { Node } from '../../model/objects.js'
 import { mayRun } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -9,10 +8,7 @@ import { verdictTimer } from './verdict-timer.js'
 
 const orphanAfterMs = 24 * 60 * 60 * 1000
 
-/**
- * Gives up on nodes that stay down. After `restartWaitMs`, a node no longer counts as restarting. After `orphanAfterMs`,
- * its tasks are marked as ORPHANED.
- */
+/** Gives up on nodes that stay down. After `orphanAfterMs`, their tasks are marked as ORPHANED. */
 export class Orphans {
   readonly #env: Env
   readonly #store: Pick<Store, 'view' | 'clock'>
@@ -31,11 +27,11 @@ export class Orphans {
     this.cancel(id)
     const nowMs = this.#store.clock.nowMs()
     const downMs = nowMs - (status.sinceMs ?? nowMs)
-    const after = (delayMs: number, run: () => void) =>
-      verdictTimer(this.#env, Math.max(0, delayMs - downMs), run)
-    const cancels = [after(orphanAfterMs, () => this.#orphan(id))]
-    if (status.isRestarting) cancels.push(after(restartWaitMs, () => this.#endRestart(id)))
-    this.#timers.set(id, () => cancels.forEach((cancel) => cancel()))
+    const delayMs = Math.max(0, orphanAfterMs - downMs)
+    this.#timers.set(
+      id,
+      verdictTimer(this.#env, delayMs, () => this.#orphan(id)),
+    )
   }
 
   cancel(nodeId: string): void {
@@ -45,15 +41,6 @@ export class Orphans {
 
   stop(): void {
     for (const nodeId of this.#timers.keys()) this.cancel(nodeId)
-  }
-
-  #endRestart(nodeId: string): void {
-    this.#writer.writeOrWarn({ node: nodeId }, 'could not end the wait for the node', (tx) => {
-      const node = tx.nodes.get(nodeId)
-      if (node?.status.isRestarting !== true) return
-      const { isRestarting: _over, ...status } = node.status
-      tx.update('nodes', nodeId, { status })
-    })
   }
 
   #orphan(nodeId: string): void {

@@ -1,14 +1,13 @@
-import { serviceOfUser } from '../../model/local-volumes.js'
-import { taskName, type LocalVolume, type Node, type Service, type Task } from '../../model/objects.js'
+import { taskName, type Node, type Service, type Task } from '../../model/objects.js'
 import { taskStateName } from '../../model/task-state.js'
 import { formatTime } from '../../model/time.js'
 import type { Change } from '../../store/store.js'
 
 /** A change to an object of the cluster, as `docker events` reports it. */
 export interface SwarmEvent {
-  readonly type: 'node' | 'service' | 'network' | 'secret' | 'config' | 'task' | 'volume'
-  /** `state` and `health` are task events. `left-behind` is a volume event: a replica moved away from its data. */
-  readonly action: 'create' | 'update' | 'remove' | 'state' | 'health' | 'left-behind'
+  readonly type: 'node' | 'service' | 'network' | 'secret' | 'config' | 'task'
+  /** `state` and `health` are task events. */
+  readonly action: 'create' | 'update' | 'remove' | 'state' | 'health'
   readonly id: string
   readonly attributes: Readonly<Record<string, string>>
   /** Unix nanoseconds. */
@@ -50,10 +49,9 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
       return made('config', { name: nameOf(change.after ?? change.before) })
     case 'tasks':
       return toTaskEvent(change.before, change.after, nowMs)
-    case 'localVolumes':
-      return toLeftBehindEvent(change.before, change.after)
     case 'clusters':
     case 'volumes':
+    case 'localVolumes':
     case 'volumeMoves':
     case 'backups':
     case 'localImages':
@@ -129,30 +127,6 @@ function toTaskEvent(
     id: task.id,
     attributes,
     timeNs: BigInt(Math.round(after === undefined ? nowMs : changedAtMs)) * 1_000_000n,
-  }
-}
-
-/** Builds the volume event that reports that a replica has moved to another node and left its local data behind. */
-function toLeftBehindEvent(
-  before: LocalVolume | undefined,
-  after: LocalVolume | undefined,
-): SwarmEvent | undefined {
-  const replica = after?.leftBy.find((user) => before?.users.includes(user))
-  if (after === undefined || replica === undefined) return undefined
-  const { source, nodeId, hostname, type, updatedAtMs } = after
-  return {
-    type: 'volume',
-    action: 'left-behind',
-    id: source,
-    attributes: {
-      name: source,
-      node: nodeId,
-      'node.name': hostname,
-      replica,
-      'service.name': serviceOfUser(replica),
-      type,
-    },
-    timeNs: BigInt(Math.round(updatedAtMs)) * 1_000_000n,
   }
 }
 

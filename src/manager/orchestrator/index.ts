@@ -3,7 +3,7 @@ import { constraintEnforcer } from './enforcer/constraint-enforcer.js'
 import { volumeEnforcer } from './enforcer/volume-enforcer.js'
 import { dependencyLoop } from './dependencies/dependency-loop.js'
 import { jobLoop } from './jobs/job-loop.js'
-import { localDataLoop } from './local-data/local-data-loop.js'
+import { localDataLoop } from '../data/record-loop.js'
 import { taskReaper } from './reaper/task-reaper.js'
 import { serviceLoop, type PlacementCheck } from './service-loop.js'
 

@@ -1,5 +1,6 @@
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import { isOnDataPath } from '../../model/data-path.js'
+import { isLostNode } from '../../model/node-absence.js'
 import type { Node, Service } from '../../model/objects.js'
 import { sameValue } from './equal.js'
 
@@ -9,15 +10,6 @@ export type NodeOf = (id: string | undefined) => Node | undefined
 /** Whether tasks must leave the node because it is removed, down or drained. A paused node keeps its tasks. */
 export function isInvalidNode(node: Node | undefined): boolean {
   return isLostNode(node) || node?.spec.Availability === 'drain'
-}
-
-/**
- * Whether the node is removed or down, and so cannot report that its tasks have stopped. When many nodes go down at
- * once, rescheduling is put on hold (see `Brake`), and they do not count as lost until the hold ends.
- */
-export function isLostNode(node: Node | undefined): boolean {
-  if (node === undefined) return true
-  return node.status.state === 'down' && node.status.tasksHeldUntilMs === undefined
 }
 
 /** Whether a global service or job has a slot on the node. */

@@ -1,13 +1,15 @@
 import { groupBy } from '../../env/group-by.js'
-import { madeAtMs, type Service, type Task } from '../../model/objects.js'
+import { isLostNode } from '../../model/node-absence.js'
+import { type Service, type Task } from '../../model/objects.js'
 import {
   endedByItself,
   isDesired,
   isMarkedForRemoval,
   isStopping,
+  newestTask,
   runsAsDesired,
 } from '../../model/task-predicates.js'
-import { canConnect, isDraining, isLostNode, type NodeOf } from './node.js'
+import { canConnect, isDraining, type NodeOf } from './node.js'
 import { shouldRestart } from './restart-policy.js'
 import { updateRules, type UpdateRules } from './spec.js'
 import { isTaskDirty } from './dirty.js'
@@ -40,18 +42,6 @@ export function groupBySlot(tasks: readonly Task[]): ReadonlyMap<number, readonl
 
 export function groupByNode(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[]> {
   return groupBy(tasks, (task) => task.nodeId ?? '')
-}
-
-/** Returns the most recently created task. */
-export function newestTask(tasks: readonly Task[]): Task | undefined {
-  let newest: Task | undefined
-  for (const task of tasks) if (newest === undefined || isNewer(task, newest)) newest = task
-  return newest
-}
-
-function isNewer(a: Task, b: Task): boolean {
-  if (madeAtMs(a) !== madeAtMs(b)) return madeAtMs(a) > madeAtMs(b)
-  return (a.restart?.attempts ?? 0) > (b.restart?.attempts ?? 0)
 }
 
 /**

@@ -1,9 +1,7 @@
-import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import type { Node, Task } from '../../model/objects.js'
 import { isLive, runsAsDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { slotKey, type View } from '../../store/schema.js'
-import { followsData, stickinessOf } from './stickiness.js'
 
 /**
  * The rule for planned stops: Skep stops a running task only when its successor is prepared.
@@ -28,15 +26,4 @@ export function predecessorOf(view: View, successor: Task): Task | undefined {
   return view.tasks
     .by('slot', slotKey(successor))
     .find((task) => task.id !== successor.id && runsAsDesired(task))
-}
-
-/**
- * Whether the task can have a successor only on its own node, because its data is there or the swarm has no other node.
- * A drain of that node is the user's word to stop it.
- */
-export function isTiedToNode(view: View, task: Task): boolean {
-  const others = view.nodes.unsorted().filter(({ id, witness }) => id !== task.nodeId && witness !== true)
-  if (!followsData(view, task)) return others.length === 0
-  const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
-  return stickinessOf(view, task) === 'require' || !others.some((node) => nodeMatches(constraints, node))
 }

@@ -11,8 +11,8 @@ import {
   isRebuilding,
   replicaData,
   type BackupPlan,
-} from '../policy/backups.js'
-import { isUnrecorded } from '../policy/stickiness.js'
+} from '../transfer/backups/plans.js'
+import { isUnrecorded } from '../data/mounts.js'
 import { problemId, type Problem, type ProblemFacts } from './problem.js'
 
 /** Finds the backups that have failed, are overdue, cannot run at all, or wait for the end of a rebuild. */
@@ -97,7 +97,7 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
     const [reason, advice] = hasTarget
       ? [
           'Skep knows no local data of it',
-          'Data on a network file system, or with skep.sticky=off, needs another backup.',
+          'Declare its mounts with skep.data. Data on a network file system needs another backup.',
         ]
       : ['the swarm has no backup target', "Set one with 'skep backup target'."]
     return {

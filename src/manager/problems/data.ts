@@ -1,14 +1,15 @@
-import { secondOf } from '../../model/data-check.js'
+import { groupBy } from '../../env/group-by.js'
 import {
-  commonVolumeKeys,
-  dataMountsOf,
-  declaredDataMounts,
-  isTemplate,
+  dataIdOf,
+  isSameData,
+  localMountsIn,
   parseVolumeName,
+  replicaOf,
   serviceOfUser,
   userOf,
   volumeKey,
 } from '../../model/local-volumes.js'
+import { scratchLabel } from '../../model/mount-kinds.js'
 import {
   hostnameOf,
   type LocalVolume,
@@ -16,85 +17,77 @@ import {
   type Task,
   type VolumeMove,
 } from '../../model/objects.js'
+import { mountAt } from '../../model/service-data.js'
 import { shell } from '../../model/shell.js'
+import { stackOf } from '../../model/stack.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
-import { backupsOf } from '../policy/backups.js'
+import { homesOf, requiredCopies } from '../data/homes.js'
+import { dataMountsOf, declaringSpec, mayMount } from '../data/mounts.js'
+import { droppedMounts } from '../data/services.js'
+import { backupsOf } from '../transfer/backups/plans.js'
 import { doubtAbout } from '../policy/cluster-volumes.js'
-import { copiesOf, copyOn } from '../policy/local-volumes.js'
+import { copiesOf, hostnameOfCopy, serviceOfReplica } from '../data/copies.js'
 import type { View } from '../../store/schema.js'
-import { unmountedData } from '../policy/service-data.js'
-import { copyUsedBy, dataLeftBy, hostnameOfCopy, stickinessOf } from '../policy/stickiness.js'
-import { nodeArgument, problemId, type Advice, type Problem } from './problem.js'
+import { nodeArgument, problemId, type Advice, type Problem, type Warning } from './problem.js'
 
 type Copy = Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'>
 
-/** Finds the data that replicas left on other nodes, even if their service has no tasks or was removed. */
-export function leftDataProblems(view: View): readonly Problem[] {
-  const names = new Set(view.localVolumes.unsorted().flatMap(({ leftBy }) => leftBy.map(serviceOfUser)))
-  return [...names].flatMap((name) =>
-    dataLeftBy(view, name).map((left): Problem => {
-      const { replica, nodeId, hostname, text } = left
-      const current = copyUsedBy(view, replica, volumeKey(left))
-      const use = {
-        text: `Return ${replica} to the data on ${hostname}. Skep deletes neither copy.`,
-        command: shell`skep volume use ${left.source} ${nodeArgument(view, nodeId, hostname)}`,
-      }
-      return {
-        id: problemId('left', volumeKey(left), nodeId, replica, current?.nodeId),
-        kind: 'data-left-behind',
-        text,
-        advice: [
-          view.nodes.get(nodeId) === undefined ? rejoin(view, left) : use,
-          ...restoreBackup(view, left, copyOn(view, left, nodeId)?.oldSinceMs),
-          forget(view, left),
-        ],
-        services: [name],
-      }
-    }),
+/** Finds the data that a service has lost by an update of its mounts, for example because a volume was renamed. */
+export function droppedDataProblems(view: View): readonly Problem[] {
+  return view.localVolumes.unsorted().flatMap((copy) =>
+    droppedMounts(view, copy).flatMap(
+      ({ serviceName: name, slot, target, subpath }): Problem | readonly [] => {
+        const service = serviceOfReplica(view, name)
+        if (service === undefined) return []
+        const { previousSpec = {}, updateStatus } = service
+        const hostname = hostnameOfCopy(view, copy)
+        const before = mountAt(previousSpec, target)
+        // After a rollback, the previous spec is the one that the user has rejected.
+        const hadIt =
+          before !== undefined &&
+          !updateStatus?.state.startsWith('rollback') &&
+          isSameData(dataIdOf(before, replicaOf(service, slot)), { ...copy, subpath })
+        const data = `${subpath && `the folder ${subpath} of `}${volumeKey(copy)}`
+        return {
+          id: problemId('unmounted', copy.id, name, subpath),
+          kind: 'data-left-behind',
+          text: `${name} no longer mounts ${data} at ${target}, and its data is on ${hostname}`,
+          advice: [
+            {
+              text: 'Mount it as before.',
+              ...(hadIt && { command: shell`docker service rollback --detach ${name}` }),
+            },
+            forget(view, { ...copy, hostname }),
+          ],
+          services: [name],
+        }
+      },
+    ),
   )
 }
 
-/** Finds the data that a service has lost by an update of its mounts, for example because a volume was renamed. */
-export function unmountedDataProblems(view: View): readonly Problem[] {
-  return unmountedData(view).map(({ copy, service: { spec, previousSpec, updateStatus } }): Problem => {
-    const { Name: name = '' } = spec
-    const hostname = hostnameOfCopy(view, copy)
-    // After a rollback, the previous spec is the one that the user has rejected.
-    const hadIt =
-      previousSpec !== undefined &&
-      !updateStatus?.state.startsWith('rollback') &&
-      commonVolumeKeys(previousSpec).includes(volumeKey(copy))
-    return {
-      id: problemId('unmounted', copy.id, name),
-      kind: 'data-left-behind',
-      text: `${name} no longer mounts ${volumeKey(copy)}, which has its data on ${hostname}`,
-      advice: [
-        {
-          text: 'Mount it as before.',
-          ...(hadIt && { command: shell`docker service rollback --detach ${name}` }),
-        },
-        // Forgetting would take the data away from the other services, too.
-        ...(view.services.countBy('localVolume', volumeKey(copy)) > 0
-          ? []
-          : [forget(view, { ...copy, hostname })]),
-      ],
-      services: [name],
-    }
+/** Notes the data of each removed stack. It takes room, and a new deployment finds it again. */
+export function keptDataWarnings(view: View): readonly Warning[] {
+  const removed = view.removedServices.unsorted().filter(({ id }) => view.services.countBy('name', id) === 0)
+  return [...groupBy(removed, (service) => stackOf(service) ?? '')].flatMap(([stack, services]) => {
+    const names = services.map(({ spec }) => spec.Name ?? '')
+    const places = [...new Set(names.flatMap((name) => view.localVolumes.by('service', name)))]
+      .filter(({ users }) => users.length > 0 && users.every((user) => !serviceOfReplica(view, user)))
+      .map((copy) => `${volumeKey(copy)} on ${hostnameOfCopy(view, copy)}`)
+    if (places.length === 0 || view.services.countBy('stack', stack) > 0) return []
+    const text = `the removed stack ${stack} has left its data in ${places.sort().join(', ')}. 'docker volume rm' or 'skep volume forget' ends this note`
+    return { text, services: names }
   })
 }
 
 /** Finds the data of an idle service that is on a dead or removed node. No waiting task reveals it. */
 export function unreachableDataProblems(view: View, { spec }: Service): readonly Problem[] {
   const { Name: name = '' } = spec
-  const mounts = declaredDataMounts(spec.TaskTemplate)
-  const copies = mounts.some(isTemplate)
-    ? view.localVolumes.unsorted()
-    : [...new Set(mounts.flatMap((mount) => copiesOf(view, mount)))]
-  return copies.flatMap((copy): Problem | readonly [] => {
+  return view.localVolumes.by('service', name).flatMap((copy): Problem | readonly [] => {
     const node = view.nodes.get(copy.nodeId)
     if (node !== undefined && node.status.state !== 'down') return []
-    if (!copy.users.some((user) => serviceOfUser(user) === name)) return []
+    if (!copy.users.some((user) => serviceOfUser(user) === name && mayMount(view, user, copy))) return []
     const hostname = hostnameOfCopy(view, copy)
     const fate = node === undefined ? 'was removed from the swarm' : 'is down'
     const keep = node === undefined ? rejoin(view, copy) : { text: `Bring ${hostname} back.` }
@@ -110,17 +103,16 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
 
 /** Finds the containers outside the swarm that have started to write to the data of a running task. */
 export function secondWriterProblems(view: View, { id, spec }: Service): readonly Problem[] {
-  if (declaredDataMounts(spec.TaskTemplate).length === 0) return []
+  if (localMountsIn(spec).length === 0) return []
   return view.tasks.by('service', id).flatMap((task): Problem | readonly [] => {
     const { writer } = task.status.dataFault ?? {}
     const copy = faultyCopy(view, task)
-    if (writer === undefined || copy === undefined || !isRunning(task) || stickinessOf(view, task) === 'off')
-      return []
+    if (writer === undefined || copy === undefined || !isRunning(task)) return []
     return {
       id: problemId('writer', task.id, writer),
       kind: 'second-writer',
       text: `${userOf(task)} and the container ${writer} both write to ${volumeKey(copy)} on ${copy.hostname}`,
-      advice: dataFaultAdvice(view, task),
+      advice: [...dataFaultAdvice(view, task), ...scratchAdvice(view, task)],
       services: [spec.Name ?? ''],
     }
   })
@@ -137,7 +129,6 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
       {
         text: `Run 'docker stop ${writer}' on ${hostname}. Remove that container, so that no reboot starts it again.`,
       },
-      { text: 'If both may use the data, make one of the mounts read-only, or set skep.sticky=off.' },
     ]
   }
   const use = {
@@ -154,10 +145,37 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
   ]
 }
 
+/** Returns the line that frees a task from the data that holds it back, if any does. */
+export function scratchAdvice(view: View, task: Task): readonly Advice[] {
+  const { dataFault } = task.status
+  const mounts = homesOf(view, task)
+    .filter((home) =>
+      dataFault === undefined
+        ? home.isUnknown || requiredCopies(home).length > 0
+        : home.volume.index === dataFault.index,
+    )
+    .map(({ volume }) => volume)
+  if (mounts.length === 0) return []
+  const label = scratchLabel(declaringSpec(view, task), mounts)
+  const sharers = new Set(
+    mounts
+      .flatMap((mount) => view.services.by('localVolume', volumeKey(mount)))
+      .filter(({ id }) => id !== task.serviceId),
+  )
+  const names = Array.from(sharers, ({ spec }) => spec.Name).join(', ')
+  return [
+    {
+      text: `If the files in ${mounts.map(({ target }) => target).join(', ')} are scratch, say so.${names && ` It then no longer shares them with ${names}.`} In a Compose file, add this label to deploy.labels.`,
+      command: shell`docker service update --detach --label-add ${label} ${task.serviceAnnotations.name}`,
+    },
+  ]
+}
+
 function faultyCopy(view: View, task: Task): Copy | undefined {
   const node = view.nodes.get(task.nodeId)
   const mount =
-    task.status.dataFault && dataMountsOf(task).find(({ index }) => index === task.status.dataFault?.index)
+    task.status.dataFault &&
+    dataMountsOf(view, task).find(({ index }) => index === task.status.dataFault?.index)
   return node && mount && { ...mount, nodeId: node.id, hostname: hostnameOf(node) }
 }
 
@@ -173,11 +191,9 @@ function rejoin(view: View, { source, hostname }: Copy): Advice {
   }
 }
 
-/** @param leftAtMs when the replica went on without this copy. Later backups have its new files. */
-function restoreBackup(view: View, { source }: Copy, leftAtMs?: number): readonly Advice[] {
+function restoreBackup(view: View, { source }: Copy): readonly Advice[] {
   if (backupsOf(view, source).length === 0) return []
-  const at = leftAtMs === undefined ? '' : ` --at ${secondOf(leftAtMs)}`
-  return [{ text: 'Restore its last backup.', command: shell`skep volume restore ${source}` + at }]
+  return [{ text: 'Restore its last backup.', command: shell`skep volume restore ${source}` }]
 }
 
 function forget(view: View, { source, nodeId, hostname }: Copy): Advice {
@@ -207,6 +223,7 @@ export function moveProblems(view: View): readonly Problem[] {
       .flatMap((volume) => copiesOf(view, parseVolumeName(volume)))
       .flatMap(({ users }) => users)
     const services = [...new Set(users.map(serviceOfUser))]
+    if (!isStuck && users.length > 0 && !users.some((user) => serviceOfReplica(view, user))) return []
     const base = {
       id: problemId('move', id, isStuck ? 'stuck' : state),
       kind: isStuck ? 'move-stuck' : 'move-failed',

@@ -3,9 +3,9 @@ import { backupProblems } from './backups.js'
 import {
   clusterVolumeProblems,
   doubtedVolumeProblems,
-  leftDataProblems,
+  droppedDataProblems,
+  keptDataWarnings,
   moveProblems,
-  unmountedDataProblems,
 } from './data.js'
 import { imageWarnings } from './images.js'
 import { keyProblems } from './keys.js'
@@ -50,8 +50,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ...nodeProblems(facts),
     ...simulatedNodeProblems(view),
     ...networkProblems(facts),
-    ...leftDataProblems(view),
-    ...unmountedDataProblems(view),
+    ...droppedDataProblems(view),
     ...moveProblems(view),
     ...backupProblems(facts),
     ...clusterVolumeProblems(view),
@@ -75,7 +74,11 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
       .flatMap((service) => [...imageWarnings(view, service), ...proxyWarnings(view, service)])
       .concat(hasSwarm ? resticWarnings(view) : [])
       .concat(served.flatMap(({ warnings }) => warnings))
-      .concat(stoppingWarnings(view).filter(({ services: names }) => names.some(hasService)))
+      .concat(
+        [...stoppingWarnings(view), ...keptDataWarnings(view)].filter(({ services: names }) =>
+          names.some(hasService),
+        ),
+      )
       .sort((a, b) => (a.text < b.text ? -1 : 1)),
   }
 }

@@ -18,7 +18,7 @@ import {
   type ServiceState,
   type SlotState,
 } from '../orchestrator/index.js'
-import { dataFaultAdvice, secondWriterProblems, unreachableDataProblems } from './data.js'
+import { dataFaultAdvice, scratchAdvice, secondWriterProblems, unreachableDataProblems } from './data.js'
 import { missingImage } from './images.js'
 import { problemId, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
 
@@ -65,9 +65,12 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
   const waysOut = facts.view.tasks
     .by('service', id)
     .filter(isActiveTask)
-    .map((task) =>
-      hasPlacementError(task) ? adviceIn(task.status.err ?? '') : dataFaultAdvice(facts.view, task),
-    )
+    .map((task) => {
+      const advice = hasPlacementError(task)
+        ? adviceIn(task.status.err ?? '')
+        : dataFaultAdvice(facts.view, task)
+      return advice.length === 0 ? advice : [...advice, ...scratchAdvice(facts.view, task)]
+    })
     .find((advice) => advice.length > 0)
   const slots = slotStates(facts.view, slotFacts(facts.view, service, facts.nowMs))
   const isRecovering = (slot: SlotState) => !isJob(spec) && slot.state === 'recovering'

@@ -1,15 +1,13 @@
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
-import { userOf } from '../../model/local-volumes.js'
 import { madeAtMs, type Service, type Task } from '../../model/objects.js'
 import type { Strategy } from '../../model/placement.js'
 import { isGlobal } from '../../model/service-mode.js'
 import { isDesired, isRunning } from '../../model/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/task-state.js'
 import type { View } from '../../store/schema.js'
-import { dataLeftBy, stickinessOf, type LeftData } from '../policy/stickiness.js'
 import { ClusterFacts } from './cluster-facts.js'
-import { homesOf, locationText, missingOn, requiredCopies } from './data-homes.js'
+import { homesOf, locationText, missingOn, requiredCopies } from '../data/homes.js'
 import { NodeSet } from './node-set.js'
 import { requirementsOf } from './requirements.js'
 import { taskNameIn, verdictOf, type NodeVerdict } from './verdict.js'
@@ -21,7 +19,6 @@ export interface TaskExplanation {
   readonly strategy: Strategy | 'swarm'
   /** The locations of the task's local data, such as `volume db_data is on node-2`. */
   readonly localData: readonly string[]
-  readonly dataLeftBehind: readonly LeftData[]
   /** Sorted by hostname and ID. For a global service, contains only the task's own node. */
   readonly nodes: readonly NodeVerdict[]
 }
@@ -56,10 +53,9 @@ export async function explainTask(
   )
   const requirements = requirementsOf(task, facts)
   const nameOf = (taskId: string) => taskNameIn(view, taskId)
-  const stickiness = stickinessOf(view, task)
-  const homes = stickiness === 'off' ? [] : homesOf(view, task)
+  const homes = homesOf(view, task)
   const withData = (verdict: NodeVerdict): NodeVerdict => {
-    const missing = stickiness === 'require' ? missingOn(homes, verdict.nodeId) : []
+    const missing = missingOn(homes, verdict.nodeId)
     const reasons = [
       ...verdict.reasons,
       ...missing.map((copy) => ({ filter: 'local data', text: locationText(view, copy) })),
@@ -77,9 +73,6 @@ export async function explainTask(
     summary: summaryOf(task, view, env.nowMs()),
     strategy: requirements.strategy ?? 'swarm',
     localData: homes.flatMap(requiredCopies).map((copy) => locationText(view, copy)),
-    dataLeftBehind: dataLeftBy(view, task.serviceAnnotations.name).filter(
-      ({ replica }) => replica === userOf(task),
-    ),
     nodes: verdicts.sort(byName),
   }
 }

@@ -1,13 +1,12 @@
 import { isOnDataPath } from '../../model/data-path.js'
-import { hasDataMounts } from '../../model/local-volumes.js'
+import { hasLocalMounts } from '../../model/local-volumes.js'
 import type { Task } from '../../model/objects.js'
 import { isRealNode } from '../../model/simulated-nodes.js'
 import { isActiveTask } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
-import { stickinessOf } from '../policy/stickiness.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { failingFilter } from './filters/index.js'
-import { homesOf, missingOn } from './data-homes.js'
+import { homesOf, missingOn } from '../data/homes.js'
 import { loadOf } from './node-info.js'
 import { NodeSet } from './node-set.js'
 import { requirementsOf } from './requirements.js'
@@ -30,7 +29,7 @@ function nodeWithVolumeOf(view: View, task: Task, old: Task): string | undefined
   if (old.volumes === undefined || task.nodeId !== undefined) return undefined
   const [fitsNow, fitsThen] = [fitTest(view, task, []), fitTest(view, task, [old])]
   const mayGoTo = (id: string) =>
-    id !== old.nodeId && !(hasDataMounts(task) && belongsElsewhere(view, task, id))
+    id !== old.nodeId && !(hasLocalMounts(task) && belongsElsewhere(view, task, id))
   const load = (id: string) => view.tasks.by('node', id).filter(isActiveTask).length
   return view.nodes
     .list()
@@ -42,7 +41,7 @@ function nodeWithVolumeOf(view: View, task: Task, old: Task): string | undefined
 function fitsOnNodeOf(view: View, task: Task, old: Task): boolean {
   const { nodeId } = old
   if (nodeId === undefined || (task.nodeId ?? nodeId) !== nodeId) return false
-  if (!hasDataMounts(task)) return fitsWithout(view, task, nodeId, [old])
+  if (!hasLocalMounts(task)) return fitsWithout(view, task, nodeId, [old])
   // Stopping `old` does not help if the task's data is on another node, or if the task will fit anyway once the tasks
   // that are already stopping have exited.
   const stopping = stoppingOn(view, nodeId)
@@ -51,7 +50,7 @@ function fitsOnNodeOf(view: View, task: Task, old: Task): boolean {
 }
 
 /** The tasks of a node that were told to stop, but still hold their resources. */
-export function stoppingOn(view: View, nodeId: string): readonly Task[] {
+function stoppingOn(view: View, nodeId: string): readonly Task[] {
   return view.tasks.by('node', nodeId).filter((task) => loadOf(task)?.active === false)
 }
 
@@ -99,9 +98,5 @@ function fitTest(view: View, task: Task, others: readonly Task[]): (nodeId: stri
 }
 
 function belongsElsewhere(view: View, task: Task, nodeId: string): boolean {
-  const stickiness = stickinessOf(view, task)
-  if (stickiness === 'off') return false
-  return missingOn(homesOf(view, task), nodeId).some(
-    (copy) => stickiness === 'require' || fitsWithout(view, task, copy.nodeId, stoppingOn(view, copy.nodeId)),
-  )
+  return missingOn(homesOf(view, task), nodeId).length > 0
 }

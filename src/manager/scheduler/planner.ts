@@ -1,4 +1,4 @@
-import { hasDataMounts } from '../../model/local-volumes.js'
+import { hasLocalMounts } from '../../model/local-volumes.js'
 import type { Node, Task, TaskVolume } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
 import { awaitsScheduling, isActiveTask, isDesired, mayRun } from '../../model/task-predicates.js'
@@ -9,16 +9,17 @@ import type { ClusterFacts } from './cluster-facts.js'
 import { countFilters, explain, noSuitableNode, volumeReasons } from './explanation.js'
 import { Failures } from './failures.js'
 import { failingFilter, filterKey } from './filters/index.js'
-import { nodeInsteadOf } from './fits-instead.js'
+import { fitsWithout, nodeInsteadOf } from './fits-instead.js'
 import { claimGenerics } from './generic-resources.js'
 import { GroupPlan, type TaskPlacement } from './group-plan.js'
-import { chooseByData } from './local-data/choose.js'
-import { DataTasks } from './local-data/data-tasks.js'
+import { chooseByData } from '../data/choose.js'
+import { DataTasks } from './data-tasks.js'
 import { NodeClasses } from './node-class.js'
 import { NodeSet } from './node-set.js'
 import { Replacements } from './replacements.js'
 import { hostPortsOf, requirementsOf, type Requirements } from './requirements.js'
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
+import { taskNameIn, verdictOf } from './verdict.js'
 import { clusterMountsOf } from './volume-set.js'
 
 export type Decision =
@@ -122,7 +123,7 @@ export class Planner {
     this.nodes.setTask(task)
     this.#facts.volumes.setTask(task)
     const isPending = task.status.state === TaskState.Pending
-    const hasData = hasDataMounts(task)
+    const hasData = hasLocalMounts(task)
     if (hasData) this.#dataTasks.set(task)
     // The plan of the current turn would still count the predecessor.
     if (awaitsScheduling(task) && task.nodeId === undefined && this.#replacements.note(task))
@@ -183,7 +184,8 @@ export class Planner {
    * queue instead, for example because it has volumes or because identical tasks are already waiting.
    */
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
-    if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0 || hasDataMounts(task)) return undefined
+    if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0 || hasLocalMounts(task))
+      return undefined
     // Some waiting tasks can only run on the node that holds their local data. If any is due for a retry, do not let
     // this task take the freed resources or host ports first.
     if (this.#dataTasks.hasDue(this.nodes.improvements) && takesRoom(task)) return undefined
@@ -328,8 +330,17 @@ export class Planner {
   #decideByData(task: Task, nowMs: number): Decision | undefined {
     const requirements = requirementsOf(task, this.#facts)
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
-    const placed = (key: string) => this.#dataTasks.placed(key)
-    const choice = chooseByData(task, { view: this.#facts.view, nodes: this.nodes, requirements, placed })
+    const { view } = this.#facts
+    const choice = chooseByData(task, {
+      view,
+      placed: (key) => this.#dataTasks.placed(key),
+      objections: (nodeId) => {
+        const state = this.nodes.get(nodeId)
+        if (state === undefined) return [`node ${nodeId} not found`]
+        return verdictOf(state, requirements, (id) => taskNameIn(view, id)).reasons.map(({ text }) => text)
+      },
+      fitsWithout: (nodeId, others) => fitsWithout(view, task, nodeId, others),
+    })
     if (choice.kind === 'wait')
       return choice.reason === undefined
         ? undefined
@@ -339,10 +350,14 @@ export class Planner {
         choice.isTaken === true ? this.#placeInstead(task, requirements, choice.nodeId) : undefined
       return instead ?? this.#confirm({ task, triedAt: undefined, reason: undefined }, choice.nodeId)
     }
-    const forGroup = { ...requirements, constraints: [...requirements.constraints, ...choice.constraints] }
+    const { lastNodeId } = choice
+    const near =
+      lastNodeId === undefined ? requirements : { ...requirements, preferredNodes: new Set([lastNodeId]) }
+    const forGroup = { ...near, constraints: [...requirements.constraints, ...choice.constraints] }
     const preferences = [
       ...(choice.avoided.size > 0 ? [{ ...forGroup, avoidedNodes: choice.avoided }] : []),
       ...(choice.constraints.length > 0 ? [forGroup] : []),
+      ...(near === requirements ? [] : [near]),
     ]
     for (const preferred of preferences) {
       const [placement] = this.#newPlan(task, preferred, nowMs).place([task])

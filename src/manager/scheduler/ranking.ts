@@ -13,8 +13,8 @@ import { ordersByShare, type Requirements } from './requirements.js'
  * @param others returns the nodes that have many recent failures or already run a task of the service.
  */
 export function rankingOf(leaf: Leaf, view: RankingView, others: () => readonly NodeInfo[]): Ranking {
-  const { strategy, preparedNodes } = view.requirements
-  if (hasPreferences(view.requirements) || (preparedNodes !== undefined && strategy !== 'random')) {
+  const { strategy, preferredNodes } = view.requirements
+  if (hasPreferences(view.requirements) || (preferredNodes !== undefined && strategy !== 'random')) {
     return new LeafRanking(view, noNodes, () => [...leaf.nodes()])
   }
   if (strategy === 'random') return new RandomRanking(leaf, view)
@@ -27,8 +27,8 @@ interface Ranked {
   /** Number of preferred affinities met, minus preferred anti-affinities violated. */
   readonly preferences: number
   readonly activeOfService: number
-  /** 0 for a node that was given the task's image ahead of an update, and 1 for others. */
-  readonly unprepared: number
+  /** 0 for one of `Requirements.preferredNodes`, and 1 for others. */
+  readonly unpreferred: number
   /** The node's task count or the fraction of its resources that is reserved, depending on the strategy. */
   readonly fullness: number
 }
@@ -93,7 +93,7 @@ class LeafRanking implements Ranking {
       failures: failures.get(state) ?? 0,
       preferences: hasPreferences(requirements) ? preferencesMet(state, requirements) : 0,
       activeOfService: this.#view.activeOf(state),
-      unprepared: Number(requirements.preparedNodes?.has(state.node.id) !== true),
+      unpreferred: Number(requirements.preferredNodes?.has(state.node.id) !== true),
       fullness: ordersByShare(requirements.strategy)
         ? state.reservedShare
         : state.active - (replaced.get(state) ?? 0),
@@ -142,7 +142,7 @@ function emptierFirst(a: Ranked, b: Ranked): boolean {
   const difference =
     byFailures(a, b) ||
     a.activeOfService - b.activeOfService ||
-    a.unprepared - b.unprepared ||
+    a.unpreferred - b.unpreferred ||
     a.fullness - b.fullness ||
     a.state.order - b.state.order
   return difference < 0
@@ -151,7 +151,7 @@ function emptierFirst(a: Ranked, b: Ranked): boolean {
 function fullerFirst(a: Ranked, b: Ranked): boolean {
   const difference =
     byFailures(a, b) ||
-    a.unprepared - b.unprepared ||
+    a.unpreferred - b.unpreferred ||
     b.fullness - a.fullness ||
     a.state.order - b.state.order
   return difference < 0

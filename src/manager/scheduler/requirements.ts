@@ -2,7 +2,7 @@ import { memoize } from '../../env/memoize.js'
 import { featuresOfLabels, type Feature } from '../../model/cluster-version.js'
 import { nodeMatches, tryParseConstraints, type Constraint } from '../../model/constraint.js'
 import { localDigestOfTask } from '../../model/local-images.js'
-import { hasDataMounts } from '../../model/local-volumes.js'
+import { hasLocalMounts } from '../../model/local-volumes.js'
 import { acceptsTasks } from '../../model/node-absence.js'
 import type { Node, Task } from '../../model/objects.js'
 import type { AffinityTerm } from '../../model/labels/affinity.js'
@@ -14,7 +14,7 @@ import { allowsSimulatedNodes } from '../../model/simulated-nodes.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { cutOffNodeIds } from '../policy/broken-networks.js'
 import type { ClusterFacts } from './cluster-facts.js'
-import { homesOf, requiredCopies } from './data-homes.js'
+import { homesOf, requiredCopies } from '../data/homes.js'
 import { clusterMountsOf, type ClusterMount, type VolumeSet } from './volume-set.js'
 
 /** A driver that a node must have. `type` matches `PluginDescription.Type`. */
@@ -80,8 +80,8 @@ export interface Requirements {
   readonly preferredAntiAffinity: readonly AffinityTarget[]
   /** The IDs of nodes that have the wrong data for the task. */
   readonly avoidedNodes?: ReadonlySet<string>
-  /** The IDs of the nodes that were given the task's image ahead of an update. They win among equally spread nodes. */
-  readonly preparedNodes: ReadonlySet<string> | undefined
+  /** The IDs of the nodes that have the task's image or its scratch files. They win among equally spread nodes. */
+  readonly preferredNodes: ReadonlySet<string> | undefined
   /** The task's cluster (CSI) volume mounts. The matching volumes are looked up in `volumes`. */
   readonly mounts: readonly ClusterMount[]
   readonly volumes: VolumeSet
@@ -123,7 +123,7 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
     cutOffNodes: cutOffNodesOf(task, constraints, facts),
     spreadOver: spreadDescriptors(Placement?.Preferences),
     ...affinityOf(task, facts),
-    preparedNodes: preparedNodesOf(task, facts),
+    preferredNodes: preparedNodesOf(task, facts),
     mounts: clusterMountsOf(task),
     volumes: facts.volumes,
   }
@@ -145,7 +145,7 @@ function fullHomesOf(
   const nodes = view.nodes.unsorted()
   const full = shortOfRoom(nodes)
   if (full.length === 0) return []
-  const homes = hasDataMounts(task) ? homesOf(view, task).flatMap(requiredCopies) : []
+  const homes = hasLocalMounts(task) ? homesOf(view, task).flatMap(requiredCopies) : []
   const hasAlternative = nodes.some(
     (node) => node.diskPressure === undefined && acceptsTasks(node) && nodeMatches(constraints, node),
   )
@@ -171,7 +171,7 @@ function cutOffNodesOf(
   const hasAlternative = nodes.some(
     (node) => !cutOff.includes(node.id) && acceptsTasks(node) && nodeMatches(constraints, node),
   )
-  const homes = hasDataMounts(task) ? homesOf(facts.view, task).flatMap(requiredCopies) : []
+  const homes = hasLocalMounts(task) ? homesOf(facts.view, task).flatMap(requiredCopies) : []
   return hasAlternative ? cutOff.filter((id) => !homes.some(({ nodeId }) => nodeId === id)) : []
 }
 

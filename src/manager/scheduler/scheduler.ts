@@ -2,19 +2,19 @@ import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
 import { isExclusive, pluginOn, reclaimed } from '../../model/cluster-volumes.js'
-import { hasDataMounts } from '../../model/local-volumes.js'
+import { hasLocalMounts } from '../../model/local-volumes.js'
 import { acceptsTasks } from '../../model/node-absence.js'
 import type { Node, Task, TaskVolume, Volume } from '../../model/objects.js'
 import { awaitsScheduling, hasFailed, isActiveTask, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import { publishStatusOn, setPublishStatus } from '../policy/cluster-volumes.js'
-import { holdOn } from '../policy/local-volumes.js'
+import { holdOn } from '../data/copies.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../loop/loop.js'
 import type { Change, Store, Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
 import { ClusterFacts } from './cluster-facts.js'
-import { expectedDataOn } from './local-data/choose.js'
+import { expectedDataOn } from '../data/choose.js'
 import { Planner, type Assignment, type Decision } from './planner.js'
 
 /**
@@ -247,8 +247,8 @@ function release(tx: Tx, provisional: Task, volumes: readonly TaskVolume[]): voi
 }
 
 function expectations(tx: Tx, task: Task, nodeId: string): Pick<Task, 'expectedData'> {
-  const expectedData = hasDataMounts(task) ? expectedDataOn(tx, task, nodeId) : undefined
-  return expectedData === undefined ? {} : { expectedData }
+  const expectedData = hasLocalMounts(task) ? expectedDataOn(tx, task, nodeId) : []
+  return expectedData.length === 0 ? {} : { expectedData }
 }
 
 /** Returns the fields other than `nodeId` that an assignment sets on a task. */

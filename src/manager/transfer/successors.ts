@@ -4,13 +4,14 @@ import { newId } from '../../env/id.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import { errorText, hasCode, wrongState } from '../../model/errors.js'
-import { isWithin, userOf } from '../../model/local-volumes.js'
+import { isWithin, localMountsIn, userOf } from '../../model/local-volumes.js'
 import type { Service, Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Store, View } from '../../store/store.js'
 import { rehearseCall } from '../../wire/calls/rehearse-call.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
-import type { ObstaclesOn } from '../policy/volume-moves.js'
+import { holdsData } from '../data/mounts.js'
+import type { ObstaclesOn } from '../data/moves.js'
 
 /**
  * The rule of `policy/successors.ts` for the stops of moves, restores and backups. Their successors cannot exist before
@@ -86,24 +87,31 @@ function knownObstacles(view: View, task: Task, nodeId: string): readonly string
 function standIn(
   view: View,
   { id: serviceId, spec: { Name = '', Labels = {}, TaskTemplate = {} }, registryAuth }: Service,
-  { slot, status, expectedData }: Task,
+  { slot, status }: Task,
   restoredPaths: readonly string[],
 ): Omit<AssignedTask, 'id'> {
   const { Secrets: _secrets, Configs: _configs, Mounts = [], ...container } = TaskTemplate.ContainerSpec ?? {}
   const present = Mounts.filter(({ Source = '' }) => !restoredPaths.some((path) => isWithin(Source, path)))
+  const spec = {
+    Name,
+    Labels,
+    TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...container, Mounts: present } },
+  }
   const logDriver = TaskTemplate.LogDriver ?? clusterOf(view)?.spec.TaskDefaults?.LogDriver
   return {
     version: 0,
     serviceId,
     slot,
-    spec: { ...TaskTemplate, ContainerSpec: { ...container, Mounts: present } },
+    spec: spec.TaskTemplate,
     serviceAnnotations: { name: Name, labels: Labels },
     desiredState: TaskState.Ready,
     status: { state: TaskState.Preparing, timestampMs: status.timestampMs, message: 'preparing' },
     networks: [],
     ...(logDriver && { logDriver }),
     ...(registryAuth !== undefined && { registryAuth }),
-    // The node then looks for other writers. The move or backup checks the data's content itself.
-    ...(expectedData && { expectedData: [] }),
+    // The node looks for other writers of these mounts.
+    expectedData: localMountsIn(spec).flatMap((mount) =>
+      holdsData(view, spec, mount) ? { index: mount.index } : [],
+    ),
   }
 }

@@ -1,10 +1,10 @@
 import { joinedNetworks } from '../../model/joined-networks.js'
 import { isDockerSocket } from '../../model/docker-socket.js'
-import { declaredDataMounts } from '../../model/local-volumes.js'
-import type { Stickiness } from '../../model/placement.js'
-import { stickinessOfSpec } from '../../manager/policy/stickiness.js'
+import { localMountsIn, type LocalMount } from '../../model/local-volumes.js'
+import { dataMountsIn, isData, isDeclaredScratch } from '../../model/mount-kinds.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
+import { declaredSpec } from './declared-data.js'
 import { anonymousVolumesIn, runningTasksIn } from './homes.js'
 import { hasIpv6, isEncrypted } from './networks.js'
 
@@ -13,8 +13,9 @@ interface ServiceFacts extends Pick<ApiService, 'Spec'> {
   readonly networks: readonly ApiNetwork[]
   readonly usesMesh: boolean
   readonly hasAnonymousVolumes: boolean
-  /** The value of `skep.sticky` that will apply. `off` for a service that Skep does not keep with local data. */
-  readonly stickiness: Stickiness
+  /** The local mounts that will be data, and those that will be scratch although no label says so. */
+  readonly data: readonly LocalMount[]
+  readonly scratch: readonly LocalMount[]
   /** True if some active node has no task for this service, not even a finished one. */
   readonly skipsNodes: boolean
 }
@@ -47,12 +48,16 @@ const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts)
       (Spec.TaskTemplate?.ContainerSpec?.CapabilityAdd ?? []).some((name) => /NET_ADMIN|ALL/.test(name)),
   ],
   [
-    'If the node with its data is down or drained, a task waits for it (skep.sticky=require). To let it start elsewhere without its data, set skep.sticky=prefer or off on the service, or on the swarm with "skep label"',
-    ({ stickiness }) => stickiness === 'require',
+    'If the node with its data is down or drained, a task waits for it. If the files do not matter, add the label skep.scratch=all',
+    ({ data }) => data.some(({ type }) => type === 'volume'),
   ],
   [
-    'New tasks start on the node that has their data, if it can run them (skep.sticky=prefer)',
-    ({ stickiness }) => stickiness === 'prefer',
+    'A bind mount has files, so the label skep.data declares it as data, and a task waits for its node. If the files do not matter, name its path in the label skep.scratch',
+    ({ data }) => data.some(({ type }) => type === 'bind'),
+  ],
+  [
+    'A mount is scratch, so a task only prefers its last node. If it will hold data, name its path in the label skep.data',
+    ({ scratch }) => scratch.length > 0,
   ],
   [
     'Anonymous volumes are kept now. The next update starts with empty ones, as in Docker',
@@ -86,10 +91,13 @@ export function differencesOf(objects: SwarmObjects, inventories: Inventories): 
     const { ID, Spec } = service
     const targets = joinedNetworks(Spec).map(({ Target }) => Target)
     const isOn = (nodeId: string) => (task: ApiTask) => task.ServiceID === ID && task.NodeID === nodeId
-    const hasData = declaredDataMounts(Spec.TaskTemplate).length > 0
+    const declared = declaredSpec(service, inventories)
     return {
       Spec,
-      stickiness: hasData ? stickinessOfSpec(Spec, objects.swarm.Spec.Labels) : 'off',
+      data: dataMountsIn(declared),
+      scratch: localMountsIn(declared).filter(
+        (mount) => !isData(declared, mount) && !isDeclaredScratch(declared, mount.target),
+      ),
       networks: objects.networks.filter(({ Id, Driver }) => Driver === 'overlay' && targets.includes(Id)),
       usesMesh: (Spec.EndpointSpec?.Ports ?? []).some(({ PublishMode }) => PublishMode !== 'host'),
       hasAnonymousVolumes: tasksOf(service).some((task) => volumesOf(task).length > 0),

@@ -1,5 +1,5 @@
 import { groupBy } from '../../env/group-by.js'
-import { declaredDataMounts, withNamedVolumes } from '../../model/local-volumes.js'
+import { localMountsIn, withNamedVolumes } from '../../model/local-volumes.js'
 import type { FormerContainer } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Inventories, MigrationPlan, ServiceHome } from '../protocol.js'
@@ -54,9 +54,8 @@ export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => r
   const runningOf = runningTasksIn(objects)
   const byService = groupBy(byAge(objects.tasks), ({ ServiceID }) => ServiceID)
   return (service) => {
-    const { Mode, TaskTemplate } = service.Spec
-    if (Mode?.Replicated === undefined || declaredDataMounts(TaskTemplate).length === 0)
-      return runningOf(service)
+    const { Mode } = service.Spec
+    if (Mode?.Replicated === undefined || localMountsIn(service.Spec).length === 0) return runningOf(service)
     return [...groupBy(byService.get(service.ID) ?? [], ({ Slot }) => Slot).values()]
       .filter((slot) => slot.some(isDesired))
       .flatMap((slot) => slot.find(isRunning) ?? slot.findLast(hadContainer) ?? [])
@@ -77,12 +76,11 @@ export function findHomes(
   return objects.services.flatMap((service) => {
     const { Name: name = '', Mode, TaskTemplate } = service.Spec
     const tasks = tasksOf(service)
-    const isIdle = Mode?.Replicated?.Replicas === 0 && declaredDataMounts(TaskTemplate).length > 0
+    const isIdle = Mode?.Replicated?.Replicas === 0 && localMountsIn(service.Spec).length > 0
     if ((tasks.length === 0 && !isIdle) || service.JobStatus !== undefined) return []
     const volumes =
       tasks.length === 1 && Mode?.Replicated !== undefined ? tasks.filter(isRunning).flatMap(volumesOf) : []
-    const hasData =
-      Mode?.Replicated !== undefined && declaredDataMounts(TaskTemplate).length + volumes.length > 0
+    const hasData = Mode?.Replicated !== undefined && localMountsIn(service.Spec).length + volumes.length > 0
     const nodeIds = hasData ? tasks.map(({ NodeID = '' }) => NodeID) : []
     const isBySlot = TaskTemplate?.ContainerSpec?.Mounts?.some(({ Source = '' }) =>
       Source.includes('.Task.Slot'),

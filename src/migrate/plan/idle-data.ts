@@ -1,8 +1,9 @@
 // Docker deletes the tasks of a service that is scaled to zero, so only the hosts' disks show where its data is.
-import { declaredDataMounts, isTemplate, volumeKey, type VolumeName } from '../../model/local-volumes.js'
-import { stickinessOfSpec } from '../../manager/policy/stickiness.js'
+import { localMountsIn, isTemplate, volumeKey, type VolumeName } from '../../model/local-volumes.js'
+import { dataMountsIn } from '../../model/mount-kinds.js'
 import type { Inventories } from '../protocol.js'
 import { hostnameOf, type SwarmObjects } from '../swarm-objects.js'
+import { declaredSpec } from './declared-data.js'
 
 /** A volume or path of a replicated service of which no task has had a container. */
 export interface IdleData {
@@ -13,23 +14,25 @@ export interface IdleData {
 }
 
 /** Leaves out templates, and a named volume that a task of another service has used. */
-export function idleData(objects: SwarmObjects, inventories: Inventories = new Map()): readonly IdleData[] {
+export function idleData(objects: SwarmObjects, inventories: Inventories): readonly IdleData[] {
   const started = objects.tasks.filter(({ Status }) => Status.ContainerStatus?.ContainerID)
   const startedIds = new Set(started.map(({ ServiceID }) => ServiceID))
-  const usedKeys = new Set(started.flatMap(({ Spec }) => declaredDataMounts(Spec)).map(volumeKey))
+  const usedKeys = new Set(
+    started.flatMap(({ Spec }) => localMountsIn({ TaskTemplate: Spec })).map(volumeKey),
+  )
   const holdersOf = ({ type, source }: VolumeName) =>
     [...inventories]
       .filter(([, { paths, volumes }]) => (type === 'bind' ? paths : volumes).includes(source))
       .map(([nodeId]) => nodeId)
   return objects.services
     .filter(({ ID, Spec }) => Spec.Mode?.Replicated !== undefined && !startedIds.has(ID))
-    .filter(({ Spec }) => stickinessOfSpec(Spec, objects.swarm.Spec.Labels) !== 'off')
-    .flatMap(({ Spec: { Name: service = '', TaskTemplate } }) =>
-      declaredDataMounts(TaskTemplate)
+    .map((service) => declaredSpec(service, inventories))
+    .flatMap((spec) =>
+      dataMountsIn(spec)
         .filter(
           (volume) => !isTemplate(volume) && (volume.type === 'bind' || !usedKeys.has(volumeKey(volume))),
         )
-        .map((volume) => ({ service, volume, nodeIds: holdersOf(volume) })),
+        .map((volume) => ({ service: spec.Name ?? '', volume, nodeIds: holdersOf(volume) })),
     )
 }
 

@@ -8,6 +8,7 @@ import type { NewObject } from '../../store/action.js'
 import type { HiddenData } from '../docker-state/raft-data.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiNode, SwarmObjects } from '../swarm-objects.js'
+import { declaredSpec } from './declared-data.js'
 import { importNetworks } from './networks.js'
 import { importService, importTasks, metaOf, revisionsFrom } from './services.js'
 
@@ -36,7 +37,9 @@ export type ImportedObjects = {
 
 /** Converts Docker's swarm to the objects of Skep's store. Call it only if `obstaclesOf` has found no obstacles. */
 export function importObjects({ objects, hidden, inventories }: DockerSwarm, nowMs: number): ImportedObjects {
-  const services = objects.services.map((service) => importService(service, hidden))
+  const services = objects.services.map((service) =>
+    importService({ ...service, Spec: declaredSpec(service, inventories) }, hidden),
+  )
   return {
     clusters: [importCluster(objects, hidden, nowMs)],
     nodes: objects.nodes.map((node) => importNode(node, inventories)),

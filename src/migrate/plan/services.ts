@@ -3,7 +3,7 @@ import { groupBy } from '../../env/group-by.js'
 import { scheduleJob } from '../../manager/control/services/cron.js'
 import { normaliseServiceSpec } from '../../manager/control/services/normalise.js'
 import { joinedNetworks } from '../../model/joined-networks.js'
-import { hasDataMounts } from '../../model/local-volumes.js'
+import { hasLocalMounts } from '../../model/local-volumes.js'
 import type { Revision, Service, Task, TaskStatus, UpdateState } from '../../model/objects.js'
 import { parseTaskState, TaskState } from '../../model/task-state.js'
 import { parseTime } from '../../model/time.js'
@@ -107,7 +107,7 @@ export function importTasks(
       if (task.desiredState > TaskState.Complete) return withState(task, TaskState.Shutdown, 'shutdown')
       if (state < TaskState.Assigned) return task
       // Docker has chosen this node without regard to the slot's data, and the task has not written anything there yet.
-      if (state < TaskState.Starting && service.spec.Mode?.Replicated !== undefined && hasDataMounts(task)) {
+      if (state < TaskState.Starting && service.spec.Mode?.Replicated !== undefined && hasLocalMounts(task)) {
         const { nodeId: _chosen, assignedGenericResources: _reserved, ...unplaced } = task
         return withState({ ...unplaced, networks: [] }, TaskState.New, 'created')
       }

@@ -1,3 +1,4 @@
+import { posix } from 'node:path'
 import { parseDurationMs } from '../duration.js'
 import { tryParseJson } from '../json.js'
 
@@ -49,5 +50,15 @@ export const stringList: LabelParser<readonly string[]> = {
   parse(text) {
     const list = tryParseJson(text)
     return Array.isArray(list) && list.every((item) => typeof item === 'string') ? list : undefined
+  },
+}
+
+/** Parses paths in a container, and normalises them. The word `all` stays as it is. */
+export const mountPaths: LabelParser<readonly string[]> = {
+  expected: 'all, or absolute paths, comma-separated',
+  parse(text) {
+    const names = text.split(',').map((name) => name.trim())
+    if (!names.every((name) => name === 'all' || name.startsWith('/'))) return undefined
+    return names.map((name) => (name === 'all' ? name : posix.resolve(name)))
   },
 }

@@ -1,6 +1,6 @@
 import { oneOf, type LabelParser } from './parsers.js'
 
-const names = ['socket', 'proxy', 'host-network', 'memory-volume', 'files', 'missing-path'] as const
+const names = ['socket', 'proxy', 'host-network', 'memory-volume', 'missing-path'] as const
 const cause = oneOf(...names)
 
 /** A reason why `skep deploy` constrains a service. */

@@ -4,7 +4,7 @@ import * as option from './container-options.js'
 import { percentOrOff, sizeOrOff } from './disk.js'
 import { httpsUrl, routes, tls } from './http.js'
 import { webUrl } from './notify.js'
-import { anyText, duration, matching, oneOf, stringList, type LabelParser } from './parsers.js'
+import { anyText, duration, matching, mountPaths, oneOf, stringList, type LabelParser } from './parsers.js'
 import { pinCauses } from './pins.js'
 import { publishAddrs } from './publish-addr.js'
 import * as simulated from './simulation.js'
@@ -135,15 +135,20 @@ export const labelTable = {
     value: oneOf('auto', 'off'),
     doc: '[Whether tasks move to nodes that come back](placement.md#rebalancing). Without it, they stay',
   },
-  'skep.sticky': {
-    ...withSwarmDefault,
-    value: oneOf('prefer', 'require', 'off'),
-    doc: '[Whether tasks wait for the node with their data](volumes.md). Without it, those with named volumes do',
+  'skep.data': {
+    ...ofService,
+    value: mountPaths,
+    doc: '[The mounts for which a task waits](volumes.md), by their paths in the container',
+  },
+  'skep.scratch': {
+    ...ofService,
+    value: mountPaths,
+    doc: '[The mounts that a task can do without](volumes.md), by their paths in the container',
   },
   'skep.volume-copies': {
     ...ofService,
     value: oneOf('one', 'per-node'),
-    doc: '[Whether all tasks with a local volume run on one node](volumes.md)',
+    doc: '[Whether all tasks with the same data run on one node](volumes.md)',
   },
 
   'skep.container-name': {

@@ -22,6 +22,7 @@ import {
   tunnelCall,
   writeCall,
 } from '../../wire/calls/manager-calls.js'
+import { volumeRemovedCall } from '../../wire/calls/volume-calls.js'
 import { decodeLogStarts, encodeLogFrame } from '../../wire/index.js'
 import {
   CallClient,
@@ -101,6 +102,10 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly 
     onLeader(requestImageCall, ({ key }, { imageSupply }, caller) =>
       repeatable(() => imageSupply.request(nodeOf(caller).nodeId, key)),
     ),
+    onLeader(volumeRemovedCall, async (removal, manager, caller) => {
+      await repeatable(() => manager.noteRemoval(nodeOf(caller).nodeId, removal))
+      return null
+    }),
     ...attachmentHandlers(onLeader),
   ]
 }

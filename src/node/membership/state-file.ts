@@ -75,6 +75,11 @@ export class SwarmDirectory {
     return join(this.path, 'images')
   }
 
+  /** The removals of volumes that the leader has not heard of yet. */
+  get removedVolumes(): string {
+    return join(this.path, 'removed-volumes.json')
+  }
+
   get workerDatabase(): string {
     return join(this.path, 'worker', 'tasks.db')
   }

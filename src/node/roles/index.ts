@@ -4,8 +4,10 @@ import type { IoEnv } from '../../env/io.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/node-absence.js'
 import { dataKeyCall } from '../../wire/calls/data-key-call.js'
+import { volumeRemovedCall } from '../../wire/calls/volume-calls.js'
 import { handle } from '../../wire/rpc/index.js'
 import { TaskDatabase } from '../../worker/agent/task-database.js'
+import { VolumeRemovals } from '../../worker/data/removals.js'
 import type { NodeBackups } from '../../worker/transfer/index.js'
 import { attachmentClient } from '../attachments/calls.js'
 import { ContainerAttachments } from '../attachments/container-attachments.js'
@@ -25,6 +27,7 @@ export interface Roles {
   readonly worker: WorkerRole
   readonly manager: ManagerRole
   readonly attachments: ContainerAttachments
+  readonly removals: VolumeRemovals
 }
 
 interface StartOptions {
@@ -73,6 +76,9 @@ export async function startRoles(
     managers: attachmentClient(membership.managers),
   })
   void membership.registered.then(() => attachments.sweep())
+  const removals = new VolumeRemovals(env, directory.removedVolumes, (removal) =>
+    membership.managers.call(volumeRemovedCall, removal),
+  )
   directory.create()
   await membership.save(state)
   try {
@@ -85,7 +91,8 @@ export async function startRoles(
     throw taskDatabaseFailure(directory.workerDatabase, error)
   }
   membership.renewer.start()
-  return { membership, worker, manager, attachments }
+  removals.start()
+  return { membership, worker, manager, attachments, removals }
 }
 
 /** @throws {SwarmError} Unavailable if the disk is full. The agent then waits for room, and the manager still starts. */
@@ -98,9 +105,10 @@ function openTaskDatabase(env: IoEnv, { path, workerDatabase }: SwarmDirectory):
 
 /** Stops all roles. Containers keep running. */
 export async function stopRoles(
-  { membership, worker, manager, attachments }: Roles,
+  { membership, worker, manager, attachments, removals }: Roles,
   scope?: StopScope,
 ): Promise<void> {
+  removals.stop()
   attachments.stop()
   worker.images.stop()
   await membership.stop()
@@ -110,7 +118,14 @@ export async function stopRoles(
 }
 
 /** Stops all roles, leaves Raft, and removes the containers of the swarm's tasks. */
-export async function leaveRoles({ membership, worker, manager, attachments }: Roles): Promise<void> {
+export async function leaveRoles({
+  membership,
+  worker,
+  manager,
+  attachments,
+  removals,
+}: Roles): Promise<void> {
+  removals.stop()
   worker.images.stop()
   await attachments.leave()
   await membership.stop()

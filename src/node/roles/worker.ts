@@ -8,7 +8,8 @@ import { fetchBlobCall, requestImageCall } from '../../wire/calls/image-calls.js
 import type { TunnelMessage } from '../../wire/index.js'
 import { CallServer, handle, type Handler } from '../../wire/rpc/index.js'
 import { Agent, EngineProxy, type AgentOptions } from '../../worker/agent/index.js'
-import { DataInspector, NodeImages, NodeVolumes, type NodeBackups } from '../../worker/transfer/index.js'
+import { DataInspector } from '../../worker/data/inspector.js'
+import { NodeImages, NodeVolumes, type NodeBackups } from '../../worker/transfer/index.js'
 import { defaultClusterPort, parseHostPort } from '../cluster-port/addresses.js'
 import type { Host } from '../host/host.js'
 import type { Membership } from '../membership/membership.js'
@@ -116,7 +117,7 @@ export class WorkerRole {
       ...managerHandlers,
       ...volumes.handlers,
       ...(backups?.handlers(volumes) ?? []),
-      this.#inspector.handler,
+      ...this.#inspector.handlers,
       ...this.images.handlers,
       this.agent.usage.handler,
       this.agent.probeHandler,

@@ -59,6 +59,9 @@ const stack: BodyBound = {
     dependencies: 1000,
     ...each(name, 'dependencies.*.serviceName dependencies.*.dependsOn'),
     'dependencies.*.condition': word,
+    homes: 1000,
+    ...each(name, 'homes.*.serviceName homes.*.nodeId'),
+    'homes.*.target': 4096,
   },
 }
 

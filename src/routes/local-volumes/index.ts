@@ -7,7 +7,7 @@ import { parseVolumeName, userOf, volumeKey, type VolumeName } from '../../model
 import { hostnameOf, type Node, type Stamp } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { volumeNamePattern } from '../../model/volume-move.js'
-import { copiesOf } from '../../manager/policy/local-volumes.js'
+import { copiesOf } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { RequestAccess } from '../access/request-access.js'

@@ -1,6 +1,7 @@
 import { errorText } from '../../model/errors.js'
 import { secondOf } from '../../model/data-check.js'
 import {
+  isChosen,
   isCurrent,
   isTemplate,
   parseVolumeName,
@@ -9,9 +10,9 @@ import {
   type VolumeName,
 } from '../../model/local-volumes.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
-import { copyOn, isUnknown, tasksUsing } from '../../manager/policy/local-volumes.js'
+import { copyOn, isUnknown, tasksUsing } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'
-import { activeMoveOf } from '../../manager/policy/volume-moves.js'
+import { activeMoveOf } from '../../manager/data/moves.js'
 import { volumeCalls, type NodeVolume } from '../../wire/calls/volume-calls.js'
 import type { RequestAccess } from '../access/request-access.js'
 import { inTurns } from '../../env/in-turns.js'
@@ -46,8 +47,7 @@ export async function listVolumes(access: RequestAccess, view: View): Promise<No
     const { source: name, nodeId, hostname } = copy
     const report = reportByNode.get(nodeId)
     if (report?.volumes.some((volume) => volume.name === name) === true) return []
-    const isNoise =
-      copy.isFound === true || (!isCurrent(copy) && copy.leftBy.length === 0 && copy.hold === undefined)
+    const isNoise = copy.isFound === true || (!isCurrent(copy) && copy.hold === undefined)
     if (isNoise && (copy.type === 'volume' || report === undefined)) return []
     const use = useOf(view, copy, nodeId)
     const status = [use.status, absenceOf(copy, report)].filter((text) => text !== '').join('; ')
@@ -92,24 +92,27 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   const removedUsers = users.filter(
     (user) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0,
   )
-  const leftBy = copy?.leftBy ?? []
   const move = activeMoveOf(view, volume.source)
-  const recorded = copy !== undefined && isCurrent(copy) && copy.isFound !== true
+  const recorded = copy !== undefined && isChosen(copy)
   let status = ''
   if (move?.restore !== undefined) status = `being restored on ${move.to.hostname}`
   else if (move?.from.nodeId === nodeId) status = `moving to ${move.to.hostname}`
   else if (move?.to.nodeId === nodeId) status = `arriving from ${move.from.hostname}`
-  else if (leftBy.length > 0) status = `left behind by ${leftBy.join(', ')}`
   else if (copy?.oldSinceMs !== undefined) status = `old copy from ${secondOf(copy.oldSinceMs)}`
   else if (!recorded && users.length === 0 && !isUnknown(view, volume)) status = 'other copy'
   else if (removedUsers.length > 0 && removedUsers.length === users.length)
     status = `kept for the removed ${removedUsers.join(', ')}`
-  return { users, removedUsers, leftBy, recorded, status }
+  return { users, removedUsers, recorded, status }
 }
 
 /** Explains why a volume recorded in the store is missing from its node's report. Returns '' if that is expected. */
 function absenceOf(copy: LocalVolume, report: NodeReport | undefined): string {
   if (report === undefined) return 'node removed'
   if (report.warning !== undefined) return 'node unreachable'
-  return copy.type === 'bind' || isTemplate(copy) || copy.hold !== undefined ? '' : 'missing'
+  return copy.type === 'bind' ||
+    isTemplate(copy) ||
+    copy.hold !== undefined ||
+    (copy.users.length === 0 && !copy.stamp)
+    ? ''
+    : 'missing'
 }

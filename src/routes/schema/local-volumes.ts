@@ -20,7 +20,6 @@ const NodeVolumeSchema = responseStruct(
     users: names('Slots whose data this is, such as `db.1`, and other services that mount it now.'),
     removedUsers: names('Those of `users` whose service no longer exists.'),
     containers: names('Standalone containers that mount it, running or not.'),
-    leftBy: names('Slots that started on another node, without this data.'),
     recorded: flag('The scheduler knows this copy, and sends tasks to it.'),
     status: example('moving to node-2', text('Anything unusual about this copy. Otherwise empty.')),
   },
@@ -113,7 +112,7 @@ export const localVolumeOperations = {
     query: {
       name: text('Name of the volume, or the path of a bind mount.'),
       node: text(
-        'ID or name of the node. Default: the nodes that take no tasks, or else those with data that was left behind, or else all.',
+        'ID or name of the node. Default: the nodes that take no tasks, or else those with data that a service no longer mounts, or else all.',
       ),
     },
     required: ['name'],

@@ -39,6 +39,7 @@ const NodePathsSchema = responseStruct(
     nodeId: text('ID of the node.'),
     hostname: text('Host name of the node.'),
     paths: optional(list(text('A path.'), 'The paths that the node has. Absent if it did not answer.')),
+    shared: optional(list(text('A path.'), 'Those of `paths` that are not on a local disk.')),
     withData: optional(list(text('A path.'), 'Those of them that are on a local disk, and are not empty.')),
   },
   'The paths that a node has.',

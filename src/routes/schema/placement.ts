@@ -5,19 +5,6 @@ import { responseStruct, oneOf, optional } from './response.js'
 import { nodeId, serviceId, taskId, taskStates } from './objects.js'
 import { flagArgument, idParams, operation } from './operation.js'
 
-const LeftDataSchema = responseStruct(
-  'LeftData',
-  {
-    type: oneOf(['volume', 'bind'], 'The type of the mount.'),
-    source: text('Name of the volume, or path on the host.'),
-    nodeId: text('ID of the node that has the data.'),
-    hostname: text('Hostname of that node.'),
-    replica: text('Service and slot, such as `db.1`.'),
-    text: text('The same in a sentence.'),
-  },
-  'Local data that stayed on a node when its replica started on another one.',
-)
-
 const use = {
   total: int64('Amount that the node has.'),
   reserved: int64('Amount that tasks on the node have reserved.'),
@@ -84,7 +71,6 @@ export const TaskExplanationSchema = responseStruct(
       text('For example `volume db_data is on node-2`.'),
       'Where the data is that the task follows.',
     ),
-    dataLeftBehind: list(LeftDataSchema, 'Data that its replica left on other nodes.'),
     nodes: list(
       NodeVerdictSchema,
       'All nodes, sorted by host name. For tasks of global services, only their own node.',

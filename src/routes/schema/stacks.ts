@@ -29,6 +29,16 @@ const DependencySchema = struct(
   },
 )
 
+const DataHomeSchema = struct(
+  'DataHome',
+  {
+    serviceName: text('Name of a service of the stack.'),
+    target: example('/data', text("Path of the service's data mount in the container.")),
+    nodeId: text('ID of the node.'),
+  },
+  { description: 'The node that has, or will get, the files of a mount.' },
+)
+
 const StackSpecSchema = struct(
   'StackSpec',
   {
@@ -46,6 +56,7 @@ const StackSpecSchema = struct(
       'Services. They refer to networks, configs and secrets by the names in this object, without IDs.',
     ),
     dependencies: list(DependencySchema, 'The order in which services start.'),
+    homes: list(DataHomeSchema, 'The nodes for new data. Data that a task has used stays where it is.'),
   },
   {
     description:
@@ -122,8 +133,9 @@ const StoredDataSchema = responseStruct(
         { nodeId: text('ID of the node.'), hostname: text('Host name of the node.') },
         'A node that has data of a service.',
       ),
-      'Empty if the swarm keeps no record, as for NFS or a global service.',
+      'Empty if the swarm keeps no record, as for NFS or scratch.',
     ),
+    slots: list(int64('A slot.'), 'The replicas that have written to it, according to that record.'),
   },
   'A mount in which a service has stored data.',
 )

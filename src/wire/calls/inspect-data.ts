@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
 import type { DataFacts } from '../../model/data-check.js'
-import { volumeOn, type VolumeName } from '../../model/local-volumes.js'
+import { volumeOnNode, type VolumeName } from '../../model/local-volumes.js'
 import type { Node } from '../../model/objects.js'
 import type { CalleeOf } from '../rpc/index.js'
 import { volumeCalls } from './volume-calls.js'
@@ -12,10 +12,10 @@ export type InspectData = (
 ) => Promise<readonly DataFacts[] | undefined>
 
 export function inspectThrough(env: Env, calleeOf: CalleeOf): InspectData {
-  return async ({ id, status, description }, names) => {
+  return async (node, names) => {
+    const { id, status } = node
     if (status.state !== 'ready') return undefined
-    const node = { id, hostname: description?.Hostname ?? id, platform: description?.Platform ?? {} }
-    const args = names.map((name) => volumeOn(name, node))
+    const args = names.map((name) => volumeOnNode(name, node))
     try {
       const facts = await calleeOf(id).call(volumeCalls.inspect, args)
       return facts.length === names.length ? facts : undefined
@@ -24,4 +24,12 @@ export function inspectThrough(env: Env, calleeOf: CalleeOf): InspectData {
       return undefined
     }
   }
+}
+
+/** Has a node write into the stamp of a folder that it is an old copy. @throws if the node does not answer. */
+export type MarkOld = (node: Node, name: VolumeName, retiredAtMs: number) => Promise<unknown>
+
+export function markThrough(calleeOf: CalleeOf): MarkOld {
+  return (node, name, retiredAtMs) =>
+    calleeOf(node.id).call(volumeCalls.markOld, { name: volumeOnNode(name, node), retiredAtMs })
 }

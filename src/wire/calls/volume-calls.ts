@@ -1,8 +1,8 @@
 import { Type } from 'typebox'
 import type { Spec } from '../../model/spec/index.js'
 import { restoredNamePattern, volumeNamePattern } from '../../model/volume-move.js'
-import { ContainerName, Id, Time, WholeNumber } from '../bounds.js'
-import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
+import { ContainerName, Id, stampFields, Time, WholeNumber } from '../bounds.js'
+import { defineCall, defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 
 const Name = Type.String({ pattern: volumeNamePattern.source })
 const NameOrPath = Type.String({ pattern: restoredNamePattern.source })
@@ -27,7 +27,7 @@ const DataFactsSchema = Type.Object({
   isLocal: Type.Boolean(),
   exists: Type.Boolean(),
   hasFiles: Type.Optional(Type.Boolean()),
-  stamp: Type.Optional(Type.Object({ id: Id, atMs: Time })),
+  stamp: Type.Optional(Type.Object({ id: Id, ...stampFields })),
   writer: Type.Optional(ContainerName),
 })
 
@@ -58,6 +58,12 @@ export const volumeCalls = {
     request: Type.Array(DataName),
     reply: Type.Array(DataFactsSchema),
     limits: { requestBytes: 4 * megabytes, replyBytes: megabytes, timeoutMs: 10_000, perPeer: 8 },
+  }),
+  markOld: defineNodeCall({
+    name: 'mark-old-data',
+    request: Type.Object({ name: DataName, retiredAtMs: Time }),
+    reply: Nothing,
+    limits: { requestBytes: 64 * kilobytes, replyBytes: kilobytes, timeoutMs: 10_000, perPeer: 8 },
   }),
   checkSource: defineNodeCall({
     name: 'check-volume-source',
@@ -105,6 +111,20 @@ export const volumeCalls = {
     limits: moveLimits,
   }),
 }
+
+export const VolumeRemovalSchema = Type.Object({ name: Type.String({ maxLength: 1000 }), atMs: Time })
+/** A user's `docker volume rm`. The time is that of the node's clock, as in its stamps. */
+export type VolumeRemoval = Spec<typeof VolumeRemovalSchema>
+
+/** A node tells the leader that a user has removed one of its volumes. It is safe to repeat. */
+export const volumeRemovedCall = defineCall({
+  name: 'volume-removed',
+  callers: ['manager', 'worker'],
+  servedBy: 'manager',
+  request: VolumeRemovalSchema,
+  reply: Nothing,
+  limits: { requestBytes: 8 * kilobytes, replyBytes: kilobytes, timeoutMs: 10_000, perPeer: 4 },
+})
 
 export type ArgsOf<Name extends keyof typeof volumeCalls> = Spec<
   (typeof volumeCalls)[Name]['request']['schema']

@@ -22,7 +22,7 @@ import type {
 import { probeCall } from '../../wire/calls/probe-call.js'
 import { rehearseCall } from '../../wire/calls/rehearse-call.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
-import type { Inspector } from './data-guard.js'
+import type { Inspector } from '../data/guard.js'
 import { DiskKeeper, type OwnDisk } from './disk/keeper.js'
 import { EngineWatch } from './engine-watch.js'
 import { LogPublisher } from './log-publisher.js'

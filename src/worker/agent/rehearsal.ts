@@ -1,7 +1,7 @@
 import { errorText, SwarmError, wrongState } from '../../model/errors.js'
 import { localDigestOfTask } from '../../model/local-images.js'
 import { TaskError, type AssignedTask, type Controller, type Dependencies } from '../executor/interface.js'
-import { DataError, type DataGuard } from './data-guard.js'
+import { DataError, type DataGuard } from '../data/guard.js'
 
 interface Rehearsal extends Pick<Dependencies, 'requestImage'> {
   readonly controller: Controller
@@ -18,7 +18,7 @@ export async function rehearse(
   signal: AbortSignal,
 ): Promise<void> {
   try {
-    await data?.checkBeforePrepare(signal)
+    await data?.checkWriters(signal)
     // The leader sends a built image by itself only for the tasks in its store.
     const built = localDigestOfTask(task)
     if (built !== undefined && (await requestImage?.(built, signal)) !== true)

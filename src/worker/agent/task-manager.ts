@@ -9,7 +9,7 @@ import type { ContainerStatus, TaskStatus } from '../../model/objects.js'
 import { hasDialledPorts } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
-import { DataError, type DataGuard } from './data-guard.js'
+import { DataError, type DataGuard } from '../data/guard.js'
 import { ListeningWatch, type ListeningResult } from './listening.js'
 import { failedState, isTransientState, isSameStep, nextStep, type Step } from './next-step.js'
 

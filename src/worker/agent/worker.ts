@@ -9,13 +9,13 @@ import type { NodeCsi } from '../csi/node-csi.js'
 import type { AssignedTask, Controller, Dependencies, Executor } from '../executor/interface.js'
 import { confinedLabel } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
-import { hasDataMounts, userOf } from '../../model/local-volumes.js'
+import { hasLocalMounts, userOf } from '../../model/local-volumes.js'
 import type { TaskStatus } from '../../model/objects.js'
 import { isProxy } from '../../model/sites.js'
 import { stackLabel } from '../../model/stack.js'
 import { TaskState } from '../../model/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
-import { DataGuard, type Inspector } from './data-guard.js'
+import { DataGuard, type Inspector } from '../data/guard.js'
 import { DependencyStore } from './dependency-store.js'
 import { Proxies } from './proxy/proxies.js'
 import type { TaskStorage } from './task-database.js'
@@ -201,7 +201,7 @@ export class Worker implements TaskManagerHost {
   }
 
   dataGuard(task: AssignedTask): DataGuard | undefined {
-    if (this.#inspector === undefined || !hasDataMounts(task)) return undefined
+    if (this.#inspector === undefined || !hasLocalMounts(task)) return undefined
     const hasEnded = (id: string) => (this.#managers.get(id)?.status.state ?? 0) > TaskState.Running
     return new DataGuard(this.#env, this.#inspector, this.#node, task, hasEnded)
   }
@@ -250,7 +250,7 @@ export class Worker implements TaskManagerHost {
     if (task.volumes !== undefined) await mountVolumes(this.#csi, task, signal)
     // After a long partition, an old task may still be writing to this task's volumes. Wait for the pending removals of
     // its predecessors, and of tasks that use one of its single-writer cluster volumes.
-    if (!hasDataMounts(task) && task.volumes === undefined) return
+    if (!hasLocalMounts(task) && task.volumes === undefined) return
     await this.#sets.idle()
     const predecessors = [...this.#removals.values()].filter(
       (other) => userOf(other.task) === userOf(task) || competeForVolume(task, other.task),

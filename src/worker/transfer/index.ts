@@ -1,5 +1,4 @@
 export { NodeVolumes } from './volumes/node-volumes.js'
 export { NodeImages } from './images/node-images.js'
-export { DataInspector, type InspectedData } from './volumes/data-inspector.js'
 export { NodeBackups } from './backups/node-backups.js'
 export type { ResticPlace } from './backups/container.js'

@@ -24,15 +24,6 @@ const accidents: Readonly<Record<string, Accident>> = {
         if (engine.volumes.get(volumeName) === oldCopies[at]) engine.volumes.forget(volumeName)
     })
   },
-
-  async 'second writers'(cluster, invariants) {
-    const { engine } = homeOf(cluster, invariants)
-    await engine.images.pull('app:1', { delayMs: 0 })
-    const Mounts = [{ Type: 'volume', Source: volumeName, Target: '/data' }]
-    const container = engine.create('compose-db-1', () => ({ Image: 'app:1', HostConfig: { Mounts } }))
-    await container.start()
-    return () => container.stop(0)
-  },
 }
 
 /** Lets each accident happen to a swarm at rest, and repairs it later. */

@@ -326,16 +326,6 @@ history(
     assert.equal(view.tasks.size, 1)
     await setAvailability('active')
     await shop.backUp()
-
-    const { version, spec } = existingCluster(view)
-    const keys = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
-    await control.updateSwarm({ version, spec: { ...spec, Labels: { 'skep.sticky': 'off' } }, ...keys })
-    shop.mustStayHome = false
-    await setAvailability('drain')
-    await shop.until('the move', () =>
-      view.tasks.list().some((task) => isRunning(task) && task.nodeId !== home),
-    )
-    assert.match(await failure(), /it runs on another node than its recorded data/)
   },
 )
 
@@ -349,16 +339,21 @@ history('a backup stops the services that write to a subfolder, or fails', async
     await shop.settle()
   }
   await create('site', '/srv/site', { 'skep.backup': '@yearly', 'skep.backup.mode': 'stop' })
-  await create('uploads', '/srv/site/a/b', {})
-  await create('other', '/srv/sites', {})
+  await create('uploads', '/srv/site/a/b', { 'skep.data': 'all' })
+  await create('other', '/srv/sites', { 'skep.data': 'all' })
+  await create('cache', '/srv/site/tmp', { 'skep.scratch': 'all' })
   await control.startBackup({ name: 'site', check: false })
   await shop.until('the second copy', () => view.backups.get('site.1')?.run?.step === 'copying changes')
   const running = view.tasks.list().filter(isRunning)
-  assert.deepEqual(running.map((task) => task.serviceAnnotations.name).toSorted(), ['other', 'shop_db'])
+  assert.deepEqual(running.map((task) => task.serviceAnnotations.name).toSorted(), [
+    'cache',
+    'other',
+    'shop_db',
+  ])
   await shop.settle()
   assert.equal(shop.problems(), '')
 
-  await create('loose', '/srv/site/c', { 'skep.sticky': 'off' })
+  await create('loose', '/srv/site/c', {})
   await control.startBackup({ name: 'site', check: false })
   await shop.settle()
   assert.match(shop.problems(), /site.1 failed: Skep cannot stop loose, which writes to \/srv\/site\/c/)
@@ -388,7 +383,7 @@ history('the status notices data whose backups have lapsed', async (shop) => {
 
 history('a rebuilt swarm starts nothing and saves nothing until its data is back', async (shop) => {
   const { cluster, bucket } = shop
-  await shop.start(['worker'], { 'skep.backup': '* * * * *', 'skep.sticky': 'prefer' })
+  await shop.start(['worker'], { 'skep.backup': '* * * * *' })
   await shop.backUp()
   for (const machine of cluster.machines) machine.losePower()
   const fresh = cluster.add(build)

@@ -63,7 +63,7 @@ export class Honesty {
       { TaskTemplate: { RestartPolicy: { Condition: 'none' } } },
     )
     const Mounts = [{ Type: 'volume', Source: filesName, Target: '/data' }]
-    await create(filesName, { Mounts }, { Labels: { 'skep.sticky': 'prefer' } })
+    await create(filesName, { Mounts })
     await pause(world, 5000)
 
     for (const { disk } of machines) disk.delete(heldImages)
@@ -72,7 +72,11 @@ export class Honesty {
       if (service === undefined) return
       const { id, version, spec } = service
       const Placement = { Constraints: [...this.#writtenOn].map((name) => `node.hostname!=${name}`) }
-      const moved = { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } }
+      const ContainerSpec = {
+        Image: 'app:1',
+        Mounts: Mounts.map((mount) => ({ ...mount, Source: 'renamed' })),
+      }
+      const moved = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec, Placement } }
       await control.updateService({ id, version, spec: moved, registryAuthFrom: 'spec', rollback: 'none' })
     })
     await pause(world, 5000)

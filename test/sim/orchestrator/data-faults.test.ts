@@ -1,19 +1,17 @@
 // Known faults of the data rule. In each of them, a service lacks its data, and the status passes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findProblems } from '../../../src/manager/problems/index.js'
 import { protectStartLabel } from '../../../src/model/protected-start.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { inspectPath } from '../../../src/worker/transfer/volumes/data-inspector.js'
-import { composed, database, on, specOf, World } from './data-world.js'
+import { inspectPath } from '../../../src/worker/data/inspector.js'
+import { composed, database, World } from './data-world.js'
 
 const files = { isLocal: true, exists: true, hasFiles: true }
 const path = '/no-such-disk/data'
 const withPath = { sources: [path], Labels: composed }
 
-function assertStatusFails({ store: { view, clock } }: World): void {
-  const facts = { view, nowMs: clock.nowMs(), unixMs: 0, hasLeader: true, managerStatus: () => undefined }
-  assert.ok(findProblems(facts).open.length > 0, 'the status passes')
+function assertStatusFails(world: World): void {
+  assert.ok(world.problems().open.length > 0, 'the status passes')
 }
 
 /** Lets new tasks report what a real node finds if `path` is on such a file system. */
@@ -61,16 +59,6 @@ test(
 )
 
 test(
-  'the status fails if an update swaps the targets of two volumes',
-  { todo: 'the status compares only which volumes a service mounts' },
-  async () => {
-    const { world, db } = await database({ sources: ['rows', 'logs'] })
-    await world.settled(world.updateService(db, () => specOf('db', { sources: ['logs', 'rows'] })))
-    assertStatusFails(world)
-  },
-)
-
-test(
   'the status fails after the first start of a database has failed halfway',
   { todo: 'only the deployment that sees the failure reports it, so a second one exits with 0' },
   async () => {
@@ -82,28 +70,5 @@ test(
     await world.report(first.id, TaskState.Failed)
     await world.run(120_000)
     assertStatusFails(world)
-  },
-)
-
-test(
-  'a service that only reads a path follows it after a move by hand',
-  { todo: 'only a constraint from the last deployment keeps a reader with the data' },
-  async () => {
-    const world = await World.create()
-    const db = await world.deploy('db', { ...withPath, task: on('node001') })
-    await world.settled(world.updateService(db, () => specOf('db', { ...withPath, replicas: 0 })))
-    world.disks.set(`node001 ${path}`, files).set(`node002 ${path}`, files)
-    const stamp = { id: 'folder', atMs: 5, hasFiles: true }
-    await world.command((control) =>
-      control.useVolume({ name: path, nodeId: 'node002', from: undefined, stamp }),
-    )
-    await world.scale(db, 1)
-    assert.equal(world.where(db), 'node002')
-    const ContainerSpec = {
-      Image: 'dump',
-      Mounts: [{ Type: 'bind', Source: path, Target: '/in', ReadOnly: true }],
-    }
-    const reader = await world.deploy('backup', { Labels: composed, task: { ContainerSpec } })
-    assert.equal(world.where(reader), 'node002', 'the reader has another copy')
   },
 )

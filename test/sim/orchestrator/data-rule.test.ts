@@ -1,23 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findProblems } from '../../../src/manager/problems/index.js'
-import { ClusterFacts } from '../../../src/manager/scheduler/cluster-facts.js'
-import { chooseByData } from '../../../src/manager/scheduler/local-data/choose.js'
-import { NodeSet } from '../../../src/manager/scheduler/node-set.js'
-import { requirementsOf } from '../../../src/manager/scheduler/requirements.js'
+import type { Mount } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { isRunning } from '../../../src/model/task-predicates.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { copyOn, ensureCopy, retireCopy } from '../../../src/manager/policy/local-volumes.js'
-import { unmountedData } from '../../../src/manager/policy/service-data.js'
-import { dataLeftBy } from '../../../src/manager/policy/stickiness.js'
-import { composed, data, database, on, preferred, required, specOf, World } from './data-world.js'
+import { copyOn, ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
+import { composed, data, database, on, required, specOf, World } from './data-world.js'
 import { withImage } from './harness.js'
 
 const files = { isLocal: true, exists: true, hasFiles: true }
 const emptyFolder = { ...files, hasFiles: false }
 const stamp = { id: 'folder', atMs: 5, hasFiles: true }
-const path = { sources: ['/srv/db'] }
+const path = { sources: ['/srv/db'], Labels: required }
 
 const othersThan = (...nodes: string[]) =>
   ['node001', 'node002', 'node003'].filter((id) => !nodes.includes(id))
@@ -57,47 +51,14 @@ test('6.27 a database runs during a slow pull, and its successor expects the dat
     await world.until('the new task', () => world.running(db).some(({ id }) => id !== old?.id), 11_000)
     assert.equal(world.where(db), home)
     assert.deepEqual(
-      expectations(world, db)?.map((expected) => [expected.stamp?.atMs, expected.mayBeEmptied]),
-      [[2, undefined]],
+      expectations(world, db)?.map((expected) => expected.stamp?.atMs),
+      [2],
     )
   }
 })
 
-test("the swarm's label opts all services out of waiting", async () => {
-  const { world, db, home } = await database()
-  await world.write(
-    (tx) => void tx.update('clusters', 'cluster', { spec: { Name: 'default', Labels: preferred } }),
-  )
-  await world.settled(world.setNodeState(home, 'down'))
-  assert.equal(world.running(db).length, 1)
-})
-
-test('with prefer, a task waits while its node restarts', async () => {
-  const { world, db, home } = await database(path)
-  const down = { state: 'down', message: '', addr: '' } as const
-  await world.settled(world.updateNode(home, { status: { ...down, isRestarting: true } }))
-  assert.equal(world.reason(db), `path /srv/db is on ${home}, which is restarting`)
-  await world.settled(world.updateNode(home, { status: down }))
-  assert.equal(world.running(db).length, 1)
-})
-
-test('with prefer, a task takes the newest copy instead of an empty node', async () => {
-  const { world, db, home } = await database({ Labels: preferred })
-  const leave = async (node: string) => {
-    await world.settled(world.setNodeState(node, 'down'))
-    return world.where(db)
-  }
-  const second = await leave(home)
-  await world.setNodeState(home, 'ready')
-  assert.equal(await leave(second), home)
-  const third = await leave(home)
-  assert.deepEqual([third], othersThan(home, second))
-  for (const node of [home, second]) await world.setNodeState(node, 'ready')
-  assert.equal(await leave(third), home)
-})
-
 test('after a move and the loss of its target, forget starts empty, and the old copy needs its name', async () => {
-  for (const Labels of [{}, preferred]) {
+  for (const Labels of [{}, composed]) {
     const world = await World.create()
     await world.write((tx) => {
       retireCopy(tx, ensureCopy(tx, data, 'node001'))
@@ -113,7 +74,7 @@ test('after a move and the loss of its target, forget starts empty, and the old 
     const { oldSinceMs, former } = await use(world, 'data', 'node001')
     assert.deepEqual(
       [world.where(db), former[0]?.hostname, expectations(world, db)?.[0]?.stamp],
-      ['node001', 'node003', stamp],
+      ['node001', 'node003', { ...stamp, retiredAtMs: Math.floor(oldSinceMs ?? 0) }],
     )
     assert.ok(oldSinceMs)
   }
@@ -123,37 +84,17 @@ test('a task that can only run beside an old copy tells its node to accept no fi
   const world = await World.create()
   await world.write((tx) => retireCopy(tx, ensureCopy(tx, data, 'node001')))
   const db = await world.deploy('db', { task: on('node001') })
-  assert.deepEqual(Object.keys(expectations(world, db)?.[0] ?? {}), ['index', 'oldSinceMs'])
+  assert.deepEqual(Object.keys(expectations(world, db)?.[0] ?? {}), ['index', 'isFirstStart', 'oldSinceMs'])
 })
 
-test('a task tells its node the newest stamp, and only prefer accepts another folder', async () => {
-  for (const [Labels, more] of [
-    [{}, {}],
-    [preferred, { mayBeReplaced: true }],
-  ] as const) {
-    const { world, db, home } = await database({ Labels })
-    await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { stamp }))
-    await world.update(db)
-    assert.deepEqual(expectations(world, db), [{ index: 0, stamp, ...more }])
-  }
-})
-
-test('use returns a replica to all the data that it left behind', async () => {
-  const { world, db, home } = await database({ sources: ['/a', '/b'] })
-  await world.settled(world.setAvailability(home, 'drain'))
-  await world.setAvailability(home, 'active')
-  assert.equal(dataLeftBy(world.store.view, 'db').length, 2)
-  await use(world, '/b', home)
-  assert.deepEqual([world.where(db), dataLeftBy(world.store.view, 'db')], [home, []])
-})
-
-test('forget ends the report of data that was left behind, and keeps the copy in use', async () => {
-  const { world, db, home } = await database(path)
-  await world.settled(world.setAvailability(home, 'drain'))
-  await world.setAvailability(home, 'active')
-  const [task] = world.running(db)
-  await forget(world, '/srv/db/')
-  assert.deepEqual([world.running(db), dataLeftBy(world.store.view, 'db')], [[task], []])
+test('a task tells its node the newest stamp, and only the first one looks for other writers', async () => {
+  const { world, db, home } = await database()
+  assert.deepEqual(expectations(world, db), [{ index: 0, isFirstStart: true }])
+  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { stamp }))
+  await world.update(db)
+  assert.deepEqual(expectations(world, db), [{ index: 0, stamp }])
+  await world.settled(world.removeService(db))
+  assert.deepEqual(expectations(world, await world.deploy('db')), [{ index: 0, isFirstStart: true, stamp }])
 })
 
 test('use never gives two replicas one copy, and refuses an empty one', async () => {
@@ -186,7 +127,7 @@ test('a new replica avoids the copy of a replica that is not running', async () 
 })
 
 for (const source of ['data', '/mnt/x']) {
-  for (const Labels of [{}, composed]) {
+  for (const Labels of [required, composed]) {
     test(`a new service starts where ${source} has files, with the labels ${JSON.stringify(Labels)}`, async () => {
       const world = await World.create()
       world.disks.set(`node001 ${source}`, emptyFolder).set(`node003 ${source}`, files)
@@ -210,7 +151,7 @@ test('replicas take one found copy each, and spread if all nodes have the path',
   const nodesOf = (id: string) => world.where(id).split(',').toSorted()
   assert.deepEqual(nodesOf(await world.deploy('db', { replicas: 2 })), ['node002', 'node003'])
   assert.deepEqual(
-    nodesOf(await world.deploy('web', { replicas: 6, sources: ['/var/log'] })),
+    nodesOf(await world.deploy('web', { replicas: 6, sources: ['/var/log'], Labels: required })),
     [...othersThan(), ...othersThan()].toSorted(),
   )
 })
@@ -244,22 +185,6 @@ test('forget does not lead to a copy that a search once found', async () => {
   assert.equal(world.where(db), 'node002')
 })
 
-test('a task waits for a node that cannot be asked, until it answers or the user forgets it', async () => {
-  const cures = {
-    node003: (world: World) => world.settled(world.setNodeState('node003', 'ready')),
-    node001: (world: World) => forget(world, 'data'),
-  }
-  for (const [node, cure] of Object.entries(cures)) {
-    const world = await World.create()
-    world.disks.set('node003 data', files)
-    await world.setNodeState('node003', 'down')
-    const db = await world.deploy('db')
-    assert.match(world.reason(db), /^volume data may exist on node003, which Skep cannot ask/)
-    await cure(world)
-    assert.equal(world.where(db), node)
-  }
-})
-
 test('a ready node that did not answer is asked again', async () => {
   const world = await World.create()
   world.disks.set('node003 data', files).set('node001 /nfs', { ...files, isLocal: false })
@@ -287,13 +212,14 @@ test('a task that waits for the node with its data names the task that has its p
   assert.match(world.reason(db), /proxy\.1/)
 })
 
-test('a dead node delays neither a bind mount, nor a service that cannot run there', async () => {
+test('a dead node delays no service whose data Skep has never seen in use', async () => {
   const world = await World.create()
   world.disks.set('node002 data', files)
   await world.setNodeState('node003', 'down')
   assert.equal(world.running(await world.deploy('web', path)).length, 1)
   assert.equal(world.where(await world.deploy('db', { task: on('node001') })), 'node001')
   assert.equal(copyOn(world.store.view, data, 'node002'), undefined)
+  assert.equal(world.running(await world.deploy('new', { sources: ['new'] })).length, 1)
 })
 
 test('a stack under a new name waits while the old one runs the same program on the data', async () => {
@@ -319,26 +245,24 @@ test('an update that swaps a volume is a problem, and both ways out work', async
   const outcomes = []
   for (const cure of cures) {
     const { world, db, home } = await database()
-    const { view, clock } = world.store
     const problems = () =>
-      findProblems({
-        view,
-        nowMs: clock.nowMs(),
-        unixMs: 0,
-        hasLeader: true,
-        managerStatus: () => undefined,
-      }).open.map(({ text, advice }) =>
-        [text.replace(/ on node\d+$/, ''), ...advice.flatMap(({ command }) => command ?? [])].join('; '),
-      )
+      world
+        .problems()
+        .open.map(({ text, advice }) =>
+          [
+            text.replace(/, and its data is on .*/, ''),
+            ...advice.flatMap(({ command }) => command ?? []),
+          ].join('; '),
+        )
     await world.settled(world.updateService(db, () => specOf('db', { sources: ['renamed'], task: on(home) })))
     assert.deepEqual(problems(), [
-      `db no longer mounts volume data, which has its data; docker service rollback --detach db; skep volume forget data --node ${home}`,
+      `db no longer mounts volume data at /0; docker service rollback --detach db; skep volume forget data --node ${home}`,
     ])
     await cure(world, db)
     outcomes.push(problems().join().replace(home, 'HOME'))
   }
   assert.deepEqual(outcomes, [
-    'db no longer mounts volume renamed, which has its data; skep volume forget renamed --node HOME',
+    'db no longer mounts volume renamed at /0; skep volume forget renamed --node HOME',
     '',
   ])
 })
@@ -355,11 +279,19 @@ for (const source of ['data', '/srv/db']) {
   test(`each replica of a renamed service takes its former copy of ${source}`, async () => {
     const world = await World.create()
     const Placement = { Constraints: ['node.hostname!=node001'] }
-    const old = await world.deploy('old', { replicas: 2, sources: [source], task: { Placement } })
+    const old = await world.deploy('old', {
+      replicas: 2,
+      sources: [source],
+      Labels: required,
+      task: { Placement },
+    })
     const homes = world.where(old)
     await world.settled(world.removeService(old))
     await world.loadNode('node003')
-    assert.equal(world.where(await world.deploy('new', { replicas: 2, sources: [source] })), homes)
+    assert.equal(
+      world.where(await world.deploy('new', { replicas: 2, sources: [source], Labels: required })),
+      homes,
+    )
   })
 }
 
@@ -370,7 +302,7 @@ for (const [before, after] of [
   test(`the swap of ${before} for ${after} counts as a loss, even if a backup still mounts it`, async () => {
     const { world, db, home } = await database({ sources: [before] })
     const backup = await world.deploy('backup', { sources: [before.replace('{{.Task.Slot}}', '1')] })
-    const lost = () => unmountedData(world.store.view).map(({ service }) => service.spec.Name)
+    const lost = () => world.dropped().map((text) => text.split(' ')[0])
     await world.settled(
       world.updateService(db, () => specOf('db', { sources: [before, 'more'], task: on(home) })),
     )
@@ -390,32 +322,19 @@ test('a renamed service waits if its constraint keeps it from the only copy', as
   assert.match(world.reason(renamed), new RegExp(`^volume data is on ${home}, which cannot run the task`))
 })
 
-test('a switch to another folder counts as a loss only if the service required its data', async () => {
+test('a switch to another folder counts as a loss only if the folder was data', async () => {
   for (const [Labels, lost] of [
     [composed, 1],
     [{}, 0],
   ] as const) {
     const { world, db } = await database({ ...path, Labels })
     await world.settled(world.updateService(db, () => specOf('db', { sources: ['/srv/clone'] })))
-    assert.equal(unmountedData(world.store.view).length, lost)
+    assert.equal(world.dropped().length, lost)
   }
 })
 
-test("a replica that returns to its data leaves another service's files alone", async () => {
-  const world = await World.create()
-  await world.setAvailability('node001', 'pause')
-  const a = await world.deploy('a', path)
-  const b = await world.deploy('b', path)
-  const [homeOfA, homeOfB] = [world.where(a), world.where(b)]
-  await world.settled(world.setAvailability(homeOfA, 'drain'))
-  assert.equal(world.where(a), homeOfB)
-  await world.setAvailability(homeOfA, 'active')
-  await use(world, '/srv/db', homeOfA)
-  assert.deepEqual([world.where(a), world.where(b)], [homeOfA, homeOfB])
-})
-
 test("a job follows a service to its path, and a reader never gets an empty volume in place of a service's", async () => {
-  const { world, home } = await database({ sources: ['/srv/db'] })
+  const { world, home } = await database(path)
   const job = await world.deploy('backup', {
     ...path,
     Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
@@ -450,26 +369,27 @@ test('a host that has joined again does not pass its old copy off as an empty st
   await world.write((tx) => {
     retireCopy(tx, tx.update('localVolumes', ensureCopy(tx, data, 'former').id, { hostname: 'node001' }))
   })
+  world.disks.set('node001 data', files)
   await world.loadNode('node002')
   await world.setAvailability('node003', 'pause')
   const db = await world.deploy('db')
-  assert.deepEqual([world.where(db), expectations(world, db)], ['node002', [{ index: 0, mustBeNew: true }]])
+  assert.deepEqual(
+    [world.where(db), expectations(world, db)],
+    ['node002', [{ index: 0, isFirstStart: true, mustBeNew: true }]],
+  )
 })
 
-test('with require, a path gets the same care as a volume', async () => {
+test('a path that is data gets the same care as a volume', async () => {
   const world = await World.create()
   world.disks.set('node002 /srv/db', files).set('node003 /srv/db', files)
-  await world.setNodeState('node003', 'down')
-  const db = await world.deploy('db', { ...path, Labels: required })
-  assert.match(world.reason(db), /may exist on node003/)
-  await world.settled(world.setNodeState('node003', 'ready'))
+  const db = await world.deploy('db', path)
   assert.match(world.reason(db), /has files on node002, node003/)
   await use(world, '/srv/db', 'node003')
   assert.equal(world.where(db), 'node003')
 })
 
 test('a stack with only a bind mount waits for its former self, too', async () => {
-  const inStack = (name: string) => ({ ...path, role: 'db', Labels: { [stackLabel]: name } })
+  const inStack = (name: string) => ({ ...path, role: 'db', Labels: { ...required, [stackLabel]: name } })
   const { world, db, home } = await database(inStack('old'))
   const renamed = await world.deploy('new_db', inStack('new'))
   assert.match(world.reason(renamed), /^service db runs the same program on path/)
@@ -492,28 +412,8 @@ test('a new replica tries another node after one has rejected it', async () => {
   assert.equal(new Set(tried.slice(0, 3).map(({ nodeId }) => nodeId)).size, 3)
 })
 
-for (const history of ['only it', 'a former service too']) {
-  test(`a replica returns to a host that has joined again, if ${history} used the path`, async () => {
-    const first = await database(path)
-    const { world, home } = first
-    if (history !== 'only it') await world.settled(world.removeService(first.db))
-    const db = history === 'only it' ? first.db : await world.deploy('renamed', path)
-    await world.settled(world.setNodeState(home, 'down'))
-    await world.settled(world.write((tx) => tx.remove('nodes', home)))
-    const [again = ''] = othersThan(home, world.where(db))
-    await world.settled(world.updateNode(again, { description: { Hostname: home } }))
-    await use(world, '/srv/db', again)
-    assert.equal(world.where(db), again)
-    assert.deepEqual(
-      world.store.view.localVolumes.list().flatMap(({ leftBy }) => leftBy),
-      [],
-    )
-  })
-}
-
 test('a run of a cron job that its node holds back is a problem, and forget gives it a new task', async () => {
   const world = await World.create()
-  const { view, clock } = world.store
   const Labels = { 'skep.cron': '@yearly' }
   const { id } = await world.command((control) =>
     control.createService({ spec: specOf('backup', { Labels, Mode: { ReplicatedJob: {} } }) }),
@@ -530,14 +430,8 @@ test('a run of a cron job that its node holds back is a problem, and forget give
       status: { ...held.status, state: TaskState.Preparing, err: 'no volume', dataFault: { index: 0 } },
     })
   })
-  const { open } = findProblems({
-    view,
-    nowMs: clock.nowMs(),
-    unixMs: 0,
-    hasLeader: true,
-    managerStatus: () => undefined,
-  })
-  assert.equal(open[0]?.advice.at(-1)?.command, `skep volume forget data --node ${nodeId}`)
+  const { open } = world.problems()
+  assert.equal(open[0]?.advice.at(-2)?.command, `skep volume forget data --node ${nodeId}`)
   world.silent.clear()
   await forget(world, 'data', nodeId)
   assert.equal(world.tasks(id).filter(isRunning).length, 1)
@@ -551,19 +445,6 @@ test('replicas with a copy each get their nodes before any of them has started',
   assert.equal(new Set(further.flatMap(({ nodeId }) => nodeId ?? [])).size, 2, world.describe())
 })
 
-test('with prefer, a service that has lost its node waits to see where its partner creates their volume', async () => {
-  const world = await World.create()
-  await world.deployStack({ db: { Labels: preferred }, backup: { Labels: preferred } })
-  const home = world.where('db')
-  for (const node of othersThan(home)) world.silent.add(node)
-  await world.settled(world.setNodeState(home, 'down'))
-  const waiting = ['db', 'backup'].filter((id) => world.live(id)[0]?.nodeId === undefined)
-  assert.match(
-    waiting.map((id) => world.reason(id)).join(),
-    /^shares a volume with \S+, which has not started yet$/,
-  )
-})
-
 test('a new replica does not avoid a node because another service uses the same path there', async () => {
   const world = await World.create()
   const home = world.where(await world.deploy('other', path))
@@ -572,25 +453,51 @@ test('a new replica does not avoid a node because another service uses the same 
   assert.equal(world.where(await world.deploy('db', path)), home)
 })
 
-test('with prefer, a task that is held back waits for the container of a removed service, but not for its own', async () => {
-  const { world, db, home } = await database({ Labels: preferred })
-  const { view } = world.store
-  const [running] = world.running(db)
-  assert.ok(running !== undefined)
-  const { nodeId: _home, ...unassigned } = running
-  const task = { ...unassigned, id: 'next', desiredState: TaskState.Ready }
-  const nodes = new NodeSet()
-  for (const node of view.nodes.list()) nodes.setNode(node)
-  const choiceBeside = (serviceId: string) =>
-    chooseByData(task, {
-      view,
-      nodes,
-      requirements: requirementsOf(task, new ClusterFacts(view)),
-      placed: () => [{ ...running, serviceId, desiredState: TaskState.Shutdown }],
-    })
-  assert.deepEqual(choiceBeside(db), { kind: 'node', nodeId: home, isTaken: true })
-  assert.deepEqual(choiceBeside('removed'), {
-    kind: 'wait',
-    reason: `volume data is on ${home}, where db.1.${running.id} must stop first`,
-  })
+test('a twin never keeps a restart waiting', async () => {
+  const { world, db, home } = await database()
+  await world.scale(db, 0)
+  const twin = await world.deploy('pg', { role: 'db' })
+  await world.scale(db, 1)
+  assert.deepEqual([world.where(db), world.where(twin)], [home, home])
 })
+
+const mounting = (...Mounts: readonly Mount[]) =>
+  specOf('db', { task: { ContainerSpec: { Image: 'app:1', Mounts } } })
+const mount = (Source: string, Target = '/0', Subpath?: string): Mount => ({
+  Type: 'volume',
+  Source,
+  Target,
+  ...(Subpath && { VolumeOptions: { Subpath } }),
+})
+
+for (const [change, before, after, ...dropped] of [
+  ['a template', [mount('data')], [mount('{{.Service.Name}}-{{.Task.Slot}}')], 'volume data at /0'],
+  ['a template for the same name', [mount('db-1')], [mount('{{.Service.Name}}-{{.Task.Slot}}')]],
+  [
+    'another subpath',
+    [mount('data', '/0', 'a')],
+    [mount('data', '/0', 'b')],
+    'the folder a of volume data at /0',
+  ],
+  ['another target', [mount('data')], [mount('data', '/1')]],
+  [
+    'swapped targets',
+    [mount('a'), mount('b', '/1')],
+    [mount('b'), mount('a', '/1')],
+    'volume a at /0',
+    'volume b at /1',
+  ],
+] as const) {
+  test(`the status reports ${dropped.length} dropped mounts after an update to ${change}, until forget`, async () => {
+    const world = await World.create()
+    const db = await world.settled(world.createService(mounting(...before)))
+    await world.settled(world.updateService(db, () => mounting(...after)))
+    assert.deepEqual(
+      world.dropped(),
+      dropped.map((text) => `db no longer mounts ${text}`),
+    )
+    const tasks = world.running(db)
+    for (const { Source = '' } of dropped.length > 0 ? before : []) await forget(world, Source)
+    assert.deepEqual([world.dropped(), world.running(db)], [[], tasks])
+  })
+}

@@ -2,15 +2,20 @@ import assert from 'node:assert/strict'
 import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { createControl, type Control } from '../../../src/manager/control/index.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
-import { dataSearchLoop, schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import { dataLocateLoop } from '../../../src/manager/data/locate-loop.js'
+import { dataMarkLoop } from '../../../src/manager/data/mark-loop.js'
+import { dataSearchLoop } from '../../../src/manager/data/search-loop.js'
+import { findProblems } from '../../../src/manager/problems/index.js'
+import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
 import type { DataFacts } from '../../../src/model/data-check.js'
 import type { Mount, ServiceSpec, TaskSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
+import type { InspectData } from '../../../src/wire/calls/inspect-data.js'
 import { Harness, replicated, withImage } from './harness.js'
 
 const missing: DataFacts = { isLocal: true, exists: false }
-export const required = { 'skep.sticky': 'require' }
-export const preferred = { 'skep.sticky': 'prefer' }
+export const required = { 'skep.data': 'all' }
+export const scratch = { 'skep.scratch': 'all' }
 export const composed = { ...required, 'skep.volume-copies': 'one' }
 export const data = { type: 'volume', source: 'data' } as const
 export const on = (node: string) => ({ Placement: { Constraints: [`node.hostname==${node}`] } })
@@ -35,12 +40,18 @@ export class World extends Harness {
   #images = 1
 
   static async create(seed = 1): Promise<World> {
-    const search = dataSearchLoop(async ({ id, status }, names) => {
+    const inspect: InspectData = async ({ id, status }, names) => {
       world.questions++
       if (status.state !== 'ready' || world.muteNodes.has(id)) return undefined
       return names.map(({ source }) => world.disks.get(`${id} ${source}`) ?? missing)
+    }
+    const mark = dataMarkLoop(async ({ id }, { source }, retiredAtMs) => {
+      const facts = world.disks.get(`${id} ${source}`)
+      if (facts?.stamp)
+        world.disks.set(`${id} ${source}`, { ...facts, stamp: { ...facts.stamp, retiredAtMs } })
     })
-    const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, search]
+    const dataLoops = [dataSearchLoop(inspect), dataLocateLoop(inspect), mark]
+    const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, ...dataLoops]
     const world: World = new World({ seed, placement: false, loops })
     await world.cluster()
     for (const id of await world.addNodes(3))
@@ -100,6 +111,23 @@ export class World extends Harness {
     return this.live(id)
       .map(({ status }) => status.err)
       .join()
+  }
+
+  problems(): ReturnType<typeof findProblems> {
+    const { view, clock } = this.store
+    return findProblems({
+      view,
+      nowMs: clock.nowMs(),
+      unixMs: 0,
+      hasLeader: true,
+      managerStatus: () => undefined,
+    })
+  }
+
+  /** The texts of the problems with data that a service no longer mounts, without the node. */
+  dropped(): readonly string[] {
+    const problems = this.problems().open.filter(({ kind }) => kind === 'data-left-behind')
+    return problems.map(({ text }) => text.replace(/, and its data is on .*/, ''))
   }
 
   /** Reports a violation whenever two containers may write to the volume `data`. */

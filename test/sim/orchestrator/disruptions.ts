@@ -1,7 +1,7 @@
+import { isTiedToNode } from '../../../src/manager/data/mounts.js'
 import type { Service, Task } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { updateRules } from '../../../src/manager/orchestrator/spec.js'
-import { isTiedToNode } from '../../../src/manager/policy/successors.js'
 import type { Change } from '../../../src/store/apply.js'
 import { slotKey, type View } from '../../../src/store/schema.js'
 

@@ -1,27 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { maxRemovedUsers, maxUnusedRecords } from '../../../src/manager/orchestrator/local-data/records.js'
+import { maxRemovedUsers, maxUnusedRecords } from '../../../src/manager/data/record-task.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { ensureCopy } from '../../../src/manager/policy/local-volumes.js'
-import { dataLeftBy } from '../../../src/manager/policy/stickiness.js'
+import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { seededRandom } from '../../lib/simulated-env.js'
 import { seeds } from '../seeds.js'
-import {
-  composed,
-  data,
-  database,
-  on,
-  preferred,
-  required,
-  specOf,
-  World,
-  type Options,
-} from './data-world.js'
+import { composed, data, database, on, required, scratch, specOf, World, type Options } from './data-world.js'
 import { withImage } from './harness.js'
 
 const shapes: Readonly<Record<string, Options>> = {
   'a volume': {},
-  'a bind mount': { sources: ['/srv/db'] },
+  'a bind mount': { sources: ['/srv/db'], Labels: required },
+  scratch: { sources: ['/srv/db'] },
   'a volume named after the node': { sources: ['data-{{.Node.Hostname}}'] },
   'a reservation that fills the node': {
     task: { Resources: { Reservations: { MemoryBytes: 6 * 2 ** 30 } } },
@@ -40,22 +30,22 @@ for (const [shape, options] of Object.entries(shapes)) {
   }
 }
 
-test('nothing is recorded for sticky=off, global services, sockets and volumes named after the task', async () => {
-  const { world, db, home } = await database({ Labels: { 'skep.sticky': 'off' } })
-  const global = await world.deploy('agent', { Mode: { Global: {} }, Labels: composed })
+test('nothing is recorded for scratch, global services, sockets and volumes named after the task', async () => {
+  const { world, db } = await database({ Labels: scratch })
+  const global = await world.deploy('agent', { Mode: { Global: {} } })
   await world.deploy('proxy', { sources: ['/var/run/docker.sock', 'scratch-{{.Task.ID}}'] })
   await world.update(db)
-  assert.notEqual(world.where(db), home)
   assert.equal(world.running(global).length, 3)
   assert.deepEqual(world.store.view.localVolumes.list(), [])
 })
 
-test('running tasks are bound when a label turns stickiness on', async () => {
+test('running tasks are bound when their mount becomes data', async () => {
   const world = await World.create()
   const { localVolumes } = world.store.view
-  const late = await world.deploy('late', { sources: ['other'], Labels: { 'skep.sticky': 'off' } })
+  const late = await world.deploy('late', { sources: ['other'], Labels: scratch })
   await world.settled(world.updateService(late, (spec) => ({ ...spec, Labels: {} })))
   assert.equal(localVolumes.by('user', 'late.1')[0]?.nodeId, world.where(late))
+  assert.deepEqual(world.running(late)[0]?.expectedData, [{ index: 0 }])
 })
 
 test('replicas with one volume name spread, and each slot returns to its own copy', async () => {
@@ -96,25 +86,8 @@ test('a new service of the same name finds the data, and waits for the old conta
   assert.deepEqual(world.violations, [])
 })
 
-test('with prefer, services that share a volume leave a dead node together, and report the data left behind', async () => {
-  const world = await World.create()
-  await world.deployStack({ db: { Labels: preferred }, backup: { Labels: preferred } })
-  const home = world.where('db')
-  assert.equal(world.where('backup'), home)
-  await world.settled(world.setNodeState(home, 'down'))
-  const next = world.where('db')
-  assert.equal(world.where('backup'), next)
-  assert.deepEqual(
-    dataLeftBy(world.store.view, 'db').map(({ text }) => text),
-    [`db.1 moved to ${next}, but its data in volume data stayed on ${home}`],
-  )
-  await world.setNodeState(home, 'ready')
-  await world.update('db')
-  assert.equal(world.where('db'), next)
-})
-
-test('with prefer, a task waits for a node whose daemon restarts', async () => {
-  const { world, db, home } = await database({ Labels: preferred })
+test('a task waits for a node whose daemon restarts', async () => {
+  const { world, db, home } = await database()
   await world.setNodeState(home, 'disconnected')
   await world.settled(world.updateService(db, withImage('app:2')))
   assert.match(world.reason(db), /has not reconnected yet/)
@@ -140,7 +113,7 @@ test('by default, a task with a named volume reports why it waits, until its dat
   assert.equal(world.running(db).length, 1)
 })
 
-test('with require, a partition before the first report starts no second copy', async () => {
+test('a partition before the first report starts no second copy', async () => {
   const world = await World.create()
   for (const { id } of world.store.view.nodes.list()) world.silent.add(id)
   const db = await world.deploy('db', { Labels: required })
@@ -194,12 +167,13 @@ test('a task reports that its volumes are on two different nodes', async () => {
   )
 })
 
-test('a job follows the data, but a parallel job spreads', async () => {
+test('a job follows the data, but a parallel job with scratch spreads', async () => {
   const { world, home } = await database()
   world.behaviours.set('app:1', { endsAfterMs: 500, endState: TaskState.Complete })
   const nodesOfJob = async (MaxConcurrent: number) => {
     const job = await world.deploy(`job${MaxConcurrent}`, {
       Mode: { ReplicatedJob: { MaxConcurrent, TotalCompletions: 3 } },
+      Labels: MaxConcurrent > 1 ? scratch : {},
     })
     return world.tasks(job).map(({ nodeId }) => nodeId)
   }
@@ -207,21 +181,16 @@ test('a job follows the data, but a parallel job spreads', async () => {
   assert.equal(new Set(await nodesOfJob(3)).size, 3)
 })
 
-test('a job that once ran without the data returns to the copy of the service', async () => {
-  const { world, home } = await database({ Labels: required })
-  const backUp = async () => {
-    const job = await world.deploy('backup', {
-      Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
-      Labels: preferred,
-    })
-    const node = world.tasks(job)[0]?.nodeId
-    await world.settled(world.removeService(job))
-    return node
-  }
-  await world.setAvailability(home, 'pause')
-  assert.notEqual(await backUp(), home)
-  await world.setAvailability(home, 'active')
-  assert.equal(await backUp(), home)
+test('a job that has a copy of its own returns to the copy of the service', async () => {
+  const { world, home } = await database()
+  const other = home === 'node001' ? 'node002' : 'node001'
+  await world.write(
+    (tx) => void tx.update('localVolumes', ensureCopy(tx, data, other).id, { users: ['backup'] }),
+  )
+  const job = await world.deploy('backup', {
+    Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
+  })
+  assert.equal(world.tasks(job)[0]?.nodeId, home)
 })
 
 test('the first replica takes over the data of a slot that the service no longer has', async () => {
@@ -236,8 +205,8 @@ test('the first replica takes over the data of a slot that the service no longer
 
 for (const path of ['/srv/db/16', '/srv', '/srv//db/.']) {
   test(`a task stays with its files when its bind mount changes from /srv/db to ${path}`, async () => {
-    const { world, db, home } = await database({ sources: ['/srv/db'] })
-    await world.settled(world.updateService(db, () => specOf('db', { sources: [path] })))
+    const { world, db, home } = await database({ sources: ['/srv/db'], Labels: required })
+    await world.settled(world.updateService(db, () => specOf('db', { sources: [path], Labels: required })))
     assert.equal(world.where(db), home)
   })
 }
@@ -304,7 +273,7 @@ test('the records of removed services are limited, and the least recently used a
 })
 
 for (const seed of seeds(5, 200)) {
-  test(`with require, random faults never cause a second copy or a second writer (seed ${seed})`, async () => {
+  test(`random faults never cause a second copy or a second writer (seed ${seed})`, async () => {
     const world = await World.create(seed)
     const random = seededRandom(seed)
     const spec = specOf('db', { Labels: composed })

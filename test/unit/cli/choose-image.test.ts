@@ -139,7 +139,12 @@ test('a service keeps the image that wrote its data, unless the file names anoth
   })
   const known = (spec: ServiceSpec, source = 'data') => ({
     deployed: [
-      { spec, isRemoved: true, nodeId: 'n1', data: [{ type: 'volume', source, target: '/d', nodes: [] }] },
+      {
+        spec,
+        isRemoved: true,
+        nodeId: 'n1',
+        data: [{ type: 'volume', source, target: '/d', nodes: [], slots: [] }],
+      },
     ],
     others: [],
   })

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { DaemonError } from '../../../src/client/daemon-client.js'
 import { checkExternals } from '../../../src/cli/deploy/externals.js'
 import { servicesWithFoundData } from '../../../src/cli/compose/files/found-data.js'
-import { onOneHost } from '../../../src/cli/deploy/one-host.js'
+import { onOneHost, withoutDataPins } from '../../../src/cli/deploy/one-host.js'
 import { checkPrune, withPosition } from '../../../src/cli/deploy/refusals.js'
 import { errorText } from '../../../src/model/errors.js'
 import { checkLabels } from '../../../src/model/labels/index.js'
@@ -29,6 +29,28 @@ test('a service that reads the socket shares a node with the services that it di
   assert.deepEqual(nodesOf(specsOf(`${socket}, deploy: { mode: global }`, ...others)), ['', '', '', ''])
   const limited = `${socket}, deploy: { labels: [skep.api=discover] }`
   assert.deepEqual(nodesOf(specsOf(limited, ...others)), ['', '', '', ''])
+})
+
+test('the record of its data replaces the pin of a service, and the others follow that data', () => {
+  const withData = socket.replace(']', ', "/srv/certs:/certs"]')
+  const specs = specsOf(withData, 'labels: [a=b]')
+  const pinned = onOneHost(specs, [], 'here').services
+  const { services, homes } = withoutDataPins(pinned, [])
+  assert.deepEqual(
+    services.map(({ TaskTemplate: task }) => task?.Placement?.Constraints),
+    [[], [here]],
+  )
+  assert.deepEqual(
+    homes.map(({ target, nodeId }) => [target, nodeId]),
+    [['/certs', 'here']],
+  )
+  assert.deepEqual(withoutDataPins(pinned, ['/srv/certs']).services, pinned)
+
+  const nodes = [{ nodeId: 'restored', hostname: 'h' }]
+  const data = [{ type: 'bind', source: '/srv/certs', target: '/certs', nodes, slots: [1] }]
+  const deployed = runningOn('restored', services).map((one, at) => (at === 0 ? { ...one, data } : one))
+  const [, follower] = onOneHost(specs, deployed, 'here').services
+  assert.deepEqual(follower?.TaskTemplate?.Placement?.Constraints, ['node.id==restored'])
 })
 
 test('each pinned service records why', () => {

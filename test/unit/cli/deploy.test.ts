@@ -240,6 +240,7 @@ test("a deployment needs attention after a problem of its stack, but not after a
     return follow({ json, open: responding<never>(away) }, 'shop', [web], minutes(1))
   }
   assert.equal(await outcomeWith('data-left-behind', 'shop_web'), 'troubled')
+  assert.equal(await outcomeWith('backup', 'shop_web'), 'converged')
   assert.equal(await outcomeWith('service', 'shop_orphan'), 'troubled')
   assert.equal(await outcomeWith('service', 'shop_web'), 'converged')
 })

@@ -46,7 +46,6 @@ test('the text of an explanation has a line for each node', () => {
     summary: 'waits for a node',
     strategy: 'swarm',
     localData: [],
-    dataLeftBehind: [],
     nodes: [
       { ...verdict, nodeId: '1', hostname: 'a', fits: true, reasons: [] },
       { ...verdict, nodeId: '2', hostname: '', fits: false, reasons: [{ filter: 'ready', text: 'is down' }] },

@@ -2,9 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { restrictedView } from '../../../src/manager/access/restricted-view.js'
 import { createControl } from '../../../src/manager/control/index.js'
-import { backupPlans, findBackup } from '../../../src/manager/policy/backups.js'
-import { ensureCopy } from '../../../src/manager/policy/local-volumes.js'
-import { leftDataProblems } from '../../../src/manager/problems/data.js'
+import { backupPlans, findBackup } from '../../../src/manager/transfer/backups/plans.js'
+import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { accessTo, chooseSnapshot, repositoryOf, variablesOf } from '../../../src/model/backups.js'
 import { parseVolumeName } from '../../../src/model/local-volumes.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
@@ -71,7 +70,7 @@ test('a bad label is refused with its way out', async () => {
     ],
     [{ Labels: { ...saved, 'skep.backup.mode': 'pause' } }, /want live or stop/],
     [{ Labels: { 'skep.backup.before': 'dump' } }, /skep.backup.before needs a schedule/],
-    [{ Labels: { ...saved, 'skep.sticky': 'off' } }, /needs a service that follows its data/],
+    [{ Labels: { ...saved, 'skep.scratch': 'all' } }, /needs a service that follows its data/],
     [{ Mode: { Global: {} } }, /must not be global/],
   ] as const)
     await assert.rejects(create('shop_db', ['data'], more), { code: 'InvalidArgument', message })
@@ -143,18 +142,6 @@ test("a restore neither splits a replica's data nor replaces that of another", a
   const move = await restore(['data', 'wal'])
   assert.deepEqual([move.from.hostname, move.to.hostname], ['a', 'c'])
   assert.equal((await restore(['data', 'wal'])).id, move.id)
-})
-
-test('the advice for data that was left behind restores no backup of the new files', async () => {
-  const { store, view, create, place } = await setUp()
-  await create('shop_db', ['/srv/shop'])
-  await place('shop_db.1', 'b', ['/srv/shop'])
-  await store.update((tx) => {
-    const { id } = ensureCopy(tx, parseVolumeName('/srv/shop'), 'a')
-    tx.update('localVolumes', id, { leftBy: ['shop_db.1'], oldSinceMs: Date.UTC(2027, 0, 7) })
-  })
-  const [problem] = leftDataProblems(view)
-  assert.equal(problem?.advice[1]?.command, 'skep volume restore /srv/shop --at 2027-01-07T00:00:00Z')
 })
 
 test('a restore under another name replaces no files', async () => {

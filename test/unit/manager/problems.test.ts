@@ -16,10 +16,10 @@ import type {
 } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { ensureCopy } from '../../../src/manager/policy/local-volumes.js'
+import { ensureCopy } from '../../../src/manager/data/copies.js'
 import type { Tx } from '../../../src/store/transaction.js'
 import { exitError, startError } from '../../../src/worker/executor/task-errors.js'
-import { aCluster, aNode, aService, aTask, newObject } from '../../lib/builders.js'
+import { aCluster, aNode, aService, aTask, newObject, aRecordedMount } from '../../lib/builders.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { addCronJob } from '../../sim/orchestrator/cron-job.js'
@@ -57,7 +57,10 @@ async function statusAfter(write: (tx: Tx) => unknown, more: Partial<ProblemFact
 
 function addCopy(tx: Tx, nodeId: string, fields: Partial<LocalVolume>): void {
   const { type = 'volume', source = 'data' } = fields
-  tx.update('localVolumes', ensureCopy(tx, { type, source }, nodeId).id, fields)
+  tx.update('localVolumes', ensureCopy(tx, { type, source }, nodeId).id, {
+    mountedBy: [aRecordedMount('db')],
+    ...fields,
+  })
 }
 
 function addDatabase(tx: Tx, Replicas: number, more: ServiceSpec = {}): void {
@@ -237,21 +240,6 @@ test('a command names a node by its ID if its hostname is ambiguous or dangerous
   }
 })
 
-test('left data is a problem without its service, and the first advice keeps it', async () => {
-  const left = { type: 'bind', source: "/srv/it's", leftBy: ['db.1'] } as const
-  const path = String.raw`'/srv/it'\''s'`
-  const forget = `skep volume forget ${path} --node`
-  assert.deepEqual(outline(await problemsAfter((tx) => addCopy(tx, 'id-a', left))), [
-    ['data-left-behind', `skep volume use ${path} a`, `${forget} a`],
-  ])
-  const removed = (tx: Tx) => (addCopy(tx, 'id-a', left), tx.remove('nodes', 'id-a'))
-  assert.deepEqual(outline(await problemsAfter(removed)), [['data-left-behind', undefined, `${forget} a`]])
-  const rejoined = await problemsAfter(
-    (tx) => (removed(tx), tx.create('nodes', newObject(aNode({ id: 'a' })))),
-  )
-  assert.deepEqual(outline(rejoined), [['data-left-behind', `skep volume use ${path} a`, `${forget} id-a`]])
-})
-
 test('data on a lost node is a problem while its service has no replicas', async () => {
   const kindsAfter = async (lose: (tx: Tx) => unknown, users = ['db.1']) =>
     (await problemsAfter((tx) => (addDatabase(tx, 0), addCopy(tx, 'id-b', { users }), lose(tx)))).map(
@@ -282,6 +270,10 @@ test("the scheduler's ways out become advice in their order, and a worker's do n
   assert.deepEqual(await adviceFor(TaskState.Pending), [
     { text: 'Bring the node back.' },
     { text: "Run 'skep volume forget data' to go on.", command: 'skep volume forget data' },
+    {
+      text: 'If the files in /d are scratch, say so. In a Compose file, add this label to deploy.labels.',
+      command: 'docker service update --detach --label-add skep.scratch=/d db',
+    },
   ])
   assert.deepEqual(
     (await adviceFor(TaskState.Preparing))?.map(({ command }) => command),
@@ -514,9 +506,14 @@ test('an acknowledgement covers one skipped run, and not the next', async () => 
 })
 
 test('an acknowledgement survives an election, and ends with its problem', async () => {
-  const { h, kinds, problems, acknowledgeAll } = await runningSwarm()
+  const { h, nodes, kinds, problems, acknowledgeAll } = await runningSwarm()
   // This problem has the same ID when it returns, so only the leader's cleanup makes it count again.
-  const leave = (leftBy: readonly string[]) => h.write((tx) => addCopy(tx, 'node1', { leftBy }))
+  await h.createService({
+    Name: 'db',
+    Mode: { Replicated: { Replicas: 0 } },
+    TaskTemplate: { ContainerSpec: { Image: 'db' } },
+  })
+  const leave = (users: readonly string[]) => h.write((tx) => addCopy(tx, nodes[0] ?? '', { users }))
   await leave(['db.1'])
   await acknowledgeAll()
   await h.changeLeader()

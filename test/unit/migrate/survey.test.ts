@@ -87,13 +87,12 @@ describe('a new difference is', () => {
       (swarm.container('agent').Mounts = [{ Type: 'bind', Source: '/var/run/docker.sock', Target: '/sock' }]),
     'agent: A port in host mode': (swarm) =>
       (swarm.service('agent').Spec.EndpointSpec = { Ports: [{ TargetPort: 80, PublishMode: 'host' }] }),
-    'dual: New tasks start on the node that has their data': (swarm) =>
+    'dual: A mount is scratch, so a task only prefers its last node': (swarm) =>
       (swarm.container('dual').Mounts = [{ Type: 'bind', Source: '/srv', Target: '/data' }]),
-    'db, idle: New tasks start on the node that has their data': ({ objects }) =>
-      (objects.swarm.Spec.Labels = { 'skep.sticky': 'prefer' }),
-    'idle: If the node with its data is down or drained, a task waits for it (skep.sticky=require)': (
-      swarm,
-    ) => (swarm.service('db').Spec.Labels = { 'skep.sticky': 'off' }),
+    'dual: A bind mount has files, so the label skep.data declares it as data': (swarm) =>
+      (swarm.container('dual').Mounts = [{ Type: 'bind', Source: '/srv/{{.Task.Slot}}', Target: '/data' }]),
+    'idle: If the node with its data is down or drained, a task waits for it': (swarm) =>
+      (swarm.service('db').Spec.Labels = { 'skep.scratch': 'all' }),
     'sweep: A global job also runs': (swarm) => swarm.addNode('w1'),
   }
   for (const [text, change] of Object.entries(cases)) {

@@ -6,6 +6,7 @@ import type { ExpectedData } from '../../../src/model/objects.js'
 const day = 86_400_000
 const stamp = { id: 'a', atMs: 7 * day, hasFiles: true }
 const same: DataFacts = { isLocal: true, exists: true, hasFiles: true, stamp: { id: 'a', atMs: 7 * day } }
+const retired: DataFacts = { ...same, stamp: { id: 'a', atMs: 7 * day, retiredAtMs: 8 * day } }
 const unstamped: DataFacts = { isLocal: true, exists: true, hasFiles: true }
 const missing: DataFacts = { isLocal: true, exists: false }
 
@@ -18,20 +19,17 @@ const cases: Readonly<Record<string, readonly [DataFacts, ExpectedData, RegExp?]
   'a pruned volume': [missing, { stamp: { atMs: 0 } }, /no longer exists/],
   "last week's snapshot": [
     { ...same, stamp: { id: 'a', atMs: 1500 } },
-    { stamp, mayBeReplaced: true },
+    { stamp },
     /has data from 1970-01-01T00:00:01Z, but was in use until 1970-01-08T00:00:00Z/,
   ],
   'another folder': [unstamped, { stamp }, /is not the folder that was used before/],
   "another task's folder": [{ ...same, stamp: { id: 'b', atMs: 9 * day } }, { stamp }, /is not the folder/],
-  'another folder, if it may be replaced': [unstamped, { stamp, mayBeReplaced: true }],
-  'an emptied folder': [{ ...same, hasFiles: false }, { stamp }, /is empty, but had files/],
-  'an emptied folder, if it may be emptied': [
-    { ...same, hasFiles: false },
-    { stamp, mayBeEmptied: true },
-  ],
+  'an emptied folder with the right stamp': [{ ...same, hasFiles: false }, { stamp }],
+  'a copy that says it is old': [retired, { stamp }, /is an old copy from 1970-01-09/],
+  'an old copy that the user has chosen': [retired, { stamp: { ...stamp, retiredAtMs: 8 * day } }],
   'the mount point of a missing disk': [
     { ...unstamped, hasFiles: false },
-    { stamp, mayBeEmptied: true, mayBeReplaced: true },
+    { stamp },
     /is empty, but had files/,
   ],
   'an old copy': [

@@ -20,7 +20,7 @@ test('unknown and malformed labels are refused, and a misplaced one is told wher
   })
   for (const [typo, meant] of Object.entries({
     chron: 'cron',
-    stiky: 'sticky',
+    scrach: 'scratch',
     cron_timezone: 'cron.timezone',
   }))
     assert.throws(() => checkLabels('service', { [`skep.${typo}`]: '' }), new RegExp(`mean skep.${meant}\\?`))
@@ -32,7 +32,7 @@ test('unknown and malformed labels are refused, and a misplaced one is told wher
 
 test('a label that is not set has its default, and each default is valid', () => {
   assert.deepEqual(
-    [readLabel({}, 'skep.brake.delay'), readLabel(undefined, 'skep.sticky')],
+    [readLabel({}, 'skep.brake.delay'), readLabel(undefined, 'skep.scratch')],
     [60_000, undefined],
   )
   assert.equal(readValidLabel({ 'skep.lb': 'nonsense' }, 'skep.lb'), 'roundrobin')

@@ -5,7 +5,7 @@ import type { LocalVolume, Node } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { DrainPlanner } from '../../../src/routes/drain-plan.js'
-import { ensureCopy } from '../../../src/manager/policy/local-volumes.js'
+import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
@@ -52,7 +52,7 @@ async function setUp() {
         )
         tx.create('tasks', newObject(task))
       })
-      if (task.slot === 0 || rest.Labels?.['skep.sticky'] === 'off') return
+      if (task.slot === 0 || rest.Labels?.['skep.scratch'] === 'all') return
       for (const source of sources)
         await record(source, 'a', ({ users }) => ({ users: [...users, userOf(task)] }))
     },
@@ -76,14 +76,14 @@ async function setUp() {
 test('a plain drain names each task that waits, stops or leaves its data', async () => {
   const { run, plan } = await setUp()
   await run('agent', ['state'], { Mode: { Global: {} } })
-  await run('cache', ['cache'], { Labels: { 'skep.sticky': 'off' } })
+  await run('cache', ['cache'], { Labels: { 'skep.scratch': 'all' } })
   await run('db', ['data'])
   await run('site', ['/srv/site'])
   for (const name of ['web1', 'web2', 'web3']) await run(name, [], { TaskTemplate: reserving(5) })
   assert.deepEqual(await plan(false), {
     tasks: [
       'agent: stop: its service is global, volume state is on a',
-      'cache: move without its data: volume cache is on a',
+      'cache: move: ',
       'db: wait: volume data is on a',
       'site: move without its data: path /srv/site is on a',
       'web1: move: ',

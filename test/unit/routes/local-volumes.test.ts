@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { listText } from '../../../src/cli/volume/text.js'
-import { ensureCopy } from '../../../src/manager/policy/local-volumes.js'
+import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import type { NodeVolumeList } from '../../../src/routes/schema/local-volumes.js'
 import { aNode, aService, aTask, newObject } from '../../lib/builders.js'

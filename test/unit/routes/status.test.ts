@@ -4,9 +4,9 @@ import { statusText } from '../../../src/cli/status/text.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { Node } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { ensureCopy } from '../../../src/manager/policy/local-volumes.js'
+import { ensureCopy } from '../../../src/manager/data/copies.js'
 import type { SwarmState } from '../../../src/routes/schema/types.js'
-import { aCluster, aNode, aService, aTask } from '../../lib/builders.js'
+import { aCluster, aNode, aService, aTask, aRecordedMount } from '../../lib/builders.js'
 import { testApp, type TestApp } from './fake-backend.js'
 
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
@@ -97,7 +97,7 @@ test('the status can be limited to one service or one stack', async (t) => {
   assert.deepEqual([response.statusCode, response.json()], [404, { message: 'service nosuch not found' }])
 })
 
-test('a service or stack has only its own problems, and a stack also those of its removed services', async (t) => {
+test('a service or stack has only its own problems', async (t) => {
   const tested = await swarm(t)
   const kinds = async (name: string) => (await statusOf(tested, name)).problems.map(({ kind }) => kind)
   assert.deepEqual(
@@ -106,23 +106,23 @@ test('a service or stack has only its own problems, and a stack also those of it
   )
   await tested.store.update((tx) => {
     const { id } = ensureCopy(tx, { type: 'volume', source: 'data' }, 'a')
-    tx.update('localVolumes', id, { leftBy: ['shop_db.1'] })
+    tx.update('localVolumes', id, { users: ['shop_web.1'], mountedBy: [aRecordedMount('shop_web')] })
   })
-  assert.deepEqual([await kinds('shop'), await kinds('shop_web')], [['data-left-behind'], []])
+  assert.deepEqual([await kinds('shop'), await kinds('blog_web')], [['data-left-behind'], ['service']])
 })
 
 test('the text never calls a service with a problem converged', async (t) => {
   const tested = await swarm(t)
   await tested.store.update((tx) => {
     const { id } = ensureCopy(tx, { type: 'volume', source: 'data' }, 'b')
-    tx.update('localVolumes', id, { leftBy: ['shop_web.1'] })
+    tx.update('localVolumes', id, { users: ['shop_web.1'], mountedBy: [aRecordedMount('shop_web')] })
   })
   const text = statusText(await statusOf(tested, 'shop'), true)
   assert.match(
     text,
-    /^1 problem · 0 of 1 services converged[^]*^shop_web +problem +1 of 1 +shop_web.1 moved/m,
+    /^1 problem · 0 of 1 services converged[^]*^shop_web +problem +1 of 1 +shop_web no longer mounts/m,
   )
-  assert.match(text, /^ +skep volume use data b\n.*\n +skep volume forget data --node b$/m)
+  assert.match(text, /^ +skep volume forget data --node b$/m)
 })
 
 test('an acknowledged problem stays visible, and an unknown one is refused', async (t) => {

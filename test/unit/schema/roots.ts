@@ -12,7 +12,7 @@ import type { fetchBlobCall, imageCalls, requestImageCall } from '../../../src/w
 import type { rehearseCall } from '../../../src/wire/calls/rehearse-call.js'
 import type { probeCall } from '../../../src/wire/calls/probe-call.js'
 import type { usageCall } from '../../../src/wire/calls/usage-call.js'
-import type { volumeCalls } from '../../../src/wire/calls/volume-calls.js'
+import type { volumeCalls, volumeRemovedCall } from '../../../src/wire/calls/volume-calls.js'
 import type { pruneCall } from '../../../src/wire/calls/prune-call.js'
 import type { AgentMessage, LogFrame, ManagerMessage, RelayFrame } from '../../../src/wire/index.js'
 import type { attachmentCalls } from '../../../src/node/attachments/calls.js'
@@ -49,7 +49,10 @@ export interface Roots {
     discovery: NodeCalls<{ discover: typeof discoverCall }>
     attachments: NodeCalls<typeof attachmentCalls>
     nodes: NodeCalls<{ doctor: typeof doctorCall; engine: typeof engineCalls.request }>
-    volumes: { calls: NodeCalls<typeof volumeCalls>; archive: ArchiveRecord }
+    volumes: {
+      calls: NodeCalls<typeof volumeCalls & { removed: typeof volumeRemovedCall }>
+      archive: ArchiveRecord
+    }
     successors: NodeCalls<{ rehearse: typeof rehearseCall }>
     backups: NodeCalls<typeof backupCalls>
     images: NodeCalls<

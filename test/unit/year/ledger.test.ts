@@ -44,11 +44,3 @@ test('after a loss, a writer may start only when the user has accepted it, and o
   await accepted.compare(holding('1 a,2 b'))
   assert.throws(() => write(accepted, '1 c').check(), /wrong data/)
 })
-
-test('a writer that may stray does not count on another host', () => {
-  const ledger = ledgerOf('1 a,2 a')
-  ledger.mayStray = true
-  write(ledger, '1 b,2 b,3 b', 2).check()
-  assert.deepEqual(ledger.last, { n: 2, writer: 'a', host: 1 })
-  assert.throws(() => write(ledger, '1 c').check(), /wrong data/)
-})

@@ -1,5 +1,6 @@
 import { posix } from 'node:path'
-import { isWithin } from '../../../model/local-volumes.js'
+import { isWithin, targetOf } from '../../../model/local-volumes.js'
+import { isDeclaredScratch } from '../../../model/mount-kinds.js'
 import type { ServiceData } from '../../../model/service-data.js'
 import type { ShippedEntry } from '../../../model/shipped-files.js'
 import type { Mount, SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
@@ -44,10 +45,12 @@ export interface BindDecision {
   readonly isWarning?: boolean
   readonly archive?: SecretSpec
   readonly mount?: Mount
-  /** The only node that has the files, if that is known. */
+  /** The only node that has the files, or that will get them. */
   readonly nodeId?: string | undefined
-  /** Placement constraints to add to the service. */
-  readonly constraints?: readonly string[]
+  /** Whether a read-only mount ties its service to the files. A writable one does so anyway. */
+  readonly follows?: boolean
+  /** The IDs of the nodes that lack the path. */
+  readonly lacking?: readonly string[]
 }
 
 export function bindsOf(project: Project, services: readonly ServiceSpec[]): readonly Bind[] {
@@ -90,11 +93,6 @@ export function constraintsOf({ TaskTemplate: task }: ServiceSpec): readonly str
   return task?.Placement?.Constraints ?? []
 }
 
-/** Returns the node that an earlier deployment has pinned the service to. */
-export function constrainedNode(spec: ServiceSpec): string | undefined {
-  return constraintsOf(spec).flatMap((text) => /^node\.id==(\w+)$/.exec(text)?.[1] ?? [])[0]
-}
-
 /** Whether a constraint names the node of the service. */
 export function isPlaced(spec: ServiceSpec): boolean {
   return constraintsOf(spec).some((text) => /^node\.(id|hostname)\s*==/.test(text))
@@ -102,6 +100,11 @@ export function isPlaced(spec: ServiceSpec): boolean {
 
 export function isWritable({ mount }: Bind): boolean {
   return mount.ReadOnly !== true
+}
+
+/** Whether a mount ties its service to no node, so that each node has its own files there. */
+export function isScratchBind({ service, mount }: Bind): boolean {
+  return isDeclaredScratch(service, targetOf(mount))
 }
 
 /** Whether one path contains the other. */

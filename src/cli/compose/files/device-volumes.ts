@@ -1,16 +1,14 @@
 import { isWithin } from '../../../model/local-volumes.js'
+import { dataMountsIn } from '../../../model/mount-kinds.js'
+import type { DataHome } from '../../../model/service-data.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { ComposeError } from '../positions.js'
 import type { Project } from '../project.js'
-import { mountsOf } from './binds.js'
 import type { BindFacts } from './facts.js'
 import { nodesOf } from './on-node.js'
 
 /** A service's named volume that bind-mounts a project folder via `driver_opts`. It ties the service to one node. */
-export interface DeviceVolume {
-  readonly service: ServiceSpec
-  /** The node that has the folder. */
-  readonly nodeId: string
+export interface DeviceVolume extends DataHome {
   /** A sentence for the deployment plan that the user sees. */
   readonly note: string
 }
@@ -41,12 +39,12 @@ export async function locateDeviceVolumes(
     const homes = nodesOf(deployed.flatMap(({ data }) => data).filter(({ source }) => source === name))
     if (homes.length > 0 && !homes.some((home) => home.nodeId === nodeId))
       throw refusal(`the data of volume ${name} is on ${homes[0]?.hostname}: run skep deploy there`)
-    for (const service of services.filter((spec) => mountsOf(spec).some(({ Source }) => Source === name)))
-      found.push({
-        service,
-        nodeId,
-        note: `${service.Name}: ${device} is on ${hostname}, so the service runs there`,
-      })
+    for (const service of services) {
+      const { Name: serviceName = '' } = service
+      const note = `${serviceName}: ${device} is on ${hostname}, so the service runs there`
+      for (const { source, target } of dataMountsIn(service))
+        if (source === name) found.push({ serviceName, target, nodeId, note })
+    }
   }
   return found
 }

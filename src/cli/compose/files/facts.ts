@@ -15,6 +15,8 @@ export interface NamedNode {
 /** The paths that a node has, among those that it was asked for. `paths` is absent if the node did not answer. */
 export interface NodePaths extends NamedNode {
   readonly paths?: readonly string[]
+  /** Those of `paths` that are not on a local disk. */
+  readonly shared?: readonly string[]
   /** Those of `paths` that are on a local disk, and are not empty. */
   readonly withData?: readonly string[]
 }

@@ -1,5 +1,6 @@
-import { declaredDataMounts, isTemplate } from '../../../model/local-volumes.js'
+import { isTemplate } from '../../../model/local-volumes.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
+import { deployedDataMounts } from '../stack/local-data.js'
 import type { BindFacts, DeployedService } from './facts.js'
 
 /**
@@ -12,8 +13,8 @@ export async function servicesWithFoundData(
   managerId: string,
   { deployed, findPaths }: Pick<BindFacts, 'deployed' | 'findPaths'>,
 ): Promise<readonly DeployedService[]> {
-  const sourcesOf = ({ TaskTemplate: task }: ServiceSpec) =>
-    declaredDataMounts(task).flatMap((mount) => (isTemplate(mount) ? [] : mount.source))
+  const sourcesOf = (spec: ServiceSpec) =>
+    deployedDataMounts(spec).flatMap((mount) => (isTemplate(mount) ? [] : mount.source))
   const fresh = services.filter(({ Name }) => !deployed.some(({ spec }) => spec.Name === Name))
   const sources = [...new Set(fresh.flatMap(sourcesOf))]
   const nodes = sources.length === 0 ? [] : await findPaths(sources)

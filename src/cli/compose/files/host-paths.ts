@@ -1,11 +1,13 @@
 import { isDockerSocket } from '../../../model/docker-socket.js'
-import { declaredDataMounts, isWithin } from '../../../model/local-volumes.js'
+import { localMountsIn, isWithin } from '../../../model/local-volumes.js'
+import { isGlobal } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { withLocalDataLabels } from '../stack/local-data.js'
+import { deployedDataMounts, withLocalDataLabels } from '../stack/local-data.js'
 import {
-  constrainedNode,
   constraintsOf,
   isPlaced,
+  isScratchBind,
+  isWritable,
   mountsOf,
   nodeMount,
   overlap,
@@ -13,7 +15,6 @@ import {
   type BindDecision,
 } from './binds.js'
 import type { BindFacts, NamedNode, NodePaths } from './facts.js'
-import { keepsVolumes } from './kept-volumes.js'
 import { nodesOf, writtenAt } from './on-node.js'
 
 /**
@@ -51,9 +52,9 @@ export async function placeHostPaths(
     // A writer creates its folder, but a reader may start first.
     change(reader, { mount: nodeMount(reader, reader.source, writers.length > 0, facts.deployed) })
     if (home !== undefined) {
-      const pinned = { nodeId: home.nodeId, constraints: [`node.id==${home.nodeId}`] }
-      change(reader, { ...pinned, text: `is written on ${home.hostname}, so the service runs there` })
-      for (const writer of writers) change(writer, pinned)
+      const { nodeId, hostname } = home
+      change(reader, { nodeId, follows: true, text: `is written on ${hostname}, so the service runs there` })
+      for (const writer of writers) change(writer, { nodeId })
     } else if (writers.length === 0) change(reader, avoidingNodesWithout(reader, nodes, facts))
   }
   return [...decisions.values()]
@@ -70,11 +71,13 @@ function mustExist({ service, source }: Bind, binds: readonly Bind[], { deployed
 
 /** Returns the one node on which a service writes the files that `reader` reads, if there is such a node. */
 async function homeOf(
-  { service, source }: Bind,
+  reader: Bind,
   writers: readonly Bind[],
   nodes: readonly NodePaths[],
   { deployed, others, compare }: BindFacts,
 ): Promise<NamedNode | undefined> {
+  const { service, source } = reader
+  if ([reader, ...writers].some(isScratchBind) || isWritable(reader)) return undefined
   const services = [service, ...writers.map((writer) => writer.service)]
   if (source === '/' || isPlaced(service) || services.some(spreads)) return undefined
   if (writers.length > 0 && new Set(services).size === 1) return undefined
@@ -85,7 +88,7 @@ async function homeOf(
     (data) => isWithin(source, data.source) || services.some(({ Name }) => Name === data.writer.spec.Name),
   )
   // A folder such as `/var/log` may contain the data of any service. So it decides only if nothing else does.
-  const isFree = constraintsOf(service).length === 0 && declaredDataMounts(service.TaskTemplate).length === 0
+  const isFree = constraintsOf(service).length === 0 && deployedDataMounts(service).length === 0
   const [home, ...otherHomes] = nodesOf(inside.length === 0 && isFree ? all : inside)
   if (home !== undefined) {
     const isMissing = nodes.some(
@@ -95,10 +98,8 @@ async function homeOf(
   }
   // No task has written there yet. Choose the node now, because the scheduler would separate reader and writer.
   if (writers.length === 0 || services.some((spec) => constraintsOf(spec).length > 0)) return undefined
-  const pinned = constrainedNode(deployed.find(({ spec }) => spec.Name === service.Name)?.spec ?? {})
   const sources = writers.map((writer) => writer.source)
   const holders = nodes.filter(({ paths }) => paths?.some((path) => sources.includes(path)) ?? true)
-  if (pinned !== undefined) return nodes.find(({ nodeId }) => nodeId === pinned)
   if (holders.length === 0) return compare('/')
   return holders.length === 1 && holders[0]?.paths !== undefined ? holders[0] : undefined
 }
@@ -122,20 +123,17 @@ function avoidingNodesWithout(
     throw refusal(`no node has ${source}: create it on a node, or remove the mount`)
   const hostnames = lacking.map(({ hostname }) => hostname).sort()
   return {
-    constraints: lacking.map(({ nodeId }) => `node.id!=${nodeId}`).sort(),
+    lacking: lacking.map(({ nodeId }) => nodeId),
     text: `is missing on ${hostnames.join(', ')}, so the service does not run there`,
   }
 }
 
 /** Whether a service runs on many nodes on purpose, each time with that node's files. */
 function spreads(spec: ServiceSpec): boolean {
-  const copies = withLocalDataLabels(spec).Labels?.['skep.volume-copies']
-  return (
-    (spec.Mode?.Global ?? spec.Mode?.GlobalJob) !== undefined || !keepsVolumes(spec) || copies === 'per-node'
-  )
+  return isGlobal(spec) || withLocalDataLabels(spec).Labels?.['skep.volume-copies'] === 'per-node'
 }
 
 /** Whether a bind mount looks like application data, as opposed to a socket, a system file or a read-only mount. */
 function keepsData({ mount }: Bind): boolean {
-  return declaredDataMounts({ ContainerSpec: { Mounts: [mount] } }).length > 0
+  return localMountsIn({ TaskTemplate: { ContainerSpec: { Mounts: [mount] } } }).length > 0
 }

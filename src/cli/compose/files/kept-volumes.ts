@@ -1,5 +1,6 @@
 import { posix } from 'node:path'
-import { isWithin } from '../../../model/local-volumes.js'
+import { isWithin, targetOf } from '../../../model/local-volumes.js'
+import { declaredKind, isDeclaredScratch, withDeclared } from '../../../model/mount-kinds.js'
 import { isJob } from '../../../model/service-mode.js'
 import { shippedTargets } from '../../../model/shipped-files.js'
 import type { Mount, ServiceSpec } from '../../../model/spec/index.js'
@@ -23,19 +24,30 @@ export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string
     .sort()
     .map((Target): Mount => ({ Type: 'volume', Target }))
   const all = [...mounts, ...added]
-  if (!keepsVolumes(spec) || !all.some(isAnonymous)) return spec
+  const isKept = (mount: Mount) => isAnonymous(mount) && !isScratch(spec, targetOf(mount))
+  if (!all.some(isKept)) return spec
   const named = (mount: Mount): Mount => ({
     ...mount,
     Source: sourceOf(Name, mount.Target ?? ''),
     VolumeOptions: { ...mount.VolumeOptions, Labels: { [stackLabel]: Labels?.[stackLabel] ?? '' } },
   })
-  const Mounts = all.map((mount) => (isAnonymous(mount) ? named(mount) : mount))
-  return { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } } }
+  const Mounts = [...mounts, ...added.filter(isKept)].map((mount) => (isKept(mount) ? named(mount) : mount))
+  const kept = { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } } }
+  // Several replicas hardly keep a database in volumes that have no name.
+  const scratch = (spec.Mode?.Replicated?.Replicas ?? 1) > 1 ? all.filter(isKept).map(targetOf) : []
+  return withDeclared(
+    kept,
+    'scratch',
+    scratch.filter((target) => declaredKind(spec, target) === undefined),
+  )
 }
 
-/** Whether the service's local volumes should be preserved. The label `skep.sticky=off` opts out. */
-export function keepsVolumes({ Labels }: ServiceSpec): boolean {
-  return Labels?.['skep.sticky'] !== 'off'
+/** Whether the labels say that a mount is scratch. The mode of a global service does not count here. */
+const isScratch = ({ Labels = {} }: ServiceSpec, target: string) => isDeclaredScratch({ Labels }, target)
+
+/** Whether a `VOLUME` of the service's image may need a name. If not, nobody has to read the image. */
+export function keepsVolumes(spec: ServiceSpec): boolean {
+  return !isScratch(spec, '/') || spec.Labels?.['skep.data'] !== undefined
 }
 
 /** Returns the container paths of the anonymous volumes that `withKeptVolumes` has turned into named ones. */

@@ -1,14 +1,6 @@
 import { isWithin } from '../../../model/local-volumes.js'
 import { leaveDataFlags, mountName, type ServiceData, type StoredData } from '../../../model/service-data.js'
-import {
-  constrainedNode,
-  isPlaced,
-  isBlank,
-  isWritable,
-  mountsOf,
-  overlap,
-  type ProjectBind,
-} from './binds.js'
+import { isPlaced, isBlank, isWritable, mountsOf, overlap, type ProjectBind } from './binds.js'
 import type { BindFacts, NamedNode } from './facts.js'
 
 /** A bind mount of the user's files that Skep does not ship, so that they must be on the node itself. */
@@ -25,10 +17,8 @@ export interface NodeBind extends ProjectBind {
 export interface BindLocation {
   /** The mounts, each with its final path on the node. */
   readonly binds: readonly NodeBind[]
-  /** The node that has the files, if that is known. */
+  /** The node that has the files, or that must get them. Absent if the scheduler may choose. */
   readonly nodeId?: string | undefined
-  /** Whether the services need a constraint. Otherwise the scheduler keeps them with the files. */
-  readonly isPinned: boolean
   /** Tells the user where the files are. It is printed after the path, as in "./data stays on node-2". */
   readonly text: string
   readonly isWarning?: boolean
@@ -79,15 +69,11 @@ export async function locate(
   const [home, ...otherHomes] = nodesOf(data)
   if (manager !== undefined && (home?.nodeId ?? manager.nodeId) === manager.nodeId) {
     const text = `is on ${manager.hostname}, so the service runs there`
-    return { binds, nodeId: manager.nodeId, isPinned: true, text }
+    return { binds, nodeId: manager.nodeId, text }
   }
 
   if (home !== undefined || users.length > 0) {
-    // Keep an existing `node.id` constraint only if every deployed service that mounts these files has it. If only some
-    // have it, it may have nothing to do with where the files are.
-    const [common, ...different] = new Set(users.map(({ spec }) => constrainedNode(spec)))
-    const pinned = different.length === 0 ? common : undefined
-    const nodeId = otherHomes.length > 0 ? undefined : (home?.nodeId ?? pinned ?? users[0]?.nodeId)
+    const nodeId = otherHomes.length > 0 ? undefined : (home?.nodeId ?? users[0]?.nodeId)
     const isElsewhere = await someOf(binds, async ({ content, source, nodePath }) => {
       if (isBlank(content)) return false
       const here = await facts.compare(source, nodePath)
@@ -97,23 +83,20 @@ export async function locate(
       nodesOf(data)
         .map(({ hostname }) => hostname)
         .join(', ') || 'the node that has it'
-    const isPinned = pinned !== undefined || needsConstraint(binds) || !binds.some(isWritable)
+    const needsNode = needsOneNode(binds) || !binds.some(isWritable)
     return {
       binds,
       // Without a record, the files may be on a file system that all nodes share.
-      nodeId: isPinned || home !== undefined ? nodeId : undefined,
-      isPinned,
+      nodeId: needsNode || home !== undefined ? nodeId : undefined,
       text: `stays on ${where}${isElsewhere ? ': the files on this machine are not used' : ''}`,
       isWarning: isElsewhere,
     }
   }
-  if (!needsConstraint(binds))
-    return { binds, isPinned: false, text: 'is created on the node of the first task' }
+  if (!needsOneNode(binds)) return { binds, text: 'is created on the node of the first task' }
   const { nodeId, hostname } = await facts.compare('/')
   return {
     binds,
     nodeId,
-    isPinned: true,
     text: `is created on ${hostname}, where all services that share it run`,
   }
 }
@@ -209,10 +192,10 @@ async function someOf<T>(items: readonly T[], test: (item: T) => Promise<boolean
 }
 
 /**
- * Whether services that share files need a placement constraint to keep them on the same node. They do not if each is
+ * Whether services that share files need a node chosen for them. They do not if each is
  * already pinned to a node, or if they all mount the same path read-write, which the scheduler handles by itself.
  */
-function needsConstraint(group: readonly NodeBind[]): boolean {
+function needsOneNode(group: readonly NodeBind[]): boolean {
   const services = [...new Set(group.map(({ service }) => service))]
   const hasOnePath = group.every((bind) => isWritable(bind) && bind.source === group[0]?.source)
   return services.length > 1 && !hasOnePath && !services.every(isPlaced)

@@ -1,17 +1,21 @@
-import { isWithin } from '../../../model/local-volumes.js'
+import { isWithin, targetOf } from '../../../model/local-volumes.js'
+import { withDeclared } from '../../../model/mount-kinds.js'
 import { withPin } from '../../../model/pins.js'
-import { mountName } from '../../../model/service-data.js'
+import { mountName, type DataHome } from '../../../model/service-data.js'
 import { shippedFilesLabel } from '../../../model/shipped-files.js'
 import type { SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import type { Project } from '../project.js'
 import { archiveLimits, toArchive } from './archives.js'
 import {
   bindsOf,
+  isBlank,
+  isScratchBind,
   isWritable,
   mountsOf,
   nodeMount,
   overlap,
   sourceOf,
+  type Bind,
   type BindDecision,
   type ProjectBind,
 } from './binds.js'
@@ -33,6 +37,7 @@ export interface PlacedBinds {
   readonly warnings: readonly string[]
   /** The mounts that were writable, and whose very files are now shipped. Replacing them loses no data. */
   readonly leaveData: readonly string[]
+  readonly homes: readonly DataHome[]
 }
 
 type Obstacle = Pick<NodeBind, 'reason' | 'wayOut'>
@@ -81,17 +86,25 @@ export async function placeBinds(
     obstacleOf(bind, own, written(nodePathOf(bind)).find(isForeign)),
   )
   const decisions = [...shipped]
+  const hostPaths: Bind[] = binds.filter((bind) => bind.written['x-origin'] === undefined)
   for (const group of overlapping(unshipped)) {
     const onNode = group.map((bind) => ({ ...bind, nodePath: pathsOf(group)(bind.source) }))
-    const { binds: located, nodeId, isPinned, ...remark } = await locate(onNode, written, facts)
-    const constraints = isPinned && nodeId !== undefined ? [`node.id==${nodeId}`] : []
+    const writers = group.filter(isWritable)
+    const mountOf = (bind: NodeBind) => nodeMount(bind, bind.nodePath, writers.length > 0, deployed)
+    if (writers.length > 0 && writers.every(isScratchBind)) {
+      decisions.push(...onNode.map((bind) => ({ ...asScratch(bind), mount: mountOf(bind) })))
+      continue
+    }
+    const { binds: located, ...place } = await locate(onNode, written, facts)
     for (const bind of located) {
-      const mount = nodeMount(bind, bind.nodePath, group.some(isWritable), deployed)
-      decisions.push({ bind, ...remark, mount, nodeId, constraints })
+      if (!isScratchBind(bind))
+        decisions.push({ bind, ...place, mount: mountOf(bind), follows: !isWritable(bind) })
+      else if (writers.length > 0) decisions.push({ ...asScratch(bind), mount: mountOf(bind) })
+      // Nothing ties this service to the files, so it can only stay away from the nodes without them.
+      else hostPaths.push({ ...bind, source: bind.nodePath })
     }
   }
-  const absolute = binds.filter((bind) => bind.written['x-origin'] === undefined)
-  decisions.push(...(await placeHostPaths(absolute, facts)))
+  decisions.push(...(await placeHostPaths(hostPaths, facts)))
 
   const devices = await locateDeviceVolumes(project, services, facts)
   const decisionsOf = (service: ServiceSpec) => decisions.filter(({ bind }) => bind.service === service)
@@ -102,12 +115,13 @@ export async function placeBinds(
       .filter(({ isWarning = false }) => isWarning === areWarnings)
       .map(({ bind, text }) => `${bind.service.Name}: ${bind.name} ${text}`)
   return {
-    services: services.map((service) =>
-      constrained(applied(service, decisionsOf(service)), [
-        ...decisionsOf(service).flatMap(({ constraints = [] }) => constraints),
-        ...devices.flatMap((device) => (device.service === service ? `node.id==${device.nodeId}` : [])),
-      ]),
-    ),
+    services: services.map((service) => tied(applied(service, decisionsOf(service)), decisionsOf(service))),
+    homes: [
+      ...decisions.flatMap(({ bind: { service, mount }, nodeId }) =>
+        nodeId === undefined ? [] : { serviceName: service.Name ?? '', target: targetOf(mount), nodeId },
+      ),
+      ...devices.map(({ note: _note, ...home }) => home),
+    ],
     secrets: [
       ...new Map(shipped.flatMap(({ archive }) => (archive ? [[archive.Name, archive]] : []))).values(),
     ],
@@ -163,6 +177,7 @@ function temporaryFolderWarnings(decisions: readonly BindDecision[]): readonly s
   return decisions.flatMap(({ bind, mount: { Source = '', ReadOnly } = {} }) =>
     bind.written['x-origin'] !== undefined &&
     ReadOnly !== true &&
+    !isScratchBind(bind) &&
     temporaryFolders.some((folder) => isWithin(Source, folder))
       ? `${bind.service.Name}: ${bind.name} is ${Source} on the node, so a reboot may delete its data. If that is a tmpfs, the service does not stay on its node, so an update, a drain or a rebalance can start it empty. Use a named volume, or an absolute path that lasts`
       : [],
@@ -272,10 +287,17 @@ function applied(service: ServiceSpec, decisions: readonly BindDecision[]): Serv
   }
 }
 
-function constrained(service: ServiceSpec, added: readonly string[]): ServiceSpec {
-  const [avoided, required] = [
-    added.filter((text) => text.includes('!=')),
-    added.filter((text) => text.includes('==')),
-  ]
-  return withPin(withPin(service, 'files', required), 'missing-path', avoided)
+/** Declares the read-only mounts that follow their files, and keeps the service off the nodes that lack a path. */
+function tied(service: ServiceSpec, decisions: readonly BindDecision[]): ServiceSpec {
+  const read = decisions.flatMap(({ bind, follows }) => (follows ? targetOf(bind.mount) : []))
+  const avoided = decisions.flatMap(({ lacking = [] }) => lacking).map((nodeId) => `node.id!=${nodeId}`)
+  return withPin(withDeclared(service, 'data', read), 'missing-path', avoided.sort())
+}
+
+function asScratch(bind: ProjectBind): BindDecision {
+  const isWarning = !isBlank(bind.content)
+  const files = isWarning
+    ? ': the files on this machine are not shipped. If the container only reads them, add :ro'
+    : ''
+  return { bind, isWarning, text: `is scratch, so each node has its own${files}` }
 }

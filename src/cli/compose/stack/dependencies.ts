@@ -1,4 +1,5 @@
 import type { Dependency } from '../../../model/dependencies.js'
+import type { ServiceSpec } from '../../../model/spec/service-spec.js'
 import type { ComposeModel } from '../model.js'
 
 const conditions: Readonly<Record<string, Dependency['condition']>> = {
@@ -27,4 +28,9 @@ export function mustComplete(key: string, { services }: ComposeModel): boolean {
   return Object.values(services).some(
     ({ depends_on: dependencies }) => dependencies?.[key]?.condition === 'service_completed_successfully',
   )
+}
+
+/** Like `mustComplete`, for a service that is already converted. */
+export function isAwaited({ Name }: ServiceSpec, dependencies: readonly Dependency[]): boolean {
+  return dependencies.some(({ dependsOn, condition }) => dependsOn === Name && condition === 'completed')
 }

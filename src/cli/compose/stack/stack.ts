@@ -1,4 +1,5 @@
 import type { Dependency } from '../../../model/dependencies.js'
+import type { DataHome } from '../../../model/service-data.js'
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stack.js'
 import { FolderError, type ReadFile } from '../load.js'
@@ -17,6 +18,7 @@ export interface Stack {
   readonly secrets: readonly SecretSpec[]
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
+  readonly homes?: readonly DataHome[]
   /** Compose keys that a swarm ignores, or treats differently. */
   readonly unused: readonly Unused[]
 }

@@ -2,6 +2,7 @@ import type { Dependency } from '../../../model/dependencies.js'
 import { writableMounts } from '../../../model/service-data.js'
 import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
+import { isAwaited } from './dependencies.js'
 
 /**
  * Makes updates and rollbacks start a new task before they stop the old one, if the two can safely overlap. Any order
@@ -9,12 +10,16 @@ import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
  * @param spec must already mount the volumes of its image.
  */
 export function withStartFirst(spec: ServiceSpec, dependencies: readonly Dependency[]): ServiceSpec {
-  const { Name, UpdateConfig: update, RollbackConfig: rollback } = spec
-  const isAwaited = dependencies.some(
-    ({ dependsOn, condition }) => dependsOn === Name && condition === 'completed',
-  )
+  const { UpdateConfig: update, RollbackConfig: rollback } = spec
   const stopsFirst = update?.Order === 'stop-first' || rollback?.Order === 'stop-first'
-  if (stopsFirst || isJob(spec) || isAwaited || writableMounts(spec).length > 0 || usesHost(spec)) return spec
+  if (
+    stopsFirst ||
+    isJob(spec) ||
+    isAwaited(spec, dependencies) ||
+    writableMounts(spec).length > 0 ||
+    usesHost(spec)
+  )
+    return spec
   // Without a config, the swarm replaces one task at a time. With a config that lacks `Parallelism`, it replaces all.
   const startFirst = (config?: UpdateConfig) => ({ Parallelism: 1, Order: 'start-first', ...config })
   return { ...spec, UpdateConfig: startFirst(update), RollbackConfig: startFirst(rollback) }

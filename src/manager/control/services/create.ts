@@ -16,7 +16,7 @@ import { admitSite } from './sites.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
 import { checkImageExists } from './validate-image.js'
 import { checkReferencesExist } from './validate-references.js'
-import { validateServiceSpec } from './validate-spec.js'
+import { checkDeclaredData, validateServiceSpec } from './validate-spec.js'
 
 /** Number of random names to try before appending a number to make the name unique. */
 const nameAttempts = 20
@@ -61,6 +61,7 @@ export function addService(
   checkReferencesExist(tx, spec)
   checkImageExists(tx, spec)
   mustAllowOptions(tx, spec)
+  checkDeclaredData(spec)
   checkNameIsFree(tx, spec)
   tx.create('services', {
     id,

@@ -1,6 +1,6 @@
 import type { ControlContext } from '../context.js'
 import { removeRevisions } from '../../policy/revisions.js'
-import { rememberService } from '../../policy/service-data.js'
+import { rememberService } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { findService } from '../lookup.js'
 import { stackOf } from '../../../model/stack.js'

@@ -8,10 +8,10 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, revisionsOf } from '../../policy/revisions.js'
-import { dataOf, leaveUnmountedData } from '../../policy/service-data.js'
+import { dataOf, leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { checkVersion, type ControlContext } from '../context.js'
-import { checkDataIsKept } from '../dropped-data.js'
+import { checkDataIsKept } from '../../data/check-change.js'
 import type { Control } from '../interface.js'
 import { findService } from '../lookup.js'
 import { scheduleJob } from './cron.js'
@@ -21,7 +21,7 @@ import { admitSite } from './sites.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
 import { checkImageExists } from './validate-image.js'
 import { checkReferencesExist } from './validate-references.js'
-import { validateServiceSpec } from './validate-spec.js'
+import { checkDeclaredData, validateServiceSpec } from './validate-spec.js'
 
 type Args = Parameters<Control['updateService']>[0]
 type RollbackArgs = Parameters<Control['rollbackService']>[0]
@@ -67,6 +67,7 @@ export function changeService(tx: Tx, args: Args, checkPorts = checkPortConflict
   const patch = args.rollback === 'previous' ? rollback(tx, service) : replacement(service, spec, args)
   checkIngressPresent(tx, patch.spec ?? spec)
   mustAllowOptions(tx, patch.spec ?? spec, service.spec)
+  checkDeclaredData(patch.spec ?? spec, service.spec)
   checkVersion(service, args.version)
   recordImages(tx, args.images)
   replace(tx, service, patch, args.rollback === 'previous' ? 'rollback' : 'update')
@@ -101,7 +102,7 @@ export async function rollbackService({ store }: ControlContext, args: RollbackA
     const message = `manually requested rollback to revision ${args.revision}`
     replace(tx, service, { ...rolledBack(tx, service, message), spec, specVersion }, 'rollback')
     admitSite(tx, service.id)
-    leaveUnmountedData(tx, args.leaveData ?? [])
+    leaveDroppedData(tx, args.leaveData ?? [])
   })
 }
 

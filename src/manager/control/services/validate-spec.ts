@@ -2,9 +2,11 @@ import { backupLabel, backupRulesOf } from '../../../model/backups.js'
 import { checkDiscovery } from '../../../model/discovery.js'
 import { cronLabel, cronRulesOf } from '../../../model/cron.js'
 import { badRequest, badSpec } from '../../../model/errors.js'
+import { dataMountsIn } from '../../../model/mount-kinds.js'
 import { checkServiceOrNetworkName } from '../../../model/names.js'
+import { mountAt } from '../../../model/service-data.js'
 import { isGlobal, isJob } from '../../../model/service-mode.js'
-import { checkLabels } from '../../../model/labels/index.js'
+import { checkLabels, readValidLabel } from '../../../model/labels/index.js'
 import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
 import { checkTimetable } from '../../../model/timetable.js'
 import { validateTaskSpec } from './validate-task.js'
@@ -38,13 +40,27 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   validateBackup(spec)
 }
 
+/**
+ * Refuses a new path in `skep.data` that protects nothing, because a typo would leave the data as scratch.
+ * @param before the service's current spec. A path may stay in the label after its mount was removed.
+ */
+export function checkDeclaredData(spec: ServiceSpec, before?: ServiceSpec): void {
+  const known = ['all', ...(readValidLabel(before?.Labels, 'skep.data') ?? [])]
+  for (const path of readValidLabel(spec.Labels, 'skep.data') ?? []) {
+    if (known.includes(path) || mountAt(spec, path)?.Source) continue
+    throw badRequest(
+      `label skep.data names ${path}, but the service has no named volume or bind mount there: write the mount's path in the container`,
+    )
+  }
+}
+
 function validateBackup(spec: ServiceSpec): void {
   const rules = backupRulesOf(spec.Labels)
   if (rules === undefined) return
   checkTimetable({ schedule: rules.schedule, timezone: 'UTC' }, backupLabel)
-  if (isGlobal(spec) || spec.Labels?.['skep.sticky'] === 'off')
+  if (isGlobal(spec) || (spec.Labels?.['skep.scratch'] === 'all' && dataMountsIn(spec).length === 0))
     throw badRequest(
-      `label ${backupLabel} needs a service that follows its data: it must not be global, or have skep.sticky=off`,
+      `label ${backupLabel} needs a service that follows its data: it must not be global, or have skep.scratch=all`,
     )
 }
 

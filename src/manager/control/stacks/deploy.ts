@@ -5,11 +5,12 @@ import { SwarmError, wrongState } from '../../../model/errors.js'
 import { tlsSecretOf } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../../model/stack.js'
+import { recordHomes } from '../../data/choices.js'
 import { recordImages } from '../../policy/local-images.js'
-import { leaveUnmountedData, servicesWithData } from '../../policy/service-data.js'
+import { leaveDroppedData, servicesWithData } from '../../data/services.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
-import { checkDataIsKept } from '../dropped-data.js'
+import { checkDataIsKept } from '../../data/check-change.js'
 import type { Control, StackChange, StackPlan } from '../interface.js'
 import { findNetwork } from '../lookup.js'
 import { deleteService } from '../services/remove.js'
@@ -81,7 +82,8 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
     args,
     stack.services.map((spec) => withIds(tx, spec, configs, secrets)),
   )
-  leaveUnmountedData(tx, args.leaveData ?? [])
+  leaveDroppedData(tx, args.leaveData ?? [])
+  recordHomes(tx, tx.services.by('stack', name), stack.homes ?? [])
   yield* dropped
   yield* dropNetworks(tx, args)
   keepState(tx, name, { author: args.author })

@@ -11,13 +11,14 @@ import {
   isDead,
   isDesired,
   isMarkedForRemoval,
+  newestTask,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isTaskDirty } from '../dirty.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
 import { isDue, promotionDelayMs } from '../restart/plan-slot.js'
 import { movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
-import { groupByNode, groupBySlot, blocksSuccessor, newestTask } from '../slot.js'
+import { groupByNode, groupBySlot, blocksSuccessor } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import type { NewTaskOptions, Place } from '../task.js'
 

@@ -2,10 +2,9 @@ import { confinedLabel } from '../../../model/access.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { protectsStart } from '../../../model/protected-start.js'
-import { isAssigned, isDead, isLive, isMarkedForRemoval } from '../../../model/task-predicates.js'
+import { isAssigned, isDead, isLive, isMarkedForRemoval, newestTask } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
-import { newestTask } from '../slot.js'
 import { restartRules, statusTimeMs } from '../spec.js'
 
 /** Default number of tasks kept per slot, including the current one. */

@@ -1,10 +1,17 @@
 import { nanosPerMs } from '../../../model/duration.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
-import { endedByItself, isDead, isLive, isRunning, isServing } from '../../../model/task-predicates.js'
+import {
+  endedByItself,
+  isDead,
+  isLive,
+  isRunning,
+  isServing,
+  newestTask,
+} from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isPrepared } from '../../policy/successors.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
-import { fillingTasks, isDrained, isLeaving, blocksSuccessor, newestTask, orderOf } from '../slot.js'
+import { fillingTasks, isDrained, isLeaving, blocksSuccessor, orderOf } from '../slot.js'
 import { isPaused } from '../spec.js'
 import type { NewTaskOptions } from '../task.js'
 import { isTaskDirty } from '../dirty.js'

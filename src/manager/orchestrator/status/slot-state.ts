@@ -10,13 +10,14 @@ import {
   isDesired,
   isLive,
   isRunning,
+  newestTask,
 } from '../../../model/task-predicates.js'
 import { TaskState, taskStateName } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
 import type { NodeOf } from '../node.js'
 import { isUnstable } from '../restart-policy.js'
-import { fillingTasks, isDrained, newestTask, type SlotContext } from '../slot.js'
+import { fillingTasks, isDrained, type SlotContext } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { isTaskDirty } from '../dirty.js'
 

@@ -5,11 +5,11 @@ import {
   hasDialledPorts,
   hasPlacementError,
   isDesired,
+  newestTask,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/store.js'
 import { isUnstable } from '../restart-policy.js'
-import { newestTask } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { slotsOf, type ServiceState } from './service-state.js'
 import { slotFacts, isSeenRunning, lifetimeMs, slotState, type SlotFacts } from './slot-state.js'

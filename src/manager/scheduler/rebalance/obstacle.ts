@@ -1,8 +1,9 @@
-import { declaredDataMounts, type DataMount } from '../../../model/local-volumes.js'
+import { localMountsIn, targetOf, type LocalMount } from '../../../model/local-volumes.js'
+import { isDeclaredScratch } from '../../../model/mount-kinds.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { placementOf } from '../../../model/placement.js'
 import { isJob } from '../../../model/service-mode.js'
-import type { TaskSpec } from '../../../model/spec/index.js'
+import type { ServiceSpec } from '../../../model/spec/service-spec.js'
 import { isLive, isRunning } from '../../../model/task-predicates.js'
 import { mustComplete } from '../../policy/completion.js'
 import type { ClusterFacts } from '../cluster-facts.js'
@@ -27,14 +28,14 @@ export function obstacleOf(
   tasks: readonly Task[],
   facts: ClusterFacts,
 ): Obstacle | undefined {
-  const { Mode, TaskTemplate } = service.spec
+  const { Mode } = service.spec
   if (Mode?.Global !== undefined) return never('runs on every node')
   if (isJob(service.spec)) return never('is a job')
   if (mustComplete(facts.view, service)) return never('ends when its work is done')
   const { strategy = facts.defaultStrategy } = placementOf(service.spec.Labels)
   if (strategy === 'binpack') return never('is packed on purpose (binpack)')
   if (strategy === 'random') return never('is placed at random on purpose')
-  const volume = keptOnNode(TaskTemplate, tasks)
+  const volume = keptOnNode(service.spec, tasks)
   if (volume !== undefined) return never(`keeps data on its nodes (${volume})`)
   const state = service.updateStatus?.state ?? 'completed'
   if (state !== 'completed' && state !== 'rollback_completed') return notNow(`is not up to date (${state})`)
@@ -47,15 +48,18 @@ export function obstacleOf(
 }
 
 /**
- * Describes the service's first mount that keeps data on the node, if any. Running tasks report which of their mounts
+ * Describes the service's first mount with files on the node that it has not declared as scratch. Running tasks report which of their mounts
  * are node-local. If no task is running, every data mount in the spec counts as node-local.
  */
-function keptOnNode(spec: TaskSpec | undefined, tasks: readonly Task[]): string | undefined {
+function keptOnNode(spec: ServiceSpec, tasks: readonly Task[]): string | undefined {
   const running = tasks.filter(isRunning)
-  const isLocal = ({ index }: DataMount) =>
-    running.length === 0 || running.some(({ status }) => status.localMounts?.includes(index) !== false)
-  const named = declaredDataMounts(spec).find(isLocal)
+  const isLocal = ({ index, target }: LocalMount) =>
+    !isDeclaredScratch(spec, target) &&
+    (running.length === 0 || running.some(({ status }) => status.localMounts?.includes(index) !== false))
+  const named = localMountsIn(spec).find(isLocal)
   if (named !== undefined) return `${named.type} ${named.source}`
-  const anonymous = spec?.ContainerSpec?.Mounts?.find(({ Type, Source }) => Type === 'volume' && !Source)
+  const anonymous = spec.TaskTemplate?.ContainerSpec?.Mounts?.find(
+    (mount) => mount.Type === 'volume' && !mount.Source && !isDeclaredScratch(spec, targetOf(mount)),
+  )
   return anonymous && `volume ${anonymous.Target ?? ''}`
 }

@@ -13,9 +13,9 @@ import type { Tx } from '../../../store/store.js'
 import { backupCalls, type Repository } from '../../../wire/calls/backup-calls.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import type { Callee } from '../../../wire/rpc/index.js'
-import { awaitsBackupKey, copiesToHold, imagesToSave, type BackupPlan } from '../../policy/backups.js'
-import { tasksUsing } from '../../policy/local-volumes.js'
-import { activeMoveOf } from '../../policy/volume-moves.js'
+import { awaitsBackupKey, copiesToHold, imagesToSave, type BackupPlan } from './plans.js'
+import { tasksUsing } from '../../data/copies.js'
+import { activeMoveOf } from '../../data/moves.js'
 import { prepareSuccessors, type SuccessorContext } from '../successors.js'
 import { withProgress } from './progress.js'
 
@@ -121,7 +121,7 @@ export class BackupAttempt {
         throw new Error(`${location}, which is down`)
     }
     if (this.#activeTasks(plan).some((task) => isRunning(task) && task.nodeId !== this.#nodeId))
-      throw new Error('it runs on another node than its recorded data: check that skep.sticky is not off')
+      throw new Error('it runs on another node than its recorded data')
     if (rules.before !== undefined) await this.#runBefore(plan, rules.before)
     // With `stop`, this copy is only a base for the next one, which then has little to do.
     const firstAtMs = env.monotonicMs()
@@ -183,7 +183,7 @@ export class BackupAttempt {
       const fault =
         rules.mode === 'stop' && found.writer !== undefined
           ? `is being written by container ${found.writer}`
-          : faultOf(found, { stamp: stamps[at] ?? { atMs: 0 }, mayBeEmptied: true })
+          : faultOf(found, stamps[at] ?? { atMs: 0 })
       if (fault !== undefined) throw new Error(`${volumeKey(copy)} on ${copy.hostname} ${fault}`)
       return { type: copy.type, source: names[at]?.source ?? copy.source, path: snapshotPath(copy) }
     })

@@ -19,8 +19,8 @@ import {
   requestBackup,
   swarmPlan,
   type BackupPlan,
-} from '../../policy/backups.js'
-import { activeMoveOf } from '../../policy/volume-moves.js'
+} from './plans.js'
+import { activeMoveOf } from '../../data/moves.js'
 import { hasPlace, Turns, withinLimit, type CopyPlaces } from '../turns.js'
 import { BackupAttempt, releaseHolds, type AttemptResult, type BackupContext } from './attempt.js'
 

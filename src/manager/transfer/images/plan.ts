@@ -8,7 +8,7 @@ import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { mayRun } from '../../../model/task-predicates.js'
 import { hasEnded } from '../../../model/volume-move.js'
-import { imagesToSave } from '../../policy/backups.js'
+import { imagesToSave } from '../backups/plans.js'
 import {
   acceptsImageCalls,
   awaitedDigest,
@@ -17,7 +17,7 @@ import {
   isDrained,
 } from '../../policy/local-images.js'
 import { recentSpecs } from '../../policy/revisions.js'
-import { tasksStoppedBy } from '../../policy/volume-moves.js'
+import { tasksStoppedBy } from '../../data/moves.js'
 import type { View } from '../../../store/store.js'
 import type { CopyRequest } from '../../../wire/calls/image-calls.js'
 import { ownerOfService } from '../turns.js'

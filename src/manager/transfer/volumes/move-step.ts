@@ -15,8 +15,8 @@ import type { CopyProgress, MoveEnd, VolumeMove, VolumeRestore } from '../../../
 import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
-import { requiredTarget } from '../../policy/backups.js'
-import { copyOn, tasksUsing } from '../../policy/local-volumes.js'
+import { requiredTarget } from '../backups/plans.js'
+import { copyOn, tasksUsing } from '../../data/copies.js'
 import type { Tx, View } from '../../../store/store.js'
 import {
   abandonMove,
@@ -25,7 +25,7 @@ import {
   holdVolumes,
   releaseVolumes,
   tasksStoppedBy,
-} from '../../policy/volume-moves.js'
+} from '../../data/moves.js'
 import type { Call, Callee, CallOptions } from '../../../wire/rpc/index.js'
 import { backupCalls } from '../../../wire/calls/backup-calls.js'
 import { volumeCalls, type ArgsOf } from '../../../wire/calls/volume-calls.js'

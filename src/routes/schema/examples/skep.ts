@@ -264,7 +264,6 @@ export const skepExamples: Examples = {
       summary: 'runs on node-1',
       strategy: 'swarm',
       localData: [],
-      dataLeftBehind: [],
       nodes: [
         {
           nodeId: ids.node,
@@ -291,7 +290,6 @@ export const skepExamples: Examples = {
           users: ['db.1'],
           removedUsers: [],
           containers: [],
-          leftBy: [],
           recorded: true,
           status: '',
         },

@@ -1,5 +1,7 @@
+import { existsSync } from 'node:fs'
 import { basename } from 'node:path'
 import { EngineApi } from '../../engine/api.js'
+import type { HostIds } from '../../engine/interface.js'
 import { infoShape, volumesShape, type EngineVolume } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 
@@ -65,6 +67,19 @@ export class EngineVolumes {
         .filter(({ RW }) => RW !== false)
         .flatMap(({ Name, Source }) => [Name || [], Source || []].flat()),
     }))
+  }
+
+  /**
+   * Returns the owner that the engine gives the folders of bind mounts. Undefined if either it or skepd runs without
+   * root, or if skepd does not see the engine's files, as in a container.
+   */
+  async ownerOfNewFolders(): Promise<HostIds | undefined> {
+    const { kind, containerRoot = { uid: 0, gid: 0 } } = this.#api.engine
+    if (kind === 'simulated' || process.getuid?.() !== 0) return undefined
+    const { SecurityOptions, DockerRootDir = '' } = await this.#api.read(infoShape, 'GET', '/info')
+    return existsSync(DockerRootDir) && SecurityOptions?.includes('name=rootless') !== true
+      ? containerRoot
+      : undefined
   }
 
   /** Describes how the engine maps container users to file owners: `none`, `rootless` or `userns-remap UID.GID`. */

@@ -1,9 +1,8 @@
 import { lstat, readlink, realpath } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
-import { fileSystemOf } from '../../../env/mount-table.js'
+import { fileSystemOf, readMountInfo } from '../../../env/mount-table.js'
 import { wrongState } from '../../../model/errors.js'
 import { isBelow, keepsLocalData } from '../../../model/local-volumes.js'
-import { readMountInfo } from './data-inspector.js'
 import type { VolumeUser } from './engine-volumes.js'
 
 /** The kernel's own limit. */

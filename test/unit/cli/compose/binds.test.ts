@@ -76,7 +76,7 @@ interface Situation {
  * Runs `placeBinds` on a Compose file with one service per line.
  * @param mounts the `volumes` of the services s0, s1, and so on.
  */
-function place(mounts: readonly string[], situation: Situation = {}): Promise<PlacedBinds> {
+async function place(mounts: readonly string[], situation: Situation = {}): Promise<PlacedBinds> {
   const { onManager = false, before, directory = '/project', keys = 'image: a' } = situation
   const lines = mounts.map(
     (volumes, at) => `  s${at}: { ${typeof keys === 'string' ? keys : keys[at]}, volumes: [${volumes}] }`,
@@ -88,21 +88,32 @@ function place(mounts: readonly string[], situation: Situation = {}): Promise<Pl
     { HOME: '/home' },
     directory,
   )
-  return placeBinds(project, toStack(project, () => undefined).services, {
+  const placed = await placeBinds(project, toStack(project, () => undefined).services, {
     ...facts,
     read: (path) => ({ ...disk, ...situation.disk })[path.split('/').at(-1) ?? ''] ?? { kind: 'missing' },
     compare: () => Promise.resolve({ nodeId: 'n1', hostname: 'node-1', same: onManager }),
-    deployed: (before?.services ?? []).map((spec) => ({ spec, nodeId: 'n2', isRemoved: false, data: [] })),
+    deployed: (before?.services ?? []).map((spec) => ({
+      spec,
+      nodeId: homes.get(spec) ?? 'n2',
+      isRemoved: false,
+      data: [],
+    })),
   })
+  for (const spec of placed.services)
+    homes.set(spec, placed.homes.find(({ serviceName }) => serviceName === spec.Name)?.nodeId)
+  return placed
 }
+
+/** The node that `place` has named for the files of each service. */
+const homes = new WeakMap<ServiceSpec, string | undefined>()
 
 function outcome(spec: ServiceSpec): string {
   const [mount] = mountsOf(spec)
   if (mount === undefined) return 'shipped'
-  return constraintsOf(spec)[0] ?? (mount.BindOptions?.CreateMountpoint === true ? 'created' : 'plain')
+  return homes.get(spec) ?? (mount.BindOptions?.CreateMountpoint === true ? 'created' : 'plain')
 }
 
-const pinned = 'node.id==n1'
+const pinned = 'n1'
 const cases: readonly (readonly [mount: string, onManager: string | RegExp, onLaptop: string | RegExp])[] = [
   ['./nginx.conf:/a:ro', 'shipped', 'shipped'],
   ['/project/nginx.conf:/a:ro', 'shipped', 'shipped'],
@@ -177,7 +188,7 @@ test('a service that reads what another one writes runs on the same node', async
   const shared = ['./certs:/a', './certs/live:/a:ro']
   assert.deepEqual((await place(shared)).services.map(outcome), [pinned, pinned])
   const before = await place(['./certs:/a'])
-  assert.deepEqual((await place(shared, { before })).services.map(outcome), ['node.id==n2', 'node.id==n2'])
+  assert.deepEqual((await place(shared, { before })).services.map(outcome), ['n2', 'n2'])
   assert.deepEqual((await place(['./certs:/a', './certs:/b'])).services.map(outcome), ['created', 'created'])
 })
 
@@ -192,8 +203,8 @@ test('volumes of the image and anonymous volumes get a name for each replica, un
   const kept = withKeptVolumes(spec, ['/data/', '/app', '/logs/', '/cache'])
   assert.deepEqual(keptTargets(kept), ['/cache', '/data'])
   assert.match(mountsOf(kept)[2]?.Source ?? '', /^shop_s0_data-\w{6}\.\{\{\.Task\.Slot\}\}$/)
-  assert.equal(withLocalDataLabels(withKeptVolumes({}, ['/data'])).Labels?.['skep.sticky'], 'require')
-  assert.deepEqual(mountsOf(withKeptVolumes({ Labels: { 'skep.sticky': 'off' } }, ['/data'])), [])
+  assert.equal(withLocalDataLabels(withKeptVolumes({}, ['/data'])).Labels?.['skep.volume-copies'], 'one')
+  assert.deepEqual(mountsOf(withKeptVolumes({ Labels: { 'skep.scratch': 'all' } }, ['/data'])), [])
 })
 
 test('a job gets no volume for a VOLUME of its image, unless the file lists the path', () => {
@@ -348,10 +359,10 @@ test('a mount on the node keeps its options, and the service keeps its placement
   assert.deepEqual(Mounts, [{ Type: 'bind', Source: '/project/src', Target: '/a', BindOptions }])
   assert.deepEqual([Labels, Secrets], [{ [stackLabel]: 'shop' }, []])
   assert.deepEqual(placed.services[0]?.TaskTemplate?.Placement, {
-    Constraints: ['node.role==manager', pinned],
+    Constraints: ['node.role==manager'],
     MaxReplicas: 3,
   })
-  assert.equal(placed.services[0]?.Labels?.['skep.pinned'], 'files')
+  assert.deepEqual(placed.homes, [{ serviceName: 'shop_s0', target: '/a', nodeId: 'n1' }])
 })
 
 test('a service without bind mounts is not changed', async () => {
@@ -369,6 +380,7 @@ test('a service without bind mounts is not changed', async () => {
       notes: [],
       warnings: [],
       leaveData: [],
+      homes: [],
     },
   )
 })
@@ -455,20 +467,25 @@ test('a deployed mount keeps its setting for a missing path, and a new mount get
   assert.deepEqual(await creates(['{ type: bind, source: /srv/new, target: /c }']), [false])
 })
 
-test('services that share files get no constraint if each already names a node', async () => {
+test('services that share files get no home if each already names a node', async () => {
   const added = async (constraint: string) => {
     const { services } = await place(['./certs:/a', './certs:/a:ro'], { keys: constrainedTo(constraint) })
-    return services.flatMap(constraintsOf).filter((one) => one !== constraint)
+    return services.flatMap((spec) => homes.get(spec) ?? [])
   }
   for (const constraint of ['node.id==x', 'node.hostname == x']) assert.deepEqual(await added(constraint), [])
   for (const constraint of ['node.hostname != x', 'node.labels.node.id==x'])
     assert.deepEqual(await added(constraint), [pinned, pinned])
 })
 
-test('services that share files get a constraint if only one of them names a node', async () => {
+test('services that share files get a home if only one of them names a node', async () => {
   const keys = ['image: a', constrainedTo('node.hostname==node-1')]
   const { services } = await place(['./certs:/a', './certs:/a:ro'], { keys })
-  assert.deepEqual(services.map(constraintsOf), [[pinned], ['node.hostname==node-1', pinned]])
+  assert.deepEqual(services.map(outcome), [pinned, pinned])
+  assert.deepEqual(services.map(constraintsOf), [[], ['node.hostname==node-1']])
+  assert.deepEqual(
+    services.map(({ Labels }) => Labels?.['skep.data']),
+    [undefined, '/a'],
+  )
 })
 
 test('nested folders of several services stay on the manager when a laptop deploys', async () => {
@@ -486,7 +503,7 @@ test('an archive has no mount points if nothing is mounted below it', async () =
   )
 })
 
-test('one service needs no constraint for its own nested mounts', async () => {
+test('one service needs no home for its own nested mounts', async () => {
   assert.deepEqual(await outcomesOf(['./certs:/a, ./certs/live:/b:ro']), ['created'])
 })
 
@@ -498,18 +515,29 @@ test('a folder joins all groups of mounts that it contains, and no others', asyn
 test('a new mount below a deployed folder stays with it, and a new folder above it does not', async () => {
   const before = await place(['./all/absent:/a'])
   const below = await outcomesOf(['./all/absent:/a', './all/absent/src:/a'], { before })
-  assert.deepEqual(below, ['node.id==n2', 'node.id==n2'])
+  assert.deepEqual(below, ['n2', 'n2'])
   await assert.rejects(
     place(['./all/absent:/a', './all:/a'], { before, disk: { all: folder('a') } }),
     /node-1 does not have it/,
   )
 })
 
-test('a redeployment keeps only a constraint that Skep wrote', async () => {
-  for (const constraint of ['node.id == x', 'node.labels.node.id==x', 'node.id==x-y']) {
-    const before = await place(['./absent:/a'], { keys: constrainedTo(constraint) })
-    assert.deepEqual(await outcomesOf(['./absent:/a'], { before }), ['created'], constraint)
-  }
+test('a scratch folder of the project ties nothing, and its files are not shipped', async () => {
+  const keys = 'image: a, deploy: { labels: [skep.scratch=/a] }'
+  assert.deepEqual(await outcomesOf(['./src:/a', './src/sub:/b:ro'], { keys, onManager: true }), [
+    'created',
+    'created',
+  ])
+  assert.match((await place(['./src:/a'], { keys })).warnings.join(), /is scratch, .* add :ro$/)
+})
+
+test('the volumes of an image are scratch with several replicas, unless a label says otherwise', () => {
+  const scratchOf = (Replicas: number, Labels = {}) =>
+    withKeptVolumes({ Mode: { Replicated: { Replicas } }, Labels }, ['/a', '/b']).Labels?.['skep.scratch']
+  assert.deepEqual(
+    [scratchOf(1), scratchOf(2), scratchOf(2, { 'skep.data': '/a' }), scratchOf(2, { 'skep.data': 'all' })],
+    [undefined, '/a,/b', '/b', undefined],
+  )
 })
 
 test("the plan says that this machine's files are not used if the data is on another node", async () => {
@@ -532,13 +560,13 @@ test('a volume ties its services to the manager only if it binds a folder of the
   b: { image: a, volumes: ["v2:/b"] }
 volumes: { v1: { driver_opts: { ${options} } }, v2: }`
     const project = projectOfText(text, {}, directory)
-    const { services } = await placeBinds(project, toStack(project, () => undefined).services, facts)
-    return services.map(constraintsOf)
+    const placed = await placeBinds(project, toStack(project, () => undefined).services, facts)
+    return placed.homes.map(({ serviceName, target, nodeId }) => `${serviceName} ${target} ${nodeId}`)
   }
-  assert.deepEqual(await nodes('o: "rw,bind", device: /project/data'), [[pinned], []])
-  assert.deepEqual(await nodes('o: addr=nas, device: /project/data'), [[], []])
-  assert.deepEqual(await nodes('o: bind, device: /srv/data'), [[], []])
-  assert.deepEqual(await nodes('o: bind, device: /srv/data', '/'), [[], []])
+  assert.deepEqual(await nodes('o: "rw,bind", device: /project/data'), ['shop_a /a n1'])
+  assert.deepEqual(await nodes('o: addr=nas, device: /project/data'), [])
+  assert.deepEqual(await nodes('o: bind, device: /srv/data'), [])
+  assert.deepEqual(await nodes('o: bind, device: /srv/data', '/'), [])
 })
 
 test('a project in the root folder owns no absolute paths', async () => {

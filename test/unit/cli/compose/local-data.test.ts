@@ -3,12 +3,12 @@ import { test } from 'node:test'
 import { withKeptVolumes } from '../../../../src/cli/compose/files/kept-volumes.js'
 import { withLocalDataLabels } from '../../../../src/cli/compose/stack/local-data.js'
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
-import { volumeNotes } from '../../../../src/routes/stack-volumes.js'
+import { volumeNotes } from '../../../../src/manager/data/plan-notes.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { aService } from '../../../lib/builders.js'
 
 function service(more: ServiceSpec, mount: Mount = {}, MaxReplicas = 0): ServiceSpec {
-  const Mounts = [{ Type: 'volume', Source: 'data', ...mount }]
+  const Mounts = [{ Type: 'volume', Source: 'data', Target: '/d', ...mount }]
   return withLocalDataLabels({
     TaskTemplate: { ContainerSpec: { Mounts }, Placement: { MaxReplicas } },
     ...more,
@@ -16,8 +16,8 @@ function service(more: ServiceSpec, mount: Mount = {}, MaxReplicas = 0): Service
 }
 
 test('a deployment labels replicated services that have local data, unless the file sets the labels', () => {
-  assert.deepEqual(service({}).Labels, { 'skep.sticky': 'require', 'skep.volume-copies': 'one' })
-  assert.equal(service({ Labels: { 'skep.sticky': 'prefer' } }).Labels?.['skep.sticky'], 'prefer')
+  assert.deepEqual(service({}).Labels, { 'skep.volume-copies': 'one' })
+  assert.equal(service({}, { Type: 'bind', Source: '/srv' }).Labels?.['skep.data'], 'all')
   assert.equal(service({ Mode: { Global: {} } }).Labels, undefined)
   assert.equal(
     service({}, { VolumeOptions: { DriverConfig: { Options: { type: 'nfs' } } } }).Labels,
@@ -25,9 +25,9 @@ test('a deployment labels replicated services that have local data, unless the f
   )
 })
 
-test('global jobs and services with skep.sticky=off get no labels', () => {
+test('global jobs and services with only scratch get no labels', () => {
   assert.equal(service({ Mode: { GlobalJob: {} } }).Labels, undefined)
-  assert.deepEqual(service({ Labels: { 'skep.sticky': 'off' } }).Labels, { 'skep.sticky': 'off' })
+  assert.deepEqual(service({ Labels: { 'skep.scratch': 'all' } }).Labels, { 'skep.scratch': 'all' })
 })
 
 test('each node gets its own copy only if the replicas do not fit on one node', () => {
@@ -37,18 +37,22 @@ test('each node gets its own copy only if the replicas do not fit on one node', 
   assert.equal(service({ Mode: { ReplicatedJob: {} } }, {}, 1).Labels?.['skep.volume-copies'], 'one')
 })
 
-test('the plan explains how each volume is handled', () => {
+const tie = (name: string, what: string, path = '/d') =>
+  `${name}: the data in ${path} ties ${what}. If it is scratch, add skep.scratch=${path} to deploy.labels`
+
+test('the plan says which mounts tie a service to a node, and how to free it', () => {
   const services = [
     service({ Name: 'db' }),
     service({ Name: 'web', UpdateConfig: { Order: 'start-first' } }),
     service({ Name: 'shards' }, { Source: 's{{.Task.Slot}}' }),
     service({ Name: 'etcd', Mode: { Replicated: { Replicas: 3 } } }, { Source: 'raft' }, 1),
   ]
-  assert.deepEqual(volumeNotes(emptyTables(), services), [
-    'volume data is one set of files: all tasks of db, web stay on one node',
-    'volume s{{.Task.Slot}}: each replica of shards stays on the node that has its files',
-    'volume raft: each replica of etcd stays on the node that has its files',
-    'volume data: web updates start-first, so its old and new task write to it at the same time',
+  assert.deepEqual(volumeNotes(emptyTables(), services, []), [
+    tie('db', 'it to one node'),
+    tie('web', 'it to one node'),
+    'web: it updates start-first, so its old and new task write to /d at the same time',
+    tie('shards', 'it to one node'),
+    tie('etcd', 'each replica to its node'),
   ])
 })
 
@@ -56,23 +60,27 @@ test('the plan names an anonymous volume by its path, and repeats no note of the
   const web = withLocalDataLabels(withKeptVolumes({ Name: 'web', Mode: { Replicated: {} } }, ['/html']))
   const tables = emptyTables()
   const services = [web, service({ Name: 'db' })]
-  const ofWeb = 'the volume at /html: each replica of web stays on the node that has its files'
-  const ofDb = 'volume data is one set of files: all tasks of db stay on one node'
-  assert.deepEqual(volumeNotes(tables, services), [ofDb, ofWeb])
+  const ofWeb = tie('web', 'it to one node', '/html')
+  const ofDb = tie('db', 'it to one node')
+  assert.deepEqual(volumeNotes(tables, services, []), [ofWeb, ofDb])
   tables.services.set('s', aService({ id: 's', spec: web }))
-  assert.deepEqual(volumeNotes(tables, services), [ofDb])
+  assert.deepEqual(volumeNotes(tables, services, []), [ofDb])
 })
 
 test('the plan warns of services that share a folder, but may run on different nodes', () => {
   const bind = (Name: string, Source: string, ReadOnly = false) =>
     service({ Name }, { Type: 'bind', Source, ReadOnly })
-  const notes = volumeNotes(emptyTables(), [
-    bind('app', '/srv/www'),
-    bind('web', '/srv/www/css', true),
-    bind('thumbs', '/srv/www/img'),
-    bind('other', '/srv/www2', true),
-    bind('metrics', '/', true),
-  ])
+  const notes = volumeNotes(
+    emptyTables(),
+    [
+      bind('app', '/srv/www'),
+      bind('web', '/srv/www/css', true),
+      bind('thumbs', '/srv/www/img'),
+      bind('other', '/srv/www2', true),
+      bind('metrics', '/', true),
+    ],
+    [],
+  )
   assert.deepEqual(
     notes.flatMap((note) => /(\w+) may run on another node/.exec(note)?.[1] ?? []),
     ['web', 'thumbs'],
@@ -90,7 +98,7 @@ test('the plan does not warn of services that are constrained to the same node',
         },
       }),
     )
-    return volumeNotes(emptyTables(), services).some((note) => note.includes('may run on another node'))
+    return volumeNotes(emptyTables(), services, []).some((note) => note.includes('may run on another node'))
   }
   assert.equal(warned('node.id==a', 'node.id == a'), false)
   assert.equal(warned('node.id==a', 'node.id==b'), true)

@@ -5,7 +5,7 @@ import type { DeployedService } from '../../../../src/cli/compose/files/facts.js
 import { placeBinds } from '../../../../src/cli/compose/files/place.js'
 import { toStack } from '../../../../src/cli/compose/stack/stack.js'
 import { isWithin } from '../../../../src/model/local-volumes.js'
-import { placeOf, writableMounts } from '../../../../src/model/service-data.js'
+import { placeOf, writableMounts, type DataHome } from '../../../../src/model/service-data.js'
 import { projectOfText } from './stack-of.js'
 
 /** Where a user runs `skep deploy`: on a node, or on a laptop that talks to n1. */
@@ -28,6 +28,7 @@ const named = (nodeId: string) => ({ nodeId, hostname: nodeId })
 
 /** Three nodes and some laptops. A task without constraints first starts on n3, and then stays with its data. */
 class World {
+  #homes: readonly DataHome[] = []
   /** The folders that have files, as `HOST:PATH`. */
   readonly files = new Set<string>()
   readonly silent = new Set<string>()
@@ -63,19 +64,20 @@ class World {
     })
     this.notes = [...placed.notes, ...placed.warnings]
     this.leaveData = placed.leaveData
+    this.#homes = placed.homes
     this.deployed = placed.services.map((spec) => {
       const paths = writableMounts(spec).map(placeOf)
       const home = [...this.deployed, ...this.others].find(({ data }) =>
         data.some(({ source }) => source === paths[0]?.source),
       )
-      const pinned = constraintsOf(spec).find((text) => text.includes('=='))
-      const nodeId = pinned?.replace('node.id==', '') ?? home?.nodeId ?? 'n3'
+      const nodeId =
+        placed.homes.find(({ serviceName }) => serviceName === spec.Name)?.nodeId ?? home?.nodeId ?? 'n3'
       for (const { source } of paths) this.files.add(`${nodeId}:${source}`)
       return {
         spec,
         isRemoved: false,
         nodeId,
-        data: paths.map((path) => ({ ...path, nodes: [named(nodeId)] })),
+        data: paths.map((path) => ({ ...path, nodes: [named(nodeId)], slots: [1] })),
       }
     })
     return this.deployed.map(
@@ -83,8 +85,12 @@ class World {
     )
   }
 
-  get constraints(): readonly (readonly string[])[] {
-    return this.deployed.map(({ spec }) => constraintsOf(spec))
+  /** Each service's constraints, and the node that the deployment has named for its files. */
+  get ties(): readonly (readonly string[])[] {
+    return this.deployed.map(({ spec }) => [
+      ...constraintsOf(spec),
+      ...new Set(this.#homes.flatMap(({ serviceName, nodeId }) => (serviceName === spec.Name ? nodeId : []))),
+    ])
   }
 
   removeStack(): void {
@@ -161,7 +167,7 @@ test('a second manager with data at the same path is refused, until the record n
     data: service.data.map((data) => ({ ...data, nodes: [named('n2')] })),
   }))
   await world.deploy(managerB, ['./data:/d'])
-  assert.deepEqual(world.constraints, [['node.id==n2']])
+  assert.deepEqual(world.ties, [['n2']])
 })
 
 test('new mounts near the data follow it, and other new mounts use the files of the manager', async () => {
@@ -223,7 +229,7 @@ test('a service that reads what another stack writes runs on the node of the dat
     await world.deploy(laptop, ['./data:/d'])
     world.startOtherStack()
     assert.deepEqual(await world.deploy(place, [mount]), [`n3:/home/ann/shop${path}`], mount)
-    assert.deepEqual(world.constraints, [['node.id==n3']], mount)
+    assert.deepEqual(world.ties, [['n3']], mount)
   }
 })
 
@@ -242,7 +248,7 @@ test("a stack's own data decides, even if another stack writes to a folder above
   world.files.add('n1:/srv/shop/data')
   for (const place of [managerA, laptop])
     assert.deepEqual(await world.deploy(place, ['./data:/d']), ['n1:/srv/shop/data'])
-  assert.deepEqual(world.constraints, [['node.id==n1']])
+  assert.deepEqual(world.ties, [['n1']])
 })
 
 test('two stacks from the same folder of a laptop do not share their data', async () => {
@@ -277,7 +283,7 @@ test('a writable absolute path gives the same spec on every machine', async () =
       world.deployed.flatMap(({ spec }) => mountsOf(spec)),
       [{ Type: 'bind', Source: '/mnt/x', Target: '/d', BindOptions }],
     )
-    assert.deepEqual(world.constraints, [[]])
+    assert.deepEqual(world.ties, [[]])
   }
 })
 
@@ -298,13 +304,13 @@ test('a service avoids the nodes that lack a path that it reads', async () => {
   for (const silent of ['none', 'n2', 'n3']) {
     world.silent.add(silent)
     await world.deploy(laptop, mounts)
-    assert.deepEqual(world.constraints, [['node.id!=n1', 'node.id!=n3']], `without an answer of ${silent}`)
+    assert.deepEqual(world.ties, [['node.id!=n1', 'node.id!=n3']], `without an answer of ${silent}`)
   }
   assert.deepEqual(world.notes, ['shop_s0: /mnt/x is missing on n1, n3, so the service does not run there'])
   world.silent.clear()
   world.files.add('n1:/mnt/x').add('n3:/mnt/x')
   await world.deploy(laptop, mounts)
-  assert.deepEqual(world.constraints, [[]])
+  assert.deepEqual(world.ties, [[]])
 })
 
 test('the reader and the writer of an absolute path share a node from their first deployment on', async () => {
@@ -317,7 +323,7 @@ test('the reader and the writer of an absolute path share a node from their firs
       world.files.add(`${holder}:/mnt/x`)
       for (const place of [laptop, managerB]) {
         await world.deploy(place, ['/mnt/x:/d', reader])
-        assert.deepEqual(world.constraints, [[`node.id==${expected}`], [`node.id==${expected}`]], reader)
+        assert.deepEqual(world.ties, [[expected], [expected]], reader)
       }
     }
   }
@@ -327,6 +333,6 @@ test('a service that reads a part of its own data needs no constraint', async ()
   const world = new World()
   for (const place of [laptop, managerB]) {
     await world.deploy(place, ['/mnt/x:/d, /mnt/x/conf:/c:ro'])
-    assert.deepEqual(world.constraints, [[]])
+    assert.deepEqual(world.ties, [[]])
   }
 })

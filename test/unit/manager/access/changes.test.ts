@@ -172,7 +172,7 @@ test('a registry login stays only with its repository, unless the deployer has s
 
 test("a deployer changes only its stack's tasks, uploads and records of volumes", async () => {
   const shop = await Shop.open('port=80')
-  const volume = { type: 'volume', source: 'data', nodeId: 'n', hostname: 'n', leftBy: [] } as const
+  const volume = { type: 'volume', source: 'data', nodeId: 'n', hostname: 'n', mountedBy: [] } as const
   await shop.write((tx) => {
     for (const [id, labels] of Object.entries({ own, foreign, none: {} }))
       tx.create('tasks', newObject(aTask({ id, serviceAnnotations: { name: id, labels } })))

@@ -59,7 +59,8 @@ const allowed: Labels = {
   'skep.sim.start': '1s',
   'skep.sim.stop': '1s',
   'skep.start.protect': 'true',
-  'skep.sticky': 'off',
+  'skep.data': 'all',
+  'skep.scratch': 'all',
   'skep.update.deadline': '1m',
   'skep.volume-copies': 'one',
 }

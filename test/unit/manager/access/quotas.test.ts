@@ -223,7 +223,7 @@ test('what earlier services leave in the store has a limit', async () => {
             type: 'volume',
             source: `shop_${at}`,
             users: [],
-            leftBy: [],
+            mountedBy: [],
           }),
         ),
     ],

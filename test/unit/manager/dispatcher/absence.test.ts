@@ -109,27 +109,6 @@ test('a host that shuts down is DOWN at once', async (t) => {
   assert.deepEqual([state(), cluster.node()?.status.message], ['down', 'the host has shut down'])
 })
 
-for (const [cause, message] of [
-  ['shuts down', { type: 'stopping', scope: 'host' }],
-  ['loses its engine', { type: 'leave', reason: 'no engine' }],
-  ['stops its own engine', { type: 'stopping', scope: 'engine' }],
-] as const) {
-  test(`a host that ${cause} counts as restarting for ten minutes`, async (t) => {
-    const { cluster, agent } = await start(t, false)
-    agent.say(message)
-    await cluster.run(590_000)
-    assert.equal(cluster.node()?.status.isRestarting, true)
-    await cluster.run(30_000)
-    assert.deepEqual([cluster.node()?.status.state, cluster.node()?.status.isRestarting], ['down', undefined])
-  })
-}
-
-test('a host that loses power does not count as restarting', async (t) => {
-  const { cluster, state } = await start(t, false)
-  await cluster.run(30_000)
-  assert.deepEqual([state(), cluster.node()?.status.isRestarting], ['down', undefined])
-})
-
 test('a node without its engine stays DOWN when its daemon stops', async (t) => {
   const { cluster, agent, state, stop } = await start(t, true)
   agent.say({ type: 'leave', reason: 'no engine' })

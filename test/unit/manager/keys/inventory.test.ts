@@ -111,7 +111,7 @@ test('after a restore of the swarm, the backup key says that it waits for the lo
 
   await f.write((tx) => {
     const place = { type: 'volume', source: 'data', nodeId: 'lost', hostname: 'lost' } as const
-    tx.create('localVolumes', { id: 'copy', ...place, users: ['db.1'], leftBy: [], isUnconfirmed: true })
+    tx.create('localVolumes', { id: 'copy', ...place, users: ['db.1'], mountedBy: [], isUnconfirmed: true })
     tx.create('backups', { id: 'db.1', repository: 'services/db', volumes: ['data'], scheduledAfterMs: 0 })
   })
   assert.match(waitsFor()?.join() ?? '', /new key: backups are paused until all data is restored/)

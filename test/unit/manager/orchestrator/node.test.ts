@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { isLostNode } from '../../../../src/model/node-absence.js'
 import type { Node } from '../../../../src/model/objects.js'
-import { canConnect, isLostNode, mayChangeEligibility } from '../../../../src/manager/orchestrator/node.js'
+import { canConnect, mayChangeEligibility } from '../../../../src/manager/orchestrator/node.js'
 import { aNode } from './builders.js'
 
 const ready = aNode().status

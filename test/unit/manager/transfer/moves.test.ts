@@ -11,7 +11,7 @@ import type { NodeState } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { obstaclesOn } from '../../../../src/manager/scheduler/index.js'
-import { copyOn, ensureCopy } from '../../../../src/manager/policy/local-volumes.js'
+import { copyOn, ensureCopy } from '../../../../src/manager/data/copies.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
 import { hostFiles, simulatedFiles } from '../../../../src/worker/transfer/volumes/volume-files.js'
@@ -296,7 +296,13 @@ test('the leader refuses a move that is ambiguous, or that a service would not f
   await assert.rejects(start({ to: 'c' }), /node c is down/)
   const services: readonly (readonly [ServiceSpec, RegExp])[] = [
     [{ Mode: { Global: {} } }, /it is global/],
-    [{ Labels: { 'skep.sticky': 'off' } }, /skep.sticky/],
+    [
+      {
+        Labels: { 'skep.scratch': 'all' },
+        TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data' }] } },
+      },
+      /skep.scratch/,
+    ],
     [{ TaskTemplate: { Placement: { Constraints: ['node.hostname==a'] } } }, /constraint node.hostname==a/],
   ]
   for (const [spec, reason] of services) {

@@ -1,0 +1,121 @@
+import { wrongState } from '../../model/errors.js'
+import { dataIdOf, isSameData, replicaOf, targetOf } from '../../model/local-volumes.js'
+import { isData, isDeclaredScratch } from '../../model/mount-kinds.js'
+import {
+  leaveDataFlags,
+  mountAt,
+  mountName,
+  protectedMounts,
+  writableMounts,
+  type ServiceData,
+  type StoredData,
+} from '../../model/service-data.js'
+import type { Mount, ServiceSpec } from '../../model/spec/index.js'
+
+/** A change of a stack, or of one service. */
+export interface DataChange {
+  /** The services that have data before the change. */
+  readonly before: readonly ServiceData[]
+  /** The specs that the change asks for. */
+  readonly after: readonly ServiceSpec[]
+  /** Those of `after` that do not exist yet. */
+  readonly created: readonly ServiceSpec[]
+  /** Whether the change removes the services that `after` lacks. */
+  readonly prune: boolean
+  /** The mounts whose data the user gives up, each from `mountName`. */
+  readonly leaveData: readonly string[]
+}
+
+/**
+ * Refuses a change after which a service runs without the data that it has written, or shares it with its former self.
+ * @throws {SwarmError} FailedPrecondition, with each such mount and the ways out.
+ */
+export function checkDataIsKept(change: DataChange): void {
+  const kept = change.before.map((service) => ({
+    ...service,
+    data: service.data.filter((data) => matters(service, data, change)),
+  }))
+  for (const service of kept) mustNotRunTwice(service, change)
+  const dropped = kept.flatMap((service) =>
+    service.data.flatMap((data) => {
+      const name = mountName(service.spec, data.target)
+      const fate = change.leaveData.includes(name) ? undefined : fateOf(service, data, change)
+      return fate === undefined
+        ? []
+        : { name, text: `${service.spec.Name} has data in ${describe(data)}, but ${fate}` }
+    }),
+  )
+  if (dropped.length === 0) return
+  const flags = leaveDataFlags(dropped.map(({ name }) => name))
+  throw wrongState(
+    `${dropped.map(({ text }) => text).join('. ')}. To keep using the data, mount it as before. To go on without it, add ${flags}, which deletes nothing`,
+  )
+}
+
+/** Whether a mount is data before or after a change. The change may also declare it scratch. */
+function matters({ spec }: ServiceData, data: StoredData, { after }: DataChange): boolean {
+  const next = after.find(({ Name }) => Name === spec.Name)
+  if (next !== undefined && isDeclaredScratch(next, data.target)) return false
+  return (
+    data.nodes.length > 0 || [spec, ...(next === undefined ? after : [next])].some((one) => isData(one, data))
+  )
+}
+
+/** Says how a change separates a service from the data of one mount. Returns undefined if it does not. */
+function fateOf({ spec, isRemoved }: ServiceData, data: StoredData, change: DataChange): string | undefined {
+  const keepsIt = (other: ServiceSpec) => hasSameData(spec, data, other, mountAt(other, data.target))
+  const instead = (other: ServiceSpec) => {
+    const mount = mountAt(other, data.target)
+    const part = mount?.VolumeOptions?.Subpath
+    const source = `${part ? `the folder ${part} of ` : ''}${mount?.Source || 'something else'}`
+    return `would ${mount === undefined ? 'no longer mount it' : `mount ${source}`} at ${data.target}`
+  }
+  const next = change.after.find(({ Name }) => Name === spec.Name)
+  if (next !== undefined) return keepsIt(next) ? undefined : instead(next)
+  if (change.created.some(keepsIt)) return undefined
+  // A new service that stores data at the same path may be this service under a new name.
+  const heir = change.created.find(
+    (other) =>
+      !change.before.some((known) => known.spec.Name === other.Name) &&
+      protectedMounts(other).some((mount) => targetOf(mount) === data.target),
+  )
+  if (heir !== undefined) return `the new service ${heir.Name} ${instead(heir)}`
+  const isStillMounted = change.after.some((other) =>
+    writableMounts(other).some((mount) => hasSameData(spec, data, other, mount)),
+  )
+  return change.prune && !isRemoved && !isStillMounted ? 'would be removed' : undefined
+}
+
+/** Refuses to rename a service while its old self keeps running, because both would write to the same files. */
+function mustNotRunTwice({ spec, isRemoved, data }: ServiceData, change: DataChange): void {
+  if (isRemoved || change.prune || change.after.some(({ Name }) => Name === spec.Name)) return
+  if (spec.Mode?.Replicated?.Replicas === 0) return
+  for (const stored of data) {
+    const twin = change.created.find((other) =>
+      hasSameData(spec, stored, other, mountAt(other, stored.target)),
+    )
+    if (twin === undefined) continue
+    throw wrongState(
+      `${spec.Name} is no longer in the stack, but would keep writing to ${describe(stored)} beside the new service ${twin.Name}. To replace it, add --prune. To run both, list both`,
+    )
+  }
+}
+
+/** Whether each replica of `other` would find in `mount` what the same replica of `spec` has written. */
+function hasSameData(
+  spec: ServiceSpec,
+  data: StoredData,
+  other: ServiceSpec,
+  mount: Mount | undefined,
+): boolean {
+  const old = mountAt(spec, data.target)
+  if (old === undefined || mount === undefined) return false
+  return (data.slots.length > 0 ? data.slots : [1]).every((slot) =>
+    isSameData(dataIdOf(old, replicaOf({ spec }, slot)), dataIdOf(mount, replicaOf({ spec: other }, slot))),
+  )
+}
+
+function describe({ type, source, nodes }: StoredData): string {
+  const hostnames = [...new Set(nodes.map(({ hostname }) => hostname))].sort().join(', ')
+  return `${type === 'bind' ? 'path' : 'volume'} ${source}${hostnames && ` on ${hostnames}`}`
+}

@@ -1,0 +1,165 @@
+import { groupBy } from '../../env/group-by.js'
+import { dataMountsIn, scratchLabel } from '../../model/mount-kinds.js'
+import type { DataHome } from '../../model/service-data.js'
+import { copiesNeededBy, isNewTo, twinsOf, wantsOneCopy } from './homes.js'
+import { askNodes, findingOf, type Answer } from './search.js'
+import { ambiguousText, twinText } from './texts.js'
+import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { mayHaveData, mismatchText, writerText } from '../../model/data-check.js'
+import { wrongState } from '../../model/errors.js'
+import {
+  isChosen,
+  isTemplate,
+  readsPath,
+  volumeKey,
+  type LocalMount,
+  type VolumeName,
+} from '../../model/local-volumes.js'
+import { hostnameOf, type Node } from '../../model/objects.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { isDesired, isRunning } from '../../model/task-predicates.js'
+import { copiesOf, copyOn, isUnknown, serviceOfReplica, tasksUsing } from './copies.js'
+import type { View } from '../../store/schema.js'
+import type { InspectData } from '../../wire/calls/inspect-data.js'
+
+/** A data mount of a stack's service. */
+interface Use {
+  readonly spec: ServiceSpec
+  readonly mount: LocalMount
+  /** Whether the service has never used this data. */
+  readonly isFirstStart: boolean
+  /** The node that the deployment has chosen for new data. */
+  readonly homeId: string | undefined
+}
+
+interface Verdict {
+  readonly refusals: readonly string[]
+  readonly notes: readonly string[]
+}
+
+/**
+ * Asks the nodes about a stack's data before it is deployed. The scheduler and the nodes enforce the data rule for every
+ * task anyway. This check refuses early what would stop the old tasks and then hold up the new ones.
+ * @returns notes for the plan.
+ * @throws {SwarmError} FailedPrecondition, with a line for each obstacle and its way out.
+ */
+export async function checkStackData(
+  view: View,
+  services: readonly ServiceSpec[],
+  homes: readonly DataHome[],
+  inspect: InspectData,
+): Promise<readonly string[]> {
+  const uses = services.flatMap((spec) =>
+    dataMountsIn(spec)
+      .filter((mount) => !isTemplate(mount) && !readsPath(mount))
+      .map((mount): Use => ({
+        spec,
+        mount,
+        isFirstStart: isNewTo(serviceOfReplica(view, spec.Name ?? '')?.id, copiesOf(view, mount)),
+        homeId: homes.find(({ serviceName, target }) => serviceName === spec.Name && target === mount.target)
+          ?.nodeId,
+      })),
+  )
+  const volumes = [...groupBy(uses, ({ mount }) => volumeKey(mount)).values()].flatMap((users) =>
+    users[0] === undefined ? [] : { volume: users[0].mount, users, nodes: nodesToAsk(view, users[0].mount) },
+  )
+  const answers = await askNodes(inspect, volumes)
+  const verdicts = volumes.map(({ volume, users }) => {
+    const given = answers.get(volumeKey(volume)) ?? []
+    const verdict = (isUnknown(view, volume) ? judgeUnknown : judgeKnown)(view, volume, users, given)
+    // A user who repairs the data must be able to deploy its services without replicas.
+    return users.every(({ spec }) => spec.Mode?.Replicated?.Replicas === 0)
+      ? { ...verdict, refusals: [] }
+      : verdict
+  })
+  const refusals = verdicts.flatMap((verdict) => verdict.refusals)
+  if (refusals.length > 0) throw wrongState(refusals.join('\n'))
+  return verdicts.flatMap(({ notes }) => notes)
+}
+
+function nodesToAsk(view: View, volume: VolumeName): readonly Node[] {
+  if (isUnknown(view, volume)) return view.nodes.list().filter(({ witness }) => witness !== true)
+  return copiesOf(view, volume).flatMap((copy) => (isChosen(copy) && view.nodes.get(copy.nodeId)) || [])
+}
+
+/** Judges a volume that tasks have used before. */
+function judgeKnown(
+  view: View,
+  volume: VolumeName,
+  users: readonly Use[],
+  answers: readonly Answer[],
+): Verdict {
+  const mismatches = answers.flatMap(({ node, facts }) => {
+    const { stamp, hold } = copyOn(view, volume, node.id) ?? {}
+    // The record of a running task may be newer than the answer.
+    const isInUse = tasksUsing(view, volume, node.id).some(isRunning)
+    if (facts === undefined || stamp === undefined || hold !== undefined || isInUse) return []
+    return mismatchText(volume, hostnameOf(node), facts, { stamp }) ?? []
+  })
+  const twins = users
+    .filter(({ isFirstStart }) => isFirstStart)
+    .flatMap((use) =>
+      twinsOf(view, use.spec, volume)
+        .filter(({ id }) => view.tasks.by('service', id).some(isDesired))
+        .map((twin) => orScratch(twinText(volume, twin), use)),
+    )
+  return { refusals: [...writers(users, answers), ...mismatches, ...twins], notes: [] }
+}
+
+/** Judges a volume that no task has used yet, but that may exist, for example from `docker compose up`. */
+function judgeUnknown(
+  view: View,
+  volume: VolumeName,
+  users: readonly Use[],
+  all: readonly Answer[],
+): Verdict {
+  const oneCopy = users.filter(({ spec }) => wantsOneCopy(spec))
+  const suits = ({ spec, homeId }: Use, node: Node) =>
+    (homeId ?? node.id) === node.id &&
+    nodeMatches(tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? [], node)
+  const answers = all.filter(
+    ({ node }) => users.some((use) => suits(use, node)) && oneCopy.every((use) => suits(use, node)),
+  )
+  const holdersAmong = (some: readonly Answer[]) =>
+    findingOf(view, volume, some).holders.flatMap(({ node, facts }) =>
+      mayHaveData(facts) ? hostnameOf(node) : [],
+    )
+  const [hostnames, excluded] = [
+    holdersAmong(answers),
+    holdersAmong(all.filter((one) => !answers.includes(one))),
+  ]
+  const silent = answers.flatMap(({ node, facts }) => (facts === undefined ? hostnameOf(node) : []))
+  const [mustKnow, ...others] = volume.type === 'volume' ? users : oneCopy
+  // A service that already has other data stays on its node, whatever the search finds.
+  const isPlaced = users.some(({ spec }) => view.localVolumes.countBy('user', `${spec.Name}.1`) > 0)
+  const isAmbiguous =
+    mustKnow !== undefined &&
+    !isPlaced &&
+    [mustKnow, ...others].every(({ spec }) => hostnames.length > copiesNeededBy(spec))
+  const note = (names: readonly string[], verb: string, rest: string) =>
+    names.length === 0 ? [] : [`${volumeKey(volume)} ${verb} on ${names.toSorted().join(', ')}${rest}`]
+  return {
+    refusals: [
+      ...writers(users, answers),
+      ...(isAmbiguous ? [orScratch(ambiguousText(volume, hostnames), mustKnow)] : []),
+    ],
+    notes: [
+      ...note(hostnames, 'already exists', isPlaced ? '' : ': its services start there'),
+      ...note(excluded, 'already exists', ', but its services must run elsewhere, without that data'),
+      ...note(silent, 'may exist', ', which does not answer. Skep has never seen it in use there'),
+    ],
+  }
+}
+
+function writers(users: readonly Use[], answers: readonly Answer[]): readonly string[] {
+  const use = users.find(({ mount, isFirstStart }) => isFirstStart && !mount.isReadOnly)
+  return answers.flatMap(({ node, facts }) =>
+    use === undefined || facts?.writer === undefined
+      ? []
+      : orScratch(writerText(use.mount, hostnameOf(node), facts.writer), use),
+  )
+}
+
+function orScratch(refusal: string, { spec, mount }: Use): string {
+  return `${refusal}. If these files are not data, add ${scratchLabel(spec, [mount])} to the deploy.labels of ${spec.Name}`
+}

@@ -1,0 +1,241 @@
+// The user's word about data: `skep volume use` and `forget`, `docker volume rm`, and the homes of a deployment.
+import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
+import {
+  isChosen,
+  isCurrent,
+  localMountsOf,
+  parseVolumeName,
+  readsPath,
+  replicaOf,
+  serviceOfUser,
+  slotOfUser,
+  userOf,
+  volumeKey,
+  volumeOnNode,
+  type VolumeName,
+} from '../../model/local-volumes.js'
+import { isData } from '../../model/mount-kinds.js'
+import type { LocalVolume, MoveEnd, Service, Stamp, Task } from '../../model/objects.js'
+import type { DataHome } from '../../model/service-data.js'
+import { isDesired, isRunning } from '../../model/task-predicates.js'
+import type { View } from '../../store/schema.js'
+import type { Tx } from '../../store/transaction.js'
+import type { VolumeRemoval } from '../../wire/calls/volume-calls.js'
+import {
+  copiesOf,
+  copyOn,
+  ensureCopy,
+  handOver,
+  hostnameOfCopy,
+  inUse,
+  replaceTasks,
+  retireCopy,
+  serviceOfReplica,
+  takesTasks,
+  tasksUsing,
+} from './copies.js'
+import { copiesToRead, wantsOneCopy } from './homes.js'
+import { isNonLocal } from './mounts.js'
+import { mustNotBeMoving } from './moves.js'
+import { droppedMounts, leaveMounts } from './services.js'
+
+/** A deployment says where the data of this many replicas is. Further ones find their own nodes. */
+const maxPlacedSlots = 100
+
+const endOf = ({ nodeId, hostname }: LocalVolume): MoveEnd => ({ nodeId, hostname })
+const isHeldBack = ({ status }: Task) => status.localMounts === undefined && status.err !== undefined
+
+/** See `Control.useVolume`. @param from names a node by its ID or hostname. */
+export function useCopy(
+  tx: Tx,
+  {
+    name,
+    nodeId,
+    from,
+    stamp,
+  }: {
+    readonly name: string
+    readonly nodeId: string
+    readonly from?: string | undefined
+    readonly stamp: Stamp
+  },
+): { readonly former: readonly MoveEnd[]; readonly oldSinceMs?: number } {
+  mustNotBeMoving(tx, name)
+  const volume = parseVolumeName(name)
+  const known = copyOn(tx, volume, nodeId)
+  const sources = from === undefined ? defaultSources(tx, volume, known) : namedCopies(tx, volume, from)
+  const target = ensureCopy(tx, volume, nodeId)
+  const wasEmpty = known?.isFound !== true && known?.stamp?.hasFiles === false
+  if (stamp.hasFiles === false && !wasEmpty && sources.some((copy) => copy.stamp?.hasFiles !== false)) {
+    throw wrongState(
+      `${volumeKey(volume)} on ${target.hostname} is empty: copy the data there first, or run 'skep volume forget ${name}' to start without it`,
+    )
+  }
+  const others = sources.filter(({ id }) => id !== target.id)
+  const arriving = others.flatMap(({ users }) => users)
+  const resident = target.users.find((user) => arriving.some((other) => keepApart(tx, user, other)))
+  if (resident !== undefined)
+    throw wrongState(
+      `${resident} has its own data in ${volumeKey(target)} on ${target.hostname}: choose another node`,
+    )
+  const { oldSinceMs } = known ?? {}
+  // The node may be marking the copy as old at this moment.
+  switchTo(tx, others, target, {
+    ...(oldSinceMs !== undefined && { retiredAtMs: Math.floor(oldSinceMs) }),
+    ...stamp,
+  })
+  return { former: sources.map(endOf), ...(oldSinceMs !== undefined && { oldSinceMs }) }
+}
+
+/** Returns the copies whose replicas should switch to `target`, which is undefined if the store has no record of it. */
+function defaultSources(
+  view: View,
+  volume: VolumeName,
+  target: LocalVolume | undefined,
+): readonly LocalVolume[] {
+  if (target !== undefined && target.users.length > 0) return []
+  const used = copiesOf(view, volume).filter((copy) => copy !== target && isChosen(copy))
+  const lost = used.filter((copy) => !keepsTasks(view, copy))
+  const sources = used.length > 1 && lost.length === 1 ? lost : used
+  if (sources.length <= 1) return sources
+  const hostnames = used.map(({ hostname }) => hostname).toSorted()
+  throw wrongState(
+    `${volumeKey(volume)} is in use on ${hostnames.join(', ')}: name the copy to replace with --from`,
+  )
+}
+
+/** Gives the replicas of `sources` to `target`, and replaces their tasks. */
+export function switchTo(tx: Tx, sources: readonly LocalVolume[], target: LocalVolume, stamp: Stamp): void {
+  const reason = `${volumeKey(target)} is now on ${target.hostname}`
+  for (const source of sources) replaceTasks(tx, source, reason)
+  // A task that has not started yet may wait for the data that was expected before.
+  replaceTasks(tx, handOver(tx, sources, target, stamp), reason, isHeldBack)
+}
+
+/** Whether two replicas belong to one service, and each should have its own copy of a volume. */
+function keepApart(view: View, a: string, b: string): boolean {
+  if (a === b || serviceOfUser(a) !== serviceOfUser(b) || slotOfUser(a) === undefined) return false
+  return !wantsOneCopy(serviceOfReplica(view, a)?.spec ?? {})
+}
+
+/** See `Control.forgetVolume`. */
+export function forgetCopies(tx: Tx, name: string, node: string | undefined): readonly MoveEnd[] {
+  mustNotBeMoving(tx, name)
+  const volume = parseVolumeName(name)
+  const copies = node === undefined ? defaultForgotten(tx, volume) : namedCopies(tx, volume, node)
+  for (const copy of copies) {
+    // If an update has dropped a part of the copy, the user means only that part.
+    const dropped = droppedMounts(tx, copy)
+    if (dropped.length > 0 && leaveMounts(tx, copy, dropped).users.length > 0) continue
+    const task = tasksUsing(tx, copy, copy.nodeId).find(
+      (one) => isDesired(one) && isRunning(one) && copy.users.includes(userOf(one)),
+    )
+    if (task !== undefined && keepsTasks(tx, copy)) {
+      throw wrongState(
+        `${volumeKey(volume)} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with --node`,
+      )
+    }
+    retireCopy(tx, copy)
+    startAfresh(tx, copy, `${volumeKey(volume)} was forgotten`)
+  }
+  return copies.map(endOf)
+}
+
+/**
+ * Records a user's `docker volume rm`. The node stays the first choice for the volume's tasks, because the user may put
+ * new files there. A report that arrives after the volume was used again changes nothing.
+ */
+export function noteRemoval(tx: Tx, nodeId: string, { name, atMs }: VolumeRemoval): void {
+  const node = tx.nodes.get(nodeId)
+  const isNamed = (one: LocalVolume) =>
+    node !== undefined &&
+    one.nodeId === nodeId &&
+    one.type === 'volume' &&
+    volumeOnNode(one, node).source === name
+  const copy =
+    copyOn(tx, { type: 'volume', source: name }, nodeId) ?? tx.localVolumes.unsorted().find(isNamed)
+  if (copy === undefined || copy.hold !== undefined || (copy.stamp?.atMs ?? 0) > atMs) return
+  const { formerUsers = copy.users } = copy
+  tx.remove('localVolumes', copy.id)
+  if (formerUsers.length > 0) {
+    const stamp = { atMs: 0, hasFiles: false }
+    tx.update('localVolumes', ensureCopy(tx, copy, nodeId).id, { isFound: true, formerUsers, stamp })
+  }
+  startAfresh(tx, copy, `${volumeKey(copy)} was removed`, isHeldBack)
+}
+
+/** The user expects an empty start, so the replicas must not take the files that a search once found. */
+function startAfresh(tx: Tx, copy: LocalVolume, reason: string, concerns?: (task: Task) => boolean): void {
+  replaceTasks(tx, copy, reason, concerns)
+  for (const other of copy.users.length > 0 ? copiesOf(tx, copy) : [])
+    if (other.isFound && other.stamp?.hasFiles !== false) retireCopy(tx, other)
+}
+
+/** Records the nodes that a deployment has chosen for new data. Data that a task or a user has placed stays. */
+export function recordHomes(tx: Tx, services: readonly Service[], homes: readonly DataHome[]): void {
+  const wanted = services.flatMap((service) => {
+    const own = homes.filter(
+      ({ serviceName, nodeId }) => serviceName === service.spec.Name && tx.nodes.get(nodeId),
+    )
+    const slots =
+      own.length === 0 ? 0 : Math.min(maxPlacedSlots, service.spec.Mode?.Replicated?.Replicas || 1)
+    return Array.from({ length: slots }, (_, at) => replicaOf(service, at + 1)).flatMap((replica) =>
+      localMountsOf(replica).flatMap((mount) => {
+        const nodeId = own.find(({ target }) => target === mount.target)?.nodeId
+        return nodeId !== undefined && isData(service.spec, mount) ? { replica, mount, nodeId } : []
+      }),
+    )
+  })
+  // Writers come first, because a reader needs a record of its own only if nobody writes to its files.
+  for (const { replica, mount, nodeId } of wanted.toSorted(
+    (a, b) => Number(a.mount.isReadOnly) - Number(b.mount.isReadOnly),
+  )) {
+    const isThere = (copy: LocalVolume) => copy.nodeId === nodeId
+    const isPlaced =
+      copiesOf(tx, mount).some((copy) =>
+        isChosen(copy) ? isThere(copy) || isWritten(copy) : isThere(copy) && !isCurrent(copy),
+      ) ||
+      (readsPath(mount) && copiesToRead(tx, replica, mount).some(isThere))
+    if (isPlaced || isNonLocal(tx, volumeKey(mount))) continue
+    for (const { id } of copiesOf(tx, mount).filter(isChosen)) tx.remove('localVolumes', id)
+    tx.update('localVolumes', ensureCopy(tx, mount, nodeId).id, { ...inUse, stamp: undefined })
+  }
+}
+
+/** Whether a copy is more than a deployment's choice of a node, or a folder that services have only read. */
+function isWritten({ type, users, mountedBy, stamp, hold }: LocalVolume): boolean {
+  const isOnlyRead =
+    type === 'bind' && mountedBy.length > 0 && mountedBy.every(({ isReadOnly }) => isReadOnly)
+  return (users.length > 0 && !isOnlyRead) || (stamp ?? hold) !== undefined
+}
+
+/** Chooses the copies that hold tasks up or were dropped, or else all. */
+function defaultForgotten(view: View, volume: VolumeName): readonly LocalVolume[] {
+  const copies = copiesOf(view, volume).filter(isCurrent)
+  if (copies.length === 0) throw new SwarmError('NotFound', `the swarm has no record of ${volumeKey(volume)}`)
+  const unavailable = copies.filter((copy) => copy.isUnconfirmed === true || !takesTasks(view, copy))
+  const dropped = copies.filter((copy) => droppedMounts(view, copy).length > 0)
+  return [unavailable, dropped].find(({ length }) => length > 0) ?? copies
+}
+
+/** Finds the copy on the node with this hostname, or with this ID or a prefix of it. The node may have been removed. */
+function namedCopies(view: View, volume: VolumeName, node: string): readonly LocalVolume[] {
+  const copies = copiesOf(view, volume)
+  const exact = copies.filter((copy) =>
+    [copy.nodeId, copy.hostname, hostnameOfCopy(view, copy)].includes(node),
+  )
+  const named = exact.length > 0 ? exact : copies.filter(({ nodeId }) => nodeId.startsWith(node))
+  const relevant = named.length > 1 ? named.filter(isCurrent) : named
+  if (relevant.length > 1) {
+    const ids = relevant.map(({ nodeId }) => nodeId).join(', ')
+    throw badRequest(`node ${node} is ambiguous: use one of the IDs ${ids}`)
+  }
+  if (relevant.length > 0) return relevant
+  throw new SwarmError('NotFound', `the swarm has no record of ${volumeKey(volume)} on ${node}`)
+}
+
+/** Whether the node that holds this copy of a volume still runs tasks: it is not removed, down or drained. */
+function keepsTasks(view: View, { nodeId }: LocalVolume): boolean {
+  const node = view.nodes.get(nodeId)
+  return node !== undefined && node.status.state !== 'down' && node.spec.Availability !== 'drain'
+}

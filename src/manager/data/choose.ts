@@ -1,0 +1,307 @@
+import { nodeMatches, tryParseConstraints, type Constraint } from '../../model/constraint.js'
+import {
+  isCurrent,
+  localMountsOf,
+  readsPath,
+  serviceOfUser,
+  userOf,
+  volumeKey,
+} from '../../model/local-volumes.js'
+import { taskName, type LocalVolume, type Task } from '../../model/objects.js'
+import { isGlobal } from '../../model/service-mode.js'
+import { isDesired, isStopping, mayRun, newestTask } from '../../model/task-predicates.js'
+import { TaskState } from '../../model/task-state.js'
+import { copiesOf, copyOn, holdOn, hostnameOfCopy, takesTasks } from './copies.js'
+import type { View } from '../../store/schema.js'
+import { dataMountsOf, declaringSpec, hasStarted, isUnrecorded } from './mounts.js'
+import { predecessorOf } from '../policy/successors.js'
+import {
+  copiesNeededBy,
+  homesOf,
+  isNewTo,
+  locationText,
+  missingOn,
+  orphanedCopies,
+  requiredCopies,
+  twinsOf,
+  volumeGroupOf,
+  type Home,
+} from './homes.js'
+import { mayAnswer } from './search.js'
+import { ambiguousText, apartText, twinText, unconfirmedText, unsearchedText, unusableText } from './texts.js'
+
+// `chooseByData` picks a task's node, and `expectedDataOn` says what that node must find. See DESIGN.md.
+
+/** Where a task must go because of its local data. */
+export type Choice =
+  /** `isTaken`: the slot's running task must stop there before this one starts (see `Task.insteadOf`). */
+  | { readonly kind: 'node'; readonly nodeId: string; readonly isTaken?: boolean }
+  /** Without a reason, the task waits only for a moment, and its status stays as it is. */
+  | { readonly kind: 'wait'; readonly reason?: string }
+  /**
+   * The task can run on any node. It prefers one that meets the constraints of the services that share its volumes,
+   * and that is not among `avoided`. Among equals, it takes `lastNodeId`, which has its scratch files.
+   */
+  | {
+      readonly kind: 'anywhere'
+      readonly constraints: readonly Constraint[]
+      readonly avoided: ReadonlySet<string>
+      readonly lastNodeId?: string
+    }
+
+export interface ChoiceContext {
+  readonly view: View
+  /**
+   * Returns the assigned tasks that use a volume (key from `volumeKey`) or belong to a slot (key from `userOf`).
+   * Includes assignments that are not committed yet.
+   */
+  readonly placed: (key: string) => readonly Task[]
+  /** Returns the reasons why the scheduler's filters reject a node. Empty if the task fits. */
+  readonly objections: (nodeId: string) => readonly string[]
+  /** Whether the task would fit on a node if these tasks were gone. */
+  readonly fitsWithout: (nodeId: string, others: readonly Task[]) => boolean
+}
+
+const wait = (reason: string): Choice => ({ kind: 'wait', reason })
+
+/** Decides where a pending task with local mounts goes. */
+export function chooseByData(task: Task, context: ChoiceContext): Choice {
+  const { view, placed } = context
+  if (task.nodeId !== undefined) {
+    const hold = holdOn(view, task, task.nodeId)
+    return hold === undefined ? { kind: 'node', nodeId: task.nodeId } : wait(hold)
+  }
+  const homes = homesOf(view, task)
+  // A hold also concerns scratch, because a move or a backup of another service's data must have no writer.
+  const [hold] = localMountsOf(task).flatMap((mount) => {
+    const own = homes.find(({ volume }) => volume.index === mount.index)?.own
+    return own === undefined ? holdsOf(view, volumeKey(mount)) : (own.hold ?? [])
+  })
+  if (hold !== undefined) return wait(hold)
+  if (homes.length === 0)
+    return nearScratch(task, { kind: 'anywhere', constraints: [], avoided: new Set() }, context)
+
+  const unplaced = homes.filter((home) => home.shares && requiredCopies(home).every(({ isFound }) => isFound))
+  return (
+    awaitRecords(view, [userOf(task), ...unplaced.map(({ key }) => key)].flatMap(placed)) ??
+    awaitSearch(view, task, homes) ??
+    awaitTwins(task, homes, context) ??
+    chooseCopy(task, homes, context) ??
+    nearScratch(task, chooseNewHome(task, homes, context), context)
+  )
+}
+
+/** Returns what the node must find in each of the task's data mounts. */
+export function expectedDataOn(view: View, task: Task, nodeId: string): NonNullable<Task['expectedData']> {
+  const mounts = dataMountsOf(view, task).filter((mount) => !readsPath(mount))
+  return mounts.map((mount) => {
+    const copy = copyOn(view, mount, nodeId)
+    const isFirstStart = !mount.isReadOnly && isNewTo(task.serviceId, copy === undefined ? [] : [copy])
+    const expected = { index: mount.index, ...(isFirstStart && { isFirstStart }) }
+    if (copy === undefined) {
+      const isElsewhere =
+        !isGlobal(declaringSpec(view, task)) && copiesOf(view, mount).some(({ isFound }) => !isFound)
+      return { ...expected, ...(isElsewhere && { mustBeNew: true }) }
+    }
+    const { stamp, oldSinceMs, isFound } = copy
+    if (oldSinceMs !== undefined) return { ...expected, oldSinceMs }
+    return stamp === undefined || isFound ? expected : { ...expected, stamp }
+  })
+}
+
+/** Lets a task that may run anywhere prefer the node with its slot's scratch files. It never waits for that node. */
+function nearScratch(task: Task, choice: Choice, context: ChoiceContext): Choice {
+  const { view, placed, objections, fitsWithout } = context
+  const last = newestTask(placed(userOf(task)).filter(hasStarted))
+  const nodeId = last?.status.localMounts?.length === 0 ? undefined : last?.nodeId
+  if (choice.kind !== 'anywhere' || nodeId === undefined) return choice
+  const running = predecessorOf(view, task)
+  const replacesIt =
+    running?.nodeId === nodeId && task.desiredState === TaskState.Ready && choice.avoided.size === 0
+  // The node may have room, or a host port, only once the old task has stopped.
+  if (replacesIt && objections(nodeId).length > 0 && fitsWithout(nodeId, [running]))
+    return { kind: 'node', nodeId, isTaken: true }
+  return { ...choice, lastNodeId: nodeId }
+}
+
+/** Waits until the nodes have said whether they have the volumes that no task uses. A dead node delays nothing. */
+function awaitSearch(view: View, task: Task, homes: readonly Home[]): Choice | undefined {
+  const unknown = homes.find((home) => home.isUnknown)
+  if (unknown === undefined) return undefined
+  if (task.unsearchedNodes === undefined) return { kind: 'wait' }
+  // The search cannot change the node of a task that already has data.
+  if (homes.some(({ own }) => own !== undefined)) return undefined
+  const silent = task.unsearchedNodes.flatMap((id) => view.nodes.get(id) ?? []).filter(mayAnswer)
+  return silent.length === 0 ? undefined : wait(unsearchedText(unknown.volume, silent))
+}
+
+/** Holds a first start while a twin of the service (see `twinsOf`) writes to the data that the task would get. */
+function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: ChoiceContext): Choice | undefined {
+  const spec = view.services.get(task.serviceId)?.spec ?? {}
+  for (const home of homes.filter(({ volume }) => isNewTo(task.serviceId, copiesOf(view, volume)))) {
+    const { volume, key } = home
+    const nodes = requiredCopies(home).map(({ nodeId }) => nodeId)
+    // A task that has no copy to go to is a twin's successor only if its constraints allow the twin's node.
+    const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
+    const isInReach = ({ nodeId }: Task) => {
+      const node = view.nodes.get(nodeId)
+      return nodes.length > 0
+        ? nodes.some((id) => id === nodeId)
+        : node !== undefined && nodeMatches(constraints, node)
+    }
+    const twin = twinsOf(view, spec, volume).find(({ id }) =>
+      placed(key).some((other) => other.serviceId === id && mayRun(other) && isInReach(other)),
+    )
+    if (twin !== undefined) return wait(twinText(volume, twin))
+  }
+  return undefined
+}
+
+/** Chooses the node that has the task's data. Returns undefined if the task has no data yet. */
+function chooseCopy(task: Task, homes: readonly Home[], context: ChoiceContext): Choice | undefined {
+  const { view } = context
+  const copies = homes.flatMap(requiredCopies)
+  const complete = copies.filter(({ nodeId }) => missingOn(homes, nodeId).length === 0)
+  const [first] = [...complete, ...copies]
+  if (first === undefined) return undefined
+  const doubted = copies.find(({ isUnconfirmed }) => isUnconfirmed)
+  if (doubted !== undefined) return wait(unconfirmedText(view, doubted))
+  const [apart] = missingOn(homes, first.nodeId)
+  if (apart !== undefined) return wait(apartText(view, first, apart))
+  const hostnames = new Map(complete.map((copy) => [copy.nodeId, hostnameOfCopy(view, copy)]))
+  const spec = view.services.get(task.serviceId)?.spec ?? {}
+  if (complete.every(({ isFound }) => isFound) && hostnames.size > copiesNeededBy(spec))
+    return wait(ambiguousText(first, [...hostnames.values()]))
+  return (
+    firstUsable(task, complete, context) ??
+    wait(unusableText(view, first, () => context.objections(first.nodeId)))
+  )
+}
+
+/**
+ * Chooses a node for a task that has no usable volume data yet. If several services share a volume, the first task to
+ * be scheduled picks the node, and the others follow it.
+ */
+function chooseNewHome(task: Task, homes: readonly Home[], context: ChoiceContext): Choice {
+  const { view, placed } = context
+  const { keys, constraints } = volumeGroupOf(view, task)
+  const sharedKeys = homes.filter(({ shares }) => shares).map(({ key }) => key)
+  const copies = keys.flatMap((key) => view.localVolumes.by('volume', key)).filter(isCurrent)
+  return (
+    firstUsable(task, copies, context) ??
+    chooseOrphaned(task, homes, context) ??
+    awaitRecords(view, [...sharedKeys, ...keys].flatMap(placed)) ?? {
+      kind: 'anywhere',
+      constraints,
+      avoided: new Set([
+        ...homes.flatMap((home) => nodesToAvoid(task, home, context)),
+        // A node that has rejected the replica probably lacks one of its paths.
+        ...placed(userOf(task)).flatMap(
+          ({ status, nodeId }) => (status.state === TaskState.Rejected && nodeId) || [],
+        ),
+      ]),
+    }
+  )
+}
+
+/** Gives a new replica the copy of a removed service, or lets it wait for that copy. */
+function chooseOrphaned(task: Task, homes: readonly Home[], context: ChoiceContext): Choice | undefined {
+  const { view } = context
+  const copies = homes.flatMap(({ key, volume }) => {
+    const busy = nodesOfSiblings(task, key, context)
+    return orphanedCopies(view, task, volume).filter(({ nodeId }) => !busy.has(nodeId))
+  })
+  // If the task has named volumes, they alone decide whether it waits.
+  const type = homes.some(({ volume }) => volume.type === 'volume') ? 'volume' : 'bind'
+  const needed = copies.find((copy) => copy.type === type)
+  return (
+    firstUsable(task, copies, context) ??
+    (needed && wait(unusableText(view, needed, () => context.objections(needed.nodeId))))
+  )
+}
+
+/** Returns the nodes on which other tasks of the same service use a volume. */
+function nodesOfSiblings(task: Task, key: string, { placed }: ChoiceContext): ReadonlySet<string> {
+  const siblings = placed(key).filter((other) => mayRun(other) && other.serviceId === task.serviceId)
+  return new Set(siblings.flatMap(({ nodeId }) => nodeId ?? []))
+}
+
+/**
+ * Returns the nodes on which a new replica should not create its data. If there are copies that no replica has
+ * taken, these are all other nodes. Otherwise they are the nodes with an old copy, or with that of an idle replica.
+ */
+function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext): readonly string[] {
+  const { view } = context
+  const copies = copiesOf(view, volume)
+  const isSibling = (user: string) => serviceOfUser(user) === task.serviceAnnotations.name
+  const busy = nodesOfSiblings(task, key, context)
+  const untaken = copies.filter(
+    (copy) => isCurrent(copy) && copy.users.length === 0 && !busy.has(copy.nodeId) && takesTasks(view, copy),
+  )
+  const chosen = untaken.filter(({ isFound }) => isFound !== true)
+  const free = new Set((chosen.length > 0 ? chosen : untaken).map(({ nodeId }) => nodeId))
+  if (free.size > 0) return view.nodes.unsorted().flatMap(({ id }) => (free.has(id) ? [] : id))
+  return copies
+    .filter((copy) =>
+      isCurrent(copy) ? copy.users.some(isSibling) && !busy.has(copy.nodeId) : copy.stamp?.hasFiles !== false,
+    )
+    .flatMap(
+      ({ nodeId, hostname }) => view.nodes.get(nodeId) ?? view.nodes.by('name', hostname.toLowerCase()),
+    )
+    .map(({ id }) => id)
+}
+
+function holdsOf(view: View, key: string): readonly string[] {
+  return view.localVolumes.by('volume', key).flatMap(({ hold }) => hold ?? [])
+}
+
+/**
+ * Returns `wait` if any of `tasks`, which share a volume with the task being scheduled, has yet to confirm where that
+ * volume is. Being assigned is not enough: the node may still reject the task, or find that the volume is not local.
+ */
+function awaitRecords(view: View, tasks: readonly Task[]): Choice | undefined {
+  const other = tasks.find((task) => isUnrecorded(view, task))
+  return other && wait(`shares a volume with ${taskName(other)}, which has not started yet`)
+}
+
+/** Picks the first node that has a copy of the volume and can run the task, now or soon. */
+function firstUsable(task: Task, copies: readonly LocalVolume[], context: ChoiceContext): Choice | undefined {
+  for (const copy of copies) {
+    const choice = tryCopy(task, copy, context)
+    if (choice !== undefined) return choice
+  }
+  return undefined
+}
+
+function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice | undefined {
+  const { view, placed, objections, fitsWithout } = context
+  const { nodeId } = copy
+  const node = view.nodes.get(nodeId)
+  if (node === undefined || (node.spec.Availability ?? 'active') !== 'active') return undefined
+  const location = locationText(view, copy)
+  if (node.status.state === 'down') return undefined
+  if (node.status.state !== 'ready') return wait(`${location}, which has not reconnected yet`)
+  const hold = holdOn(view, task, nodeId)
+  if (hold !== undefined) return wait(hold)
+
+  const present = (key: string) => placed(key).filter((other) => other.nodeId === nodeId && mayRun(other))
+  // Also wait for tasks of removed services that use the volume: this may be the same service under a new name.
+  const removed = present(volumeKey(copy)).filter(
+    ({ serviceId }) => view.services.get(serviceId) === undefined,
+  )
+  const predecessors = [...present(userOf(task)), ...removed]
+  const waitFor = (other: Task) => wait(`${location}, where ${taskName(other)} must stop first`)
+  // Only a start-first update lets a task of the service overlap with its successor.
+  const writer = predecessors.find((other) => other.serviceId !== task.serviceId || !isDesired(other))
+  const running = predecessorOf(view, task)
+  const isThere = running?.nodeId === nodeId
+  if (objections(nodeId).length === 0) {
+    const isTaken = isThere && task.desiredState === TaskState.Ready
+    return writer === undefined ? { kind: 'node', nodeId, isTaken } : waitFor(writer)
+  }
+  if (isThere && writer === undefined && fitsWithout(nodeId, [running]))
+    return { kind: 'node', nodeId, isTaken: true }
+  const leaving = [...predecessors, ...view.tasks.by('node', nodeId).filter(isStopping)]
+  const [old] = leaving
+  return old !== undefined && fitsWithout(nodeId, leaving) ? waitFor(old) : undefined
+}

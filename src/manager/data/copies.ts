@@ -1,0 +1,213 @@
+import { createHash } from 'node:crypto'
+import {
+  isChosen,
+  localMountsOf,
+  overlaps,
+  readsPath,
+  serviceOfUser,
+  userOf,
+  volumeKey,
+  type LocalMount,
+  type VolumeName,
+} from '../../model/local-volumes.js'
+import { acceptsTasks } from '../../model/node-absence.js'
+import {
+  hostnameOf,
+  type LocalVolume,
+  type Node,
+  type RecordedMount,
+  type Service,
+  type Stamp,
+  type Task,
+} from '../../model/objects.js'
+import { isDesired, mayRun } from '../../model/task-predicates.js'
+import type { Tx, View } from '../../store/store.js'
+import { stopTask } from '../policy/stop-task.js'
+
+/** The patches that end a copy's time as an old or found one, and the doubt after a restore of the swarm. */
+export const inUse = {
+  oldSinceMs: undefined,
+  isMarkedOld: undefined,
+  isFound: undefined,
+  formerUsers: undefined,
+}
+export const confirmed = { isUnconfirmed: undefined, newerOn: undefined }
+
+/** Returns a local volume's records, one for each node that has a copy of the volume. */
+export function copiesOf(view: Pick<View, 'localVolumes'>, volume: VolumeName): readonly LocalVolume[] {
+  return view.localVolumes.by('volume', volumeKey(volume))
+}
+
+/** The record of a volume on one node. */
+export function copyOn(
+  view: Pick<View, 'localVolumes'>,
+  volume: VolumeName,
+  nodeId: string,
+): LocalVolume | undefined {
+  return view.localVolumes.get(copyId(volume, nodeId))
+}
+
+/** Returns a volume's record for one node. If it is missing, creates one that says only that the volume exists. */
+export function ensureCopy(tx: Tx, { type, source }: VolumeName, nodeId: string): LocalVolume {
+  const id = copyId({ type, source }, nodeId)
+  const hostname = tx.nodes.get(nodeId)?.description?.Hostname || nodeId
+  return (
+    tx.localVolumes.get(id) ??
+    tx.create('localVolumes', {
+      id,
+      type,
+      source,
+      nodeId,
+      hostname,
+      users: [],
+      mountedBy: [],
+      stamp: { atMs: 0 },
+    })
+  )
+}
+
+/** Whether no task uses the volume, and no user has said where it is. The leader must then ask the nodes. */
+export function isUnknown(view: Pick<View, 'localVolumes'>, volume: VolumeName): boolean {
+  return !copiesOf(view, volume).some(isChosen)
+}
+
+/** Whether a user has removed this replica's copy of the volume, and the replica has not started since. */
+export function wasRemoved(view: View, volume: VolumeName, user: string): boolean {
+  return copiesOf(view, volume).some(({ formerUsers }) => formerUsers?.includes(user))
+}
+
+/** Takes a copy away from its replicas. The record stays, so that no task starts on these old files by accident. */
+export function retireCopy(tx: Tx, { id, oldSinceMs = tx.nowMs }: LocalVolume): void {
+  tx.update('localVolumes', id, {
+    users: [],
+    oldSinceMs,
+    isFound: undefined,
+    formerUsers: undefined,
+    ...confirmed,
+    hold: undefined,
+  })
+}
+
+/** Gives the replicas of `sources` to `target`, which then has this stamp. The sources become old copies. */
+export function handOver(
+  tx: Tx,
+  sources: readonly LocalVolume[],
+  target: LocalVolume,
+  stamp: Stamp | undefined,
+): LocalVolume {
+  const all = [target, ...sources]
+  const mounts = all.flatMap(({ mountedBy }) => mountedBy)
+  for (const source of sources) {
+    // A host that has joined again has the very folder of its former self, and no old copy.
+    if (source.id !== target.id && isOn(tx, source, tx.nodes.get(target.nodeId)))
+      tx.remove('localVolumes', source.id)
+    else retireCopy(tx, source)
+  }
+  return tx.update('localVolumes', target.id, {
+    users: [...new Set(all.flatMap(({ users }) => users))],
+    mountedBy: [...new Map(mounts.map((one) => [`${one.serviceName} ${one.subpath}`, one])).values()],
+    stamp,
+    ...inUse,
+    ...confirmed,
+    hold: undefined,
+  })
+}
+
+/** Whether a copy is on this node, or was on a removed node with its hostname. That may be the same host. */
+export function isOn(view: View, { nodeId, hostname }: LocalVolume, node: Node | undefined): boolean {
+  return node !== undefined && (view.nodes.get(nodeId) ? nodeId === node.id : hostname === hostnameOf(node))
+}
+
+/** Removes mounts from a copy's record, and the replicas of the services that have none left. */
+export function withoutMounts(
+  { users, mountedBy }: LocalVolume,
+  mounts: readonly RecordedMount[],
+): Pick<LocalVolume, 'users' | 'mountedBy'> {
+  const kept = mountedBy.filter((mount) => !mounts.includes(mount))
+  const has = (list: typeof mounts, user: string) =>
+    list.some(({ serviceName }) => serviceName === serviceOfUser(user))
+  return { mountedBy: kept, users: users.filter((user) => has(kept, user) || !has(mounts, user)) }
+}
+
+/** Returns the copy of a volume that a replica such as `db.1` uses. Each node can have one under the same name. */
+export function copyUsedBy(view: View, user: string, key: string): LocalVolume | undefined {
+  return view.localVolumes.by('user', user).find((copy) => volumeKey(copy) === key)
+}
+
+/** Returns the host name of the node that has a copy, or its last known name if the node was removed. */
+export function hostnameOfCopy(view: View, { nodeId, hostname }: LocalVolume): string {
+  return view.nodes.get(nodeId)?.description?.Hostname || hostname
+}
+
+/** Returns the service of a replica such as `db.1`, unless it was removed. */
+export function serviceOfReplica(view: View, user: string): Service | undefined {
+  return view.services.by('name', serviceOfUser(user).toLowerCase())[0]
+}
+
+/** Marks all local data of a swarm that was restored from a backup. Its hosts may be new, and empty. */
+export function doubtLocalData(tx: Tx): void {
+  for (const { id, users } of tx.localVolumes.list())
+    if (users.length > 0) tx.update('localVolumes', id, { isUnconfirmed: true })
+}
+
+/** Keeps the stamps that a task's node has reported, if they are newer than the recorded ones. */
+export function recordStamps(tx: Tx, task: Task): void {
+  if (task.nodeId === undefined) return
+  for (const mount of localMountsOf(task)) {
+    const copy = copyOn(tx, mount, task.nodeId)
+    const stamp = task.status.stamps?.find(({ index }) => index === mount.index)?.stamp
+    if (copy?.users.includes(userOf(task)) && stamp !== undefined && stamp.atMs > (copy.stamp?.atMs ?? 0))
+      tx.update('localVolumes', copy.id, { stamp })
+  }
+}
+
+/** Returns the tasks on a node that mount the volume and may still be running. */
+export function tasksUsing(view: Pick<View, 'tasks'>, volume: VolumeName, nodeId: string): readonly Task[] {
+  return view.tasks
+    .by('localVolume', volumeKey(volume))
+    .filter((task) => task.nodeId === nodeId && mayRun(task))
+}
+
+/** Stops the tasks of a copy's replicas on its node, so that the scheduler decides again. */
+export function replaceTasks(
+  tx: Tx,
+  copy: LocalVolume,
+  reason: string,
+  concerns: (task: Task) => boolean = () => true,
+): void {
+  const isUser = (task: Task) =>
+    copy.users.includes(userOf(task)) ||
+    localMountsOf(task).some(
+      (mount) =>
+        volumeKey(mount) === volumeKey(copy) && task.expectedData?.some(({ index }) => index === mount.index),
+    )
+  for (const task of tx.tasks.by('node', copy.nodeId).filter(mayRun).filter(isUser)) {
+    if (!concerns(task) || !localMountsOf(task).some((mount) => shows(mount, copy))) continue
+    if (isDesired(task)) stopTask(tx, task.id, 'volume enforcer', reason)
+    // A late report of this task must not bring the record back.
+    tx.update('tasks', task.id, { volumesRecorded: true })
+  }
+}
+
+/** Whether a mount shows the files of a copy. */
+export function shows(mount: LocalMount, copy: VolumeName): boolean {
+  return volumeKey(mount) === volumeKey(copy) || (readsPath(mount) && overlaps(mount, copy))
+}
+
+/** If the task is barred from using one of its volumes on this node, returns the reason (`LocalVolume.hold`). */
+export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): string | undefined {
+  return localMountsOf(task).flatMap((mount) => copyOn(view, mount, nodeId)?.hold ?? [])[0]
+}
+
+function copyId(volume: VolumeName, nodeId: string): string {
+  return createHash('sha256')
+    .update(`${nodeId} ${volumeKey(volume)}`)
+    .digest('hex')
+    .slice(0, 25)
+}
+
+/** Whether the node of a copy is ready and active. */
+export function takesTasks(view: View, { nodeId }: LocalVolume): boolean {
+  const node = view.nodes.get(nodeId)
+  return node !== undefined && acceptsTasks(node)
+}

@@ -1,0 +1,260 @@
+import { isDeepStrictEqual } from 'node:util'
+import { nodeMatches, tryParseConstraints, type Constraint } from '../../model/constraint.js'
+import { parseImageReference } from '../../model/image-reference.js'
+import {
+  isChosen,
+  isCurrent,
+  isTemplate,
+  isWithin,
+  overlaps,
+  readsPath,
+  serviceOfUser,
+  slotOfUser,
+  userOf,
+  volumeKey,
+  type LocalMount,
+  type TaskPlace,
+  type VolumeName,
+} from '../../model/local-volumes.js'
+import { commonVolumeKeys, dataMountsIn } from '../../model/mount-kinds.js'
+import type { LocalVolume, Service, Task } from '../../model/objects.js'
+import { placementOf } from '../../model/placement.js'
+import { isJob } from '../../model/service-mode.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { stackLabel, stackOf } from '../../model/stack.js'
+import {
+  copiesOf,
+  copyUsedBy,
+  hostnameOfCopy,
+  isUnknown,
+  serviceOfReplica,
+  tasksUsing,
+  wasRemoved,
+} from './copies.js'
+import type { View } from '../../store/schema.js'
+import { dataMountsOf, declaringSpec, inheritsData, isNonLocal } from './mounts.js'
+
+/** Where the data of one of a task's volumes is. Volumes are local, so each node that has one holds its own "copy". */
+export interface Home {
+  readonly volume: LocalMount
+  /** The volume's `volumeKey`. */
+  readonly key: string
+  /** The copy of the volume, on a particular node, that earlier tasks in the same slot used. */
+  readonly own: LocalVolume | undefined
+  /** Whether the task should run on the same node as other replicas that mount this volume, to share their data. */
+  readonly shares: boolean
+  /** The copies of the volume that other replicas use, and that this task may use too. */
+  readonly shared: readonly LocalVolume[]
+  /** Whether the leader must ask the nodes, because neither a task nor a user has said where the data is. */
+  readonly isUnknown: boolean
+}
+
+/** Returns which nodes hold a task's data, with one entry for each data mount. */
+export function homesOf(view: View, task: Task): readonly Home[] {
+  const hasOneCopy = wantsOneCopy(declaringSpec(view, task))
+  return dataMountsOf(view, task).map((mount) => {
+    const key = volumeKey(mount)
+    const own = copyUsedBy(view, userOf(task), key) ?? formerPathOf(view, task, mount)
+    if (readsPath(mount))
+      return {
+        volume: mount,
+        key,
+        own,
+        shares: true,
+        shared: copiesToRead(view, task, mount),
+        isUnknown: false,
+      }
+    const isLocal = !isNonLocal(view, key)
+    const isRemoved = wasRemoved(view, mount, userOf(task))
+    const shares =
+      !isTemplate(mount) && (hasOneCopy || isRemoved || sharesByDefault(view, task, mount)) && isLocal
+    const usable = (shares ? sameSlotFirst(task, copiesOf(view, mount)) : []).filter((copy) => {
+      if (copy === own || !isCurrent(copy)) return false
+      if (copy.isFound) return copy.stamp?.hasFiles !== false && suitsSpreadTask(view, copy, task)
+      // A task that only reads would find nothing in a new volume.
+      return (
+        hasOneCopy ||
+        (mount.isReadOnly && own === undefined && hasReplicas(copy)) ||
+        suitsSpreadTask(view, copy, task)
+      )
+    })
+    const shared = usable.every(({ isFound }) => isFound) ? usable : usable.filter(({ isFound }) => !isFound)
+    const home = {
+      volume: mount,
+      key,
+      shares,
+      isUnknown: isLocal && own === undefined && (isRemoved || isUnknown(view, mount)),
+    }
+    // Jobs prefer the copy of the volume that a service is using. Otherwise a backup job might read stale or no data.
+    const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
+    if (followsServices && shared.some(hasReplicas))
+      return { ...home, own: undefined, shared: shared.filter(hasReplicas) }
+    return { ...home, own, shared }
+  })
+}
+
+/** Returns how many nodes may have a copy of a service's volume, with a replica for each. */
+export function copiesNeededBy(spec: ServiceSpec): number {
+  return wantsOneCopy(spec) ? 1 : (spec.Mode?.Replicated?.Replicas ?? 1)
+}
+
+/** Whether no task of a service has used any of these copies. Only then can another writer hold it back. */
+export function isNewTo(serviceId: string | undefined, copies: readonly LocalVolume[]): boolean {
+  return !copies.some(({ mountedBy }) => mountedBy.some((mount) => mount.serviceId === serviceId))
+}
+
+/**
+ * Returns the other services that run the same image and command on the volume. That is most likely one database under
+ * an old and a new name. Within a stack, the environment must be equal too, and one copy for both says that they
+ * belong together.
+ */
+export function twinsOf(view: View, spec: ServiceSpec, volume: VolumeName): readonly Service[] {
+  const programOf = (one: ServiceSpec, hasEnv: boolean) => {
+    const { Image = '', Command = [], Args = [], Env = [] } = one.TaskTemplate?.ContainerSpec ?? {}
+    return [parseImageReference(Image)?.path ?? Image, Command, Args, hasEnv && Env]
+  }
+  const writes = (one: ServiceSpec) =>
+    !isJob(one) &&
+    dataMountsIn(one).some((mount) => volumeKey(mount) === volumeKey(volume) && !mount.isReadOnly)
+  if (!writes(spec)) return []
+  return view.services.by('localVolume', volumeKey(volume)).filter(({ spec: other }) => {
+    const isSameStack = stackOf({ spec: other }) === stackOf({ spec })
+    if (other.Name === spec.Name || !writes(other) || (isSameStack && wantsOneCopy(spec))) return false
+    return isDeepStrictEqual(programOf(other, isSameStack), programOf(spec, isSameStack))
+  })
+}
+
+/**
+ * Returns the copies with files that only removed services have used. A new replica takes one, because it may belong to
+ * the same service under a new name.
+ */
+export function orphanedCopies(view: View, task: Task, volume: VolumeName): readonly LocalVolume[] {
+  const isRemoved = (user: string) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0
+  return sameSlotFirst(task, copiesOf(view, volume)).filter(
+    (copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.stamp?.hasFiles !== false,
+  )
+}
+
+function sameSlotFirst({ slot }: Task, copies: readonly LocalVolume[]): readonly LocalVolume[] {
+  const hasSlot = ({ users }: LocalVolume) => Number(users.some((user) => slotOfUser(user) === slot))
+  return copies.toSorted((a, b) => hasSlot(b) - hasSlot(a))
+}
+
+function hasReplicas({ users }: LocalVolume): boolean {
+  return users.some((user) => slotOfUser(user) !== undefined)
+}
+
+/**
+ * For a bind mount whose path has changed, finds a parent or child directory that the task's slot mounted earlier. For
+ * example, after a change from `/srv/db` to `/srv/db/16`, the data is still on the same node.
+ */
+function formerPathOf(view: View, task: Task, mount: LocalMount): LocalVolume | undefined {
+  if (mount.type !== 'bind' || isNonLocal(view, volumeKey(mount))) return undefined
+  return view.localVolumes.by('user', userOf(task)).find((copy) => overlaps(copy, mount))
+}
+
+/**
+ * Returns the data that a read-only bind mount shows. A folder such as `/srv` may contain the data of any service, so
+ * that of other stacks counts only if there is nothing else.
+ */
+export function copiesToRead(
+  view: View,
+  { serviceAnnotations }: TaskPlace,
+  mount: LocalMount,
+): readonly LocalVolume[] {
+  const all = view.localVolumes.unsorted().filter((copy) => isChosen(copy) && overlaps(copy, mount))
+  const isOfStack = (user: string) =>
+    serviceOfReplica(view, user)?.spec.Labels?.[stackLabel] === serviceAnnotations.labels[stackLabel]
+  const own = all.filter(({ source, users }) => source === mount.source || users.every(isOfStack))
+  const above = all.filter(({ source }) => isWithin(mount.source, source))
+  const nearest = above.filter(({ source }) => above.every((other) => isWithin(source, other.source)))
+  return [own, nearest].find(({ length }) => length > 0) ?? all
+}
+
+/** Returns the copies of a volume on which a task may start. Empty if the volume is new. */
+export function requiredCopies({ own, shared }: Home): readonly LocalVolume[] {
+  return own === undefined ? shared : [own]
+}
+
+/** Returns the volumes whose data the task would be missing on the given node, as one existing copy of each. */
+export function missingOn(homes: readonly Home[], nodeId: string): readonly LocalVolume[] {
+  return homes
+    .map(requiredCopies)
+    .flatMap((copies) => (copies.some((copy) => copy.nodeId === nodeId) ? [] : copies.slice(0, 1)))
+}
+
+/** Describes where a copy is, such as `volume db_data is on node-2`. */
+export function locationText(view: View, copy: LocalVolume): string {
+  return `${volumeKey(copy)} is on ${hostnameOfCopy(view, copy)}`
+}
+
+/** Services that must run on the same node, because they share volumes directly or indirectly. */
+export interface VolumeGroup {
+  /** The volumes that the services in this group mount, each identified by its `volumeKey`. */
+  readonly keys: readonly string[]
+  readonly constraints: readonly Constraint[]
+}
+
+/**
+ * Returns the volumes and constraints of the services that must run on one node with the task's service, its own
+ * included. Empty unless the service has the label `skep.volume-copies=one` and shares a volume with another that does.
+ */
+export function volumeGroupOf(view: View, task: Task): VolumeGroup {
+  const isMember = ({ spec }: Service) => wantsOneCopy(spec)
+  const first = view.services.get(task.serviceId)
+  const members = new Set(first !== undefined && isMember(first) ? [first] : [])
+  const keys = new Set<string>()
+  // Iterating a Set also visits the members added during the loop, so this finds the whole group.
+  for (const { spec } of members) {
+    for (const key of commonVolumeKeys(spec)) {
+      if (keys.has(key) || isNonLocal(view, key)) continue
+      keys.add(key)
+      for (const other of view.services.by('localVolume', key).filter(isMember)) members.add(other)
+    }
+  }
+  if (members.size < 2) return { keys: [], constraints: [] }
+  const constraints = [...members].flatMap(
+    ({ spec }) => tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? [],
+  )
+  return { keys: [...keys], constraints }
+}
+
+export function wantsOneCopy({ Labels }: ServiceSpec): boolean {
+  return placementOf(Labels).volumeCopies === 'one'
+}
+
+/**
+ * Whether, by default, the task should run on the node where this volume already is. If all replicas of a service mount
+ * the same volume name, this applies only to replica 1, and the others spread out as in Docker. For a job, it applies to
+ * every task.
+ *
+ * Unrelated services often bind-mount the same path. So a path counts only for a task without named volumes: a job
+ * follows a service there, and a service takes files that no other service uses.
+ */
+function sharesByDefault(view: View, task: Task, mount: LocalMount): boolean {
+  const { type, source, index } = mount
+  if (type === 'bind') {
+    if (dataMountsOf(view, task).some((one) => one.type === 'volume')) return false
+    const isTaken = copiesOf(view, mount).some(hasReplicas)
+    if (task.jobIteration !== undefined) return isTaken
+    return !isTaken && task.slot === 1
+  }
+  const isNamedAfterSlot = task.spec.ContainerSpec?.Mounts?.[index]?.Source !== source
+  return task.slot === 1 || task.jobIteration !== undefined || isNamedAfterSlot
+}
+
+/**
+ * Whether the task may use `copy`, one node's copy of a volume. False if another replica of the same service uses it,
+ * or if the task's placement constraints exclude that node.
+ */
+function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
+  const node = view.nodes.get(copy.nodeId)
+  const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
+  if (node !== undefined && !nodeMatches(constraints, node)) return false
+  const users = [...copy.users, ...tasksUsing(view, copy, copy.nodeId).map(userOf)]
+  const hasData =
+    copyUsedBy(view, userOf(task), volumeKey(copy)) !== undefined || wasRemoved(view, copy, userOf(task))
+  return users
+    .filter((user) => user !== userOf(task) && serviceOfUser(user) === task.serviceAnnotations.name)
+    .every((user) => !hasData && inheritsData(view, task, user))
+}

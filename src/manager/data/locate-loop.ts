@@ -1,0 +1,86 @@
+import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { volumeKey } from '../../model/local-volumes.js'
+import type { LocalVolume, Node } from '../../model/objects.js'
+import type { Tx, View } from '../../store/store.js'
+import type { InspectData } from '../../wire/calls/inspect-data.js'
+import type { LoopFactory } from '../loop/loop.js'
+import { switchTo } from './choices.js'
+import { confirmed, ensureCopy, serviceOfReplica } from './copies.js'
+import { locate } from './locate.js'
+import { askNodes, type Answer } from './search.js'
+
+/** A task waits for the result, so the pauses are short. */
+const backoff = { firstMs: 500, maxMs: 10_000 }
+/** How often a node that is ready may fail to answer before the others decide. */
+const patientTries = 4
+
+/**
+ * Asks all nodes for the data whose record may be wrong: after a restore of the swarm, and after the removal of its
+ * node, which may have joined again. It repeats the question after a restore, because a user may put the files back.
+ */
+export function dataLocateLoop(inspect: InspectData): LoopFactory {
+  return ({ store, newQueue }) => {
+    const { view } = store
+    const copies = newQueue(backoff)
+    const addAll = () => copies.addAll(view.localVolumes.unsorted().filter((copy) => isInDoubt(view, copy)))
+
+    async function ask(id: string): Promise<void> {
+      const volume = view.localVolumes.get(id)
+      if (volume === undefined || !isInDoubt(view, volume)) return
+      const nodes = view.nodes.list().filter((node) => mayHave(view, volume, node))
+      const isPatient = copies.failures(id) < patientTries
+      const answers = (await askNodes(inspect, [{ volume, nodes }])).get(volumeKey(volume)) ?? []
+      if (!(await store.update((tx) => record(tx, id, answers, isPatient))))
+        throw new Error('no node has shown the data')
+    }
+
+    addAll()
+    return {
+      name: 'data location',
+      onChange({ table, id, before, after }) {
+        if (table === 'localVolumes' && after !== undefined && isInDoubt(view, after)) copies.add(id)
+        if (table === 'services' && before === undefined)
+          copies.addAll(
+            view.localVolumes.by('service', after?.spec.Name ?? '').filter((copy) => isInDoubt(view, copy)),
+          )
+        if (table === 'nodes' && before?.status.state !== after?.status.state) addAll()
+      },
+      tick() {
+        for (const id of copies.take()) copies.run(id, () => ask(id))
+      },
+    }
+  }
+}
+
+function isInDoubt(view: View, { isUnconfirmed, users, nodeId, hold }: LocalVolume): boolean {
+  return (
+    hold === undefined && users.length > 0 && (isUnconfirmed === true || view.nodes.get(nodeId) === undefined)
+  )
+}
+
+/** Only the nodes that meet the constraints count. Another node could otherwise claim or contest any data. */
+function mayHave(view: View, { nodeId, users }: LocalVolume, node: Node): boolean {
+  const suits = (user: string) =>
+    nodeMatches(
+      tryParseConstraints(serviceOfReplica(view, user)?.spec.TaskTemplate?.Placement?.Constraints) ?? [],
+      node,
+    )
+  return node.id === nodeId || (node.witness !== true && users.every(suits))
+}
+
+/** @returns false if the nodes must be asked again. */
+function record(tx: Tx, id: string, answers: readonly Answer[], isPatient: boolean): boolean {
+  const copy = tx.localVolumes.get(id)
+  if (copy === undefined || !isInDoubt(tx, copy)) return true
+  const result = locate(tx, copy, answers, isPatient)
+  if (result.kind === 'unanswered') return false
+  if (result.kind === 'found') {
+    if (result.nodeId === copy.nodeId) tx.update('localVolumes', id, confirmed)
+    else switchTo(tx, [copy], ensureCopy(tx, copy, result.nodeId), result.stamp)
+    return true
+  }
+  const newerOn = result.kind === 'contested' ? result.hostname : undefined
+  if (newerOn !== copy.newerOn) tx.update('localVolumes', id, { newerOn })
+  // Nobody waits for the data of a removed service.
+  return copy.isUnconfirmed !== true || !copy.users.some((user) => serviceOfReplica(tx, user))
+}

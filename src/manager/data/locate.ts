@@ -1,0 +1,63 @@
+import { faultOf, stampOf } from '../../model/data-check.js'
+import { hostnameOf, type LocalVolume, type Stamp } from '../../model/objects.js'
+import type { View } from '../../store/schema.js'
+import { copyOn, serviceOfReplica } from './copies.js'
+import { copiesNeededBy } from './homes.js'
+import { mayAnswer, type Answer } from './search.js'
+
+/** What the disks say about a copy whose record may be out of date. */
+export type Whereabouts =
+  /** The newest files are on this node. */
+  | { readonly kind: 'found'; readonly nodeId: string; readonly stamp: Stamp }
+  /** The recorded folder may still be the right one, but this host has used another one of that name since. */
+  | { readonly kind: 'contested'; readonly hostname: string }
+  | { readonly kind: 'missing' }
+  /** A node that may have newer files has not answered yet. */
+  | { readonly kind: 'unanswered' }
+
+/**
+ * Judges the answers of the nodes, after a restore of the swarm or the removal of the copy's node.
+ * @param isPatient whether to wait for a node that is ready, but does not answer.
+ */
+export function locate(
+  view: View,
+  copy: LocalVolume,
+  answers: readonly Answer[],
+  isPatient: boolean,
+): Whereabouts {
+  const isAwaited = ({ node, facts }: Answer) =>
+    facts === undefined && mayAnswer(node) && (isPatient || node.status.state !== 'ready')
+  if (answers.some(isAwaited)) return { kind: 'unanswered' }
+  // Without a stamp on record, only files are evidence.
+  const recorded = copy.stamp?.atMs ? copy.stamp : { atMs: 0, hasFiles: true, ...copy.stamp }
+  const own = answers.find(({ node }) => node.id === copy.nodeId)?.facts
+  const isIntact = own !== undefined && faultOf(own, recorded) === undefined
+  const isRetired = !isIntact && own?.stamp?.retiredAtMs !== undefined
+  const isRemoved = view.nodes.get(copy.nodeId) === undefined
+  const sinceMs = Math.max(recorded.atMs, isIntact ? (own.stamp?.atMs ?? 0) : 0)
+
+  const newer = answers
+    .flatMap(({ node, facts }) => (facts?.stamp === undefined ? [] : { node, stamp: stampOf(facts) }))
+    .filter(({ node, stamp }) => node.id !== copy.nodeId && stamp.atMs >= sinceMs)
+    .filter(
+      ({ node, stamp }) => stamp.retiredAtMs === undefined && !copyOn(view, copy, node.id)?.users.length,
+    )
+    .toSorted((a, b) => b.stamp.atMs - a.stamp.atMs)
+  const wasUsedThere = ({ node, stamp }: (typeof newer)[number]) => stamp.nodeId === node.id
+  // A folder that somebody has only copied is not the data while the original may still exist.
+  const same = newer.filter(
+    (one) => one.stamp.id === recorded.id && (wasUsedThere(one) || isRetired || isRemoved),
+  )
+  const others = newer.filter((one) => wasUsedThere(one) && one.stamp.id !== recorded.id)
+  const [rival] = copy.isUnconfirmed && hasOneCopy(view, copy) ? others : []
+  // A restore or an empty start has replaced a retired folder, unless the same folder is in use elsewhere too.
+  const heir = rival === undefined ? same[0] : isRetired && same.length === 0 ? rival : undefined
+  if (heir !== undefined) return { kind: 'found', nodeId: heir.node.id, stamp: heir.stamp }
+  if (rival !== undefined) return { kind: 'contested', hostname: hostnameOf(rival.node) }
+  return isIntact ? { kind: 'found', nodeId: copy.nodeId, stamp: recorded } : { kind: 'missing' }
+}
+
+/** Whether another folder of the same name cannot belong to a further replica. */
+function hasOneCopy(view: View, { users }: LocalVolume): boolean {
+  return users.every((user) => copiesNeededBy(serviceOfReplica(view, user)?.spec ?? {}) <= 1)
+}

@@ -1,0 +1,121 @@
+import {
+  isChosen,
+  localMountsOf,
+  replicaOf,
+  serviceOfUser,
+  slotOfUser,
+  userOf,
+  volumeKey,
+  type LocalMount,
+  type VolumeName,
+} from '../../model/local-volumes.js'
+import { declaredKind, isData } from '../../model/mount-kinds.js'
+import type { Task } from '../../model/objects.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { isLive, mayRun } from '../../model/task-predicates.js'
+import { TaskState } from '../../model/task-state.js'
+import type { View } from '../../store/schema.js'
+import { copiesOf, serviceOfReplica, shows } from './copies.js'
+
+/** Returns the spec whose labels decide about a task's mounts. A change of labels replaces no task. */
+export function declaringSpec(view: View, task: Task): ServiceSpec {
+  const { name: Name, labels: Labels } = task.serviceAnnotations
+  const isGlobal = task.slot === 0 && task.jobIteration === undefined
+  return (
+    view.services.get(task.serviceId)?.spec ?? { Name, Labels, ...(isGlobal && { Mode: { Global: {} } }) }
+  )
+}
+
+/**
+ * Whether a mount of the service is data. Recorded data stays data until the user declares it scratch, because
+ * `docker stack deploy` drops the labels that `skep deploy` and `skep migrate` have added.
+ */
+export function holdsData(view: View, spec: ServiceSpec, mount: LocalMount): boolean {
+  if (isData(spec, mount)) return true
+  if (declaredKind(spec, mount.target) !== undefined) return false
+  return copiesOf(view, mount).some(({ mountedBy }) => mountedBy.some((one) => one.serviceName === spec.Name))
+}
+
+/** Returns the mounts of a task that the data rule covers. */
+export function dataMountsOf(view: View, task: Task): readonly LocalMount[] {
+  const spec = declaringSpec(view, task)
+  // New labels cover neither the scratch of a replica that goes away, nor what the service no longer mounts.
+  const isCovered = (mount: LocalMount) =>
+    task.expectedData?.some(({ index }) => index === mount.index) === true ||
+    (task.desiredState !== TaskState.Remove &&
+      (task.nodeId === undefined || task.spec === spec.TaskTemplate || mayMount(view, userOf(task), mount)))
+  return localMountsOf(task).filter((mount) => holdsData(view, spec, mount) && isCovered(mount))
+}
+
+/** Whether a replica such as `db.1` still mounts a copy. True for a removed service, because it may be created again. */
+export function mayMount(view: View, user: string, copy: VolumeName): boolean {
+  const service = serviceOfReplica(view, user)
+  if (service === undefined) return true
+  return localMountsOf(replicaOf(service, slotOfUser(user) ?? 0)).some((mount) => shows(mount, copy))
+}
+
+/**
+ * Whether the task's node has reported its start. A task with local mounts has `localMounts` from STARTING on. Other
+ * tasks do not, so this checks the task state as well.
+ */
+export function hasStarted({ status: { state, localMounts } }: Task): boolean {
+  return localMounts !== undefined || state === TaskState.Running || state === TaskState.Complete
+}
+
+/** Whether the task may have written data that the `localVolumes` table does not list yet. */
+export function isUnrecorded(view: View, task: Task): boolean {
+  return (
+    task.volumesRecorded !== true && (mayRun(task) || hasStarted(task)) && dataMountsOf(view, task).length > 0
+  )
+}
+
+/**
+ * Returns the task's mounts that, according to its node, store nothing on the local disk: sockets, in-memory file
+ * systems and network file systems.
+ */
+export function nonLocalMounts(task: Task): readonly LocalMount[] {
+  const { localMounts } = task.status
+  return localMounts === undefined
+    ? []
+    : localMountsOf(task).filter(({ index }) => !localMounts.includes(index))
+}
+
+/**
+ * Whether a node has reported that the volume is not on a local disk, and no node has a current local copy of it.
+ * @param key identifies the volume, such as `volume db_data` (see `volumeKey`).
+ */
+export function isNonLocal(view: View, key: string): boolean {
+  if (view.localVolumes.by('volume', key).some(isChosen)) return false
+  return view.tasks
+    .by('localVolume', key)
+    .some((task) => nonLocalMounts(task).some((mount) => volumeKey(mount) === key))
+}
+
+/**
+ * Whether `task`, which has no data of its own, takes over the volumes of `user`, a replica (such as `db.3`) that its
+ * service no longer has. Only slot 1 does this. When scaling down, Docker may keep
+ * any slot, so the data can end up with `db.3`, while a redeployed service starts again at `db.1`.
+ */
+export function inheritsData(view: View, task: Task, user: string): boolean {
+  if (task.slot !== 1 || serviceOfUser(user) !== task.serviceAnnotations.name) return false
+  const { serviceId } = task
+  const replicas = view.services.get(serviceId)?.spec.Mode?.Replicated?.Replicas ?? Infinity
+  const slot = slotOfUser(user) ?? 0
+  const isInSlot = (other: Task) => other.slot === slot && isLive(other)
+  return slot > replicas && !view.tasks.by('service', serviceId).some(isInSlot)
+}
+
+/** Whether the task's slot has data on some node, so that the task can run only there. */
+export function followsData(view: View, task: Task): boolean {
+  return view.localVolumes.countBy('user', userOf(task)) > 0 && dataMountsOf(view, task).length > 0
+}
+
+/**
+ * Whether the task can have a successor only on its own node, because its data is there or the swarm has no other node.
+ * A drain of that node is the user's word to stop it.
+ */
+export function isTiedToNode(view: View, task: Task): boolean {
+  return (
+    followsData(view, task) || view.nodes.unsorted().every(({ id, witness }) => id === task.nodeId || witness)
+  )
+}

@@ -1,0 +1,138 @@
+import type { Env } from '../../env/env.js'
+import { SwarmError, wrongState } from '../../model/errors.js'
+import { isWithin, parseVolumeName, volumeKey } from '../../model/local-volumes.js'
+import type { Task, VolumeMove } from '../../model/objects.js'
+import { isActiveTask, isRunning } from '../../model/task-predicates.js'
+import { hasEnded } from '../../model/volume-move.js'
+import type { Tx, View } from '../../store/store.js'
+import { copiesOf, copyOn, ensureCopy, handOver, replaceTasks, tasksUsing } from './copies.js'
+import { stopTask } from '../policy/stop-task.js'
+
+/** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
+
+/** Asks the scheduler why a task cannot run on a node. Returns an empty list if it can. */
+export type ObstaclesOn = (
+  env: Env,
+  view: View,
+  task: Task,
+  nodeId: string,
+  signal: AbortSignal,
+) => Promise<readonly string[]>
+
+export function activeMoveOf(view: View, name: string): VolumeMove | undefined {
+  return view.volumeMoves.list().find((move) => !hasEnded(move) && move.volumes.includes(name))
+}
+
+/** @throws {SwarmError} AlreadyExists during a move or restore; FailedPrecondition during another hold. */
+export function mustNotBeMoving(view: View, name: string): void {
+  const move = activeMoveOf(view, name)
+  if (move !== undefined) {
+    throw new SwarmError(
+      'AlreadyExists',
+      `volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or run \`skep volume move ${name} --cancel\``,
+    )
+  }
+  const [hold] = copiesOf(view, parseVolumeName(name)).flatMap((copy) => copy.hold ?? [])
+  if (hold !== undefined)
+    throw wrongState(`${hold}: wait for that, or remove the node if it is gone for good`)
+}
+
+/** Lists the running tasks that a move or restore must stop. Their successors start on its target. */
+export function tasksStoppedBy(view: View, { volumes, from, to }: VolumeMove): readonly Task[] {
+  const tasks = volumes.flatMap((name) =>
+    [from, to].flatMap(({ nodeId }) => tasksUsing(view, parseVolumeName(name), nodeId)),
+  )
+  const readers = readersOf(view, to.nodeId, volumes).map(({ task }) => task)
+  // The last report of a node that is down says nothing, and its tasks serve nobody.
+  const isUp = ({ nodeId }: Task) => (view.nodes.get(nodeId)?.status.state ?? 'down') !== 'down'
+  return [...new Set([...tasks, ...readers])].filter(
+    (task) => isActiveTask(task) && isRunning(task) && isUp(task),
+  )
+}
+
+/**
+ * Puts the volumes on hold on both the source and the target node. Tasks that use them are stopped, and their
+ * replacements wait until the hold is lifted.
+ */
+export function holdVolumes(tx: Tx, { id, volumes, from, to, restore }: VolumeMove): void {
+  const placeholders: string[] = []
+  for (const name of volumes) {
+    const hold = `${volumeKey(parseVolumeName(name))} is being ${restore ? 'restored on' : 'moved to'} ${to.hostname}`
+    for (const { nodeId } of [from, to]) {
+      const isNew = copyOn(tx, parseVolumeName(name), nodeId) === undefined
+      const copy = tx.update('localVolumes', ensureCopy(tx, parseVolumeName(name), nodeId).id, { hold })
+      if (isNew) placeholders.push(copy.id)
+    }
+  }
+  tx.update('volumeMoves', id, { state: 'stopping', placeholders, error: undefined })
+}
+
+/** Completes a volume move: records that the replicas' data is now on the target node, and lets their tasks start. */
+export function completeMove(
+  tx: Tx,
+  { id, volumes, from, to, restore }: VolumeMove,
+  backups: readonly string[],
+): void {
+  for (const volume of volumes.map(parseVolumeName)) {
+    const source = ensureCopy(tx, volume, from.nodeId)
+    const target = ensureCopy(tx, volume, to.nodeId)
+    const heirs = restore?.names?.includes(volume.source) === true ? [restore.replica ?? []].flat() : []
+    if (from.nodeId !== to.nodeId) replaceTasks(tx, source, `${volumeKey(volume)} is now on ${to.hostname}`)
+    // The stamp travels with the files. Restored files have none yet.
+    const moved = handOver(tx, [source], target, restore ? { atMs: 0 } : source.stamp)
+    const users = [...new Set([...moved.users, ...heirs])]
+    // An old copy stays old, unless it replaces the files of a replica.
+    const oldSinceMs = restore || users.length > 0 ? undefined : source.oldSinceMs
+    tx.update('localVolumes', target.id, { users, oldSinceMs })
+  }
+  for (const { task, path } of readersOf(tx, to.nodeId, volumes))
+    stopTask(tx, task.id, 'volume enforcer', `path ${path} was restored`)
+  tx.update('volumeMoves', id, { state: 'done', backups, error: undefined })
+}
+
+/** No hold stops a task that mounts a path read-only. It would keep seeing the files that a restore has replaced. */
+function readersOf(view: View, nodeId: string, names: readonly string[]) {
+  const paths = names.filter((name) => name.startsWith('/'))
+  return view.tasks
+    .by('node', nodeId)
+    .filter(isActiveTask)
+    .flatMap((task) => {
+      const binds = task.spec.ContainerSpec?.Mounts?.filter(({ Source }) => Source?.startsWith('/')) ?? []
+      const path = paths.find((one) => binds.some(({ Source = '' }) => isWithin(Source, one)))
+      return path === undefined ? [] : { task, path }
+    })
+}
+
+/**
+ * Aborts a move, and lets the tasks start on their old node. Marks it as failed if `error` is set, else as cancelled.
+ * If the target may have begun to install the copy, its volumes stay on hold until it has restored them.
+ */
+export function abandonMove(tx: Tx, move: VolumeMove, error?: string): void {
+  const { id, state, from, to } = move
+  const needsUndo = state === 'installing' || undefined
+  releaseVolumes(tx, move, from.nodeId)
+  if (needsUndo) holdForRestore(tx, move)
+  else releaseVolumes(tx, move, to.nodeId)
+  tx.update('volumeMoves', id, { state: error === undefined ? 'cancelled' : 'failed', error, needsUndo })
+}
+
+/** Keeps tasks away from the target's volumes after an aborted move. @param obstacle why the target cannot restore them. */
+export function holdForRestore(tx: Tx, { volumes, to }: VolumeMove, obstacle?: string): void {
+  for (const name of volumes) {
+    const hold = `${to.hostname} must restore volume ${name} after an unfinished move${obstacle === undefined ? '' : ` (${obstacle})`}`
+    const copy = ensureCopy(tx, parseVolumeName(name), to.nodeId)
+    if (copy.hold !== hold) tx.update('localVolumes', copy.id, { hold })
+  }
+}
+
+/** Lifts the holds of an aborted move on one of its nodes. */
+export function releaseVolumes(tx: Tx, { volumes, placeholders }: VolumeMove, nodeId: string): void {
+  for (const volume of volumes.map(parseVolumeName)) {
+    const copy = copyOn(tx, volume, nodeId)
+    if (copy?.hold === undefined) continue
+    // Delete the placeholder record that this move created, unless it is now in use. Otherwise the scheduler would
+    // think that the node has the volume's data.
+    if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)
+    else tx.update('localVolumes', copy.id, { hold: undefined })
+  }
+}

@@ -1,0 +1,92 @@
+import { isChosen, isTemplate, isWithin, volumeKey, type LocalMount } from '../../model/local-volumes.js'
+import { commonVolumeKeys, dataMountsIn, scratchLabel } from '../../model/mount-kinds.js'
+import type { DataHome } from '../../model/service-data.js'
+import type { Mount, ServiceSpec } from '../../model/spec/index.js'
+import { copiesOf, hostnameOfCopy, serviceOfReplica } from './copies.js'
+import { copiesNeededBy, wantsOneCopy } from './homes.js'
+import { isNonLocal } from './mounts.js'
+import type { View } from '../../store/store.js'
+
+/**
+ * Returns notes for a deployment plan that say which mounts tie each service to a node, and how to free it. Leaves out
+ * those that already hold for the deployed services.
+ */
+export function volumeNotes(
+  view: View,
+  services: readonly ServiceSpec[],
+  homes: readonly DataHome[],
+): readonly string[] {
+  const deployed = services.flatMap(({ Name = '' }) => serviceOfReplica(view, Name)?.spec ?? [])
+  const known = allNotes(view, deployed, homes)
+  return allNotes(view, services, homes).filter((note) => !known.includes(note))
+}
+
+function allNotes(
+  view: View,
+  services: readonly ServiceSpec[],
+  homes: readonly DataHome[],
+): readonly string[] {
+  const loose = services.filter(({ Name }) => !homes.some(({ serviceName }) => serviceName === Name))
+  return services.flatMap((spec) => {
+    const mounts = dataMountsIn(spec).filter((mount) => !isNonLocal(view, volumeKey(mount)))
+    if (mounts.length === 0) return []
+    const written = mounts.filter(({ isReadOnly }) => !isReadOnly)
+    const overlapping = spec.UpdateConfig?.Order === 'start-first' ? written : []
+    return [
+      tieNote(view, spec, mounts),
+      ...overlapping.map(
+        ({ target }) =>
+          `${spec.Name}: it updates start-first, so its old and new task write to ${target} at the same time`,
+      ),
+      ...written.flatMap(({ type, source }) =>
+        type === 'bind' && wantsOneCopy(spec) ? looseMountNotes(spec, source, loose) : [],
+      ),
+    ]
+  })
+}
+
+function tieNote(view: View, spec: ServiceSpec, mounts: readonly LocalMount[]): string {
+  const shared = wantsOneCopy(spec) ? mounts.filter((mount) => !isTemplate(mount)) : []
+  const copies = shared.flatMap((mount) => copiesOf(view, mount).filter(isChosen))
+  const hostnames = [...new Set(copies.map((copy) => hostnameOfCopy(view, copy)))].sort()
+  const tie =
+    hostnames.length > 1
+      ? `each replica to its own files, which differ between ${hostnames.join(', ')}`
+      : shared.length === 0 && copiesNeededBy({ Mode: spec.Mode ?? {} }) > 1
+        ? 'each replica to its node'
+        : `it to ${hostnames[0] ?? 'one node'}`
+  const targets = mounts.map(({ target }) => target).join(', ')
+  return `${spec.Name}: the data in ${targets} ties ${tie}. If it is scratch, add ${scratchLabel(spec, mounts)} to deploy.labels`
+}
+
+/**
+ * Warns about services that share a host directory but may run on different nodes. A shared directory keeps services
+ * on the same node only if they mount exactly the same path read-write.
+ */
+function looseMountNotes(
+  writer: ServiceSpec,
+  path: string,
+  services: readonly ServiceSpec[],
+): readonly string[] {
+  const keys = commonVolumeKeys(writer)
+  const isApart = (spec: ServiceSpec) =>
+    spec.Mode?.Global === undefined &&
+    spec.Labels?.['skep.affinity'] === undefined &&
+    !nodeConstraintsOf(spec).some((text) => nodeConstraintsOf(writer).includes(text)) &&
+    !commonVolumeKeys(spec).some((key) => keys.includes(key))
+  const seesFiles = ({ Type, Source = '', ReadOnly }: Mount) =>
+    Type === 'bind' &&
+    (isWithin(Source, path) || (ReadOnly === true && Source !== '/' && isWithin(path, Source)))
+  return services
+    .filter((spec) => isApart(spec) && spec.TaskTemplate?.ContainerSpec?.Mounts?.some(seesFiles) === true)
+    .map(
+      ({ Name }) =>
+        `path ${path}: ${Name} may run on another node than ${writer.Name}, and then sees other files. Use a named volume, or constrain both to one node`,
+    )
+}
+
+/** Returns the constraints that pin a service to one node, with spaces removed. */
+function nodeConstraintsOf({ TaskTemplate: task }: ServiceSpec): readonly string[] {
+  const constraints = (task?.Placement?.Constraints ?? []).map((text) => text.replaceAll(' ', ''))
+  return constraints.filter((text) => /^node\.(id|hostname)==/.test(text))
+}

@@ -1,0 +1,188 @@
+import { isDeepStrictEqual } from 'node:util'
+import {
+  isChosen,
+  localMountsOf,
+  readsPath,
+  replicaOf,
+  serviceOfUser,
+  userOf,
+  volumeKey,
+  type LocalMount,
+} from '../../model/local-volumes.js'
+import { isData, isDeclaredScratch } from '../../model/mount-kinds.js'
+import { isLostNode } from '../../model/node-absence.js'
+import type { LocalVolume, RecordedMount, Service, Task } from '../../model/objects.js'
+import { isGlobal } from '../../model/service-mode.js'
+import { isAssigned, isDesired, mayRun, newestTask } from '../../model/task-predicates.js'
+import { slotKey } from '../../store/schema.js'
+import type { Tx, View } from '../../store/store.js'
+import { expectedDataOn } from './choose.js'
+import {
+  copiesOf,
+  copyOn,
+  copyUsedBy,
+  ensureCopy,
+  inUse,
+  recordStamps,
+  retireCopy,
+  shows,
+  withoutMounts,
+} from './copies.js'
+import { copiesToRead } from './homes.js'
+import {
+  dataMountsOf,
+  declaringSpec,
+  hasStarted,
+  inheritsData,
+  isNonLocal,
+  isUnrecorded,
+  nonLocalMounts,
+} from './mounts.js'
+import { isDropped } from './services.js'
+
+/** The store records which node holds each local volume. This limits the records of volumes that nothing mounts. */
+export const maxUnusedRecords = 10_000
+/** A volume's record lists the task slots that use it. This limits how many slots of removed services stay listed. */
+export const maxRemovedUsers = 100
+
+/** Records which node holds a task's local data, as soon as that is known. The task may already be deleted. */
+export function recordTask(tx: Tx, task: Task): void {
+  const { nodeId } = task
+  if (nodeId === undefined) return
+  // The store tracks only volumes whose data is on the node's own disk, so stop tracking any that the node reports as
+  // not local. Such a record either predates the node's report, or its path has since moved to NFS.
+  for (const mount of isSuperseded(tx, task) ? [] : nonLocalMounts(task)) {
+    const copy = copyOn(tx, mount, nodeId)
+    if (copy !== undefined && copy.hold === undefined) tx.remove('localVolumes', copy.id)
+  }
+  if (!isUnrecorded(tx, task)) return
+  if (!hasStarted(task) && !isLostNode(tx.nodes.get(nodeId))) return
+  for (const mount of mountsToRecord(tx, task)) bind(tx, task, mount, nodeId)
+  recordStamps(tx, task)
+  if (tx.tasks.get(task.id) !== undefined) tx.update('tasks', task.id, { volumesRecorded: true })
+}
+
+function mountsToRecord(view: View, task: Task): readonly LocalMount[] {
+  if (isSuperseded(view, task)) return []
+  const mounts = dataMountsOf(view, task)
+  const { localMounts } = task.status
+  if (localMounts !== undefined) return mounts.filter(({ index }) => localMounts.includes(index))
+  // The node may have started the task just before it went down, unless the task had reported an obstacle.
+  if (!hasStarted(task) && task.status.err !== undefined) return []
+  return mounts.filter((mount) => !isNonLocal(view, volumeKey(mount)))
+}
+
+function isSuperseded(view: View, task: Task): boolean {
+  return newestTask([task, ...view.tasks.by('slot', slotKey(task)).filter(hasStarted)]) !== task
+}
+
+/** Records that the task's slot uses the mount's files on this node. */
+function bind(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
+  const user = userOf(task)
+  const isHere = (copy: LocalVolume) => copy.nodeId === nodeId
+  const known = readsPath(mount) ? copiesToRead(tx, task, mount).find(isHere) : copyOn(tx, mount, nodeId)
+  if (known === undefined && readsPath(mount)) return
+  const copy = known ?? ensureCopy(tx, mount, nodeId)
+  // The tasks of a global service have the same name on every node.
+  const former = isGlobal(declaringSpec(tx, task)) ? undefined : copyUsedBy(tx, user, volumeKey(copy))
+  if (former !== undefined && !isHere(former)) {
+    const users = former.users.filter((other) => other !== user)
+    if (users.length === 0) retireCopy(tx, former)
+    else tx.update('localVolumes', former.id, { users })
+  }
+  for (const { id, formerUsers } of copiesOf(tx, copy)) {
+    if (id === copy.id || !formerUsers?.includes(user)) continue
+    if (formerUsers.length === 1) tx.remove('localVolumes', id)
+    else tx.update('localVolumes', id, { formerUsers: formerUsers.filter((other) => other !== user) })
+  }
+  const others = copy.users.filter((other) => former !== undefined || !inheritsData(tx, task, other))
+  const users = copy.users.includes(user) ? copy.users : trimmed(tx, [...others, user])
+  const mountedBy = withMount(tx, copy, task, mount).filter(({ serviceName }) =>
+    users.some((one) => serviceOfUser(one) === serviceName),
+  )
+  if (users === copy.users && isDeepStrictEqual(mountedBy, copy.mountedBy)) return
+  // The stamp of an old or found copy does not describe what this task uses. If the node reports no new one, it cannot
+  // see the path, or was lost before the task started.
+  const isUsed = known !== undefined && isChosen(known)
+  const wasImported = hasStarted(task) && task.status.localMounts === undefined
+  tx.update('localVolumes', copy.id, {
+    users,
+    mountedBy,
+    ...inUse,
+    ...(!isUsed && !wasImported && { stamp: undefined }),
+  })
+}
+
+/** Returns a copy's mounts, with that of the task. A dropped mount stays as it was, so that the status keeps it. */
+function withMount(view: View, copy: LocalVolume, task: Task, mount: LocalMount): readonly RecordedMount[] {
+  const { slot, serviceId = '', serviceAnnotations } = task
+  const { target, subpath, isReadOnly } = mount
+  const now = { serviceName: serviceAnnotations.name, serviceId, slot, target, subpath, isReadOnly }
+  const before = copy.mountedBy.find((one) => one.serviceName === now.serviceName && one.subpath === subpath)
+  if (before === undefined) return [...copy.mountedBy, now]
+  const isKept = isDropped(view, copy, before) || (before.target === target && !before.isReadOnly)
+  return copy.mountedBy.map((one) => (one !== before ? one : isKept ? { ...before, serviceId } : now))
+}
+
+/** Tells the node of a task which mounts are data, if labels have changed that since its assignment. */
+export function redeclare(tx: Tx, task: Task): void {
+  const { id, nodeId, expectedData = [] } = task
+  if (nodeId === undefined || !isAssigned(task) || !isDesired(task) || !mayRun(task)) return
+  // A task that already has its files only begins to stamp them.
+  const isPlaced = hasStarted(task) || task.migrated !== undefined
+  const wanted = expectedDataOn(tx, task, nodeId).map(
+    (expected) =>
+      expectedData.find(({ index }) => index === expected.index) ??
+      (isPlaced ? { index: expected.index } : expected),
+  )
+  if (isDeepStrictEqual(wanted, expectedData)) return
+  tx.update('tasks', id, { expectedData: wanted, volumesRecorded: undefined })
+}
+
+/** Takes a service out of the records of the mounts that it declares as scratch. */
+export function releaseScratch(tx: Tx, service: Service): void {
+  const { spec } = service
+  for (const copy of tx.localVolumes.by('service', spec.Name ?? '')) {
+    // The service may have moved the data to another path in the container.
+    const isStillData = (slot: number) =>
+      localMountsOf(replicaOf(service, slot)).some((mount) => shows(mount, copy) && isData(spec, mount))
+    const scratch = copy.mountedBy.filter(
+      ({ serviceName, target, slot }) =>
+        serviceName === spec.Name && isDeclaredScratch(spec, target) && !isStillData(slot),
+    )
+    if (scratch.length === 0) continue
+    const rest = withoutMounts(copy, scratch)
+    if (rest.users.length === 0 && copy.hold === undefined) tx.remove('localVolumes', copy.id)
+    else tx.update('localVolumes', copy.id, rest)
+  }
+}
+
+/**
+ * Shortens the list of task slots that have used a volume. Keeps all slots of existing services, but only the newest
+ * `maxRemovedUsers` slots of removed services.
+ */
+function trimmed(view: View, users: readonly string[]): readonly string[] {
+  const removed = users.filter(
+    (user) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0,
+  )
+  const surplus = new Set(removed.slice(0, -maxRemovedUsers))
+  return users.filter((user) => !surplus.has(user))
+}
+
+/** Returns the volume records to delete: the oldest unused ones, if there are more than `maxUnusedRecords`. */
+export function surplusRecords(view: View): readonly LocalVolume[] {
+  if (view.localVolumes.size <= maxUnusedRecords) return []
+  return view.localVolumes
+    .list()
+    .filter((copy) => isUnused(view, copy))
+    .sort((a, b) => a.version - b.version)
+    .slice(0, -maxUnusedRecords)
+}
+
+/** Whether no service or task mounts the volume, and no volume move is in progress for it. */
+export function isUnused({ services, tasks }: View, copy: LocalVolume): boolean {
+  const key = volumeKey(copy)
+  return (
+    copy.hold === undefined && services.countBy('localVolume', key) + tasks.countBy('localVolume', key) === 0
+  )
+}

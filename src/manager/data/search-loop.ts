@@ -1,0 +1,151 @@
+import { isDeepStrictEqual } from 'node:util'
+import { inTime } from '../../env/deadline.js'
+import type { Env } from '../../env/env.js'
+import type { WorkQueue } from '../../env/work-queue.js'
+import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { mayHaveData, stampOf } from '../../model/data-check.js'
+import { hasLocalMounts, isCurrent, volumeKey, type VolumeName } from '../../model/local-volumes.js'
+import type { Task } from '../../model/objects.js'
+import { awaitsScheduling } from '../../model/task-predicates.js'
+import { copiesOf, ensureCopy, isOn, isUnknown } from './copies.js'
+import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
+import type { Change, Store, Tx, View } from '../../store/store.js'
+import type { Work } from '../loop/work.js'
+import type { InspectData } from '../../wire/calls/inspect-data.js'
+import { homesOf } from './homes.js'
+import { askNodes, findingOf, type Answer, type Question } from './search.js'
+
+/** How often the leader asks again while a node is silent, or while several nodes have a copy. */
+const repeatMs = 5000
+const silentPatienceMs = 1000
+/** The keys of the loop's queue: search for the tasks without an answer, or also for those that have one. */
+const [newTasks, allTasks] = ['new', 'all']
+
+/**
+ * Asks the nodes for the volumes and paths of pending tasks that the store knows nothing about. It records the copies
+ * that it finds, and then marks the tasks as searched (`Task.unsearchedNodes`). The scheduler waits for that mark.
+ */
+class SearchLoop implements Loop {
+  readonly name = 'data search'
+  readonly #env: Env
+  readonly #store: Store
+  readonly #queue: WorkQueue
+  readonly #inspect: InspectData
+  /** The IDs of the pending tasks that have local mounts. */
+  readonly #pending = new Set<string>()
+  /** The IDs of the nodes that did not answer their last question. */
+  readonly #silent = new Set<string>()
+
+  constructor({ env, store, newQueue }: LoopContext, inspect: InspectData) {
+    this.#env = env
+    this.#store = store
+    this.#inspect = inspect
+    this.#queue = newQueue()
+    this.#queue.add(allTasks)
+    for (const task of store.view.tasks.unsorted()) this.#note(task.id, task)
+  }
+
+  onChange({ table, id, before, after }: Change): void {
+    if (table === 'tasks') this.#note(id, after)
+    else if (table === 'nodes' && before?.status.state !== after?.status.state) {
+      this.#silent.delete(id)
+      if (this.#pending.size > 0) this.#queue.add(allTasks)
+    } else if (this.#pending.size > 0 && ['services', 'localVolumes', 'clusters'].includes(table))
+      this.#queue.add(newTasks)
+  }
+
+  async tick(work: Work): Promise<void> {
+    const { view } = this.#store
+    const repeats = this.#queue.take().includes(allTasks)
+    const searches = new Map(
+      [...this.#pending]
+        .flatMap((id) => view.tasks.get(id) ?? [])
+        .filter(({ unsearchedNodes }) => repeats || unsearchedNodes === undefined)
+        .map((task) => [task.id, questionsOf(view, task)] as const)
+        .filter(([, questions]) => questions.length > 0),
+    )
+    if (searches.size === 0) return
+    const questions = [...searches.values()].flat()
+    const answers = await askNodes((node, volumes) => this.#ask(node, volumes), questions)
+    if (!work.canContinue) return
+    const volumes = new Map(questions.map(({ volume }) => [volumeKey(volume), volume]))
+    const findings = new Map(
+      Array.from(volumes, ([key, volume]) => [key, findingOf(view, volume, answers.get(key) ?? [])]),
+    )
+    if ([...findings.values()].some(({ holders, unsearched }) => holders.length > 1 || unsearched.length > 0))
+      this.#queue.addAfter(allTasks, repeatMs)
+
+    await work.updateEach(new Set(volumes.keys()), (tx, key) => {
+      const volume = volumes.get(key)
+      return volume === undefined ? 0 : recordAnswers(tx, volume, answers.get(key) ?? [])
+    })
+    // The records must be committed first, or the scheduler could place a task without them.
+    await work.end()
+    await work.updateEach(new Set(searches.keys()), (tx, id) => {
+      const silent = (searches.get(id) ?? []).flatMap(({ volume, nodes }) =>
+        (findings.get(volumeKey(volume))?.unsearched ?? []).filter((node) => nodes.includes(node)),
+      )
+      const unsearchedNodes = [...new Set(silent.map((node) => node.id))]
+      const task = tx.tasks.get(id)
+      if (task !== undefined && !isDeepStrictEqual(task.unsearchedNodes, unsearchedNodes))
+        tx.update('tasks', id, { unsearchedNodes })
+      return 1
+    })
+  }
+
+  /** A node that was silent last time gets little patience, so that it does not delay the searches of other tasks. */
+  #ask(...[node, volumes]: Parameters<InspectData>): ReturnType<InspectData> {
+    const answer = this.#inspect(node, volumes).then((facts) => {
+      if (facts === undefined) this.#silent.add(node.id)
+      else this.#silent.delete(node.id)
+      return facts
+    })
+    return this.#silent.has(node.id) ? inTime(this.#env, silentPatienceMs, answer) : answer
+  }
+
+  #note(id: string, task: Task | undefined): void {
+    if (task !== undefined && awaitsScheduling(task) && hasLocalMounts(task)) {
+      this.#pending.add(id)
+      if (task.unsearchedNodes === undefined) this.#queue.add(newTasks)
+    } else this.#pending.delete(id)
+  }
+}
+
+/** Asks only the nodes that meet the task's constraints. Another node could otherwise claim any volume. */
+function questionsOf(view: View, task: Task): readonly Question[] {
+  const unknown = task.nodeId === undefined ? homesOf(view, task).filter((home) => home.isUnknown) : []
+  if (unknown.length === 0) return []
+  const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
+  const nodes = view.nodes.list().filter((node) => node.witness !== true && nodeMatches(constraints, node))
+  return unknown.map(({ volume }) => ({ volume, nodes }))
+}
+
+/** Makes the found copies in the store match the answers. Returns the number of changes, at most. */
+function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): number {
+  if (!isUnknown(tx, volume) && !copiesOf(tx, volume).some(({ formerUsers }) => formerUsers)) return 1
+  const { holders } = findingOf(tx, volume, answers)
+  const holds = new Set(holders.map(({ node }) => node.id))
+  const answered = new Set(answers.flatMap(({ node, facts }) => (facts === undefined ? [] : node.id)))
+  for (const { id, nodeId, stamp, formerUsers } of copiesOf(tx, volume).filter(({ isFound }) => isFound)) {
+    const isGone = answered.has(nodeId) || tx.nodes.get(nodeId) === undefined
+    if (!isGone || holds.has(nodeId)) continue
+    if (formerUsers === undefined) tx.remove('localVolumes', id)
+    else if (stamp?.hasFiles !== false) tx.update('localVolumes', id, { stamp: { atMs: 0, hasFiles: false } })
+  }
+  // A task can start empty where an old copy has lost its files, for example by a prune.
+  for (const copy of copiesOf(tx, volume).filter((one) => !isCurrent(one))) {
+    const { facts } = answers.find(({ node }) => isOn(tx, copy, node)) ?? {}
+    if (facts !== undefined && mayHaveData(facts) !== (copy.stamp?.hasFiles !== false))
+      tx.update('localVolumes', copy.id, { stamp: { atMs: 0, ...copy.stamp, hasFiles: mayHaveData(facts) } })
+  }
+  for (const { node, facts } of holders) {
+    const copy = ensureCopy(tx, volume, node.id)
+    if (copy.isFound !== true || copy.stamp?.hasFiles !== facts.hasFiles)
+      tx.update('localVolumes', copy.id, { isFound: true, stamp: stampOf(facts) })
+  }
+  return 1 + copiesOf(tx, volume).length
+}
+
+export function dataSearchLoop(inspect: InspectData): LoopFactory {
+  return (context) => new SearchLoop(context, inspect)
+}

@@ -1,0 +1,85 @@
+import { inTurns } from '../../env/in-turns.js'
+import { mayHaveData, type DataFacts } from '../../model/data-check.js'
+import { isChosen, isCurrent, volumeKey, type VolumeName } from '../../model/local-volumes.js'
+import { type Node } from '../../model/objects.js'
+import type { View } from '../../store/schema.js'
+import type { InspectData } from '../../wire/calls/inspect-data.js'
+import { copiesOf, isOn } from './copies.js'
+
+const nodesAtOnce = 100
+
+/** One node's answer about one volume or path. */
+export interface Answer {
+  readonly node: Node
+  /** Undefined if the node did not answer. */
+  readonly facts: DataFacts | undefined
+}
+
+/** A volume or path, and the nodes to ask about it. */
+export interface Question {
+  readonly volume: VolumeName
+  readonly nodes: readonly Node[]
+}
+
+/** Whether a search waits for a node that has not answered. A user who drains the node gives up on it. */
+export function mayAnswer({ status, spec }: Node): boolean {
+  return status.state !== 'down' && spec.Availability !== 'drain'
+}
+
+/** Asks each node once. Returns the answers by `volumeKey`. */
+export async function askNodes(
+  inspect: InspectData,
+  questions: readonly Question[],
+): Promise<ReadonlyMap<string, readonly Answer[]>> {
+  const asked = new Map<string, { readonly node: Node; readonly volumes: Map<string, VolumeName> }>()
+  for (const { volume, nodes } of questions) {
+    for (const node of nodes) {
+      const entry = asked.get(node.id) ?? { node, volumes: new Map<string, VolumeName>() }
+      asked.set(node.id, entry)
+      entry.volumes.set(volumeKey(volume), volume)
+    }
+  }
+  const entries = [...asked.values()]
+  const replies = await Promise.all(
+    inTurns(entries, nodesAtOnce, ({ node, volumes }) => inspect(node, [...volumes.values()])),
+  )
+  const answers = new Map(questions.map(({ volume }): [string, Answer[]] => [volumeKey(volume), []]))
+  for (const [at, { node, volumes }] of entries.entries()) {
+    for (const [index, key] of [...volumes.keys()].entries())
+      answers.get(key)?.push({ node, facts: replies[at]?.[index] })
+  }
+  return answers
+}
+
+/** The result of a search: where a task should start. */
+interface Finding {
+  /** The nodes that have files. If none has, those that have an empty folder, unless all have one. */
+  readonly holders: readonly (Answer & { readonly facts: DataFacts })[]
+  /** The nodes that may have files, but did not answer. */
+  readonly unsearched: readonly Node[]
+}
+
+/** Leaves out the copies in use, and the old ones, which either the records or their own stamps reveal. */
+export function findingOf(view: View, volume: VolumeName, all: readonly Answer[]): Finding {
+  const retired = copiesOf(view, volume).filter((copy) => !isCurrent(copy))
+  const isOld = ({ node, facts }: Answer) =>
+    facts?.stamp?.retiredAtMs !== undefined ||
+    retired.some(
+      (copy) => copy.nodeId === node.id || (isOn(view, copy, node) && copy.stamp?.id === facts?.stamp?.id),
+    )
+  const isTaken = ({ node }: Answer) =>
+    copiesOf(view, volume).some((copy) => copy.nodeId === node.id && isChosen(copy))
+  const answers = all.filter((answer) => !isOld(answer) && !isTaken(answer))
+  const given = answers.flatMap(({ node, facts }) => (facts === undefined ? [] : { node, facts }))
+  const existing = given.filter(({ facts }) => facts.isLocal && facts.exists)
+  const withFiles = existing.filter(({ facts }) => mayHaveData(facts))
+  // All nodes see the same files on a network file system, so a silent node hides nothing.
+  const isShared = withFiles.length === 0 && given.some(({ facts }) => !facts.isLocal)
+  const empty = isShared || existing.length === given.length ? [] : existing
+  return {
+    holders: withFiles.length > 0 ? withFiles : empty,
+    unsearched: isShared
+      ? []
+      : answers.flatMap(({ node, facts }) => (facts === undefined && mayAnswer(node) ? node : [])),
+  }
+}

@@ -1,0 +1,157 @@
+import {
+  dataIdOf,
+  isSameData,
+  localMountsIn,
+  replicaOf,
+  serviceOfUser,
+  slotOfUser,
+  targetOf,
+} from '../../model/local-volumes.js'
+import { isDeclaredScratch } from '../../model/mount-kinds.js'
+import type { LocalVolume, RecordedMount, RemovedService, Service } from '../../model/objects.js'
+import {
+  mountAt,
+  mountName,
+  placeOf,
+  protectedMounts,
+  type ServiceData,
+  type StoredData,
+} from '../../model/service-data.js'
+import type { Mount, ServiceSpec } from '../../model/spec/index.js'
+import { stackLabel, stackOf } from '../../model/stack.js'
+import type { Tx, View } from '../../store/store.js'
+import { hostnameOfCopy, serviceOfReplica, withoutMounts } from './copies.js'
+import { dataMountsOf, hasStarted, mayMount } from './mounts.js'
+
+/** The store remembers this many removed services. It forgets the oldest first. */
+export const maxRemovedServices = 1000
+
+/** Lists the services that have data, including removed ones. @param stack limits the list to one stack. */
+export function servicesWithData(view: View, stack?: string): readonly ServiceData[] {
+  const isWanted = (service: Service | RemovedService) => stack === undefined || stackOf(service) === stack
+  const removed = view.removedServices.list().filter(({ id }) => view.services.countBy('name', id) === 0)
+  return [
+    ...view.services
+      .list()
+      .filter(isWanted)
+      .map((service) => ({ spec: outlineOf(service.spec), isRemoved: false, data: dataOf(view, service) })),
+    ...removed
+      .filter(isWanted)
+      .map((service) => ({ spec: service.spec, isRemoved: true, data: remainingData(view, service) })),
+  ].filter(({ data }) => data.length > 0)
+}
+
+/** Returns the mounts in which an existing service has stored data. */
+export function dataOf(view: View, service: Service): readonly StoredData[] {
+  const { id, spec } = service
+  const local = localMountsIn(spec).map(({ index }) => spec.TaskTemplate?.ContainerSpec?.Mounts?.[index])
+  const isUsedWithoutRecord = ({ Source }: Mount) =>
+    view.tasks.by('service', id).some((task) => {
+      const at = task.spec.ContainerSpec?.Mounts?.findIndex((mount) => mount.Source === Source) ?? -1
+      // If the task has a record that is gone, the user has run `skep volume forget`.
+      const wasRecorded =
+        task.volumesRecorded === true &&
+        task.status.localMounts?.includes(at) !== false &&
+        dataMountsOf(view, task).some(({ index }) => index === at)
+      return at !== -1 && hasStarted(task) && !wasRecorded
+    })
+  return storedData(view, service, (mount) => !local.includes(mount) || isUsedWithoutRecord(mount))
+}
+
+/**
+ * Whether an update has taken the data of a recorded mount away from its service. Docker's API cannot ask the user
+ * first. Data that is still mounted elsewhere counts only if the service has got something else in its place.
+ */
+export function isDropped(view: View, copy: LocalVolume, recorded: RecordedMount): boolean {
+  const service = serviceOfReplica(view, recorded.serviceName)
+  if (service === undefined || recorded.isReadOnly || isDeclaredScratch(service.spec, recorded.target))
+    return false
+  if (copy.stamp?.hasFiles === false || copy.users.length === 0) return false
+  const replica = replicaOf(service, recorded.slot)
+  const hasIt = (mount: Mount) => isSameData(dataIdOf(mount, replica), { ...copy, subpath: recorded.subpath })
+  const there = mountAt(service.spec, recorded.target)
+  if (there !== undefined) return !hasIt(there)
+  const isOthers = copy.users.some(
+    (user) => (serviceOfReplica(view, user) ?? service) !== service && mayMount(view, user, copy),
+  )
+  return !isOthers && !replica.spec.ContainerSpec?.Mounts?.some(hasIt)
+}
+
+export function droppedMounts(view: View, copy: LocalVolume): readonly RecordedMount[] {
+  return copy.mountedBy.filter((mount) => isDropped(view, copy, mount))
+}
+
+/** Accepts that services go on without the data of these dropped mounts. A rollback finds it again. */
+export function leaveMounts(tx: Tx, copy: LocalVolume, mounts: readonly RecordedMount[]): LocalVolume {
+  const { users, mountedBy } = withoutMounts(copy, mounts)
+  // A replica may still mount the volume at another path, or another folder of it.
+  const staying = copy.users.filter((user) => users.includes(user) || mayMount(tx, user, copy))
+  return tx.update('localVolumes', copy.id, { users: staying, mountedBy })
+}
+
+/** Carries out `--leave-data`. @param names the mounts that the user gives up, each from `mountName`. */
+export function leaveDroppedData(tx: Tx, names: readonly string[]): void {
+  for (const copy of names.length === 0 ? [] : tx.localVolumes.list()) {
+    const named = droppedMounts(tx, copy).filter((one) =>
+      names.includes(mountName({ Name: one.serviceName }, one.target)),
+    )
+    if (named.length > 0) leaveMounts(tx, copy, named)
+  }
+}
+
+/** Remembers the image and the mounts of a stack's service that is about to be removed, if it has data. */
+export function rememberService(tx: Tx, service: Service): void {
+  const data = stackOf(service) === undefined ? [] : dataOf(tx, service)
+  const id = (service.spec.Name ?? '').toLowerCase()
+  if (tx.removedServices.get(id) !== undefined) tx.remove('removedServices', id)
+  if (data.length === 0) return
+  const newestFirst = tx.removedServices.list().toSorted((a, b) => b.version - a.version)
+  for (const [at, other] of newestFirst.entries()) {
+    if (at + 1 >= maxRemovedServices || remainingData(tx, other).length === 0)
+      tx.remove('removedServices', other.id)
+  }
+  const unrecordedTargets = data.flatMap(({ target, nodes }) => (nodes.length === 0 ? target : []))
+  tx.create('removedServices', { id, spec: outlineOf(service.spec), unrecordedTargets })
+}
+
+function remainingData(view: View, { spec, unrecordedTargets }: RemovedService): readonly StoredData[] {
+  return storedData(view, { spec }, (mount) => unrecordedTargets.includes(targetOf(mount)))
+}
+
+/** @param hasData decides for the mounts that `localVolumes` has no record of. */
+function storedData(
+  view: View,
+  service: Parameters<typeof replicaOf>[0],
+  hasData: (mount: Mount) => boolean,
+): StoredData[] {
+  const { Name = '' } = service.spec
+  const uses = view.localVolumes
+    .by('service', Name)
+    .flatMap((copy) =>
+      copy.users.flatMap((user) =>
+        serviceOfUser(user) === Name ? { copy, slot: slotOfUser(user) ?? 0 } : [],
+      ),
+    )
+  return protectedMounts(service.spec).flatMap((mount) => {
+    const own = uses.filter(({ copy, slot }) => {
+      const id = dataIdOf(mount, replicaOf(service, slot))
+      return isSameData(id, { ...copy, subpath: id.subpath })
+    })
+    const copies = [...new Set(own.map(({ copy }) => copy))]
+    const nodes = copies.map((copy) => ({ nodeId: copy.nodeId, hostname: hostnameOfCopy(view, copy) }))
+    const slots = [...new Set(own.map(({ slot }) => slot))]
+    return nodes.length > 0 || hasData(mount) ? { ...placeOf(mount), nodes, slots } : []
+  })
+}
+
+/** Keeps only what decides which data a service uses, and with which program. The environment may hold passwords. */
+function outlineOf({ Name = '', Labels = {}, Mode = {}, TaskTemplate: task }: ServiceSpec): ServiceSpec {
+  const labels = Object.entries(Labels).filter(([name]) => name === stackLabel || name.startsWith('skep.'))
+  const { Image = '', Mounts = [] } = task?.ContainerSpec ?? {}
+  return {
+    Name,
+    Labels: Object.fromEntries(labels),
+    Mode,
+    TaskTemplate: { ContainerSpec: { Image, Mounts }, Placement: task?.Placement ?? {} },
+  }
+}

@@ -1,0 +1,60 @@
+// Each local mount is data or scratch. `manager/data/DESIGN.md` says what follows from that.
+import { readValidLabel } from './labels/index.js'
+import { isTemplate, localMountsIn, volumeKey, type LocalMount } from './local-volumes.js'
+import { isGlobal } from './service-mode.js'
+import type { ServiceSpec } from './spec/index.js'
+
+export type MountKind = 'data' | 'scratch'
+
+/**
+ * Returns what a service declares about the mount at a container path. A path beats `all`, and scratch beats data, so
+ * one label frees any mount. A global service declares scratch by its mode.
+ */
+export function declaredKind(spec: ServiceSpec, target: string): MountKind | undefined {
+  const scratch = readValidLabel(spec.Labels, 'skep.scratch')
+  const data = readValidLabel(spec.Labels, 'skep.data')
+  for (const name of [target, 'all']) {
+    if (scratch?.includes(name)) return 'scratch'
+    if (data?.includes(name)) return 'data'
+  }
+  return isGlobal(spec) ? 'scratch' : undefined
+}
+
+export function isDeclaredScratch(spec: ServiceSpec, target: string): boolean {
+  return declaredKind(spec, target) === 'scratch'
+}
+
+/** Whether a mount is data, by its declaration or else by its type. */
+export function isData(
+  spec: ServiceSpec,
+  mount: { readonly type: string; readonly target: string },
+): boolean {
+  const isDataByDefault = mount.type !== 'bind' || spec.Labels?.['skep.backup'] !== undefined
+  const kind = declaredKind(spec, mount.target)
+  return kind === undefined ? isDataByDefault : kind === 'data'
+}
+
+/** Returns the local mounts of a spec that are data. Templates are not expanded. */
+export function dataMountsIn(spec: ServiceSpec): readonly LocalMount[] {
+  return localMountsIn(spec).filter((mount) => isData(spec, mount))
+}
+
+/** Returns the `volumeKey` of the data that all tasks of a service share, because its name is not a template. */
+export function commonVolumeKeys(spec: ServiceSpec): readonly string[] {
+  return dataMountsIn(spec)
+    .filter((mount) => !isTemplate(mount))
+    .map(volumeKey)
+}
+
+/** Adds container paths, or `all`, to one of the two labels. */
+export function withDeclared(spec: ServiceSpec, kind: MountKind, targets: readonly string[]): ServiceSpec {
+  const name = `skep.${kind}` as const
+  const all = new Set([...(readValidLabel(spec.Labels, name) ?? []), ...targets])
+  return targets.length === 0 ? spec : { ...spec, Labels: { ...spec.Labels, [name]: [...all].join() } }
+}
+
+/** Returns the label that frees a service from these mounts, such as `skep.scratch=/cache`. */
+export function scratchLabel(spec: ServiceSpec, mounts: readonly Pick<LocalMount, 'target'>[]): string {
+  const targets = mounts.map(({ target }) => target)
+  return `skep.scratch=${withDeclared(spec, 'scratch', targets).Labels?.['skep.scratch']}`
+}

@@ -1,0 +1,261 @@
+import { isDeepStrictEqual } from 'node:util'
+import { abortable } from '../../env/abortable.js'
+import { inTime } from '../../env/deadline.js'
+import type { Env } from '../../env/env.js'
+import { mismatchText, writerText } from '../../model/data-check.js'
+import { errorText } from '../../model/errors.js'
+import { localMountsOf, volumeOn, type LocalMount } from '../../model/local-volumes.js'
+import { taskName, type ExpectedData, type TaskStatus } from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import { TaskError, type AssignedTask, type Dependencies } from '../executor/interface.js'
+import type { DataInspector, InspectedData } from './inspector.js'
+
+/** The part of a task's status that describes its local data. */
+export type DataReport = Pick<TaskStatus, 'localMounts' | 'stamps' | 'dataFault'>
+
+type DataFault = NonNullable<TaskStatus['dataFault']>
+type Stamps = NonNullable<TaskStatus['stamps']>
+
+/** Holds a task back until someone repairs its data, or accepts it. */
+export class DataError extends TaskError {
+  readonly fault: DataFault
+
+  constructor(message: string, fault: DataFault) {
+    super(message, { temporary: true })
+    this.fault = fault
+  }
+}
+
+export type Inspector = Pick<DataInspector, 'inspect' | 'createFolder' | 'stamp' | 'renew'>
+
+/**
+ * Each stamp costs a log entry, so the interval grows with the time that the task has run. It is also the age below
+ * which a restored snapshot passes for the newest data.
+ */
+const stampInterval = { firstMs: 5000, maxMs: 300_000, shareOfRun: 1 / 8 }
+/** Limits how long a hanging disk delays the report that a task has ended. */
+const lastStampMs = 5000
+
+/** Keeps one task from starting on the wrong data, and stamps its data while it runs. See DESIGN.md. */
+export class DataGuard {
+  readonly #env: Env
+  readonly #inspector: Inspector
+  readonly #node: Dependencies['node']
+  #task: AssignedTask
+  readonly #hasEnded: (taskId: string) => boolean
+  readonly #mounts: readonly LocalMount[]
+  /** The facts about each mount, from a time when the task was using it. Empty until then. */
+  #used: readonly InspectedData[] = []
+  readonly #assignedAtMs: number
+  #cancelTimer: (() => void) | undefined
+  /** The expectations for which `watch` has last begun. */
+  #watched: AssignedTask['expectedData']
+  #isStopped = false
+
+  /** @param hasEnded whether another task of this node has ended. */
+  constructor(
+    env: Env,
+    inspector: Inspector,
+    node: Dependencies['node'],
+    task: AssignedTask,
+    hasEnded: (taskId: string) => boolean,
+  ) {
+    this.#env = env
+    this.#inspector = inspector
+    this.#node = node
+    this.#task = task
+    this.#hasEnded = hasEnded
+    this.#mounts = localMountsOf(task)
+    this.#assignedAtMs = env.nowMs()
+  }
+
+  /** Accepts a newer version of the task. The expected data changes with labels, and when a predecessor has ended. */
+  update(task: AssignedTask): void {
+    this.#task = task
+  }
+
+  /**
+   * Checks the data before the container is created, because the engine then creates missing volumes, and fills empty
+   * ones from the image.
+   * @throws {DataError} with the way out; a temporary `TaskError` if the node cannot look.
+   */
+  async checkBeforePrepare(signal: AbortSignal): Promise<void> {
+    this.#check(await this.#inspect(signal), { isPrepared: false })
+  }
+
+  /** Refuses any other writer. A move or a backup needs only that, because it checks the files itself. */
+  async checkWriters(signal: AbortSignal): Promise<void> {
+    const error = this.#writerError(await this.#inspect(signal), () => true)
+    if (error !== undefined) throw error
+  }
+
+  /** Checks the data once more, and stamps it. @throws like `checkBeforePrepare`. */
+  async checkBeforeStart(signal: AbortSignal): Promise<DataReport> {
+    const { expectedData = [], spec } = this.#task
+    let found = await this.#inspect(signal).catch((error: unknown) => {
+      if (expectedData.length > 0 || signal.aborted) throw error
+      return this.#mounts.map((): InspectedData => ({ isLocal: true, exists: true }))
+    })
+    this.#check(found, { isPrepared: true })
+    const missing = this.#data(found).filter(
+      ({ mount, data }) =>
+        !data.exists && spec.ContainerSpec?.Mounts?.[mount.index]?.BindOptions?.CreateMountpoint,
+    )
+    for (const { mount } of missing)
+      await this.#step(signal, this.#inspector.createFolder(volumeOn(mount, this.#node).source))
+    if (missing.length > 0) found = await this.#inspect(signal)
+    const stamps = await this.#step(signal, this.#stamps(found, []))
+    this.#used = found
+    const localMounts = this.#mounts.flatMap(({ index }, at) => (found[at]?.isLocal ? index : []))
+    return { localMounts, ...(expectedData.length > 0 && { stamps }) }
+  }
+
+  /**
+   * Renews the stamps from time to time, and looks for other writers, until `stop`. Call it again after `update`.
+   * @param task.isRunning must ask the engine: after a restore from a snapshot, the stored status still says RUNNING.
+   */
+  watch(task: {
+    status(): TaskStatus
+    isRunning(): Promise<boolean>
+    report(report: DataReport): void
+  }): void {
+    const { expectedData } = this.#task
+    if (isDeepStrictEqual(expectedData, this.#watched)) return
+    this.#watched = expectedData
+    this.#cancelTimer?.()
+    const beganMs = this.#env.monotonicMs()
+    const renew = async () => {
+      if (!(await task.isRunning())) return
+      const found = await this.#inspect(new AbortController().signal)
+      const { stamps: known = [] } = task.status()
+      // A stamped folder stays the one that the container has mounted, even if its path now leads elsewhere.
+      const isStamped = (at: number) => known.some(({ index }) => index === this.#mounts[at]?.index)
+      this.#used = found.map((data, at) => (isStamped(at) ? (this.#used[at] ?? data) : data))
+      const stamps = await this.#stamps(this.#used, known)
+      const dataFault = this.#writerError(found, () => true)?.fault
+      if (!this.#isStopped) task.report({ stamps, ...(dataFault && { dataFault }) })
+    }
+    const later = (delayMs: number) => {
+      if (this.#isStopped || this.#watched !== expectedData) return
+      this.#cancelTimer = this.#env.after(delayMs, () => void this.#logged(renew()).then(again))
+    }
+    const again = () => {
+      const { firstMs, maxMs, shareOfRun } = stampInterval
+      const usualMs = Math.min(maxMs, Math.max(firstMs, (this.#env.monotonicMs() - beganMs) * shareOfRun))
+      const { stamps = [], dataFault, localMounts } = task.status()
+      const hasData = expectedData?.some(({ index }) => localMounts?.includes(index) !== false) === true
+      // A user who has stopped the other writer expects the status to recover soon.
+      if (hasData || stamps.length > 0) later(dataFault === undefined ? usualMs : firstMs)
+    }
+    // The first stamp of a mount that has become data must not wait, because a backup may follow at once.
+    const { state, stamps = [] } = task.status()
+    if (state === TaskState.Running && stamps.length !== expectedData?.length) later(0)
+    else again()
+  }
+
+  /** Returns the last stamps of a task that has ended, if this process has seen it use its data. */
+  async finish(status: TaskStatus): Promise<DataReport> {
+    this.stop()
+    const { stamps: known = [] } = status
+    if (this.#used.length === 0 || known.length === 0) return {}
+    const stamps = await inTime(this.#env, lastStampMs, this.#logged(this.#stamps(this.#used, known)))
+    return stamps === undefined ? {} : { stamps }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#cancelTimer?.()
+  }
+
+  /** Pairs each data mount on a local disk with its facts and what the managers expect. Scratch is never looked at. */
+  #data(found: readonly InspectedData[]) {
+    return this.#mounts.flatMap((mount, at) => {
+      const [data, expected] = [
+        found[at],
+        this.#task.expectedData?.find(({ index }) => index === mount.index),
+      ]
+      return data?.isLocal === true && expected !== undefined ? { mount, data, expected } : []
+    })
+  }
+
+  #inspect(signal: AbortSignal): Promise<readonly InspectedData[]> {
+    return this.#step(
+      signal,
+      this.#inspector.inspect(
+        this.#mounts.map((mount) => volumeOn(mount, this.#node)),
+        this.#hasEnded,
+      ),
+    )
+  }
+
+  #check(found: readonly InspectedData[], { isPrepared }: { readonly isPrepared: boolean }): void {
+    const isOwnSlot = (name: string) => name.startsWith(taskName({ ...this.#task, id: '' }))
+    const writerError = this.#writerError(
+      found,
+      (name, { isFirstStart }) => isFirstStart === true || isOwnSlot(name),
+    )
+    if (writerError !== undefined) throw writerError
+    for (const { mount, data, expected } of this.#data(found)) {
+      const oldSinceMs = this.#oldSinceMs(data, expected)
+      // The engine has filled an empty volume from the image by now.
+      if (isPrepared && oldSinceMs !== undefined) continue
+      const text = mismatchText(
+        mount,
+        this.#node.hostname,
+        data,
+        oldSinceMs === undefined ? expected : { oldSinceMs },
+      )
+      if (text !== undefined) throw new DataError(text, { index: mount.index })
+    }
+  }
+
+  /** Says since when a folder is an old copy, by the managers' record or by its own stamp. */
+  #oldSinceMs({ stamp }: InspectedData, expected: ExpectedData): number | undefined {
+    if (expected.stamp !== undefined) return undefined
+    // A newer stamp comes from a task that was placed here at the same time.
+    const isLeftOver = expected.mustBeNew === true && stamp !== undefined && stamp.atMs < this.#assignedAtMs
+    return expected.oldSinceMs ?? stamp?.retiredAtMs ?? (isLeftOver ? stamp.atMs : undefined)
+  }
+
+  #writerError(
+    found: readonly InspectedData[],
+    counts: (container: string, expected: ExpectedData) => boolean,
+  ): DataError | undefined {
+    for (const { mount, data, expected } of this.#data(found)) {
+      const writer = mount.isReadOnly ? undefined : data.writers?.find((name) => counts(name, expected))
+      if (writer !== undefined)
+        return new DataError(writerText(mount, this.#node.hostname, writer), { index: mount.index, writer })
+    }
+    return undefined
+  }
+
+  /** Renews the stamps in `known`, and gives the other data its first. */
+  async #stamps(found: readonly InspectedData[], known: Stamps): Promise<Stamps> {
+    const stamps = []
+    for (const {
+      mount: { index },
+      data,
+      expected,
+    } of this.#data(found)) {
+      const last = known.find((one) => one.index === index)?.stamp
+      if (last !== undefined) stamps.push({ index, stamp: await this.#inspector.renew(data, last) })
+      // A path that only the engine can see gets no stamp, or it would count as missing at the next start.
+      else if (data.exists) stamps.push({ index, stamp: await this.#inspector.stamp(data, expected.stamp) })
+    }
+    return stamps
+  }
+
+  /** Makes a step abortable, because a path on a dead file server can block forever. A failure delays the task. */
+  #step<T>(signal: AbortSignal, step: Promise<T>): Promise<T> {
+    return abortable(signal, step).catch((cause: unknown) => {
+      throw new TaskError(`cannot inspect the task's data: ${errorText(cause)}`, { cause, temporary: true })
+    })
+  }
+
+  #logged<T>(work: Promise<T>): Promise<T | undefined> {
+    return work.catch((error: unknown) => {
+      this.#env.log.warn({ task: this.#task.id, err: error }, "could not stamp the task's data")
+      return undefined
+    })
+  }
+}

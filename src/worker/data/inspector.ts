@@ -1,0 +1,226 @@
+import { chown, mkdir, realpath, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import type { Env } from '../../env/env.js'
+import { newId } from '../../env/id.js'
+import { fileSystemOf, readMountInfo } from '../../env/mount-table.js'
+import type { DataFacts } from '../../model/data-check.js'
+import {
+  isPlainVolume,
+  isNetworkFileSystem,
+  keepsLocalData,
+  type VolumeName,
+} from '../../model/local-volumes.js'
+import type { Stamp } from '../../model/objects.js'
+import { handle, type Handler } from '../../wire/rpc/index.js'
+import { volumeCalls } from '../../wire/calls/volume-calls.js'
+import type { HostEngine } from '../engine/index.js'
+import type { EngineVolume } from '../engine/responses.js'
+import { EngineVolumes, type VolumeUser } from '../transfer/volumes/engine-volumes.js'
+import { readStamp, writeStamp, type FolderStamp } from './stamp-attribute.js'
+import { hostFiles } from '../transfer/volumes/volume-files.js'
+
+export interface InspectedData extends DataFacts {
+  /** The folder that has the data, if skepd can see it. */
+  readonly folder?: string
+  /** All running containers that write there, apart from this node's tasks. `writer` names the first. */
+  readonly writers?: readonly string[]
+}
+
+/** Looks at the volumes and host paths of this node, and stamps those that tasks use. */
+export class DataInspector {
+  readonly handlers: readonly Handler[] = [
+    handle(volumeCalls.inspect, async (names) =>
+      (await this.inspect(names)).map(({ folder: _folder, writers: _writers, ...facts }) => facts),
+    ),
+    handle(volumeCalls.markOld, ({ name, retiredAtMs }) => this.markOld(name, retiredAtMs).then(() => null)),
+  ]
+
+  readonly #env: Env
+  readonly #volumes: EngineVolumes
+  readonly #isSimulated: boolean
+  readonly #nodeId: string
+  /** The last stamp that is being written onto each folder. Tasks that share a folder must take turns. */
+  readonly #stamping = new Map<string, Promise<unknown>>()
+
+  constructor(env: Env, engine: HostEngine, nodeId: string) {
+    this.#env = env
+    this.#volumes = new EngineVolumes(engine)
+    this.#isSimulated = engine.kind === 'simulated'
+    this.#nodeId = nodeId
+  }
+
+  /**
+   * Returns the facts about each name, in the same order. It can hang on a dead file server.
+   * @param hasEnded whether a task of this node has ended. If its container runs again, as after `docker restart`, it
+   *   counts as another writer.
+   * @throws {SwarmError} like `EngineVolumes`.
+   */
+  async inspect(
+    names: readonly VolumeName[],
+    hasEnded: (taskId: string) => boolean = () => false,
+  ): Promise<readonly InspectedData[]> {
+    const volumes = names.some(({ type }) => type === 'volume') ? await this.#volumes.list() : []
+    const others = (await this.#volumes.users()).filter(
+      ({ isRunning, nodeId, taskId }) =>
+        isRunning && (nodeId !== this.#nodeId || (taskId !== undefined && hasEnded(taskId))),
+    )
+    const mountInfo = this.#isSimulated ? undefined : await readMountInfo()
+    const inspected: InspectedData[] = []
+    for (const { type, source } of names) {
+      const volume = volumes.find(({ Name }) => Name === source)
+      const data =
+        type === 'bind' ? await inspectPath(source, mountInfo) : await inspectVolume(volume, mountInfo)
+      const writers = await findWriters(others, source, data, mountInfo)
+      inspected.push({ ...data, ...(writers[0] !== undefined && { writer: writers[0], writers }) })
+    }
+    return inspected
+  }
+
+  /**
+   * Creates the folder of a bind mount as the engine would, so that it has a stamp before the first start. Does nothing
+   * if skepd may see other files than the engine. The engine then creates it, and it gets its stamp while the task runs.
+   */
+  async createFolder(path: string): Promise<void> {
+    const owner = await this.#volumes.ownerOfNewFolders()
+    if (owner !== undefined && (await ifVisible(mkdir(path, { recursive: true, mode: 0o755 }))) !== undefined)
+      await chown(path, owner.uid, owner.gid)
+  }
+
+  /** Writes into the stamp of a folder with files that it is an old copy. The next start on it removes that. */
+  async markOld(name: VolumeName, retiredAtMs: number): Promise<void> {
+    const [{ folder, hasFiles } = { folder: undefined, hasFiles: false }] = await this.inspect([name])
+    if (folder === undefined || hasFiles !== true) return
+    await this.#inTurn(folder, async () =>
+      this.#write(folder, { id: newId(this.#env), atMs: 0, ...(await readStamp(folder)), retiredAtMs }),
+    )
+  }
+
+  /**
+   * Stamps the data as in use now.
+   * @param after a stamp that the new one must be newer than.
+   * @returns the new stamp, which is on disk by then.
+   */
+  stamp({ folder }: InspectedData, after?: Stamp): Promise<Stamp> {
+    const atMs = Math.max(Math.round(this.#env.nowMs()), (after?.atMs ?? 0) + 1)
+    if (folder === undefined) return Promise.resolve({ atMs })
+    return this.#inTurn(folder, async () => {
+      const known = await readStamp(folder)
+      const id = known?.id ?? newId(this.#env)
+      return this.#write(folder, { id, atMs: Math.max(atMs, (known?.atMs ?? 0) + 1), nodeId: this.#nodeId })
+    })
+  }
+
+  /**
+   * Renews a running task's stamp. Returns `last` if the folder no longer has that stamp: someone has put another folder
+   * in its place, while the container still uses the first one.
+   */
+  renew({ folder }: InspectedData, last: Stamp): Promise<Stamp> {
+    const { id } = last
+    if (folder === undefined) return Promise.resolve(last)
+    return this.#inTurn(folder, async () => {
+      const known = await readStamp(folder)
+      if (known?.id !== id || (known?.atMs ?? Infinity) < last.atMs) return last
+      const atMs = Math.max(Math.round(this.#env.nowMs()), (known ?? last).atMs + 1)
+      const stamp = await this.#write(folder, { id: newId(this.#env), ...known, atMs, nodeId: this.#nodeId })
+      return id === undefined || stamp.id === id ? stamp : last
+    })
+  }
+
+  async #write(folder: string, stamp: FolderStamp): Promise<Stamp> {
+    const hasFiles = !(await hostFiles.isEmpty(folder))
+    try {
+      await writeStamp(folder, stamp)
+      return { ...stamp, hasFiles }
+    } catch (error) {
+      // The task can run without a stamp. Its node then notices only if the folder disappears or loses all its files.
+      this.#env.log.debug({ folder, err: error }, 'cannot stamp the folder')
+      return { atMs: stamp.atMs, hasFiles }
+    }
+  }
+
+  async #inTurn(folder: string, work: () => Promise<Stamp>): Promise<Stamp> {
+    const done = Promise.allSettled([this.#stamping.get(folder)]).then(work)
+    this.#stamping.set(folder, done)
+    try {
+      return await done
+    } finally {
+      if (this.#stamping.get(folder) === done) this.#stamping.delete(folder)
+    }
+  }
+}
+
+const notLocal: InspectedData = { isLocal: false, exists: true }
+
+/** An existing volume keeps its driver and options, whatever a task's spec says. */
+async function inspectVolume(
+  volume: EngineVolume | undefined,
+  mountInfo: string | undefined,
+): Promise<InspectedData> {
+  if (volume === undefined) return { isLocal: true, exists: false }
+  const { type = '', o: flags = '', device = '' } = volume.Options ?? {}
+  if (volume.Driver !== 'local' || !keepsLocalData(type)) return notLocal
+  if (flags.split(',').some((flag) => flag === 'bind' || flag === 'rbind'))
+    return { ...(await inspectPath(device, mountInfo)), exists: true }
+  // A volume on a device of its own is mounted only while a container uses it.
+  const files = isPlainVolume(volume) && mountInfo !== undefined && (await inspectFolder(volume.Mountpoint))
+  return { isLocal: true, exists: true, ...files }
+}
+
+/** @param mountInfo undefined for the simulated engine, whose containers mount no real paths. */
+export async function inspectPath(path: string, mountInfo: string | undefined): Promise<InspectedData> {
+  if (mountInfo === undefined) return { isLocal: true, exists: true, hasFiles: false }
+  // Ask the mount table first, because a dead file server blocks every call.
+  const fileSystem = fileSystemOf(path, mountInfo)
+  if (isNetworkFileSystem(fileSystem)) return notLocal
+  let target: string
+  try {
+    target = await realpath(path)
+  } catch (error) {
+    // A path that is closed to skepd may be open to the engine.
+    const isMissing = ['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')
+    return { isLocal: keepsLocalData(fileSystem), exists: !isMissing }
+  }
+  if (!keepsLocalData(fileSystemOf(target, mountInfo))) return notLocal
+  const file = await stat(target)
+  if (file.isDirectory()) return { isLocal: true, exists: true, ...(await inspectFolder(target)) }
+  return file.isFile() ? { isLocal: true, exists: true } : notLocal
+}
+
+async function inspectFolder(path: string): Promise<Partial<InspectedData>> {
+  const folder = await ifVisible(realpath(path))
+  const isEmpty = folder === undefined ? undefined : await ifVisible(hostFiles.isEmpty(folder))
+  if (folder === undefined || isEmpty === undefined) return {}
+  const stamp = await readStamp(folder)
+  return { folder, hasFiles: !isEmpty, ...(stamp !== undefined && { stamp }) }
+}
+
+/** Resolves with undefined if the path is missing or closed to skepd, which may run without root or in a container. */
+function ifVisible<T>(call: Promise<T>): Promise<T | undefined> {
+  return call.catch((error: unknown) => {
+    if (['ENOENT', 'ENOTDIR', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? ''))
+      return undefined
+    throw error
+  })
+}
+
+/** Names the containers that write to the volume or path `source`, under this name or another. */
+async function findWriters(
+  containers: readonly VolumeUser[],
+  source: string,
+  { isLocal, folder }: InspectedData,
+  mountInfo = '',
+): Promise<readonly string[]> {
+  if (!isLocal) return []
+  const isFolder = async (path: string) => {
+    if (folder === undefined || !path.startsWith('/') || !keepsLocalData(fileSystemOf(path, mountInfo)))
+      return false
+    const other = await ifVisible(realpath(path))
+    // Images move their mount one level up, as PostgreSQL 18 did. But a task with all of `/srv` is a file manager.
+    return other === folder || (other !== undefined && dirname(other) === folder && dirname(folder) !== '/')
+  }
+  const names = new Set<string>()
+  for (const { name, writable } of containers) {
+    for (const other of writable) if (other === source || (await isFolder(other))) names.add(name)
+  }
+  return [...names]
+}

@@ -1,0 +1,79 @@
+import { Type } from 'typebox'
+import Value from 'typebox/value'
+import { inTime } from '../../env/deadline.js'
+import { replaceFile, type IoEnv } from '../../env/io.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import { WorkQueue } from '../../env/work-queue.js'
+import { tryParseJson } from '../../model/json.js'
+import { VolumeRemovalSchema, type VolumeRemoval } from '../../wire/calls/volume-calls.js'
+
+/** How long `docker volume rm` waits for the leader. It must also work on a node that is cut off. */
+const patienceMs = 2000
+const backoff = { firstMs: 500, maxMs: 5000 }
+
+/** Tells the leader of the volumes that a user has removed. A file keeps the reports that have not arrived yet. */
+export class VolumeRemovals {
+  readonly #env: IoEnv
+  readonly #path: string
+  readonly #report: (removal: VolumeRemoval) => Promise<unknown>
+  /** The time of each removal, by the volume's name. */
+  readonly #pending = new Map<string, number>()
+  readonly #retries: WorkQueue
+  readonly #writes = new SerialQueue()
+  #isStopped = false
+
+  constructor(env: IoEnv, path: string, report: (removal: VolumeRemoval) => Promise<unknown>) {
+    this.#env = env
+    this.#path = path
+    this.#report = report
+    this.#retries = new WorkQueue(env, () => this.#retry(), backoff)
+  }
+
+  /** Sends the reports that an earlier process has left. */
+  start(): void {
+    const stored = tryParseJson(this.#env.files.read(this.#path) ?? '')
+    if (!Value.Check(Type.Array(VolumeRemovalSchema), stored)) return
+    for (const { name, atMs } of stored) this.#pending.set(name, atMs)
+    for (const name of this.#pending.keys()) this.#retries.add(name)
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#retries.stop()
+  }
+
+  /** Resolves when the leader has recorded the removal, or else when the report is on disk. Never rejects. */
+  async note(name: string): Promise<void> {
+    const atMs = Math.ceil(this.#env.nowMs())
+    const sent = this.#report({ name, atMs }).then(
+      () => true,
+      () => false,
+    )
+    if (await inTime(this.#env, patienceMs, sent)) return
+    this.#pending.set(name, atMs)
+    this.#retries.retry(name)
+    await this.#save()
+  }
+
+  #retry(): void {
+    for (const name of this.#retries.take()) {
+      const atMs = this.#pending.get(name)
+      if (atMs === undefined) continue
+      this.#retries.run(name, async () => {
+        await this.#report({ name, atMs })
+        if (this.#pending.get(name) === atMs) this.#pending.delete(name)
+        await this.#save()
+      })
+    }
+  }
+
+  /** A report that is lost only holds a task back, so a full disk must not fail the removal. */
+  #save(): Promise<void> {
+    const text = () => JSON.stringify(Array.from(this.#pending, ([name, atMs]) => ({ name, atMs })))
+    return this.#writes
+      .run(async () =>
+        this.#isStopped ? undefined : replaceFile(this.#env.files, this.#path, text(), 0o600),
+      )
+      .catch((error: unknown) => this.#env.log.warn({ err: error }, 'could not store the removed volumes'))
+  }
+}

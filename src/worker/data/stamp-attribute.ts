@@ -1,0 +1,49 @@
+import { systemFiles } from '../../env/system-files.js'
+import type { DataFacts } from '../../model/data-check.js'
+import { lastTimeMs } from '../../model/time.js'
+import { cFunctionInPool } from '../../env/libc.js'
+
+/**
+ * Keeps a stamp in an extended attribute of a folder. It is part of the data, so snapshots, `cp -a` and volume moves take
+ * it along. It adds no file, which would stop PostgreSQL's `initdb`. Containers can neither see nor change a `trusted`
+ * attribute, because that needs CAP_SYS_ADMIN.
+ */
+
+export type FolderStamp = NonNullable<DataFacts['stamp']>
+
+const name = 'trusted.skep.stamp'
+const maxBytes = 256
+
+const format = /^([0-9a-z]+) (\d+)(?: node=(\w+))?(?: retired=(\d+))?$/
+
+const getxattr = cFunctionInPool('long', 'getxattr', 'const char *, const char *, void *, size_t')
+const setxattr = cFunctionInPool('int', 'setxattr', 'const char *, const char *, void *, size_t, int')
+
+/** Returns undefined if the folder has no stamp, or if the host has no such attributes. */
+export async function readStamp(folder: string): Promise<FolderStamp | undefined> {
+  if (process.platform !== 'linux') return undefined
+  const value = Buffer.alloc(maxBytes)
+  const length = await getxattr(folder, name, value, maxBytes)
+  const [, id, atMs, nodeId, retiredAtMs] =
+    format.exec(value.toString('latin1', 0, Math.max(0, length))) ?? []
+  if (id === undefined) return undefined
+  const time = (digits = '') => Math.min(Number(digits), lastTimeMs)
+  return {
+    id,
+    atMs: time(atMs),
+    ...(nodeId && { nodeId }),
+    ...(retiredAtMs && { retiredAtMs: time(retiredAtMs) }),
+  }
+}
+
+/** Resolves when the stamp is on disk. @throws {Error} without root, or if the file system refuses the attribute. */
+export async function writeStamp(
+  folder: string,
+  { id, atMs, nodeId, retiredAtMs }: FolderStamp,
+): Promise<void> {
+  const old = retiredAtMs === undefined ? '' : ` retired=${Math.floor(retiredAtMs)}`
+  const value = Buffer.from(`${id} ${atMs}${nodeId === undefined ? '' : ` node=${nodeId}`}${old}`)
+  const isSet = process.platform === 'linux' && (await setxattr(folder, name, value, value.length, 0)) === 0
+  if (!isSet) throw new Error(`cannot set the attribute ${name}`)
+  await systemFiles.syncFolder(folder)
+}

@@ -1,0 +1,288 @@
+// How the record of the data follows the user's word and the disks.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { noteRemoval, recordHomes } from '../../../src/manager/data/choices.js'
+import { doubtLocalData, ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
+import type { DataFacts } from '../../../src/model/data-check.js'
+import { stackLabel } from '../../../src/model/stack.js'
+import { composed, data, database, on, specOf, World, type Options } from './data-world.js'
+
+const files = { isLocal: true, exists: true, hasFiles: true }
+const othersThan = (home: string) => ['node001', 'node002', 'node003'].filter((id) => id !== home)
+
+/** A database whose record has the stamp `folder` from the time 100. */
+async function stamped(options: Options = {}) {
+  const { world, db, home } = await database(options)
+  const stamp = { id: 'folder', atMs: 100, nodeId: home }
+  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { stamp }))
+  world.disks.set(`${home} data`, { ...files, stamp })
+  const [other = '', third = ''] = othersThan(home)
+  const remove = (atMs = 200) =>
+    world.settled(world.write((tx) => noteRemoval(tx, home, { name: 'data', atMs })))
+  return { world, db, home, other, third, stamp, remove }
+}
+
+test('after docker volume rm, the files that the user creates on any node are the data', async () => {
+  const { world, db, home, other, remove } = await stamped()
+  await world.scale(db, 0)
+  world.disks.delete(`${home} data`)
+  await remove()
+  world.disks.set(`${other} data`, files)
+  await world.scale(db, 1)
+  assert.deepEqual([world.where(db), world.problems().open], [other, []])
+})
+
+test('after docker volume rm, nothing waits for the node, and no task takes an old copy', async () => {
+  const { world, db, home, other, third, stamp, remove } = await stamped()
+  world.disks.set(`${other} data`, files)
+  await world.command((control) => control.useVolume({ name: 'data', nodeId: other, stamp }))
+  await world.command((control) => control.useVolume({ name: 'data', nodeId: home, stamp }))
+  await world.scale(db, 0)
+  await remove()
+  await world.setNodeState(home, 'down')
+  await world.scale(db, 1)
+  assert.equal(world.where(db), third)
+})
+
+test('a late report of docker volume rm does not forget newer data', async () => {
+  const { world, remove } = await stamped()
+  await remove(99)
+  assert.equal(world.store.view.localVolumes.countBy('user', 'db.1'), 1)
+})
+
+test('the node of an old copy writes that into its stamp, also if it was down', async () => {
+  const { world, home } = await stamped()
+  await world.settled(world.setNodeState(home, 'down'))
+  await world.command((control) => control.forgetVolume({ name: 'data' }))
+  const retiredAtMs = () => world.disks.get(`${home} data`)?.stamp?.retiredAtMs
+  assert.equal(retiredAtMs(), undefined)
+  await world.settled(world.setNodeState(home, 'ready'))
+  assert.ok(retiredAtMs())
+})
+
+type Disk = Partial<NonNullable<DataFacts['stamp']>> | 'missing' | 'down'
+const retired = { retiredAtMs: 150 }
+const usedThere = { atMs: 200, nodeId: 'other' }
+
+const restores: Readonly<
+  Record<string, readonly [home: Disk, other: Disk, outcome: 'home' | 'other' | RegExp]>
+> = {
+  'nothing has changed': [{}, 'missing', 'home'],
+  'another node is down': [{}, 'down', 'home'],
+  'the volume was moved': [retired, usedThere, 'other'],
+  'the volume was moved, and not used since': [retired, {}, 'other'],
+  'the old copy has no mark yet': [{}, usedThere, 'other'],
+  'the old copy was removed': ['missing', usedThere, 'other'],
+  'the volume was moved there and back': [{ atMs: 300 }, { ...usedThere, ...retired }, 'home'],
+  'a backup was restored elsewhere': [retired, { ...usedThere, id: 'new' }, 'other'],
+  'the newest copy is on a dead node': [retired, 'down', /no node has shown it since/],
+  'somebody has copied the folder of a missing disk': [
+    'missing',
+    { atMs: 200 },
+    /no node has shown it since/,
+  ],
+  'two folders were in use': [{}, { ...usedThere, id: 'new' }, /has found newer files on node/],
+}
+for (const [history, [atHome, atOther, outcome]] of Object.entries(restores)) {
+  test(`a restored swarm ${typeof outcome === 'string' ? 'finds the data' : 'waits'} if ${history}`, async () => {
+    const { world, db, home, other, stamp } = await stamped()
+    await world.scale(db, 0)
+    for (const [node, disk] of [
+      [home, atHome],
+      [other, atOther],
+    ] as const) {
+      if (disk === 'down') await world.setNodeState(node, 'down')
+      else if (disk === 'missing') world.disks.delete(`${node} data`)
+      else
+        world.disks.set(`${node} data`, {
+          ...files,
+          stamp: { ...stamp, ...disk, ...(disk.nodeId && { nodeId: node }) },
+        })
+    }
+    await world.write(doubtLocalData)
+    await world.scale(db, 1)
+    if (typeof outcome === 'string') assert.equal(world.where(db), { home, other }[outcome])
+    else assert.match(world.reason(db), outcome)
+  })
+}
+
+test('a restored swarm takes no empty folder for data that never got a stamp', async () => {
+  const { world, db, home } = await database()
+  await world.scale(db, 0)
+  world.disks.set(`${home} data`, { ...files, hasFiles: false })
+  await world.write(doubtLocalData)
+  await world.scale(db, 1)
+  assert.match(world.reason(db), /no node has shown it since/)
+})
+
+test('a host that joins again gets its tasks back, unless its folder is older', async () => {
+  for (const [atMs, isBack] of [
+    [100, true],
+    [99, false],
+  ] as const) {
+    const { world, db, home, other, stamp } = await stamped()
+    await world.settled(world.setNodeState(home, 'down'))
+    world.disks.set(`${other} data`, { ...files, stamp: { ...stamp, atMs } })
+    await world.run(60_000)
+    assert.equal(world.where(db), '', 'the old node may still run the task')
+    await world.settled(world.removeNode(home))
+    assert.equal(world.where(db), isBack ? other : '')
+  }
+})
+
+test('a host that has joined again has no old copy, so the user can replace its volume', async () => {
+  const { world, db, home, other, stamp } = await stamped()
+  world.disks.set(`${other} data`, { ...files, stamp })
+  await world.updateNode(other, { description: { Hostname: home } })
+  await world.settled(world.removeNode(home))
+  await world.scale(db, 0)
+  await world.write((tx) => noteRemoval(tx, other, { name: 'data', atMs: 200 }))
+  world.disks.set(`${other} data`, files)
+  await world.scale(db, 1)
+  assert.deepEqual([world.where(db), world.store.view.localVolumes.size], [other, 1])
+})
+
+test('after a prune and forget, a task starts where the old copy is gone', async () => {
+  const { world, db, home, other, third } = await stamped()
+  await world.scale(db, 0)
+  await world.write((tx) => [other, third].map((node) => retireCopy(tx, ensureCopy(tx, data, node))))
+  world.disks.clear()
+  for (const node of [other, third]) world.disks.set(`${node} data`, files)
+  await world.command((control) => control.forgetVolume({ name: 'data' }))
+  await world.scale(db, 1)
+  assert.equal(world.where(db), home)
+})
+
+const reading = (Source: string): Options => ({
+  Labels: { 'skep.data': '/in' },
+  task: {
+    ContainerSpec: { Image: 'dump', Mounts: [{ Type: 'bind', Source, Target: '/in', ReadOnly: true }] },
+  },
+})
+
+test('a service that only reads a path follows the data, also after a move by hand', async () => {
+  const world = await World.create()
+  const db = await world.deploy('db', { sources: ['/srv/db'], Labels: composed, task: on('node001') })
+  await world.settled(world.updateService(db, () => specOf('db', { sources: ['/srv/db'], Labels: composed })))
+  const readers = [
+    await world.deploy('all', reading('/srv')),
+    await world.deploy('wal', reading('/srv/db/wal')),
+  ]
+  assert.deepEqual(
+    readers.map((id) => world.where(id)),
+    ['node001', 'node001'],
+  )
+  await world.command((control) =>
+    control.useVolume({ name: '/srv/db', nodeId: 'node002', stamp: { atMs: 5 } }),
+  )
+  assert.deepEqual(
+    [db, ...readers].map((id) => world.where(id)),
+    ['node002', 'node002', 'node002'],
+  )
+})
+
+test('a deployment places new data without a constraint, and never moves data that was used', async () => {
+  const world = await World.create()
+  await world.loadNode('node003')
+  const options = { sources: ['/srv/db', 'db-{{.Task.Slot}}'], Labels: composed }
+  const deploy = (nodeId: string) =>
+    world.settled(
+      world.write((tx) => {
+        const db =
+          tx.services.get('db') ??
+          tx.create('services', { id: 'db', spec: specOf('db', options), specVersion: 0 })
+        recordHomes(
+          tx,
+          [db],
+          ['/0', '/1'].map((target) => ({ serviceName: 'db', target, nodeId })),
+        )
+      }),
+    )
+  await deploy('node003')
+  await deploy('node001')
+  await world.update('db')
+  assert.deepEqual([world.where('db'), world.store.view.localVolumes.size], ['node003', 2])
+})
+
+test("a removed stack's data is a note, even on a dead node, until its volume is removed", async () => {
+  const { world, db, home, remove } = await stamped({ Labels: { [stackLabel]: 'shop' } })
+  await world.command((control) => control.removeService({ id: db }))
+  await world.settled(world.setNodeState(home, 'down'))
+  const { open, warnings } = world.problems()
+  assert.deepEqual(
+    open.filter(({ services }) => services.includes('db')),
+    [],
+  )
+  assert.match(warnings[0]?.text ?? '', /^the removed stack shop has left its data in volume data on node/)
+  await remove()
+  assert.deepEqual(world.problems().warnings, [])
+})
+
+test('after docker volume rm, a replica takes what the user has unpacked, and not the copy of another', async () => {
+  for (const Replicas of [1, 2]) {
+    const world = await World.create()
+    const db = await world.deploy('db', { replicas: 2 })
+    const [first = '', second = ''] = world.where(db).split(',')
+    const [third] = othersThan(first).filter((node) => node !== second)
+    await world.scale(db, 0)
+    await world.write((tx) => noteRemoval(tx, first, { name: 'data', atMs: 1 }))
+    world.disks.set(`${second} data`, files).set(`${third} data`, files)
+    await world.scale(db, Replicas)
+    assert.equal(world.where(db), [third, second].slice(0, Replicas).join())
+    assert.equal(world.store.view.localVolumes.size, 2)
+  }
+})
+
+test('after docker volume rm, a task prefers the same node, also if the name has a template', async () => {
+  const { world, db, home } = await database({ sources: ['d-{{.Node.ID}}'] })
+  await world.scale(db, 0)
+  await world.write((tx) => noteRemoval(tx, home, { name: `d-${home}`, atMs: 1 }))
+  assert.equal(world.store.view.localVolumes.countBy('user', 'db.1'), 0)
+  await world.scale(db, 1)
+  assert.equal(world.where(db), home)
+})
+
+test('a restored swarm lets the user choose between the moved folder and a foreign one', async () => {
+  const { world, db, home, other, third, stamp } = await stamped()
+  await world.scale(db, 0)
+  world.disks
+    .set(`${home} data`, { ...files, stamp: { ...stamp, ...retired } })
+    .set(`${other} data`, { ...files, stamp: { ...stamp, atMs: 200, nodeId: other } })
+    .set(`${third} data`, { ...files, stamp: { id: 'foreign', atMs: 201, nodeId: third } })
+  await world.write(doubtLocalData)
+  await world.scale(db, 1)
+  assert.match(world.reason(db), /has found newer files/)
+})
+
+test('a restored swarm does not wait for long for a silent node, nor ask for data that nobody needs', async () => {
+  const { world, db, home, other } = await stamped()
+  await world.settled(world.removeService(await world.deploy('gone', { sources: ['gone'] })))
+  await world.scale(db, 0)
+  world.muteNodes.add(other)
+  await world.write(doubtLocalData)
+  await world.scale(db, 1)
+  assert.equal(world.where(db), home)
+  const { questions } = world
+  await world.run(600_000)
+  assert.equal(world.questions, questions)
+})
+
+test("a deployment decides where a read-only folder is, whatever another stack's parent folder or an earlier record says", async () => {
+  const world = await World.create()
+  const Labels = { ...composed, [stackLabel]: 'tools' }
+  await world.deploy('files', { sources: ['/srv'], Labels, task: on('node002') })
+  for (const nodeId of ['node001', 'node003']) {
+    await world.settled(
+      world.write((tx) => {
+        const web = tx.create('services', {
+          id: nodeId,
+          spec: specOf('web', reading('/srv/site')),
+          specVersion: 0,
+        })
+        recordHomes(tx, [web], [{ serviceName: 'web', target: '/in', nodeId }])
+      }),
+    )
+    assert.equal(world.where(nodeId), nodeId)
+    await world.settled(world.removeService(nodeId))
+  }
+})

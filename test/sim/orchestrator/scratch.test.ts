@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { database, required, scratch, specOf, World, type Options } from './data-world.js'
+
+const path = { sources: ['/srv/db'] }
+const records = (world: World) => world.store.view.localVolumes.list().map(({ source }) => source)
+
+const kinds: Readonly<Record<string, readonly [Options, waits: boolean]>> = {
+  'a named volume': [{}, true],
+  'a bind mount': [path, false],
+  'a bind mount with skep.backup': [{ ...path, Labels: { 'skep.backup': '@daily' } }, true],
+  'a bind mount that skep.data names': [{ ...path, Labels: { 'skep.data': '/0/' } }, true],
+  'a volume that skep.scratch names': [{ Labels: { 'skep.scratch': '/0' } }, false],
+  'a volume beside scratch': [{ sources: ['cache', 'data'], Labels: { 'skep.scratch': '/0' } }, true],
+  'one data path among scratch': [{ Labels: { ...scratch, 'skep.data': '/0' } }, true],
+  'both labels': [{ Labels: { ...scratch, ...required } }, false],
+}
+for (const [kind, [options, waits]] of Object.entries(kinds)) {
+  test(`a service with ${kind} ${waits ? 'waits for' : 'leaves'} its dead node`, async () => {
+    const { world, db, home } = await database(options)
+    await world.settled(world.setNodeState(home, 'down'))
+    assert.deepEqual([world.running(db).length, records(world).length], waits ? [0, 1] : [1, 0])
+    assert.deepEqual(world.dropped(), [])
+  })
+}
+
+test('scratch prefers its last node, even if only the old task has the port there', async () => {
+  const EndpointSpec = { Ports: [{ TargetPort: 1, PublishedPort: 1, PublishMode: 'host' }] }
+  for (const options of [path, { ...path, EndpointSpec }]) {
+    const { world, db, home } = await database(options)
+    await world.update(db)
+    assert.equal(world.where(db), home)
+  }
+})
+
+test('scratch ties no replicas together, and an update spreads them again', async () => {
+  const world = await World.create()
+  const web = await world.deploy('web', { replicas: 3, Labels: { ...scratch, 'skep.volume-copies': 'one' } })
+  const nodes = () => new Set(world.where(web).split(',')).size
+  assert.equal(nodes(), 3)
+  await world.settled(world.setNodeState('node001', 'down'))
+  await world.setNodeState('node001', 'ready')
+  await world.update(web)
+  assert.equal(nodes(), 3)
+})
+
+test('the status of a waiting service has the label that frees it', async () => {
+  const { world, db, home } = await database({ sources: ['a', 'b'], Labels: { 'skep.scratch': '/0' } })
+  await world.settled(world.setNodeState(home, 'down'))
+  const problem = world.problems().open.find(({ services }) => services.includes('db'))
+  assert.equal(
+    problem?.advice.at(-1)?.command,
+    'docker service update --detach --label-add skep.scratch=/0,/1 db',
+  )
+  await world.settled(world.updateService(db, (spec) => ({ ...spec, Labels: { 'skep.scratch': '/0,/1' } })))
+  assert.deepEqual([world.running(db).length, records(world)], [1, []])
+})
+
+test('recorded data stays data when an update drops the label', async () => {
+  const { world, db, home } = await database({ ...path, Labels: required })
+  await world.settled(world.updateService(db, () => specOf('db', path)))
+  await world.settled(world.setNodeState(home, 'down'))
+  assert.match(world.reason(db), /which is down/)
+})
+
+test('a new release folder and a dropped scratch mount are no problem', async () => {
+  const { world, db } = await database({
+    sources: ['/releases/1', 'cache'],
+    Labels: { 'skep.scratch': '/1' },
+  })
+  await world.settled(world.updateService(db, () => specOf('db', { sources: ['/releases/2'] })))
+  assert.deepEqual([world.running(db).length, world.problems().open], [1, []])
+})
+
+test('a global service has data only if it says so', async () => {
+  const world = await World.create()
+  await world.deploy('agent', { Mode: { Global: {} } })
+  const logs = await world.deploy('logs', { Mode: { Global: {} }, sources: ['logs'], Labels: required })
+  assert.deepEqual(records(world), ['logs', 'logs', 'logs'])
+  await world.update(logs)
+  assert.equal(world.store.view.localVolumes.by('user', 'logs.0').length, 3)
+})
+
+test('a new path in skep.data must have a mount, but an old one may lose it', async () => {
+  const world = await World.create()
+  const create = (label: string) =>
+    world.command((control) =>
+      control.createService({ spec: specOf('db', { Labels: { 'skep.data': label } }) }),
+    )
+  await assert.rejects(
+    create('/typo'),
+    /skep.data names \/typo, but the service has no named volume or bind mount there/,
+  )
+  await assert.rejects(create('data'), /want all, or absolute paths/)
+  const { id } = await create('/0')
+  const { version, spec } = world.service(id)
+  const bare = { ...spec, TaskTemplate: { ContainerSpec: { Image: 'app:1' } } }
+  await world.command((control) =>
+    control.updateService({ id, version, spec: bare, registryAuthFrom: 'spec', rollback: 'none' }),
+  )
+})
+
+test('data keeps its record when it moves to another path among scratch', async () => {
+  const declaring = (path: string) => ({ Labels: { ...scratch, 'skep.data': path } })
+  const { world, db, home } = await database(declaring('/0'))
+  await world.setNodeState(home, 'down')
+  await world.settled(
+    world.updateService(db, () => specOf('db', { ...declaring('/1'), sources: ['other', 'data'] })),
+  )
+  assert.match(world.reason(db), /which is down/)
+})

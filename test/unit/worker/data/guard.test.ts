@@ -1,0 +1,222 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { TaskStatus } from '../../../../src/model/objects.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { DataGuard, type Inspector } from '../../../../src/worker/data/guard.js'
+import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
+import type { AssignedTask } from '../../../../src/worker/executor/interface.js'
+import type { InspectedData } from '../../../../src/worker/data/inspector.js'
+import { aTask } from '../../../lib/builders.js'
+import { FakeExecutor } from '../../../lib/fake-executor.js'
+import { runFor } from '../../../lib/run-for.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+
+const node = { id: 'n1', hostname: 'h', platform: { Architecture: 'x86_64', OS: 'linux' } }
+const recorded = { id: 'a', atMs: 100 }
+const right: InspectedData = { isLocal: true, exists: true, hasFiles: true, stamp: recorded }
+const missing: InspectedData = { isLocal: true, exists: false }
+
+/** A task that mounts a path on NFS, and a volume with the facts in `disk.data`. Each stamp adds 1 to `disk.atMs`. */
+function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}) {
+  const env = new SimulatedEnv(1)
+  const executor = new FakeExecutor(env)
+  const disk = { data, atMs: recorded.atMs, asked: '' }
+  const stamp = () => Promise.resolve({ id: 'a', atMs: ++disk.atMs })
+  const inspector: Inspector = {
+    inspect(names) {
+      disk.asked = names.map(({ source }) => source).join()
+      return Promise.resolve([{ isLocal: false, exists: true }, disk.data])
+    },
+    async createFolder() {
+      disk.data = { isLocal: true, exists: true, hasFiles: false }
+    },
+    stamp,
+    renew: stamp,
+  }
+  const Mounts = [
+    { Type: 'bind', Source: '/nfs' },
+    { Type: 'volume', Source: 'db-{{.Node.Hostname}}' },
+  ]
+  const status: TaskStatus = { state: TaskState.Assigned, timestampMs: 0, message: 'assigned' }
+  const task: AssignedTask = {
+    ...aTask({
+      id: 't',
+      nodeId: 'n1',
+      slot: 1,
+      status,
+      spec: { ContainerSpec: { Image: 'busybox', Mounts } },
+    }),
+    networks: [],
+    expectedData: [{ index: 1, stamp: recorded }],
+    ...fields,
+  }
+  const stored: TaskStatus[] = []
+  const manager = new TaskManager(
+    env,
+    {
+      controller: (assigned) =>
+        executor.controller(assigned, { secret: () => undefined, config: () => undefined, node }),
+      dataGuard: (assigned) => new DataGuard(env, inspector, node, assigned, () => false),
+      onStatus: (_id, reported, isTransient) => isTransient || stored.push(reported),
+      whenReady: () => Promise.resolve(),
+    },
+    task,
+    task.status,
+  )
+  manager.start()
+  return {
+    env,
+    executor,
+    disk,
+    task,
+    manager,
+    stored,
+    lastStamp: () => manager.status.stamps?.[0]?.stamp.atMs,
+  }
+}
+
+test('a task stores its local mounts and stamps before it starts, and stamps again at its end', async () => {
+  const { env, disk, task, manager, stored, lastStamp } = setUp(right)
+  await runFor(env, 1000)
+  const [first] = stored
+  assert.deepEqual(
+    [first?.state, first?.localMounts, first?.stamps, disk.asked],
+    [TaskState.Starting, [1], [{ index: 1, stamp: { id: 'a', atMs: 101 } }], '/nfs,db-h'],
+  )
+  manager.update({ ...task, desiredState: TaskState.Shutdown })
+  await runFor(env, 600_000)
+  assert.deepEqual([manager.status.state, lastStamp(), disk.atMs], [TaskState.Shutdown, 102, 102])
+})
+
+test('a running task stamps often at first, and then every five minutes', async () => {
+  const { env, manager, lastStamp } = setUp(right)
+  await runFor(env, 21_000)
+  const { timestampMs } = manager.status
+  assert.equal(lastStamp(), 105)
+  await runFor(env, 3_600_000)
+  const before = lastStamp() ?? 0
+  await runFor(env, 3_600_000)
+  assert.deepEqual([(lastStamp() ?? 0) - before, manager.status.timestampMs], [12, timestampMs])
+  await manager.close()
+})
+
+const firstStart = { expectedData: [{ index: 1, isFirstStart: true }] } as const
+const earlier = `${aTask({ id: 't' }).serviceAnnotations.name}.1.earlier`
+
+for (const [name, wrong, dataFault, fields] of [
+  ['a missing volume', missing, { index: 1 }, {}],
+  [
+    'another writer at a first start',
+    { ...right, writers: ['box'] },
+    { index: 1, writer: 'box' },
+    firstStart,
+  ],
+  ['an earlier task of the slot', { ...right, writers: ['box', earlier] }, { index: 1, writer: earlier }, {}],
+  [
+    'an old copy without a record',
+    { ...right, stamp: { ...recorded, retiredAtMs: 1 } },
+    { index: 1 },
+    firstStart,
+  ],
+] as const) {
+  test(`${name} keeps the container from being created, until it is repaired`, async () => {
+    const { env, executor, disk, manager } = setUp(wrong, fields)
+    await runFor(env, 60_000)
+    assert.deepEqual([manager.status.state, manager.status.dataFault], [TaskState.Preparing, dataFault])
+    assert.deepEqual([executor.containers.size, disk.atMs], [0, recorded.atMs])
+    disk.data = right
+    await runFor(env, 60_000)
+    assert.deepEqual([manager.status.state, manager.status.dataFault], [TaskState.Running, undefined])
+    await manager.close()
+  })
+}
+
+test('another writer never keeps a restart waiting', async () => {
+  const { env, manager } = setUp({ ...right, writers: ['box'] })
+  await runFor(env, 1000)
+  assert.equal(manager.status.state, TaskState.Running)
+  await manager.close()
+})
+
+test('scratch is neither checked nor stamped, until it becomes data', async () => {
+  const { env, disk, task, manager, lastStamp } = setUp(
+    { ...right, writers: [earlier] },
+    { expectedData: [] },
+  )
+  await runFor(env, 600_000)
+  assert.deepEqual(
+    [manager.status.state, manager.status.dataFault, lastStamp()],
+    [TaskState.Running, undefined, undefined],
+  )
+  disk.data = right
+  manager.update({ ...task, expectedData: [{ index: 1 }] })
+  await runFor(env, 100)
+  assert.equal(lastStamp(), 101)
+  await manager.close()
+})
+
+test('a folder that the engine would create has a stamp before the first start', async () => {
+  const bind = (Source: string) => ({ Type: 'bind', Source, BindOptions: { CreateMountpoint: true } })
+  const spec = { ContainerSpec: { Image: 'busybox', Mounts: [bind('/nfs'), bind('/srv/uploads')] } }
+  const { env, manager, stored } = setUp(missing, { spec, ...firstStart })
+  await runFor(env, 1000)
+  assert.deepEqual([stored[0]?.state, stored[0]?.stamps?.length], [TaskState.Starting, 1])
+  await manager.close()
+})
+
+test('a task checks its data again after it has waited to start', async () => {
+  const { env, disk, task, manager } = setUp(right, { desiredState: TaskState.Ready })
+  await runFor(env, 1000)
+  disk.data = { ...right, stamp: { id: 'a', atMs: 1 } }
+  manager.update({ ...task, desiredState: TaskState.Running })
+  await runFor(env, 1000)
+  assert.match(manager.status.err ?? '', /has data from/)
+  await manager.close()
+})
+
+test('a running task reports a writer that starts later, for as long as it runs', async () => {
+  const { env, disk, manager } = setUp(right)
+  await runFor(env, 3_600_000)
+  disk.data = { ...right, writers: ['box'] }
+  await runFor(env, 300_000)
+  assert.deepEqual(manager.status.dataFault, { index: 1, writer: 'box' })
+  disk.data = right
+  await runFor(env, 5000)
+  assert.deepEqual([manager.status.state, manager.status.dataFault], [TaskState.Running, undefined])
+  await manager.close()
+})
+
+test('a host that was restored from a snapshot does not stamp its old data as new', async () => {
+  const stamps = [{ index: 1, stamp: recorded }]
+  const status = { state: TaskState.Running, timestampMs: 5, message: 'started', localMounts: [1], stamps }
+  const { env, disk, manager } = setUp(right, { status })
+  await runFor(env, 60_000)
+  assert.deepEqual([manager.status.state, disk.atMs], [TaskState.Failed, recorded.atMs])
+  await manager.close()
+})
+
+test('a task that expects new data refuses a copy with an earlier stamp, but not that of a task beside it', async () => {
+  const { env, disk, manager } = setUp(right, { expectedData: [{ index: 1, mustBeNew: true }] })
+  await runFor(env, 1000)
+  assert.match(manager.status.err ?? '', /is an old copy from/)
+  disk.data = { ...right, stamp: { id: 'a', atMs: env.nowMs() } }
+  await runFor(env, 5000)
+  assert.equal(manager.status.state, TaskState.Running)
+  await manager.close()
+})
+
+test('a running task has an error while its container is paused, whatever its stamps do', async () => {
+  const { env, executor, manager } = setUp(right)
+  await runFor(env, 1000)
+  const { timestampMs } = manager.status
+  const statusLater = async () => {
+    await runFor(env, 20_000)
+    return [manager.status.state, manager.status.timestampMs, manager.status.err]
+  }
+  executor.paused.add('t')
+  const error = "the container is paused: run 'docker unpause' on its node"
+  assert.deepEqual(await statusLater(), [TaskState.Running, timestampMs, error])
+  executor.paused.clear()
+  assert.deepEqual(await statusLater(), [TaskState.Running, timestampMs, undefined])
+  await manager.close()
+})

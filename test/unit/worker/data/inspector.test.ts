@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { fileSystemOf } from '../../../../src/env/mount-table.js'
+import { keepsLocalData, parseVolumeName } from '../../../../src/model/local-volumes.js'
+import { DataInspector } from '../../../../src/worker/data/inspector.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { FakeEngine } from '../../routes/fake-backend.js'
+
+/** An inspector on a fake engine. It uses /var/tmp, because the default temporary folder may be a tmpfs. */
+function setUp(t: TestContext) {
+  const folder = mkdtempSync('/var/tmp/skep-mounts-')
+  t.after(() => rmSync(folder, { recursive: true }))
+  const engine = { Volumes: [] as object[], containers: [] as object[] }
+  const call = ({ path }: { readonly path: string }) => {
+    const body = Buffer.from(JSON.stringify(path === '/volumes' ? engine : engine.containers))
+    return Promise.resolve({ status: 200, headers: {}, body })
+  }
+  const inspector = new DataInspector(
+    new SimulatedEnv(),
+    Object.assign(new FakeEngine(), { kind: 'docker', call } as const),
+    'this-node',
+  )
+  return {
+    folder,
+    engine,
+    inspect: (...names: string[]) =>
+      inspector.inspect(names.map(parseVolumeName), (taskId) => taskId === 'ended'),
+  }
+}
+
+test('the innermost and latest mount decides whether a path is local', () => {
+  const mountInfo = [
+    '20 1 8:1 / / rw shared:1 - ext4 /dev/sda1 rw',
+    '21 20 0:30 / /mnt/my\\040share rw - autofs systemd-1 rw',
+    '22 21 0:31 / /mnt/my\\040share rw shared:2 master:3 - nfs4 nas:/export rw',
+    '23 20 0:32 / /gfs rw - fuse.glusterfs nas:/gfs rw',
+    '24 23 0:33 / /gfs/pool rw - fuse.mergerfs a:b rw',
+    '25 20 0:34 / /run rw - tmpfs tmpfs rw',
+  ].join('\n')
+  const paths = ['/srv', '/mnt/my share/db', '/gfs', '/gfs2', '/gfs/pool/a', '/run/app']
+  assert.deepEqual(
+    paths.filter((path) => keepsLocalData(fileSystemOf(path, mountInfo))),
+    ['/srv', '/gfs2', '/gfs/pool/a'],
+  )
+})
+
+test('the actual volumes and files decide what is local, exists and has files', async (t) => {
+  const { folder, engine, inspect } = setUp(t)
+  execFileSync('mkfifo', [join(folder, 'pipe')])
+  symlinkSync('/dev/shm', join(folder, 'link'))
+  mkdirSync(join(folder, 'empty'))
+  writeFileSync(join(folder, 'file'), '')
+  const volumes = {
+    plain: { Mountpoint: join(folder, 'empty') },
+    unseen: {},
+    nfs: { Options: { type: 'nfs', device: ':/export' } },
+    plugin: { Driver: 'rexray' },
+    memory: { Options: { type: 'none', o: 'rw,bind', device: '/dev/shm' } },
+    disk: { Options: { type: 'none', o: 'bind', device: folder } },
+  }
+  for (const [Name, more] of Object.entries(volumes))
+    engine.Volumes.push({ Name, Driver: 'local', Mountpoint: '/nowhere', ...more })
+  const paths = ['empty', 'file', 'pipe', 'link', 'missing'].map((name) => join(folder, name))
+  const facts = await inspect(...Object.keys(volumes), 'missing', ...paths)
+  assert.deepEqual(
+    facts.map(({ isLocal, exists, hasFiles }) => (isLocal ? exists && (hasFiles ?? 'unknown') : 'elsewhere')),
+    [
+      false,
+      'unknown',
+      'elsewhere',
+      'elsewhere',
+      'elsewhere',
+      true,
+      false,
+      false,
+      'unknown',
+      'elsewhere',
+      'elsewhere',
+      false,
+    ],
+  )
+})
+
+test('a running container counts as a writer under any name of the folder, unless it is a live task of this node', async (t) => {
+  const { folder, engine, inspect } = setUp(t)
+  const data = join(folder, 'data')
+  mkdirSync(data)
+  symlinkSync(data, join(folder, 'link'))
+  engine.Volumes.push({ Name: 'data', Driver: 'local', Mountpoint: data })
+  const writerWith = async (Mount: object, more: object = {}) => {
+    engine.containers = [{ Id: '1', Names: ['/web/db', '/box'], State: 'running', Mounts: [Mount], ...more }]
+    return (await inspect('data', data)).map(({ writer }) => writer ?? '-').join()
+  }
+  const volume = { Name: 'data', Source: data, RW: true }
+  const ofNode = (id: string, task = 'live') => ({
+    Labels: { 'com.docker.swarm.node.id': id, 'com.docker.swarm.task.id': task },
+  })
+  assert.equal(await writerWith(volume), 'box,box')
+  assert.equal(await writerWith({ Source: join(folder, 'link'), RW: true }), 'box,box')
+  mkdirSync(join(data, 'pg'))
+  assert.equal(await writerWith({ Source: join(data, 'pg'), RW: true }), 'box,box')
+  assert.equal(await writerWith(volume, ofNode('former-node')), 'box,box')
+  assert.equal(await writerWith(volume, ofNode('this-node')), '-,-')
+  assert.equal(await writerWith(volume, ofNode('this-node', 'ended')), 'box,box')
+  for (const State of ['exited', 'removing']) assert.equal(await writerWith(volume, { State }), '-,-')
+  assert.equal(await writerWith({ ...volume, RW: false }), '-,-')
+  assert.equal(await writerWith({ Source: '/', RW: true }), '-,-')
+})
