@@ -199,7 +199,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
   })
 
   await t.test(
-    'the page warns before a drain leaves data behind, and says afterwards where it is',
+    'the page warns before a drain stops a task with data, and says afterwards how to free it',
     async () => {
       const { docker } = cluster.node(2)
       const mount = '--mount source=data,target=/d'
@@ -217,7 +217,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
       await stateIs('drained')
       for (const path of ['/services', `/services/${db}`])
         await open(path, `volume data is on ${home}, which is drained`)
-      await page.getByText('--label-add skep.scratch=/d db').waitFor()
+      await open('/', '--label-add skep.scratch=/d db')
       await docker.ok('service update -d --label-add skep.scratch=/d db')
     },
   )

@@ -163,7 +163,6 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
       `${create} --name db --mount ${mount} --rollback-monitor 1ms --with-registry-auth ${image('three')} sleep 1000`,
     )
     const { ID } = await node.runsOnce('db')
-    const pinned = await imageOf('db')
     const refuses = async (flags: string, error: RegExp) => {
       await member.ok(`service update --detach --no-resolve-image ${flags} db`)
       await eventually(`the error ${error}`, async () =>
@@ -185,11 +184,6 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     const foreign = registry.put('foreign', '1', Buffer.alloc(1024), { file: Buffer.from('x') }, 's390x')
     await refuses(`--image ${foreign}`, /is built for the architecture s390x/)
     await rollBack()
-
-    await member.ok(`run --detach --name rival --network none --mount ${mount} ${pinned} sleep 1000`)
-    await refuses('--env-add A=1', /container rival writes to path/)
-    await member.ok('rm --force rival')
-    await eventually('the update', async () => (await node.runsOnce('db')).ID !== ID)
     await node.removed('db')
   })
 

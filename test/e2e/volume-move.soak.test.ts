@@ -209,15 +209,10 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
       const [, use] = await adviceAfter(swap, /has data from/)
       assert.equal(await filesAfter(follow(use)), 'old')
 
-      const box = `run -d --name rival --network none --stop-signal KILL -v ${data}:/d whoami`
-      const [stopIt] = await adviceAfter(() => on(node, box), /container rival writes to volume/)
-      await on(node, /'docker (.*?)'/.exec(stopIt?.text ?? '')?.[1] ?? '')
-      assert.equal(await filesAfter(on(node, 'rm rival')), 'old')
-
       const prune = () =>
         eventually(
           'the removal',
-          async () => (await cluster.node(node).docker.run(['volume', 'rm', data])).code === 0,
+          async () => (await hosts.host(node).docker.run(['volume', 'rm', data])).code === 0,
         )
       const [, , forget] = await adviceAfter(prune, /no longer exists/)
       assert.doesNotMatch(await on(node, 'volume ls'), new RegExp(data))

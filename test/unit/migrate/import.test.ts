@@ -149,6 +149,15 @@ describe('the control loops after an import', () => {
     assert.deepEqual(await recordsOf(swarm), ['/srv/idle w1 idle.1', 'archive w1 idle.1', 'data m1 db.1'])
   })
 
+  it('declare a bind mount as data if a host has files there', async () => {
+    const swarm = new RecordedSwarm()
+    const bind = (Source: string) => ({ Type: 'bind', Source, Target: Source })
+    swarm.container('db').Mounts?.push(bind('/full'), bind('/empty'))
+    Object.assign(swarm.inventory('m1'), { paths: ['/full'] })
+    const [db] = (await takeOver(swarm)).services.by('name', 'db')
+    assert.equal(db?.spec.Labels?.['skep.data'], '/full')
+  })
+
   it('do not choose between two copies', async () => {
     const swarm = new RecordedSwarm()
     swarm.addNode('w1')
