@@ -73,6 +73,11 @@ test('records the data of a manager and a worker that were killed', { skip }, as
   await lab.run('skep backup --output recording/swarm.backup')
   await compactLog(cluster.node(1))
   await deploy(lab, 2)
+  // A deployment ends while the last old container still drains.
+  await eventually(
+    'the old tasks to end',
+    async () => (await hosts.host(2).containersOf('shop_web')).length === 2,
+  )
   const unlockKey = (await lab.run('docker swarm unlock-key --quiet')).trim()
   const workerToken = await cluster.token('worker')
   const nodes = await Promise.all(

@@ -62,7 +62,9 @@ async function play(lab: Lab, deck: readonly EventName[], seed: number, played: 
     lab.note(`=== ${title}`)
     const startMs = performance.now()
     await events[name](scene)
-    const backups = played.length === eventCount ? lab.stacks : pick([[stack], [], []])
+    // The checker learns only from a new entry that the dumps have moved.
+    const mayMoveDumps = ['drain-with-data', 'move-volume', 'cancel-move'].includes(name)
+    const backups = played.length === eventCount || mayMoveDumps ? lab.stacks : pick([[stack], [], []])
     const cures = await settle(lab, backups)
     const seconds = ((performance.now() - startMs) / 1000).toFixed(1)
     console.log([`seed ${seed}: ${title}: ${seconds} s`, ...cures].join('; '))

@@ -13,7 +13,6 @@ const events = [
   'starts of the database',
   'planned stops',
   'pruned volumes',
-  'second writers',
   'discoveries',
   'measured tasks',
   'repeated deployments',
