@@ -16,6 +16,9 @@ import { commandsOf } from '../lib/page-commands.js'
 import { skep } from '../lib/skep-cli.js'
 import { firstSeed } from '../sim/seeds.js'
 
+/** Leaves out the stamp, because that of the source says afterwards that it is an old copy. */
+const describeFiles = (root: string) => describeTree(root, 'trusted.skep.stamp')
+
 const [manager, docker, podman] = [1, 2, 3]
 const tlsPipe = fileURLToPath(new URL('../lib/tls-pipe-process.js', import.meta.url))
 const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
@@ -40,7 +43,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
 
   const on = async (node: number, line: string) => (await cluster.node(node).docker.ok(line)).trim()
   const pathOf = (node: number, name: string) => on(node, `volume inspect -f {{.Mountpoint}} ${name}`)
-  const treeOf = async (node: number, name: string) => describeTree(await pathOf(node, name))
+  const treeOf = async (node: number, name: string) => describeFiles(await pathOf(node, name))
 
   async function volume(line: string, expectedCode = 0, node = manager): Promise<string> {
     const { code, stdout, stderr } = await skep(cluster.node(node), ['volume', ...line.split(' ')])
@@ -101,7 +104,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     const tarMs = await timeTar(path)
     const result = `move ${Math.round(moveMs)} ms, tar through TLS ${Math.round(tarMs)} ms, speed ratio ${(tarMs / moveMs).toFixed(2)}; extra MB in leader, source, target: ${growth.join(', ')}`
     t.diagnostic(result)
-    assert.deepEqual(...(await Promise.all([treeOf(podman, 'large'), describeTree(path)])))
+    assert.deepEqual(...(await Promise.all([treeOf(podman, 'large'), describeFiles(path)])))
     assert.equal(await on(podman, 'volume inspect -f {{.Labels.owner}} large'), 'shop')
     assert.ok(Math.max(...growth) < 100, result)
   })
@@ -272,7 +275,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
       await cluster.node(victim).skepd.restart('SIGKILL')
       await awaitDone(id)
       await eventually('the clean-up', async () => !(await on(podman, 'volume ls')).includes('skep-move'))
-      assert.equal(await treeOf(podman, name), await describeTree(path))
+      assert.equal(await treeOf(podman, name), await describeFiles(path))
       await eventually('all nodes', async () => (await on(manager, 'node ls')).match(/Ready/g)?.length === 3)
     })
   }
