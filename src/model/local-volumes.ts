@@ -18,7 +18,7 @@ export interface LocalMount extends VolumeName {
   readonly isReadOnly: boolean
 }
 
-/** What the templates of a mount can refer to, apart from the node. */
+/** The fields of a task that a template in a mount can use. */
 export type TaskPlace = Pick<Task, 'slot' | 'serviceId' | 'serviceAnnotations'>
 
 /** Identifies the files that one replica sees in a mount. The source has the replica's templates expanded. */

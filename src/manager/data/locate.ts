@@ -5,7 +5,7 @@ import { copyOn, serviceOfReplica } from './copies.js'
 import { copiesNeededBy } from './homes.js'
 import { mayAnswer, type Answer } from './search.js'
 
-/** What the disks say about a copy whose record may be out of date. */
+/** The result of `locate`. */
 export type Whereabouts =
   /** The newest files are on this node. */
   | { readonly kind: 'found'; readonly nodeId: string; readonly stamp: Stamp }
