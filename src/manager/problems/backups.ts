@@ -29,7 +29,7 @@ export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[
 function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
   return awaitedRestores(view, plan).map((name) => ({
     id: problemId('restore', plan.id, name),
-    kind: 'backup',
+    kind: 'no-backup',
     text: `the swarm was restored, and all backups are paused until ${plan.id} has ${name} again`,
     advice: [
       { text: 'Restore all data that was lost with its node.', command: 'skep volume restore --lost' },
@@ -79,7 +79,7 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
           { text: 'Add its labels again. If it has a Compose file, add them there.' },
         ]
     const id = problemId('lapsed', replica, job.scheduledAfterMs)
-    return { id, kind: 'backup', text, advice: [advice], services: [name] }
+    return { id, kind: hasLabel ? 'backup' : 'no-backup', text, advice: [advice], services: [name] }
   })
 }
 
@@ -102,7 +102,7 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
       : ['the swarm has no backup target', "Set one with 'skep backup target'."]
     return {
       id: problemId('no-backup', id, reason),
-      kind: 'backup',
+      kind: 'no-backup',
       text: `${Name} has the label ${backupLabel}, but ${reason}`,
       advice: [{ text: advice }],
       services: [Name],

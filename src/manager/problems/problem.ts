@@ -16,6 +16,7 @@ export const problemKinds = [
   'move-stuck',
   'move-failed',
   'backup',
+  'no-backup',
   'cluster-volume',
   'image-missing',
   'cron-hung',

@@ -39,7 +39,6 @@ class Shop {
   readonly cluster: Cluster
   readonly operator: Operator
   readonly bucket: SimulatedBucket
-  mustStayHome = true
   /** The machine with the database's data, as the finished moves and restores say. */
   #home: Machine | undefined
   readonly #seenMoves = new Set<string>()
@@ -106,7 +105,7 @@ class Shop {
   watch(machine: Machine): void {
     machine.engine.onStart(() => {
       this.#home ??= machine
-      if (this.mustStayHome && this.home !== machine)
+      if (this.home !== machine)
         this.cluster.world.fail(new Error(`the database starts without its data on ${machine.name}`))
     })
   }
@@ -115,7 +114,7 @@ class Shop {
     const manager = this.cluster.leader?.manager ?? assert.fail('no leader')
     const facts = { view: manager.view, nowMs: manager.clock.nowMs(), unixMs: 0, hasLeader: true }
     const { open } = findProblems({ ...facts, managerStatus: (node) => manager.managerStatus(node) })
-    return open.flatMap(({ kind, text }) => (kind === 'backup' ? text : [])).join('\n')
+    return open.flatMap(({ kind, text }) => (kind.endsWith('backup') ? `${kind}: ${text}` : [])).join('\n')
   }
 
   async until(what: string, condition: () => boolean, timeoutMs = 300_000, everyMs = 100): Promise<void> {
@@ -300,7 +299,7 @@ history('schedules run by themselves, and the status notices a backup that hangs
   cluster.skip(7 * hourMs)
   await cluster.start(manager)
   await pause(cluster.world, 20_000)
-  assert.match(shop.problems(), /^the backup of shop_db.1 is overdue/)
+  assert.match(shop.problems(), /^backup: the backup of shop_db.1 is overdue/)
   bucket.isDown = false
   await shop.settle()
   assert.equal(shop.problems(), '')
@@ -364,7 +363,7 @@ history('the status notices data whose backups have lapsed', async (shop) => {
   await shop.backUp()
   const { control, view } = shop.cluster.leader?.manager ?? assert.fail()
   await control.setBackupTarget({ target, isEmpty: true })
-  assert.equal(shop.problems(), 'shop_db.1 has had no backup since the target was set')
+  assert.equal(shop.problems(), 'backup: shop_db.1 has had no backup since the target was set')
   await shop.backUp()
   await control.setBackupTarget({
     target: { ...target, credentials: 'AWS_SECRET_ACCESS_KEY=new' },
@@ -372,13 +371,19 @@ history('the status notices data whose backups have lapsed', async (shop) => {
   })
   assert.equal(shop.problems(), '')
   await control.setBackupTarget({ target: { ...target, url: 's3:https://s3/earlier' }, isEmpty: false })
-  assert.equal(shop.problems(), 'shop_db.1 has had no backup since the target was set')
+  assert.equal(shop.problems(), 'backup: shop_db.1 has had no backup since the target was set')
   await shop.backUp()
   assert.equal(shop.problems(), '')
-  const [{ id, version, spec } = assert.fail()] = view.services.list()
-  const bare = { ...spec, Labels: { [stackLabel]: 'shop' } }
-  await control.updateService({ id, version, spec: bare, registryAuthFrom: 'spec', rollback: 'none' })
-  assert.equal(shop.problems(), 'shop_db.1 had backups, but has lost the label skep.backup')
+  const relabel = async (labels: Readonly<Record<string, string>>) => {
+    const [{ id, version, spec } = assert.fail()] = view.services.list()
+    const next = { ...spec, Labels: { [stackLabel]: 'shop', ...labels } }
+    await control.updateService({ id, version, spec: next, registryAuthFrom: 'spec', rollback: 'none' })
+  }
+  await relabel({})
+  assert.equal(shop.problems(), 'no-backup: shop_db.1 had backups, but has lost the label skep.backup')
+  await relabel({ 'skep.backup': '@yearly', 'skep.backup.mode': 'stop' })
+  await control.setBackupTarget({})
+  assert.match(shop.problems(), /^no-backup: shop_db has the label skep.backup, but .* no backup target$/)
 })
 
 history('a rebuilt swarm starts nothing and saves nothing until its data is back', async (shop) => {
@@ -400,7 +405,7 @@ history('a rebuilt swarm starts nothing and saves nothing until its data is back
   const saved = JSON.stringify([...bucket.repositories])
   await pause(cluster.world, 150_000)
   assert.equal(JSON.stringify([...bucket.repositories]), saved)
-  assert.match(shop.problems(), /all backups are paused until shop_db.1 has shop_data again/)
+  assert.match(shop.problems(), /^no-backup: .*all backups are paused until shop_db.1 has shop_data again/)
   await shop.operator.tidy()
   await shop.restore()
   await shop.settle()

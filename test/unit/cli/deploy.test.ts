@@ -241,6 +241,7 @@ test("a deployment needs attention after a problem of its stack, but not after a
   }
   assert.equal(await outcomeWith('data-left-behind', 'shop_web'), 'troubled')
   assert.equal(await outcomeWith('backup', 'shop_web'), 'converged')
+  assert.equal(await outcomeWith('no-backup', 'shop_web'), 'troubled')
   assert.equal(await outcomeWith('service', 'shop_orphan'), 'troubled')
   assert.equal(await outcomeWith('service', 'shop_web'), 'converged')
 })

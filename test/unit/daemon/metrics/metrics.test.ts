@@ -168,6 +168,7 @@ test('a backup shows its last success, and that it has failed since', async () =
     'skep_backup_last_success_timestamp_seconds{name="(swarm)"} 3',
     'skep_backup_failing{name="(swarm)"} 1',
     'skep_problems{kind="backup"} 1',
+    'skep_problems{kind="no-backup"} 0',
   ])
 })
 
