@@ -2,7 +2,7 @@
 import Type, { type Static, type TProperties, type TSchema } from 'typebox'
 import { filtersQuery, type ListFilters } from '../model/filters.js'
 import { joinedNetworks } from '../model/joined-networks.js'
-import { serviceOfUser, slotOfUser } from '../model/local-volumes.js'
+import { serviceNameIn, slotIn } from '../model/local-volumes.js'
 import { Shape } from '../model/shape.js'
 import {
   ConfigSpecSchema,
@@ -192,11 +192,11 @@ export async function readSwarmObjects(api: DockerApi): Promise<SwarmObjects> {
  */
 export async function readReplicaData(skepd: DockerApi): Promise<readonly ReplicaData[]> {
   const { volumes = [] } = await skepd.get('/skep/v1/volumes', shapes.nodeVolumes)
-  const nodeIds = new Map(volumes.flatMap(({ nodeId, users }) => users.map((user) => [user, nodeId])))
+  const nodeIds = new Map(volumes.flatMap(({ nodeId, users }) => users.map((replica) => [replica, nodeId])))
   return [...nodeIds]
-    .flatMap(([user, nodeId]) => {
-      const slot = slotOfUser(user)
-      return slot === undefined ? [] : { service: serviceOfUser(user), slot, nodeId }
+    .flatMap(([replica, nodeId]) => {
+      const slot = slotIn(replica)
+      return slot === undefined ? [] : { service: serviceNameIn(replica), slot, nodeId }
     })
     .sort((a, b) => a.slot - b.slot)
 }

@@ -33,20 +33,20 @@ export function volumeKey({ type, source }: VolumeName): string {
   return `${type === 'bind' ? 'path' : 'volume'} ${source}`
 }
 
-/** Returns the name under which a task appears in `LocalVolume.users`: `db.1`, or just the service name for a job. */
-export function userOf(task: Pick<Task, 'serviceAnnotations' | 'slot' | 'jobIteration'>): string {
+/** Returns the name of a task's replica, as in `LocalVolume.users`: `db.1`, or just the service name for a job. */
+export function replicaName(task: Pick<Task, 'serviceAnnotations' | 'slot' | 'jobIteration'>): string {
   const { serviceAnnotations, slot, jobIteration } = task
   return jobIteration === undefined ? `${serviceAnnotations.name}.${slot}` : serviceAnnotations.name
 }
 
-/** Extracts the service name from an entry of `LocalVolume.users`: `db.1` → `db`. */
-export function serviceOfUser(user: string): string {
-  return user.replace(/\.\d+$/, '')
+/** Extracts the service name from a `replicaName`: `db.1` → `db`. */
+export function serviceNameIn(replica: string): string {
+  return replica.replace(/\.\d+$/, '')
 }
 
-/** Extracts the slot from an entry of `LocalVolume.users`: `db.1` → 1. Undefined for a job. */
-export function slotOfUser(user: string): number | undefined {
-  const digits = /\.(\d+)$/.exec(user)?.[1]
+/** Extracts the slot from a `replicaName`: `db.1` → 1. Undefined for a job. */
+export function slotIn(replica: string): number | undefined {
+  const digits = /\.(\d+)$/.exec(replica)?.[1]
   return digits === undefined ? undefined : Number(digits)
 }
 

@@ -413,7 +413,7 @@ export interface LocalVolume extends Meta {
   /** Kept so that messages can still name the node after its removal. */
   readonly hostname: string
   /**
-   * The replicas that use the volume on this node, such as `db.1` (see `userOf`). For a given volume, a replica is
+   * The replicas that use the volume on this node, such as `db.1` (see `replicaName`). For a given volume, a replica is
    * listed on only one node.
    */
   readonly users: readonly string[]

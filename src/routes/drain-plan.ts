@@ -9,7 +9,7 @@ import {
   isCurrent,
   isTemplate,
   parseVolumeName,
-  userOf,
+  replicaName,
   volumeKey,
 } from '../model/local-volumes.js'
 import { isDeclaredScratch } from '../model/mount-kinds.js'
@@ -70,7 +70,7 @@ export class DrainPlanner {
   /** Whether a service that exists still mounts the copy. Only then does data that cannot move hold up a drain. */
   #isMounted(copy: LocalVolume): boolean {
     return copy.users.some(
-      (user) => serviceOfReplica(this.#view, user) !== undefined && mayMount(this.#view, user, copy),
+      (replica) => serviceOfReplica(this.#view, replica) !== undefined && mayMount(this.#view, replica, copy),
     )
   }
 
@@ -122,54 +122,55 @@ export class DrainPlanner {
       .map(({ node }) => node)
   }
 
-  /** @throws {SwarmError} FailedPrecondition unless all users of the volumes can run on `node` with all their data. */
+  /** @throws {SwarmError} FailedPrecondition unless all replicas of the volumes can run on `node` with all their data. */
   async #checkTarget(volumes: readonly string[], node: Node): Promise<Target> {
     const [view, hostname] = [this.#view, hostnameOf(node)]
     let replace = false
     for (const volume of volumes.map(parseVolumeName)) {
       const there = copyOn(view, volume, node.id)
-      const [user] = [...(there?.users ?? []), ...tasksUsing(view, volume, node.id).map(userOf)]
-      if (user !== undefined) throw wrongState(`${user} uses its own ${volumeKey(volume)} on ${hostname}`)
+      const [replica] = [...(there?.users ?? []), ...tasksUsing(view, volume, node.id).map(replicaName)]
+      if (replica !== undefined)
+        throw wrongState(`${replica} uses its own ${volumeKey(volume)} on ${hostname}`)
       // Replace only files that Skep knows to be outdated. The node refuses the move if it has others.
       replace ||= there !== undefined && !isCurrent(there)
     }
-    for (const user of this.#usersOf(volumes)) {
+    for (const replica of this.#replicasOf(volumes)) {
       const apart = view.localVolumes
-        .by('user', user)
-        .find((copy) => ![this.#node.id, node.id].includes(copy.nodeId) && mayMount(view, user, copy))
+        .by('replica', replica)
+        .find((copy) => ![this.#node.id, node.id].includes(copy.nodeId) && mayMount(view, replica, copy))
       if (apart !== undefined)
-        throw wrongState(`${user} also uses ${volumeKey(apart)} on ${hostnameOfCopy(view, apart)}`)
+        throw wrongState(`${replica} also uses ${volumeKey(apart)} on ${hostnameOfCopy(view, apart)}`)
     }
     const tasks = this.#tasksOf(volumes, node.id)
     for (const task of tasks) {
       const assumed = [...this.#assumed, ...tasks]
       const obstacles = await obstaclesOn(this.#env, view, task, node.id, this.#signal, assumed)
       if (obstacles.length > 0)
-        throw wrongState(`${userOf(task)} cannot run on ${hostname}: ${obstacles.join(', ')}`)
+        throw wrongState(`${replicaName(task)} cannot run on ${hostname}: ${obstacles.join(', ')}`)
     }
     return { nodeId: node.id, hostname, replace }
   }
 
   #assume(volumes: readonly string[], targets: readonly Target[]): Move {
     for (const { nodeId } of targets.slice(0, 1)) this.#assumed.push(...this.#tasksOf(volumes, nodeId))
-    return { volumes, users: this.#usersOf(volumes), targets }
+    return { volumes, users: this.#replicasOf(volumes), targets }
   }
 
-  #usersOf(volumes: readonly string[]): readonly string[] {
-    const users = volumes.flatMap(
+  #replicasOf(volumes: readonly string[]): readonly string[] {
+    const replicas = volumes.flatMap(
       (name) => copyOn(this.#view, parseVolumeName(name), this.#node.id)?.users ?? [],
     )
-    return [...new Set(users)].sort()
+    return [...new Set(replicas)].sort()
   }
 
   /** Returns the tasks that follow the volumes, as if they already ran on another node. */
   #tasksOf(volumes: readonly string[], nodeId: string): readonly Task[] {
-    const users = this.#usersOf(volumes)
+    const replicas = this.#replicasOf(volumes)
     const tasks = volumes.flatMap((name) =>
       this.#view.tasks.by('localVolume', volumeKey(parseVolumeName(name))),
     )
     return [...new Set(tasks)]
-      .filter((task) => isLive(task) && isActiveTask(task) && users.includes(userOf(task)))
+      .filter((task) => isLive(task) && isActiveTask(task) && replicas.includes(replicaName(task)))
       .map((task) => placedOn(task, nodeId))
   }
 
@@ -180,7 +181,7 @@ export class DrainPlanner {
       reason,
       hostnames,
     })
-    const [target] = moves.find(({ users }) => users.includes(userOf(task)))?.targets ?? []
+    const [target] = moves.find(({ users }) => users.includes(replicaName(task)))?.targets ?? []
     if (target !== undefined) return forecast('move with its data', '', [target.hostname])
     // Scratch has no record. But a user who has not declared it may not know that its files stay behind.
     const { Labels = {} } = declaringSpec(this.#view, task)

@@ -57,7 +57,7 @@ const indexes = {
   localVolumes: {
     /** Finds every node's instance of a local volume. The key is a `volumeKey`, such as `volume db_data`. */
     volume: indexBy((copy: LocalVolume) => volumeKey(copy), itself),
-    user: indexBy(
+    replica: indexBy(
       ({ users }: LocalVolume) => users,
       (users) => users,
     ),

@@ -83,7 +83,7 @@ export class Drain {
       const result = await watchMove(this.#client, started.id, this.#show)
       this.#results.push(result)
       this.#say(outcomeText(result))
-      const waiting = result.waiting.filter((user) => users.includes(user))
+      const waiting = result.waiting.filter((replica) => users.includes(replica))
       if (result.state === 'done' && waiting.length > 0)
         this.#fail(`${waiting.join(', ')} did not start on ${result.to.hostname} in time.`)
       // Try the next target only if the nodes' checks failed. A move that got further has stopped the tasks.
@@ -96,7 +96,7 @@ export class Drain {
     this.#report(plan)
     if (hasData(plan)) {
       return this.#fail(
-        `${name} still has data of ${usersText(plan)}, so this command did not drain it. Fix that, and run it again. To leave the data there, run 'skep drain ${name}'.`,
+        `${name} still has data of ${replicasText(plan)}, so this command did not drain it. Fix that, and run it again. To leave the data there, run 'skep drain ${name}'.`,
       )
     }
     const { Version, Spec } = await this.#node(nodeId)
@@ -115,7 +115,7 @@ export class Drain {
     if (obstacle !== undefined) return this.#fail(obstacle)
     // A new task may have started on the node between the last plan and the drain.
     const left = await this.#plan(nodeId)
-    if (hasData(left)) this.#fail(`${name} has new data of ${usersText(left)}. Run this command again.`)
+    if (hasData(left)) this.#fail(`${name} has new data of ${replicasText(left)}. Run this command again.`)
     else this.#say(`No task runs on ${name}.`)
   }
 
@@ -185,7 +185,7 @@ function stayText(name: string, plan: DrainPlan): string {
   return `${lines.join('\n')}\nThe drain continues when a successor can run. To stop a task anyway, scale its service to 0.`
 }
 
-const usersText = ({ moves, obstacles }: DrainPlan) =>
+const replicasText = ({ moves, obstacles }: DrainPlan) =>
   [...new Set([...moves, ...obstacles].flatMap(({ users }) => users))].join(', ')
 
 function moveText({ volumes, users, targets: [target] }: DrainPlan['moves'][number]): string {

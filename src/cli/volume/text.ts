@@ -13,7 +13,7 @@ export function listText({ volumes }: NodeVolumeList): string {
       driver,
       sizeBytes === undefined ? '-' : byteText(sizeBytes),
       [
-        ...users.filter((user) => !removedUsers.includes(user)),
+        ...users.filter((replica) => !removedUsers.includes(replica)),
         ...containers.map((container) => `container ${container}`),
       ].join(', ') || '-',
       status,
@@ -64,7 +64,9 @@ export function outcomeText(move: VolumeMoveResponse): string {
     ...backups.map(
       (name) => `The files that ${to.hostname} had before are in ${volumeKey(parseVolumeName(name))}.`,
     ),
-    ...(move.state === 'done' ? waiting : []).map((user) => `${user} does not run yet: see \`skep status\`.`),
+    ...(move.state === 'done' ? waiting : []).map(
+      (replica) => `${replica} does not run yet: see \`skep status\`.`,
+    ),
   ].join('\n')
 }
 

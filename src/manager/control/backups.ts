@@ -9,7 +9,7 @@ import {
   isPlainVolume,
   overlaps,
   parseVolumeName,
-  serviceOfUser,
+  serviceNameIn,
   volumeKey,
 } from '../../model/local-volumes.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
@@ -65,7 +65,7 @@ export function startBackup(
       throw wrongState("backups are paused until all data is restored: see 'skep status'")
     const named = all.filter(({ id, kind }) => {
       const spec = kind === 'data' ? serviceOfReplica(tx, id)?.spec : undefined
-      return name === '' || (spec !== undefined && [serviceOfUser(id), stackOf({ spec })].includes(name))
+      return name === '' || (spec !== undefined && [serviceNameIn(id), stackOf({ spec })].includes(name))
     })
     if (named.length === 0)
       throw new SwarmError('NotFound', `no service or stack ${name} has local data and the label skep.backup`)
@@ -138,7 +138,7 @@ export function restoreVolume(
  *   volume without them, and the engine would then ignore those of the spec.
  */
 function labelsOfPlainVolume(view: View, replica: string, name: string): Readonly<Record<string, string>> {
-  const [service] = view.services.by('name', serviceOfUser(replica).toLowerCase())
+  const [service] = view.services.by('name', serviceNameIn(replica).toLowerCase())
   const { Labels = {}, DriverConfig } =
     (service && mountOf(service, replica, parseVolumeName(name)))?.VolumeOptions ?? {}
   if (isPlainVolume({ Driver: 'local', Options: DriverConfig?.Options ?? {} })) return Labels
@@ -171,7 +171,9 @@ function residentOn(view: View, replica: string, names: readonly string[], node:
   return names.map(parseVolumeName).flatMap((volume) => {
     const sharers = copyUsedBy(view, replica, volumeKey(volume))?.users ?? [replica]
     const residents = copyOn(view, volume, node.id)?.users ?? []
-    return residents.filter((user) => !sharers.includes(user) && serviceOfReplica(view, user) !== undefined)
+    return residents.filter(
+      (other) => !sharers.includes(other) && serviceOfReplica(view, other) !== undefined,
+    )
   })[0]
 }
 
@@ -198,7 +200,7 @@ function chooseNode(
     used !== undefined && copy.source !== used.source && overlaps(copy, used)
   const load = ({ id }: Node) => current.filter(({ nodeId }) => nodeId === id).length
   const node =
-    fitting.find(({ id }) => view.localVolumes.by('user', replica).some(({ nodeId }) => nodeId === id)) ??
+    fitting.find(({ id }) => view.localVolumes.by('replica', replica).some(({ nodeId }) => nodeId === id)) ??
     fitting.find(({ id }) => current.some((copy) => copy.nodeId === id && isNested(copy))) ??
     fitting.find((one) => hostnameOf(one) === used?.hostname) ??
     fitting.toSorted((a, b) => load(a) - load(b))[0]

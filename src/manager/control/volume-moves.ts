@@ -6,9 +6,9 @@ import {
   isCurrent,
   isTemplate,
   parseVolumeName,
-  serviceOfUser,
-  slotOfUser,
-  userOf,
+  serviceNameIn,
+  slotIn,
+  replicaName,
   volumeKey,
   type VolumeName,
 } from '../../model/local-volumes.js'
@@ -82,7 +82,7 @@ export function checkMove(view: View, name: string, source: Node, target: Node):
   const volumes = withCompanions(view, name, source, target)
   for (const volume of volumes) {
     mustNotBeMoving(view, volume)
-    checkUsers(view, volume, source, target)
+    checkServices(view, volume, source, target)
     mustNotMergeReplicas(view, volume, source, target)
   }
   return volumes
@@ -159,13 +159,13 @@ export function checkTarget(target: Node): void {
 function withCompanions(view: View, name: string, source: Node, target: Node): readonly string[] {
   const names = new Set([name])
   for (const known of names) {
-    for (const user of copyOn(view, parseVolumeName(known), source.id)?.users ?? []) {
-      if (!mayMount(view, user, parseVolumeName(known))) continue
-      for (const copy of view.localVolumes.by('user', user)) {
-        if (copy.nodeId !== source.id || !mayMount(view, user, copy)) continue
+    for (const replica of copyOn(view, parseVolumeName(known), source.id)?.users ?? []) {
+      if (!mayMount(view, replica, parseVolumeName(known))) continue
+      for (const copy of view.localVolumes.by('replica', replica)) {
+        if (copy.nodeId !== source.id || !mayMount(view, replica, copy)) continue
         if (copy.type === 'bind' || isTemplate(copy)) {
           throw wrongState(
-            `${user} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and run 'skep volume use ${copy.source} ${hostnameOf(target)} --from ${copy.hostname}'`,
+            `${replica} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and run 'skep volume use ${copy.source} ${hostnameOf(target)} --from ${copy.hostname}'`,
           )
         }
         names.add(copy.source)
@@ -184,15 +184,15 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
   const arriving = copyOn(view, volume, source.id)?.users ?? []
   const residents = [
     ...(copyOn(view, volume, target.id)?.users ?? []),
-    ...tasksUsing(view, volume, target.id).map(userOf),
+    ...tasksUsing(view, volume, target.id).map(replicaName),
   ]
-  const isMerged = (user: string) =>
-    placementOf(serviceOfReplica(view, user)?.spec?.Labels).volumeCopies === 'one' &&
-    arriving.some((other) => serviceOfUser(other) === serviceOfUser(user))
+  const isMerged = (replica: string) =>
+    placementOf(serviceOfReplica(view, replica)?.spec?.Labels).volumeCopies === 'one' &&
+    arriving.some((other) => serviceNameIn(other) === serviceNameIn(replica))
   // A copy that no replica has used replaces the target's files only because the user has named both.
   const resident = residents.find(
-    (user) =>
-      arriving.length > 0 && (slotOfUser(user) ?? 0) > 0 && !arriving.includes(user) && !isMerged(user),
+    (replica) =>
+      arriving.length > 0 && (slotIn(replica) ?? 0) > 0 && !arriving.includes(replica) && !isMerged(replica),
   )
   if (resident === undefined) return
   throw wrongState(
@@ -204,10 +204,10 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
  * Refuses to move a volume if a service that uses it could not follow it to the target node. That service's tasks could
  * keep using the old copy.
  */
-function checkUsers(view: View, name: string, source: Node, target: Node): void {
+function checkServices(view: View, name: string, source: Node, target: Node): void {
   const volume = parseVolumeName(name)
   const running = tasksUsing(view, volume, source.id).map(({ serviceAnnotations }) => serviceAnnotations.name)
-  const recorded = copyOn(view, volume, source.id)?.users.map(serviceOfUser) ?? []
+  const recorded = copyOn(view, volume, source.id)?.users.map(serviceNameIn) ?? []
   const names = new Set([...running, ...recorded])
   for (const service of view.services.list().filter(({ spec }) => names.has(spec.Name ?? ''))) {
     const obstacle = obstacleOf(service, volume, target)

@@ -60,15 +60,15 @@ export async function checkStackData(
           ?.nodeId,
       })),
   )
-  const volumes = [...groupBy(uses, ({ mount }) => volumeKey(mount)).values()].flatMap((users) =>
-    users[0] === undefined ? [] : { volume: users[0].mount, users, nodes: nodesToAsk(view, users[0].mount) },
+  const volumes = [...groupBy(uses, ({ mount }) => volumeKey(mount)).values()].flatMap((group) =>
+    group[0] === undefined ? [] : { volume: group[0].mount, group, nodes: nodesToAsk(view, group[0].mount) },
   )
   const answers = await askNodes(inspect, volumes)
-  const verdicts = volumes.map(({ volume, users }) => {
+  const verdicts = volumes.map(({ volume, group }) => {
     const given = answers.get(volumeKey(volume)) ?? []
-    const verdict = (isUnknown(view, volume) ? judgeUnknown : judgeKnown)(view, volume, users, given)
+    const verdict = (isUnknown(view, volume) ? judgeUnknown : judgeKnown)(view, volume, group, given)
     // A user who repairs the data must be able to deploy its services without replicas.
-    return users.every(({ spec }) => spec.Mode?.Replicated?.Replicas === 0)
+    return group.every(({ spec }) => spec.Mode?.Replicated?.Replicas === 0)
       ? { ...verdict, refusals: [] }
       : verdict
   })
@@ -86,7 +86,7 @@ function nodesToAsk(view: View, volume: VolumeName): readonly Node[] {
 function judgeKnown(
   view: View,
   volume: VolumeName,
-  users: readonly Use[],
+  uses: readonly Use[],
   answers: readonly Answer[],
 ): Verdict {
   const mismatches = answers.flatMap(({ node, facts }) => {
@@ -96,29 +96,24 @@ function judgeKnown(
     if (facts === undefined || stamp === undefined || hold !== undefined || isInUse) return []
     return mismatchText(volume, hostnameOf(node), facts, { stamp }) ?? []
   })
-  const twins = users
+  const twins = uses
     .filter(({ isFirstStart }) => isFirstStart)
     .flatMap((use) =>
       twinsOf(view, use.spec, volume)
         .filter(({ id }) => view.tasks.by('service', id).some(isDesired))
         .map((twin) => orScratch(twinText(volume, twin), use)),
     )
-  return { refusals: [...writers(users, answers), ...mismatches, ...twins], notes: [] }
+  return { refusals: [...writers(uses, answers), ...mismatches, ...twins], notes: [] }
 }
 
 /** Judges a volume that no task has used yet, but that may exist, for example from `docker compose up`. */
-function judgeUnknown(
-  view: View,
-  volume: VolumeName,
-  users: readonly Use[],
-  all: readonly Answer[],
-): Verdict {
-  const oneCopy = users.filter(({ spec }) => wantsOneCopy(spec))
+function judgeUnknown(view: View, volume: VolumeName, uses: readonly Use[], all: readonly Answer[]): Verdict {
+  const oneCopy = uses.filter(({ spec }) => wantsOneCopy(spec))
   const suits = ({ spec, homeId }: Use, node: Node) =>
     (homeId ?? node.id) === node.id &&
     nodeMatches(tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? [], node)
   const answers = all.filter(
-    ({ node }) => users.some((use) => suits(use, node)) && oneCopy.every((use) => suits(use, node)),
+    ({ node }) => uses.some((use) => suits(use, node)) && oneCopy.every((use) => suits(use, node)),
   )
   const holdersAmong = (some: readonly Answer[]) =>
     findingOf(view, volume, some).holders.flatMap(({ node, facts }) =>
@@ -129,9 +124,9 @@ function judgeUnknown(
     holdersAmong(all.filter((one) => !answers.includes(one))),
   ]
   const silent = answers.flatMap(({ node, facts }) => (facts === undefined ? hostnameOf(node) : []))
-  const [mustKnow, ...others] = volume.type === 'volume' ? users : oneCopy
+  const [mustKnow, ...others] = volume.type === 'volume' ? uses : oneCopy
   // A service that already has other data stays on its node, whatever the search finds.
-  const isPlaced = users.some(({ spec }) => view.localVolumes.countBy('user', `${spec.Name}.1`) > 0)
+  const isPlaced = uses.some(({ spec }) => view.localVolumes.countBy('replica', `${spec.Name}.1`) > 0)
   const isAmbiguous =
     mustKnow !== undefined &&
     !isPlaced &&
@@ -140,7 +135,7 @@ function judgeUnknown(
     names.length === 0 ? [] : [`${volumeKey(volume)} ${verb} on ${names.toSorted().join(', ')}${rest}`]
   return {
     refusals: [
-      ...writers(users, answers),
+      ...writers(uses, answers),
       ...(isAmbiguous ? [orScratch(ambiguousText(volume, hostnames), mustKnow)] : []),
     ],
     notes: [
@@ -151,8 +146,8 @@ function judgeUnknown(
   }
 }
 
-function writers(users: readonly Use[], answers: readonly Answer[]): readonly string[] {
-  const use = users.find(({ mount, isFirstStart }) => isFirstStart && !mount.isReadOnly)
+function writers(uses: readonly Use[], answers: readonly Answer[]): readonly string[] {
+  const use = uses.find(({ mount, isFirstStart }) => isFirstStart && !mount.isReadOnly)
   return answers.flatMap(({ node, facts }) =>
     use === undefined || facts?.writer === undefined
       ? []

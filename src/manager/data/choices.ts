@@ -7,9 +7,9 @@ import {
   parseVolumeName,
   readsPath,
   replicaOf,
-  serviceOfUser,
-  slotOfUser,
-  userOf,
+  serviceNameIn,
+  slotIn,
+  replicaName,
   volumeKey,
   volumeOnNode,
   type VolumeName,
@@ -73,7 +73,7 @@ export function useCopy(
   }
   const others = sources.filter(({ id }) => id !== target.id)
   const arriving = others.flatMap(({ users }) => users)
-  const resident = target.users.find((user) => arriving.some((other) => keepApart(tx, user, other)))
+  const resident = target.users.find((replica) => arriving.some((other) => keepApart(tx, replica, other)))
   if (resident !== undefined)
     throw wrongState(
       `${resident} has its own data in ${volumeKey(target)} on ${target.hostname}: choose another node`,
@@ -114,7 +114,7 @@ export function switchTo(tx: Tx, sources: readonly LocalVolume[], target: LocalV
 
 /** Whether two replicas belong to one service, and each should have its own copy of a volume. */
 function keepApart(view: View, a: string, b: string): boolean {
-  if (a === b || serviceOfUser(a) !== serviceOfUser(b) || slotOfUser(a) === undefined) return false
+  if (a === b || serviceNameIn(a) !== serviceNameIn(b) || slotIn(a) === undefined) return false
   return !wantsOneCopy(serviceOfReplica(view, a)?.spec ?? {})
 }
 
@@ -128,7 +128,7 @@ export function forgetCopies(tx: Tx, name: string, node: string | undefined): re
     const dropped = droppedMounts(tx, copy)
     if (dropped.length > 0 && leaveMounts(tx, copy, dropped).users.length > 0) continue
     const task = tasksUsing(tx, copy, copy.nodeId).find(
-      (one) => isDesired(one) && isRunning(one) && copy.users.includes(userOf(one)),
+      (one) => isDesired(one) && isRunning(one) && copy.users.includes(replicaName(one)),
     )
     if (task !== undefined && keepsTasks(tx, copy)) {
       throw wrongState(

@@ -3,8 +3,8 @@ import {
   isCurrent,
   localMountsOf,
   readsPath,
-  serviceOfUser,
-  userOf,
+  serviceNameIn,
+  replicaName,
   volumeKey,
 } from '../../model/local-volumes.js'
 import { taskName, type LocalVolume, type Task } from '../../model/objects.js'
@@ -52,7 +52,7 @@ export type Choice =
 export interface ChoiceContext {
   readonly view: View
   /**
-   * Returns the assigned tasks that use a volume (key from `volumeKey`) or belong to a slot (key from `userOf`).
+   * Returns the assigned tasks that use a volume (key from `volumeKey`) or belong to a slot (key from `replicaName`).
    * Includes assignments that are not committed yet.
    */
   readonly placed: (key: string) => readonly Task[]
@@ -83,7 +83,7 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
 
   const unplaced = homes.filter((home) => home.shares && requiredCopies(home).every(({ isFound }) => isFound))
   return (
-    awaitRecords(view, [userOf(task), ...unplaced.map(({ key }) => key)].flatMap(placed)) ??
+    awaitRecords(view, [replicaName(task), ...unplaced.map(({ key }) => key)].flatMap(placed)) ??
     awaitSearch(view, task, homes) ??
     awaitTwins(task, homes, context) ??
     chooseCopy(task, homes, context) ??
@@ -112,7 +112,7 @@ export function expectedDataOn(view: View, task: Task, nodeId: string): NonNulla
 /** Lets a task that may run anywhere prefer the node with its slot's scratch files. It never waits for that node. */
 function nearScratch(task: Task, choice: Choice, context: ChoiceContext): Choice {
   const { view, placed, objections, fitsWithout } = context
-  const last = newestTask(placed(userOf(task)).filter(hasStarted))
+  const last = newestTask(placed(replicaName(task)).filter(hasStarted))
   const nodeId = last?.status.localMounts?.length === 0 ? undefined : last?.nodeId
   if (choice.kind !== 'anywhere' || nodeId === undefined) return choice
   const running = predecessorOf(view, task)
@@ -196,7 +196,7 @@ function chooseNewHome(task: Task, homes: readonly Home[], context: ChoiceContex
       avoided: new Set([
         ...homes.flatMap((home) => nodesToAvoid(task, home, context)),
         // A node that has rejected the replica probably lacks one of its paths.
-        ...placed(userOf(task)).flatMap(
+        ...placed(replicaName(task)).flatMap(
           ({ status, nodeId }) => (status.state === TaskState.Rejected && nodeId) || [],
         ),
       ]),
@@ -233,7 +233,7 @@ function nodesOfSiblings(task: Task, key: string, { placed }: ChoiceContext): Re
 function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext): readonly string[] {
   const { view } = context
   const copies = copiesOf(view, volume)
-  const isSibling = (user: string) => serviceOfUser(user) === task.serviceAnnotations.name
+  const isSibling = (replica: string) => serviceNameIn(replica) === task.serviceAnnotations.name
   const busy = nodesOfSiblings(task, key, context)
   const untaken = copies.filter(
     (copy) => isCurrent(copy) && copy.users.length === 0 && !busy.has(copy.nodeId) && takesTasks(view, copy),
@@ -289,7 +289,7 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   const removed = present(volumeKey(copy)).filter(
     ({ serviceId }) => view.services.get(serviceId) === undefined,
   )
-  const predecessors = [...present(userOf(task)), ...removed]
+  const predecessors = [...present(replicaName(task)), ...removed]
   const waitFor = (other: Task) => wait(`${location}, where ${taskName(other)} must stop first`)
   // Only a start-first update lets a task of the service overlap with its successor.
   const writer = predecessors.find((other) => other.serviceId !== task.serviceId || !isDesired(other))

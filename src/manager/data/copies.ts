@@ -4,8 +4,8 @@ import {
   localMountsOf,
   overlaps,
   readsPath,
-  serviceOfUser,
-  userOf,
+  serviceNameIn,
+  replicaName,
   volumeKey,
   type LocalMount,
   type VolumeName,
@@ -72,8 +72,8 @@ export function isUnknown(view: Pick<View, 'localVolumes'>, volume: VolumeName):
 }
 
 /** Whether a user has removed this replica's copy of the volume, and the replica has not started since. */
-export function wasRemoved(view: View, volume: VolumeName, user: string): boolean {
-  return copiesOf(view, volume).some(({ formerUsers }) => formerUsers?.includes(user))
+export function wasRemoved(view: View, volume: VolumeName, replica: string): boolean {
+  return copiesOf(view, volume).some(({ formerUsers }) => formerUsers?.includes(replica))
 }
 
 /** Takes a copy away from its replicas. The record stays, so that no task starts on these old files by accident. */
@@ -124,14 +124,14 @@ export function withoutMounts(
   mounts: readonly RecordedMount[],
 ): Pick<LocalVolume, 'users' | 'mountedBy'> {
   const kept = mountedBy.filter((mount) => !mounts.includes(mount))
-  const has = (list: typeof mounts, user: string) =>
-    list.some(({ serviceName }) => serviceName === serviceOfUser(user))
-  return { mountedBy: kept, users: users.filter((user) => has(kept, user) || !has(mounts, user)) }
+  const has = (list: typeof mounts, replica: string) =>
+    list.some(({ serviceName }) => serviceName === serviceNameIn(replica))
+  return { mountedBy: kept, users: users.filter((replica) => has(kept, replica) || !has(mounts, replica)) }
 }
 
 /** Returns the copy of a volume that a replica such as `db.1` uses. Each node can have one under the same name. */
-export function copyUsedBy(view: View, user: string, key: string): LocalVolume | undefined {
-  return view.localVolumes.by('user', user).find((copy) => volumeKey(copy) === key)
+export function copyUsedBy(view: View, replica: string, key: string): LocalVolume | undefined {
+  return view.localVolumes.by('replica', replica).find((copy) => volumeKey(copy) === key)
 }
 
 /** Returns the host name of the node that has a copy, or its last known name if the node was removed. */
@@ -140,8 +140,8 @@ export function hostnameOfCopy(view: View, { nodeId, hostname }: LocalVolume): s
 }
 
 /** Returns the service of a replica such as `db.1`, unless it was removed. */
-export function serviceOfReplica(view: View, user: string): Service | undefined {
-  return view.services.by('name', serviceOfUser(user).toLowerCase())[0]
+export function serviceOfReplica(view: View, replica: string): Service | undefined {
+  return view.services.by('name', serviceNameIn(replica).toLowerCase())[0]
 }
 
 /** Marks all local data of a swarm that was restored from a backup. Its hosts may be new, and empty. */
@@ -156,7 +156,11 @@ export function recordStamps(tx: Tx, task: Task): void {
   for (const mount of localMountsOf(task)) {
     const copy = copyOn(tx, mount, task.nodeId)
     const stamp = task.status.stamps?.find(({ index }) => index === mount.index)?.stamp
-    if (copy?.users.includes(userOf(task)) && stamp !== undefined && stamp.atMs > (copy.stamp?.atMs ?? 0))
+    if (
+      copy?.users.includes(replicaName(task)) &&
+      stamp !== undefined &&
+      stamp.atMs > (copy.stamp?.atMs ?? 0)
+    )
       tx.update('localVolumes', copy.id, { stamp })
   }
 }
@@ -175,13 +179,13 @@ export function replaceTasks(
   reason: string,
   concerns: (task: Task) => boolean = () => true,
 ): void {
-  const isUser = (task: Task) =>
-    copy.users.includes(userOf(task)) ||
+  const usesCopy = (task: Task) =>
+    copy.users.includes(replicaName(task)) ||
     localMountsOf(task).some(
       (mount) =>
         volumeKey(mount) === volumeKey(copy) && task.expectedData?.some(({ index }) => index === mount.index),
     )
-  for (const task of tx.tasks.by('node', copy.nodeId).filter(mayRun).filter(isUser)) {
+  for (const task of tx.tasks.by('node', copy.nodeId).filter(mayRun).filter(usesCopy)) {
     if (!concerns(task) || !localMountsOf(task).some((mount) => shows(mount, copy))) continue
     if (isDesired(task)) stopTask(tx, task.id, 'volume enforcer', reason)
     // A late report of this task must not bring the record back.

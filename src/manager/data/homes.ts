@@ -8,9 +8,9 @@ import {
   isWithin,
   overlaps,
   readsPath,
-  serviceOfUser,
-  slotOfUser,
-  userOf,
+  serviceNameIn,
+  slotIn,
+  replicaName,
   volumeKey,
   type LocalMount,
   type TaskPlace,
@@ -54,7 +54,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
   const hasOneCopy = wantsOneCopy(declaringSpec(view, task))
   return dataMountsOf(view, task).map((mount) => {
     const key = volumeKey(mount)
-    const own = copyUsedBy(view, userOf(task), key) ?? formerPathOf(view, task, mount)
+    const own = copyUsedBy(view, replicaName(task), key) ?? formerPathOf(view, task, mount)
     if (readsPath(mount))
       return {
         volume: mount,
@@ -65,7 +65,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
         isUnknown: false,
       }
     const isLocal = !isNonLocal(view, key)
-    const isRemoved = wasRemoved(view, mount, userOf(task))
+    const isRemoved = wasRemoved(view, mount, replicaName(task))
     const shares =
       !isTemplate(mount) && (hasOneCopy || isRemoved || sharesByDefault(view, task, mount)) && isLocal
     const usable = (shares ? sameSlotFirst(task, copiesOf(view, mount)) : []).filter((copy) => {
@@ -129,19 +129,20 @@ export function twinsOf(view: View, spec: ServiceSpec, volume: VolumeName): read
  * the same service under a new name.
  */
 export function orphanedCopies(view: View, task: Task, volume: VolumeName): readonly LocalVolume[] {
-  const isRemoved = (user: string) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0
+  const isRemoved = (replica: string) =>
+    view.services.countBy('name', serviceNameIn(replica).toLowerCase()) === 0
   return sameSlotFirst(task, copiesOf(view, volume)).filter(
     (copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.stamp?.hasFiles !== false,
   )
 }
 
 function sameSlotFirst({ slot }: Task, copies: readonly LocalVolume[]): readonly LocalVolume[] {
-  const hasSlot = ({ users }: LocalVolume) => Number(users.some((user) => slotOfUser(user) === slot))
+  const hasSlot = ({ users }: LocalVolume) => Number(users.some((replica) => slotIn(replica) === slot))
   return copies.toSorted((a, b) => hasSlot(b) - hasSlot(a))
 }
 
 function hasReplicas({ users }: LocalVolume): boolean {
-  return users.some((user) => slotOfUser(user) !== undefined)
+  return users.some((replica) => slotIn(replica) !== undefined)
 }
 
 /**
@@ -150,7 +151,7 @@ function hasReplicas({ users }: LocalVolume): boolean {
  */
 function formerPathOf(view: View, task: Task, mount: LocalMount): LocalVolume | undefined {
   if (mount.type !== 'bind' || isNonLocal(view, volumeKey(mount))) return undefined
-  return view.localVolumes.by('user', userOf(task)).find((copy) => overlaps(copy, mount))
+  return view.localVolumes.by('replica', replicaName(task)).find((copy) => overlaps(copy, mount))
 }
 
 /**
@@ -163,8 +164,8 @@ export function copiesToRead(
   mount: LocalMount,
 ): readonly LocalVolume[] {
   const all = view.localVolumes.unsorted().filter((copy) => isChosen(copy) && overlaps(copy, mount))
-  const isOfStack = (user: string) =>
-    serviceOfReplica(view, user)?.spec.Labels?.[stackLabel] === serviceAnnotations.labels[stackLabel]
+  const isOfStack = (replica: string) =>
+    serviceOfReplica(view, replica)?.spec.Labels?.[stackLabel] === serviceAnnotations.labels[stackLabel]
   const own = all.filter(({ source, users }) => source === mount.source || users.every(isOfStack))
   const above = all.filter(({ source }) => isWithin(mount.source, source))
   const nearest = above.filter(({ source }) => above.every((other) => isWithin(source, other.source)))
@@ -251,10 +252,13 @@ function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   const node = view.nodes.get(copy.nodeId)
   const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
   if (node !== undefined && !nodeMatches(constraints, node)) return false
-  const users = [...copy.users, ...tasksUsing(view, copy, copy.nodeId).map(userOf)]
+  const replicas = [...copy.users, ...tasksUsing(view, copy, copy.nodeId).map(replicaName)]
   const hasData =
-    copyUsedBy(view, userOf(task), volumeKey(copy)) !== undefined || wasRemoved(view, copy, userOf(task))
-  return users
-    .filter((user) => user !== userOf(task) && serviceOfUser(user) === task.serviceAnnotations.name)
-    .every((user) => !hasData && inheritsData(view, task, user))
+    copyUsedBy(view, replicaName(task), volumeKey(copy)) !== undefined ||
+    wasRemoved(view, copy, replicaName(task))
+  return replicas
+    .filter(
+      (replica) => replica !== replicaName(task) && serviceNameIn(replica) === task.serviceAnnotations.name,
+    )
+    .every((replica) => !hasData && inheritsData(view, task, replica))
 }

@@ -60,9 +60,9 @@ function isInDoubt(view: View, { isUnconfirmed, users, nodeId, hold }: LocalVolu
 
 /** Only the nodes that meet the constraints count. Another node could otherwise claim or contest any data. */
 function mayHave(view: View, { nodeId, users }: LocalVolume, node: Node): boolean {
-  const suits = (user: string) =>
+  const suits = (replica: string) =>
     nodeMatches(
-      tryParseConstraints(serviceOfReplica(view, user)?.spec.TaskTemplate?.Placement?.Constraints) ?? [],
+      tryParseConstraints(serviceOfReplica(view, replica)?.spec.TaskTemplate?.Placement?.Constraints) ?? [],
       node,
     )
   return node.id === nodeId || (node.witness !== true && users.every(suits))
@@ -82,5 +82,5 @@ function record(tx: Tx, id: string, answers: readonly Answer[], isPatient: boole
   const newerOn = result.kind === 'contested' ? result.hostname : undefined
   if (newerOn !== copy.newerOn) tx.update('localVolumes', id, { newerOn })
   // Nobody waits for the data of a removed service.
-  return copy.isUnconfirmed !== true || !copy.users.some((user) => serviceOfReplica(tx, user))
+  return copy.isUnconfirmed !== true || !copy.users.some((replica) => serviceOfReplica(tx, replica))
 }

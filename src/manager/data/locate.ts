@@ -59,5 +59,5 @@ export function locate(
 
 /** Whether another folder of the same name cannot belong to a further replica. */
 function hasOneCopy(view: View, { users }: LocalVolume): boolean {
-  return users.every((user) => copiesNeededBy(serviceOfReplica(view, user)?.spec ?? {}) <= 1)
+  return users.every((replica) => copiesNeededBy(serviceOfReplica(view, replica)?.spec ?? {}) <= 1)
 }

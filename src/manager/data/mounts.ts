@@ -2,9 +2,9 @@ import {
   isChosen,
   localMountsOf,
   replicaOf,
-  serviceOfUser,
-  slotOfUser,
-  userOf,
+  serviceNameIn,
+  slotIn,
+  replicaName,
   volumeKey,
   type LocalMount,
   type VolumeName,
@@ -43,15 +43,17 @@ export function dataMountsOf(view: View, task: Task): readonly LocalMount[] {
   const isCovered = (mount: LocalMount) =>
     task.expectedData?.some(({ index }) => index === mount.index) === true ||
     (task.desiredState !== TaskState.Remove &&
-      (task.nodeId === undefined || task.spec === spec.TaskTemplate || mayMount(view, userOf(task), mount)))
+      (task.nodeId === undefined ||
+        task.spec === spec.TaskTemplate ||
+        mayMount(view, replicaName(task), mount)))
   return localMountsOf(task).filter((mount) => holdsData(view, spec, mount) && isCovered(mount))
 }
 
 /** Whether a replica such as `db.1` still mounts a copy. True for a removed service, because it may be created again. */
-export function mayMount(view: View, user: string, copy: VolumeName): boolean {
-  const service = serviceOfReplica(view, user)
+export function mayMount(view: View, replica: string, copy: VolumeName): boolean {
+  const service = serviceOfReplica(view, replica)
   if (service === undefined) return true
-  return localMountsOf(replicaOf(service, slotOfUser(user) ?? 0)).some((mount) => shows(mount, copy))
+  return localMountsOf(replicaOf(service, slotIn(replica) ?? 0)).some((mount) => shows(mount, copy))
 }
 
 /**
@@ -92,22 +94,22 @@ export function isNonLocal(view: View, key: string): boolean {
 }
 
 /**
- * Whether `task`, which has no data of its own, takes over the volumes of `user`, a replica (such as `db.3`) that its
+ * Whether `task`, which has no data of its own, takes over the volumes of `replica` (such as `db.3`), which its
  * service no longer has. Only slot 1 does this. When scaling down, Docker may keep
  * any slot, so the data can end up with `db.3`, while a redeployed service starts again at `db.1`.
  */
-export function inheritsData(view: View, task: Task, user: string): boolean {
-  if (task.slot !== 1 || serviceOfUser(user) !== task.serviceAnnotations.name) return false
+export function inheritsData(view: View, task: Task, replica: string): boolean {
+  if (task.slot !== 1 || serviceNameIn(replica) !== task.serviceAnnotations.name) return false
   const { serviceId } = task
   const replicas = view.services.get(serviceId)?.spec.Mode?.Replicated?.Replicas ?? Infinity
-  const slot = slotOfUser(user) ?? 0
+  const slot = slotIn(replica) ?? 0
   const isInSlot = (other: Task) => other.slot === slot && isLive(other)
   return slot > replicas && !view.tasks.by('service', serviceId).some(isInSlot)
 }
 
 /** Whether the task's slot has data on some node, so that the task can run only there. */
 export function followsData(view: View, task: Task): boolean {
-  return view.localVolumes.countBy('user', userOf(task)) > 0 && dataMountsOf(view, task).length > 0
+  return view.localVolumes.countBy('replica', replicaName(task)) > 0 && dataMountsOf(view, task).length > 0
 }
 
 /**

@@ -4,8 +4,8 @@ import {
   localMountsOf,
   readsPath,
   replicaOf,
-  serviceOfUser,
-  userOf,
+  serviceNameIn,
+  replicaName,
   volumeKey,
   type LocalMount,
 } from '../../model/local-volumes.js'
@@ -43,7 +43,7 @@ import { isDropped } from './services.js'
 /** The store records which node holds each local volume. This limits the records of volumes that nothing mounts. */
 export const maxUnusedRecords = 10_000
 /** A volume's record lists the task slots that use it. This limits how many slots of removed services stay listed. */
-export const maxRemovedUsers = 100
+export const maxRemovedReplicas = 100
 
 /** Records which node holds a task's local data, as soon as that is known. The task may already be deleted. */
 export function recordTask(tx: Tx, task: Task): void {
@@ -78,27 +78,27 @@ function isSuperseded(view: View, task: Task): boolean {
 
 /** Records that the task's slot uses the mount's files on this node. */
 function bind(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
-  const user = userOf(task)
+  const replica = replicaName(task)
   const isHere = (copy: LocalVolume) => copy.nodeId === nodeId
   const known = readsPath(mount) ? copiesToRead(tx, task, mount).find(isHere) : copyOn(tx, mount, nodeId)
   if (known === undefined && readsPath(mount)) return
   const copy = known ?? ensureCopy(tx, mount, nodeId)
   // The tasks of a global service have the same name on every node.
-  const former = isGlobal(declaringSpec(tx, task)) ? undefined : copyUsedBy(tx, user, volumeKey(copy))
+  const former = isGlobal(declaringSpec(tx, task)) ? undefined : copyUsedBy(tx, replica, volumeKey(copy))
   if (former !== undefined && !isHere(former)) {
-    const users = former.users.filter((other) => other !== user)
+    const users = former.users.filter((other) => other !== replica)
     if (users.length === 0) retireCopy(tx, former)
     else tx.update('localVolumes', former.id, { users })
   }
   for (const { id, formerUsers } of copiesOf(tx, copy)) {
-    if (id === copy.id || !formerUsers?.includes(user)) continue
+    if (id === copy.id || !formerUsers?.includes(replica)) continue
     if (formerUsers.length === 1) tx.remove('localVolumes', id)
-    else tx.update('localVolumes', id, { formerUsers: formerUsers.filter((other) => other !== user) })
+    else tx.update('localVolumes', id, { formerUsers: formerUsers.filter((other) => other !== replica) })
   }
   const others = copy.users.filter((other) => former !== undefined || !inheritsData(tx, task, other))
-  const users = copy.users.includes(user) ? copy.users : trimmed(tx, [...others, user])
+  const users = copy.users.includes(replica) ? copy.users : trimmed(tx, [...others, replica])
   const mountedBy = withMount(tx, copy, task, mount).filter(({ serviceName }) =>
-    users.some((one) => serviceOfUser(one) === serviceName),
+    users.some((one) => serviceNameIn(one) === serviceName),
   )
   if (users === copy.users && isDeepStrictEqual(mountedBy, copy.mountedBy)) return
   // The stamp of an old or found copy does not describe what this task uses. If the node reports no new one, it cannot
@@ -159,14 +159,14 @@ export function releaseScratch(tx: Tx, service: Service): void {
 
 /**
  * Shortens the list of task slots that have used a volume. Keeps all slots of existing services, but only the newest
- * `maxRemovedUsers` slots of removed services.
+ * `maxRemovedReplicas` slots of removed services.
  */
-function trimmed(view: View, users: readonly string[]): readonly string[] {
-  const removed = users.filter(
-    (user) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0,
+function trimmed(view: View, replicas: readonly string[]): readonly string[] {
+  const removed = replicas.filter(
+    (replica) => view.services.countBy('name', serviceNameIn(replica).toLowerCase()) === 0,
   )
-  const surplus = new Set(removed.slice(0, -maxRemovedUsers))
-  return users.filter((user) => !surplus.has(user))
+  const surplus = new Set(removed.slice(0, -maxRemovedReplicas))
+  return replicas.filter((replica) => !surplus.has(replica))
 }
 
 /** Returns the volume records to delete: the oldest unused ones, if there are more than `maxUnusedRecords`. */

@@ -3,8 +3,8 @@ import {
   isSameData,
   localMountsIn,
   replicaOf,
-  serviceOfUser,
-  slotOfUser,
+  serviceNameIn,
+  slotIn,
   targetOf,
 } from '../../model/local-volumes.js'
 import { isDeclaredScratch } from '../../model/mount-kinds.js'
@@ -72,7 +72,7 @@ export function isDropped(view: View, copy: LocalVolume, recorded: RecordedMount
   const there = mountAt(service.spec, recorded.target)
   if (there !== undefined) return !hasIt(there)
   const isOthers = copy.users.some(
-    (user) => (serviceOfReplica(view, user) ?? service) !== service && mayMount(view, user, copy),
+    (other) => (serviceOfReplica(view, other) ?? service) !== service && mayMount(view, other, copy),
   )
   return !isOthers && !replica.spec.ContainerSpec?.Mounts?.some(hasIt)
 }
@@ -85,7 +85,7 @@ export function droppedMounts(view: View, copy: LocalVolume): readonly RecordedM
 export function leaveMounts(tx: Tx, copy: LocalVolume, mounts: readonly RecordedMount[]): LocalVolume {
   const { users, mountedBy } = withoutMounts(copy, mounts)
   // A replica may still mount the volume at another path, or another folder of it.
-  const staying = copy.users.filter((user) => users.includes(user) || mayMount(tx, user, copy))
+  const staying = copy.users.filter((replica) => users.includes(replica) || mayMount(tx, replica, copy))
   return tx.update('localVolumes', copy.id, { users: staying, mountedBy })
 }
 
@@ -128,8 +128,8 @@ function storedData(
   const uses = view.localVolumes
     .by('service', Name)
     .flatMap((copy) =>
-      copy.users.flatMap((user) =>
-        serviceOfUser(user) === Name ? { copy, slot: slotOfUser(user) ?? 0 } : [],
+      copy.users.flatMap((replica) =>
+        serviceNameIn(replica) === Name ? { copy, slot: slotIn(replica) ?? 0 } : [],
       ),
     )
   return protectedMounts(service.spec).flatMap((mount) => {

@@ -1,6 +1,6 @@
 import { backupLabel } from '../../model/backups.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import { serviceOfUser } from '../../model/local-volumes.js'
+import { serviceNameIn } from '../../model/local-volumes.js'
 import { shell } from '../../model/shell.js'
 import { isRunning } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
@@ -35,7 +35,7 @@ function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
       { text: 'Restore all data that was lost with its node.', command: 'skep volume restore --lost' },
       { text: "If a node still has the files, start it, or name it with 'skep volume use'." },
     ],
-    services: [serviceOfUser(plan.id)],
+    services: [serviceNameIn(plan.id)],
   }))
 }
 
@@ -44,7 +44,7 @@ function faultOfJob(view: View, { id, kind, repository }: BackupPlan, nowMs: num
   const fault = backupFault(job, nowMs)
   if (fault === undefined) return []
   const [subject, command] = {
-    data: [`backup of ${id}`, shell`skep backup now ${serviceOfUser(id)}`] as const,
+    data: [`backup of ${id}`, shell`skep backup now ${serviceNameIn(id)}`] as const,
     swarm: ['backup of the swarm', 'skep backup now'] as const,
     check: [`check of the repository ${repository}`, 'skep backup now --check'] as const,
   }[kind]
@@ -55,7 +55,7 @@ function faultOfJob(view: View, { id, kind, repository }: BackupPlan, nowMs: num
       kind: 'backup',
       text: `the ${subject} ${fault}`,
       advice: [{ text: 'Remove the cause, and try again.', command }],
-      services: kind === 'data' ? [serviceOfUser(id)] : [],
+      services: kind === 'data' ? [serviceNameIn(id)] : [],
     },
   ]
 }
@@ -68,7 +68,7 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
     const hasLabel = spec.Labels?.[backupLabel] !== undefined
     if (job === undefined || job.volumes.length === 0) return []
     if (hasLabel && (job.last !== undefined || job.dueSinceMs !== undefined)) return []
-    const name = serviceOfUser(replica)
+    const name = serviceNameIn(replica)
     const [text, advice] = hasLabel
       ? [
           `${replica} has had no backup since the target was set`,
@@ -85,7 +85,7 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
 
 /** Finds the services whose label promises a backup that nothing will make. */
 function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
-  const planned = new Set(plans.map(({ id }) => serviceOfUser(id)))
+  const planned = new Set(plans.map(({ id }) => serviceNameIn(id)))
   const hasTarget = clusterOf(view)?.backupTarget !== undefined
   return view.services.unsorted().flatMap(({ id, spec: { Name = '', Labels } }): Problem | readonly [] => {
     if (Labels?.[backupLabel] === undefined || planned.has(Name)) return []

@@ -5,8 +5,8 @@ import {
   localMountsIn,
   parseVolumeName,
   replicaOf,
-  serviceOfUser,
-  userOf,
+  serviceNameIn,
+  replicaName,
   volumeKey,
 } from '../../model/local-volumes.js'
 import { scratchLabel } from '../../model/mount-kinds.js'
@@ -73,7 +73,7 @@ export function keptDataWarnings(view: View): readonly Warning[] {
   return [...groupBy(removed, (service) => stackOf(service) ?? '')].flatMap(([stack, services]) => {
     const names = services.map(({ spec }) => spec.Name ?? '')
     const places = [...new Set(names.flatMap((name) => view.localVolumes.by('service', name)))]
-      .filter(({ users }) => users.length > 0 && users.every((user) => !serviceOfReplica(view, user)))
+      .filter(({ users }) => users.length > 0 && users.every((replica) => !serviceOfReplica(view, replica)))
       .map((copy) => `${volumeKey(copy)} on ${hostnameOfCopy(view, copy)}`)
     if (places.length === 0 || view.services.countBy('stack', stack) > 0) return []
     const text = `the removed stack ${stack} has left its data in ${places.sort().join(', ')}. 'docker volume rm' or 'skep volume forget' ends this note`
@@ -87,7 +87,8 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
   return view.localVolumes.by('service', name).flatMap((copy): Problem | readonly [] => {
     const node = view.nodes.get(copy.nodeId)
     if (node !== undefined && node.status.state !== 'down') return []
-    if (!copy.users.some((user) => serviceOfUser(user) === name && mayMount(view, user, copy))) return []
+    if (!copy.users.some((replica) => serviceNameIn(replica) === name && mayMount(view, replica, copy)))
+      return []
     const hostname = hostnameOfCopy(view, copy)
     const fate = node === undefined ? 'was removed from the swarm' : 'is down'
     const keep = node === undefined ? rejoin(view, copy) : { text: `Bring ${hostname} back.` }
@@ -111,7 +112,7 @@ export function secondWriterProblems(view: View, { id, spec }: Service): readonl
     return {
       id: problemId('writer', task.id, writer),
       kind: 'second-writer',
-      text: `${userOf(task)} and the container ${writer} both write to ${volumeKey(copy)} on ${copy.hostname}`,
+      text: `${replicaName(task)} and the container ${writer} both write to ${volumeKey(copy)} on ${copy.hostname}`,
       advice: [...dataFaultAdvice(view, task), ...scratchAdvice(view, task)],
       services: [spec.Name ?? ''],
     }
@@ -219,11 +220,12 @@ export function moveProblems(view: View): readonly Problem[] {
     const isStuck = !hasEnded(move) && error !== undefined
     if (!isStuck && (state !== 'failed' || isRetried(move) || hasLostNode(move))) return []
     const [name = ''] = volumes
-    const users = volumes
+    const replicas = volumes
       .flatMap((volume) => copiesOf(view, parseVolumeName(volume)))
       .flatMap(({ users }) => users)
-    const services = [...new Set(users.map(serviceOfUser))]
-    if (!isStuck && users.length > 0 && !users.some((user) => serviceOfReplica(view, user))) return []
+    const services = [...new Set(replicas.map(serviceNameIn))]
+    if (!isStuck && replicas.length > 0 && !replicas.some((replica) => serviceOfReplica(view, replica)))
+      return []
     const base = {
       id: problemId('move', id, isStuck ? 'stuck' : state),
       kind: isStuck ? 'move-stuck' : 'move-failed',

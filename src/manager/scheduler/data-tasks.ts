@@ -1,4 +1,4 @@
-import { localMountsOf, userOf, volumeKey } from '../../model/local-volumes.js'
+import { localMountsOf, replicaName, volumeKey } from '../../model/local-volumes.js'
 import type { Task } from '../../model/objects.js'
 import { awaitsScheduling, isAssigned } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -84,7 +84,7 @@ export class DataTasks {
   }
 
   #place(task: Task): void {
-    const keys = [userOf(task), ...localMountsOf(task).map(volumeKey)]
+    const keys = [replicaName(task), ...localMountsOf(task).map(volumeKey)]
     this.#keys.set(task.id, keys)
     for (const key of keys)
       this.#placed.set(key, (this.#placed.get(key) ?? new Map<string, Task>()).set(task.id, task))

@@ -4,7 +4,7 @@ import { newId } from '../../env/id.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import { errorText, hasCode, wrongState } from '../../model/errors.js'
-import { isWithin, localMountsIn, userOf } from '../../model/local-volumes.js'
+import { isWithin, localMountsIn, replicaName } from '../../model/local-volumes.js'
 import type { Service, Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Store, View } from '../../store/store.js'
@@ -54,7 +54,7 @@ export async function prepareSuccessors(
         ...knownObstacles(view, task, nodeId),
         ...(await obstaclesOn(env, view, task, nodeId, signal)),
       ]
-      if (obstacles.length > 0) throw wrongState(`${userOf(task)} ${refusal}: ${obstacles.join('; ')}`)
+      if (obstacles.length > 0) throw wrongState(`${replicaName(task)} ${refusal}: ${obstacles.join('; ')}`)
     }
     const due = [...groupBy(tasks(), keyOf)].filter(([key]) => !rehearsed.has(key))
     if (due.length === 0) return
@@ -67,7 +67,7 @@ export async function prepareSuccessors(
         .call(rehearseCall, successor, { signal })
         .catch((cause: unknown) => {
           if (!hasCode(cause, 'FailedPrecondition')) throw cause
-          throw wrongState(`${userOf(task)} ${refusal}: ${errorText(cause)}`, cause)
+          throw wrongState(`${replicaName(task)} ${refusal}: ${errorText(cause)}`, cause)
         })
     }
   }

@@ -6,7 +6,7 @@ import { groupBy } from '../../env/group-by.js'
 import { newId } from '../../env/id.js'
 import type { IoEnv, NetworkInterface } from '../../env/io.js'
 import { recordTask } from '../../manager/data/record-task.js'
-import { userOf } from '../../model/local-volumes.js'
+import { replicaName } from '../../model/local-volumes.js'
 import { TaskState } from '../../model/task-state.js'
 import { defaultClusterPort, formatHostPort, parseHostPort } from '../../node/cluster-port/addresses.js'
 import { Replica } from '../../node/replica/replica.js'
@@ -121,7 +121,7 @@ export async function fill(store: Store, { objects, idle }: SwarmContent): Promi
   const latest = [
     ...groupBy(
       started.sort((a, b) => a.createdAtMs - b.createdAtMs),
-      userOf,
+      replicaName,
     ).values(),
   ]
   await writeEach(

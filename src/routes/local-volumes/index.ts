@@ -3,7 +3,7 @@ import { findNode } from '../../manager/control/lookup.js'
 import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
 import { secondOf, stampOf } from '../../model/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
-import { parseVolumeName, userOf, volumeKey, type VolumeName } from '../../model/local-volumes.js'
+import { parseVolumeName, replicaName, volumeKey, type VolumeName } from '../../model/local-volumes.js'
 import { hostnameOf, type Node, type Stamp } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { volumeNamePattern } from '../../model/volume-move.js'
@@ -144,7 +144,7 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
     .filter(
       ({ desiredState, status }) => desiredState <= TaskState.Running && status.state !== TaskState.Running,
     )
-  const waiting = [...new Set(tasks.map(userOf))].toSorted()
+  const waiting = [...new Set(tasks.map(replicaName))].toSorted()
   const restored = restore && { restoredFrom: secondOf(restore.snapshot.atMs) }
   return { id, volumes, from, to, state, totalBytes, copiedBytes, error, backups, waiting, ...restored }
 }

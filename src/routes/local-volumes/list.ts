@@ -5,8 +5,8 @@ import {
   isCurrent,
   isTemplate,
   parseVolumeName,
-  serviceOfUser,
-  userOf,
+  serviceNameIn,
+  replicaName,
   type VolumeName,
 } from '../../model/local-volumes.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
@@ -86,11 +86,11 @@ async function askNode(access: RequestAccess, node: Node): Promise<NodeReport> {
 function useOf(view: View, volume: VolumeName, nodeId: string) {
   const copy = copyOn(view, volume, nodeId)
   const running = tasksUsing(view, volume, nodeId).map((task) =>
-    task.slot === 0 ? task.serviceAnnotations.name : userOf(task),
+    task.slot === 0 ? task.serviceAnnotations.name : replicaName(task),
   )
   const users = [...new Set([...(copy?.users ?? []), ...running])].toSorted()
   const removedUsers = users.filter(
-    (user) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0,
+    (replica) => view.services.countBy('name', serviceNameIn(replica).toLowerCase()) === 0,
   )
   const move = activeMoveOf(view, volume.source)
   const recorded = copy !== undefined && isChosen(copy)

@@ -9,7 +9,7 @@ import type { NodeCsi } from '../csi/node-csi.js'
 import type { AssignedTask, Controller, Dependencies, Executor } from '../executor/interface.js'
 import { confinedLabel } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
-import { hasLocalMounts, userOf } from '../../model/local-volumes.js'
+import { hasLocalMounts, replicaName } from '../../model/local-volumes.js'
 import type { TaskStatus } from '../../model/objects.js'
 import { isProxy } from '../../model/sites.js'
 import { stackLabel } from '../../model/stack.js'
@@ -253,7 +253,7 @@ export class Worker implements TaskManagerHost {
     if (!hasLocalMounts(task) && task.volumes === undefined) return
     await this.#sets.idle()
     const predecessors = [...this.#removals.values()].filter(
-      (other) => userOf(other.task) === userOf(task) || competeForVolume(task, other.task),
+      (other) => replicaName(other.task) === replicaName(task) || competeForVolume(task, other.task),
     )
     await abortable(signal, Promise.all(predecessors.map(({ done }) => done)))
   }

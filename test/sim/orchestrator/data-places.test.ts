@@ -47,7 +47,7 @@ test('after docker volume rm, nothing waits for the node, and no task takes an o
 test('a late report of docker volume rm does not forget newer data', async () => {
   const { world, remove } = await stamped()
   await remove(99)
-  assert.equal(world.store.view.localVolumes.countBy('user', 'db.1'), 1)
+  assert.equal(world.store.view.localVolumes.countBy('replica', 'db.1'), 1)
 })
 
 test('the node of an old copy writes that into its stamp, also if it was down', async () => {
@@ -237,7 +237,7 @@ test('after docker volume rm, a task prefers the same node, also if the name has
   const { world, db, home } = await database({ sources: ['d-{{.Node.ID}}'] })
   await world.scale(db, 0)
   await world.write((tx) => noteRemoval(tx, home, { name: `d-${home}`, atMs: 1 }))
-  assert.equal(world.store.view.localVolumes.countBy('user', 'db.1'), 0)
+  assert.equal(world.store.view.localVolumes.countBy('replica', 'db.1'), 0)
   await world.scale(db, 1)
   assert.equal(world.where(db), home)
 })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { maxRemovedUsers, maxUnusedRecords } from '../../../src/manager/data/record-task.js'
+import { maxRemovedReplicas, maxUnusedRecords } from '../../../src/manager/data/record-task.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { seededRandom } from '../../lib/simulated-env.js'
@@ -44,7 +44,7 @@ test('running tasks are bound when their mount becomes data', async () => {
   const { localVolumes } = world.store.view
   const late = await world.deploy('late', { sources: ['other'], Labels: scratch })
   await world.settled(world.updateService(late, (spec) => ({ ...spec, Labels: {} })))
-  assert.equal(localVolumes.by('user', 'late.1')[0]?.nodeId, world.where(late))
+  assert.equal(localVolumes.by('replica', 'late.1')[0]?.nodeId, world.where(late))
   assert.deepEqual(world.running(late)[0]?.expectedData, [{ index: 0 }])
 })
 
@@ -257,10 +257,10 @@ test('a hold stops all users of a copy until it ends', async () => {
 test('the records of removed services are limited, and the least recently used are deleted first', async () => {
   const { world, db, home } = await database()
   const { localVolumes } = world.store.view
-  const users = Array.from({ length: 2 * maxRemovedUsers }, (_, at) => `gone${at}.1`)
+  const users = Array.from({ length: 2 * maxRemovedReplicas }, (_, at) => `gone${at}.1`)
   await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { users }))
   await world.update(db)
-  assert.deepEqual(localVolumes.list()[0]?.users, [...users.slice(maxRemovedUsers), 'db.1'])
+  assert.deepEqual(localVolumes.list()[0]?.users, [...users.slice(maxRemovedReplicas), 'db.1'])
 
   for (let first = 0; first < maxUnusedRecords; first += 1000) {
     await world.write((tx) => {

@@ -78,7 +78,7 @@ test('a global service has data only if it says so', async () => {
   const logs = await world.deploy('logs', { Mode: { Global: {} }, sources: ['logs'], Labels: required })
   assert.deepEqual(records(world), ['logs', 'logs', 'logs'])
   await world.update(logs)
-  assert.equal(world.store.view.localVolumes.by('user', 'logs.0').length, 3)
+  assert.equal(world.store.view.localVolumes.by('replica', 'logs.0').length, 3)
 })
 
 test('a new path in skep.data must have a mount, but an old one may lose it', async () => {

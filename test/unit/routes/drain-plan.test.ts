@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { userOf } from '../../../src/model/local-volumes.js'
+import { replicaName } from '../../../src/model/local-volumes.js'
 import type { LocalVolume, Node } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
@@ -54,7 +54,7 @@ async function setUp() {
       })
       if (task.slot === 0 || rest.Labels?.['skep.scratch'] === 'all') return
       for (const source of sources)
-        await record(source, 'a', ({ users }) => ({ users: [...users, userOf(task)] }))
+        await record(source, 'a', ({ users }) => ({ users: [...users, replicaName(task)] }))
     },
     async plan(this: void, movesData = true) {
       const node = store.view.nodes.get('a') ?? assert.fail()

@@ -6,7 +6,7 @@ import { accessTo, replicaTag, snapshotPath } from '../../../model/backups.js'
 import { existingCluster } from '../../../model/cluster-of.js'
 import { faultOf } from '../../../model/data-check.js'
 import { formatDuration, nanosPerMs } from '../../../model/duration.js'
-import { serviceOfUser, userOf, volumeKey, volumeOn } from '../../../model/local-volumes.js'
+import { serviceNameIn, replicaName, volumeKey, volumeOn } from '../../../model/local-volumes.js'
 import type { BackupRun, BackupTarget, LocalVolume, Task } from '../../../model/objects.js'
 import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
 import type { Tx } from '../../../store/store.js'
@@ -156,7 +156,7 @@ export class BackupAttempt {
   /** A replica that is scaled away needs no preparation, because nothing changes its files. */
   async #runBefore(plan: DataPlan, command: string): Promise<void> {
     await this.#waitForReplica(plan)
-    const isOwn = (task: Task) => task.serviceAnnotations.name === serviceOfUser(plan.id) && isRunning(task)
+    const isOwn = (task: Task) => task.serviceAnnotations.name === serviceNameIn(plan.id) && isRunning(task)
     const containerId = this.#tasksOn(plan.copies).find(isOwn)?.status.container?.containerId
     if (containerId === undefined && this.#activeTasks(plan).length === 0) return
     if (containerId === undefined) throw new Error(`skep.backup.before needs a running task of ${plan.id}`)
@@ -234,7 +234,7 @@ export class BackupAttempt {
   /** Lists the replica's tasks that should run, including one that has no node yet. */
   #activeTasks({ id, copies }: DataPlan): readonly Task[] {
     const tasks = copies.flatMap((copy) => this.#context.store.view.tasks.by('localVolume', volumeKey(copy)))
-    return tasks.filter((task) => userOf(task) === id && isActiveTask(task))
+    return tasks.filter((task) => replicaName(task) === id && isActiveTask(task))
   }
 
   #waitForReplica(plan: DataPlan): Promise<void> {

@@ -16,8 +16,8 @@ import {
   parseVolumeName,
   readsPath,
   replicaOf,
-  serviceOfUser,
-  slotOfUser,
+  serviceNameIn,
+  slotIn,
   volumeKey,
   type VolumeName,
 } from '../../../model/local-volumes.js'
@@ -57,9 +57,9 @@ interface ReplicaData {
 /** Lists the data of all services. If replicas of one service share a copy, only the first one lists it. */
 export function replicaData(view: View): readonly ReplicaData[] {
   const uses = view.localVolumes.list().flatMap((copy) =>
-    Array.from(groupBy(copy.users, serviceOfUser)).flatMap(([name, users]) => {
+    Array.from(groupBy(copy.users, serviceNameIn)).flatMap(([name, replicas]) => {
       const [service] = view.services.by('name', name.toLowerCase())
-      const [replica = ''] = users.toSorted((a, b) => (slotOfUser(a) ?? 0) - (slotOfUser(b) ?? 0))
+      const [replica = ''] = replicas.toSorted((a, b) => (slotIn(a) ?? 0) - (slotIn(b) ?? 0))
       return service !== undefined && mountOf(service, replica, copy) !== undefined
         ? { replica, service, copy }
         : []
@@ -74,7 +74,7 @@ export function replicaData(view: View): readonly ReplicaData[] {
 
 /** Finds the mount through which a replica writes to a volume or path. */
 export function mountOf(service: Service, replica: string, volume: VolumeName): Mount | undefined {
-  const task = replicaOf(service, slotOfUser(replica) ?? 0)
+  const task = replicaOf(service, slotIn(replica) ?? 0)
   const found = localMountsOf(task).find(
     (mount) => volumeKey(mount) === volumeKey(volume) && !readsPath(mount),
   )
@@ -182,12 +182,12 @@ export function backupsOf(view: View, name: string): readonly BackupJob[] {
 export function findBackup(view: View, name: string, replica: string): BackupJob {
   const key = volumeKey(parseVolumeName(name))
   const jobs = backupsOf(view, name).filter(({ id }) => replica === '' || id === replica)
-  const users = jobs.filter(({ id }) => copyUsedBy(view, id, key) !== undefined)
-  if (new Set(users.map(({ id }) => copyUsedBy(view, id, key))).size > 1) {
-    const names = users.map(({ id }) => id).toSorted()
+  const owners = jobs.filter(({ id }) => copyUsedBy(view, id, key) !== undefined)
+  if (new Set(owners.map(({ id }) => copyUsedBy(view, id, key))).size > 1) {
+    const names = owners.map(({ id }) => id).toSorted()
     throw wrongState(`${names.join(', ')} each have their own ${key}: choose one with --replica`)
   }
-  const [job] = [...users, ...jobs]
+  const [job] = [...owners, ...jobs]
   if (job !== undefined) return job
   throw new SwarmError('NotFound', `${key} has no backup${replica && ` of ${replica}`}: see 'skep backup ls'`)
 }

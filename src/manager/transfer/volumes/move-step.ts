@@ -7,8 +7,8 @@ import { errorText, hasCode, SwarmError, wrongState } from '../../../model/error
 import {
   isTemplate,
   parseVolumeName,
-  serviceOfUser,
-  userOf,
+  serviceNameIn,
+  replicaName,
   volumeKey,
 } from '../../../model/local-volumes.js'
 import type { CopyProgress, MoveEnd, VolumeMove, VolumeRestore } from '../../../model/objects.js'
@@ -179,12 +179,12 @@ export class MoveStep {
   async #checkUsersFit(name: string): Promise<void> {
     const { env, store, obstaclesOn } = this.#context
     const { from, to } = this.#move
-    const users = copyOn(store.view, parseVolumeName(name), from.nodeId)?.users ?? []
+    const replicas = copyOn(store.view, parseVolumeName(name), from.nodeId)?.users ?? []
     for (const task of store.view.tasks.by('localVolume', volumeKey(parseVolumeName(name)))) {
-      if (task.desiredState > TaskState.Running || !users.includes(userOf(task))) continue
+      if (task.desiredState > TaskState.Running || !replicas.includes(replicaName(task))) continue
       const obstacles = await obstaclesOn(env, store.view, task, to.nodeId, this.#signal)
       if (obstacles.length === 0) continue
-      throw wrongState(`${userOf(task)} cannot run on ${to.hostname}: ${obstacles.join('; ')}`)
+      throw wrongState(`${replicaName(task)} cannot run on ${to.hostname}: ${obstacles.join('; ')}`)
     }
   }
 
@@ -192,8 +192,8 @@ export class MoveStep {
   async #checkPaths(name: string): Promise<void> {
     const { view } = this.#context.store
     const { from, to } = this.#move
-    const users = copyOn(view, parseVolumeName(name), from.nodeId)?.users ?? []
-    const args = [...new Set(users.map(serviceOfUser))]
+    const replicas = copyOn(view, parseVolumeName(name), from.nodeId)?.users ?? []
+    const args = [...new Set(replicas.map(serviceNameIn))]
       .flatMap((service) => view.services.by('name', service.toLowerCase()))
       .flatMap(({ spec }) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
       .filter(
@@ -331,8 +331,8 @@ export class MoveStep {
 }
 
 function ownerOfMove(view: View, { volumes: [name = ''], from, restore }: VolumeMove): string {
-  const [user = ''] = copyOn(view, parseVolumeName(name), from.nodeId)?.users ?? []
-  const [service] = view.services.by('name', serviceOfUser(user).toLowerCase())
+  const [replica = ''] = copyOn(view, parseVolumeName(name), from.nodeId)?.users ?? []
+  const [service] = view.services.by('name', serviceNameIn(replica).toLowerCase())
   return (
     restore?.snapshot.repository ?? (service === undefined ? 'unused volumes' : ownerOfService(service.spec))
   )
