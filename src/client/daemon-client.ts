@@ -1,12 +1,12 @@
 import { withoutRpcPrefix } from '../model/errors.js'
 import { foreignLineBreak } from '../model/printable.js'
-import { DaemonError, DockerClient, refusal, type SendOptions } from '../worker/engine/client.js'
-import { DaemonConnection } from '../worker/engine/docker/connection.js'
-import type { EngineRequest, EngineResponse } from '../worker/engine/interface.js'
+import { DaemonError, DockerClient, refusal, type SendOptions } from './client.js'
+import { DaemonConnection } from './connection.js'
 import { findEndpoint } from './endpoint.js'
+import type { EngineRequest, EngineResponse } from './transport.js'
 
 export { filtersQuery } from '../model/filters.js'
-export { DaemonError, tolerating } from '../worker/engine/client.js'
+export { DaemonError, tolerating } from './client.js'
 
 type Method = EngineRequest['method']
 

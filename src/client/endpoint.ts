@@ -5,7 +5,7 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../model/docker-socket.js'
 import { Duplex } from 'node:stream'
-import type { DaemonEndpoint } from '../worker/engine/docker/connection.js'
+import type { DaemonEndpoint } from './connection.js'
 
 type TlsFiles = DaemonEndpoint['tls']
 type Environment = Readonly<Record<string, string | undefined>>

@@ -10,7 +10,7 @@ import {
   validateEngineSettings,
   type SpawnedEngine,
 } from '../worker/engine/index.js'
-import { listManagedPlugins } from '../worker/csi/managed-plugins.js'
+import { listManagedPlugins } from '../features/csi/worker/managed-plugins.js'
 import { NetworkExaminer } from '../worker/doctor/index.js'
 import { findLocalNetwork } from '../worker/engine/local-networks.js'
 import type { Env } from '../env/env.js'
@@ -344,7 +344,7 @@ async function start(
     void prepared.socketMounts
       .discoveryUpstreamPath()
       .then(async (path) => {
-        const { serveDiscovery } = await import('./discovery.js')
+        const { serveDiscovery } = await import('../features/discovery/worker/socket.js')
         const close = await serveDiscovery(env, node, path, (socket, task) => {
           guard.trust(socket)
           listeners.serve(socket, task)

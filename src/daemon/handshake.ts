@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import type { Server as TlsServer } from 'node:tls'
 import type { ConnectionCounter } from '../node/cluster-port/connection-limits.js'
-import { refusedUpgrade } from '../worker/engine/docker/upgrade-request.js'
+import { refusedUpgrade } from '../client/upgrade-request.js'
 
 /** The API's listeners take a client through these steps before they admit it. */
 

@@ -1,8 +1,8 @@
 import type { Static, TSchema } from 'typebox'
+import type { EngineRequest } from '../client/transport.js'
 import { wrongState } from '../model/errors.js'
 import type { Shape } from '../model/shape.js'
 import { decodeBody } from '../routes/decode/body.js'
-import type { EngineRequest } from '../worker/engine/interface.js'
 import { DaemonClient, DaemonError } from '../client/daemon-client.js'
 
 /** A daemon with Docker's API: dockerd or skepd. Both methods throw a `DaemonError` if it refuses. */

@@ -20,7 +20,7 @@ import {
 } from '../model/spec/index.js'
 import { stringMap } from '../model/spec/schema.js'
 import { parseTime } from '../model/time.js'
-import { tolerating } from '../worker/engine/client.js'
+import { tolerating } from '../client/client.js'
 import type { DockerApi } from './docker-api.js'
 
 const text = Type.String()

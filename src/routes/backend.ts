@@ -18,7 +18,7 @@ import type { BackupRequest, Recovered, RecoverRequest, RestoreRequest } from '.
 import type { ClusterClock } from '../store/cluster-clock.js'
 import type { View } from '../store/store.js'
 import type { Callee } from '../wire/rpc/index.js'
-import type { ImageSource } from '../wire/calls/image-calls.js'
+import type { ImageSource } from '../features/images/calls.js'
 import type { NetworkDiffResponse } from './schema/types.js'
 
 /** Everything that the HTTP routes need from the rest of the daemon. `src/node` provides it; route tests fake it. */

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { isOlderThan } from '../model/api-version.js'
-import { DockerClient } from '../worker/engine/client.js'
+import { DockerClient } from '../client/client.js'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'
 import { sendJson } from './http/response.js'

@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type { EngineResponse, HostEngine } from '../worker/engine/interface.js'
+import type { EngineResponse } from '../client/transport.js'
+import type { HostEngine } from '../worker/engine/interface.js'
 import { badRequest, SwarmError } from '../model/errors.js'
 import { parseImageReference } from '../model/image-reference.js'
 import { registryAuthHeader, type RegistryCredentials } from '../worker/executor/registry/credentials.js'

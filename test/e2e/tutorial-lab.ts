@@ -5,7 +5,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } fro
 import { tmpdir, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
-import { proxySpec } from '../../src/cli/http/proxy-service.js'
+import { proxySpec } from '../../src/features/https/cli/proxy-service.js'
 import { importAppImage } from '../lib/app-images.js'
 import { Bucket } from '../lib/bucket.js'
 import { copyPrograms, copySource } from '../lib/copy-source.js'

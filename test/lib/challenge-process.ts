@@ -1,4 +1,4 @@
-import { challengeServer } from '../../src/worker/executor/dockerd/challenge-server.js'
+import { challengeServer } from '../../src/features/https/worker/challenge-server.js'
 
 /** Answers ACME challenges on a free port of 127.0.0.1, and prints that port. */
 

@@ -1,6 +1,6 @@
 import type { CsiVolume } from '../../src/model/cluster-volumes.js'
 import { SwarmError } from '../../src/model/errors.js'
-import type { CsiMethod, CsiMethods, CsiPlugin } from '../../src/worker/csi/plugin.js'
+import type { CsiMethod, CsiMethods, CsiPlugin } from '../../src/features/csi/worker/plugin.js'
 
 export const csiVolume = {
   id: 'v',

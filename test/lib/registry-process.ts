@@ -2,7 +2,7 @@
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 import { systemFiles } from '../../src/env/system-files.js'
-import { LoopbackRegistry } from '../../src/worker/transfer/images/registry.js'
+import { LoopbackRegistry } from '../../src/features/images/worker/registry.js'
 
 const registry = new LoopbackRegistry({ ...systemEnv(silentLog), files: systemFiles }, process.argv[2] ?? '')
 const target = {

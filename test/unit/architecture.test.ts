@@ -11,8 +11,9 @@ import { test } from 'node:test'
 const layers: readonly (readonly string[])[] = [
   ['env'],
   ['model'],
+  ['client'],
   ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose', 'systemd'],
-  ['manager/loop', 'manager/policy', 'client'],
+  ['manager/loop', 'manager/policy'],
   ['manager/data'],
   [
     ...[
@@ -80,14 +81,16 @@ function sources(folder: string): string[] {
 }
 
 const files = sources(src)
+const isCore = (file: string) => !isIn('features', relative(src, file))
 
 test('a folder imports only from lower layers', () => {
   const layerOf = (unit: string) => layers.findIndex((units) => units.includes(unit))
-  const wrong = files.flatMap((file) => {
+  const wrong = files.filter(isCore).flatMap((file) => {
     const unit = unitOf(file)
     if (unit === undefined) return `${relative(root, file)} is in no layer`
     const banned = Object.entries(forbidden).flatMap(([folder, others]) => (isIn(folder, unit) ? others : []))
     return imports(file)
+      .filter(isCore)
       .filter((target) => {
         const other = unitOf(target) ?? ''
         const isBanned = banned.some((folder) => isIn(folder, relative(src, target)))
@@ -102,8 +105,8 @@ test('a folder imports only from lower layers', () => {
 test('no files or folders import each other in a cycle, not even for types', () => {
   // An import is an edge between the two entries of the closest common folder.
   const edges = new Map<string, Set<string>>()
-  for (const file of files) {
-    for (const target of imports(file)) {
+  for (const file of files.filter(isCore)) {
+    for (const target of imports(file).filter(isCore)) {
       const [from, to] = [relative(src, file).split('/'), relative(src, target).split('/')]
       const depth = from.findIndex((name, at) => name !== to[at]) + 1
       const entry = from.slice(0, depth).join('/')

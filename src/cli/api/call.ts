@@ -1,11 +1,11 @@
 import type { Static, TSchema } from 'typebox'
 import type { DaemonClient } from '../../client/daemon-client.js'
+import type { EngineRequest } from '../../client/transport.js'
 import { memoize } from '../../env/memoize.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
 import type { Operation } from '../../routes/schema/operation.js'
-import type { SendOptions } from '../../worker/engine/client.js'
-import type { EngineRequest } from '../../worker/engine/interface.js'
+import type { SendOptions } from '../../client/client.js'
 import { routes } from './routes.js'
 
 /** The part of the client that `call` needs. */

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import type { ImageInspect } from '../../worker/engine/responses.js'
+import type { ImageInspect } from '../../client/responses.js'
 import type { ImageBuild } from '../compose/builds/builds.js'
 import { ComposeError, type Positions } from '../compose/positions.js'
 import { errorText } from '../../model/errors.js'

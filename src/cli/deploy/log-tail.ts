@@ -1,7 +1,7 @@
 import { stripVTControlCharacters } from 'node:util'
 import { errorText } from '../../model/errors.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
-import { readOutput } from '../../worker/engine/docker/multiplexed.js'
+import { readOutput } from '../../client/multiplexed.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../api/call.js'
 import { readTimeoutMs } from './timeout.js'

@@ -1,6 +1,6 @@
 import type { SwarmState } from '../../routes/schema/types.js'
 import { timeText } from '../change-text.js'
-import { sitesIn } from '../status/sites.js'
+import { sitesIn } from '../status/site-table.js'
 
 export type Outcome = 'converged' | 'failed'
 

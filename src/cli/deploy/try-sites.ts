@@ -1,7 +1,7 @@
 import { inTurns } from '../../env/in-turns.js'
 import { call, type Api } from '../api/call.js'
 import type { Output } from '../output.js'
-import type { ListedSite } from '../status/sites.js'
+import type { ListedSite } from '../status/site-table.js'
 import { readTimeoutMs, type DeployTimeout } from './timeout.js'
 
 /** How long a deployment waits for a site or a proxy that runs, but does not serve. It may only be slow. */

@@ -6,8 +6,8 @@ import { proxyName } from '../../model/sites.js'
 import { call } from '../api/call.js'
 import { imageOf } from '../deploy/choose-image.js'
 import { askRegistry } from '../deploy/registry.js'
-import { deployProxy, isOwnProxy } from '../http/own-proxy.js'
-import { proxyTemplate } from '../http/proxy-service.js'
+import { deployProxy, isOwnProxy } from '../../features/https/cli/own-proxy.js'
+import { proxyTemplate } from '../../features/https/cli/proxy-service.js'
 import { printerOf, type HostPlan, type PlanOptions, type SshStep } from './plan.js'
 
 export interface ImageStep extends SshStep {

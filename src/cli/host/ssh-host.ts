@@ -5,8 +5,8 @@ import { sshArguments } from '../../client/endpoint.js'
 import { systemSkepdSocket } from '../../model/docker-socket.js'
 import { errorText } from '../../model/errors.js'
 import { shell } from '../../model/shell.js'
-import { DockerClient } from '../../worker/engine/client.js'
-import { DaemonConnection, readAll } from '../../worker/engine/docker/connection.js'
+import { DockerClient } from '../../client/client.js'
+import { DaemonConnection, readAll } from '../../client/connection.js'
 
 const maxReplyBytes = 1024 * 1024
 const maxErrorLength = 2000

@@ -5,7 +5,7 @@ import { systemEnv } from '../../env/system.js'
 import { DaemonClient, DaemonError } from '../../client/daemon-client.js'
 import { ask, confirm } from '../ask.js'
 import { formatOption, repeated } from '../flags.js'
-import { readKeyFile } from '../backup/target.js'
+import { readKeyFile } from '../../features/backups/cli/target.js'
 import {
   migrationSocket,
   type Goal,

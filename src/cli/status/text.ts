@@ -3,7 +3,7 @@ import type { CronState } from '../../routes/schema/cron.js'
 import type { SwarmState } from '../../routes/schema/types.js'
 import { changeTexts, timeText } from '../change-text.js'
 import { table } from '../table.js'
-import { siteLines, sitesIn } from './sites.js'
+import { siteLines, sitesIn } from './site-table.js'
 
 /**
  * Formats the status: a one-sentence summary, a row for each service that has not converged, the cron jobs, the

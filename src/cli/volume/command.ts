@@ -3,7 +3,7 @@ import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../api/call.js'
 import { formatOption, hostOption } from '../flags.js'
 import { move } from './move.js'
-import { restore, restoreLost } from './restore.js'
+import { restore, restoreLost } from '../../features/backups/cli/restore-volumes.js'
 import { listText, usedText } from './text.js'
 
 export const volumeCommand = new Command('volume')

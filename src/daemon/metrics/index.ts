@@ -6,7 +6,7 @@ import type { Backend } from '../../routes/backend.js'
 import { durationHistograms } from './durations.js'
 import { engineMetrics } from './engine.js'
 import { serviceSeries } from './service-series.js'
-import { siteMetrics } from './sites.js'
+import { siteMetrics } from '../../features/https/metrics.js'
 import {
   backupMetrics,
   cronMetrics,
@@ -17,7 +17,7 @@ import {
   subnetMetrics,
 } from './skep.js'
 import { swarmMetrics } from './swarm.js'
-import { usageMetrics } from './usage.js'
+import { usageMetrics } from '../../features/usage/metrics.js'
 
 /** All Prometheus metrics of the daemon: those of dockerd in swarm mode, under the same names, and Skep's own. */
 export class Metrics {

@@ -1,6 +1,6 @@
 import { addressUseOf } from '../../manager/allocator/address-use.js'
 import { inSlices } from '../../env/turns.js'
-import { backupFault, backupPlans } from '../../manager/transfer/backups/plans.js'
+import { backupFault, backupPlans } from '../../features/backups/manager/plans.js'
 import { findProblems } from '../../manager/problems/index.js'
 import { problemKinds, type Problem } from '../../manager/problems/problem.js'
 import { clusterOf } from '../../model/cluster-of.js'

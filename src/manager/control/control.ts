@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
 import { forgetCopies, useCopy } from '../data/choices.js'
-import { restoreVolume, setBackupTarget, startBackup } from './backups.js'
+import { restoreVolume, setBackupTarget, startBackup } from '../../features/backups/manager/writes.js'
 import { membersInStore, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { rotateKeys } from './keys.js'

@@ -8,7 +8,7 @@ import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findNetwork } from './lookup.js'
 import { normaliseNetworkSpec, validateNetworkSpec } from './network-spec.js'
-import { checkProxyNetwork } from './services/sites.js'
+import { checkProxyNetwork } from './services/http-label.js'
 import { ingressNetwork, needsIngress } from './services/validate-cluster.js'
 
 const predefinedNames: ReadonlySet<string> = new Set(['bridge', 'host', 'none', 'default'])

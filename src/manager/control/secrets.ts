@@ -12,7 +12,7 @@ import {
 import { checkVersion, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findConfig, findSecret } from './lookup.js'
-import { sitesWithSecret } from './services/sites.js'
+import { sitesWithSecret } from './services/http-label.js'
 
 /**
  * Secrets and configs are both named data. Only their labels can change.

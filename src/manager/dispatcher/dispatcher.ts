@@ -34,7 +34,7 @@ import { SessionRelay } from './relay/session-relay.js'
 import { neededImages, recordPruned } from './needed-images.js'
 import { SessionFacts, affectsSession } from './session-facts.js'
 import { Session, type SessionHost } from './session.js'
-import { SiteFeed } from './site-feed.js'
+import { SiteFeed } from '../../features/https/manager/site-feed.js'
 import { StoreWriter } from './store-writer.js'
 import { reportedStatus } from './task-status.js'
 

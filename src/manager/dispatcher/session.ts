@@ -18,7 +18,7 @@ import {
 import { AssignmentSet } from './assignment-set.js'
 import type { NetworkFeed } from './networks/network-feed.js'
 import type { NetworkSet } from './networks/network-set.js'
-import type { SiteFeed } from './site-feed.js'
+import type { SiteFeed } from '../../features/https/manager/site-feed.js'
 
 /** An agent that sends no `hello` within this time after connecting is disconnected. */
 export const helloTimeoutMs = 5000

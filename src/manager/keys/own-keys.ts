@@ -4,9 +4,14 @@ import { hostnameOf, type Cluster, type Node, type User } from '../../model/obje
 import { shell } from '../../model/shell.js'
 import { formatTime } from '../../model/time.js'
 import type { View } from '../../store/schema.js'
-import { acmeSettingsOf, isRetired, retiredAccounts, retiredChains } from '../certificates/plan.js'
-import { backupPlans, isRebuilding } from '../transfer/backups/plans.js'
-import { hasServingProxy, laggingProxies } from '../policy/sites.js'
+import {
+  acmeSettingsOf,
+  isRetired,
+  retiredAccounts,
+  retiredChains,
+} from '../../features/https/manager/plan.js'
+import { backupPlans, isRebuilding } from '../../features/backups/manager/plans.js'
+import { hasServingProxy, laggingProxies } from '../../features/https/manager/proxy-state.js'
 import { nodeArgument, type Advice } from '../problems/problem.js'
 import { sorted, type KeyFinder } from './key-state.js'
 

@@ -1,5 +1,5 @@
 import { clusterOf } from '../../model/cluster-of.js'
-import { backupProblems } from './backups.js'
+import { backupProblems } from '../../features/backups/manager/problems.js'
 import {
   clusterVolumeProblems,
   doubtedVolumeProblems,
@@ -7,17 +7,17 @@ import {
   keptDataWarnings,
   moveProblems,
 } from './data.js'
-import { imageWarnings } from './images.js'
+import { imageWarnings } from '../../features/images/manager/problems.js'
 import { keyProblems } from './keys.js'
 import { networkProblems, nodeProblems, noLeader, simulatedNodeProblems } from './nodes.js'
-import { notifyProblems } from './notifications.js'
+import { notifyProblems } from '../../features/notifications/manager/problems.js'
 import { listeningProblems } from './ports.js'
 import { problemKinds, type Problem, type ProblemFacts, type Warning } from './problem.js'
 import { proxyWarnings, resticWarnings } from './programs.js'
 import { serviceProblems, stoppingWarnings } from './services.js'
-import { proxyProblems, siteProblems } from './sites.js'
+import { proxyProblems, siteProblems } from '../../features/https/manager/problems.js'
 
-export { siteStates } from './sites.js'
+export { siteStates } from '../../features/https/manager/problems.js'
 
 /** Which problems to find. A missing leader is a problem in every scope. */
 export interface ProblemScope {

@@ -19,7 +19,7 @@ import {
   type SlotState,
 } from '../orchestrator/index.js'
 import { dataFaultAdvice, scratchAdvice, secondWriterProblems, unreachableDataProblems } from './data.js'
-import { missingImage } from './images.js'
+import { missingImage } from '../../features/images/manager/problems.js'
 import { problemId, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
 
 /** Finds the problems of one service: its state, its image, its schedule, and its data while it has no tasks. */

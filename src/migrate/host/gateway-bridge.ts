@@ -5,7 +5,7 @@ import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/index.js'
 import { stringMap } from '../../model/spec/schema.js'
 import { gatewayNetworkName } from '../../worker/dataplane/gateway.js'
-import { tolerating } from '../../worker/engine/client.js'
+import { tolerating } from '../../client/client.js'
 import type { DockerApi } from '../docker-api.js'
 
 const text = Type.String()

@@ -12,7 +12,7 @@ import { nodeProbe, tunnelPorts } from '../../worker/doctor/packets/plan.js'
 import type { PathProbe } from '../../worker/doctor/packets/probe.js'
 import { Prober } from '../../worker/doctor/packets/prober.js'
 import { goalChecks, verdictOf } from '../../worker/doctor/packets/verdicts.js'
-import { tolerating } from '../../worker/engine/client.js'
+import { tolerating } from '../../client/client.js'
 import type { DockerApi } from '../docker-api.js'
 import type { HostContext } from './context.js'
 

@@ -8,7 +8,7 @@ import { Iptables } from '../../worker/dataplane/apply/iptables.js'
 import { HostPrograms } from '../../worker/dataplane/apply/programs.js'
 import { namespaceOf } from '../../worker/dataplane/interface.js'
 import { gatewayNetworkId } from '../../worker/dataplane/local-endpoint.js'
-import { tolerating } from '../../worker/engine/client.js'
+import { tolerating } from '../../client/client.js'
 import {
   installUnits,
   isSocketOn,

@@ -5,7 +5,7 @@ import type {
   ContainerSummary,
   ReceivedEvent,
   NetworkSummary,
-} from '../../worker/engine/responses.js'
+} from '../../client/responses.js'
 import { swarmNetworkNameLabel } from '../../worker/engine/swarm-networks.js'
 import type { EndpointSettings } from '../../worker/engine/types.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'

@@ -1,4 +1,4 @@
-import type { ContainerInspect } from '../../worker/engine/responses.js'
+import type { ContainerInspect } from '../../client/responses.js'
 import type { Env } from '../../env/env.js'
 import { activeStates } from '../../worker/executor/dockerd/container-states.js'
 import type { AssignedTask, Executor, NetworkPlan } from '../../worker/executor/interface.js'

@@ -1,6 +1,6 @@
 import Type from 'typebox'
 import { linksOption, macOption } from '../../worker/dataplane/attach/index.js'
-import { EndpointSchema, PortBindingsSchema } from '../../worker/engine/responses.js'
+import { EndpointSchema, PortBindingsSchema } from '../../client/responses.js'
 import type { EndpointSettings } from '../../worker/engine/types.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'

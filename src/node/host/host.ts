@@ -1,5 +1,5 @@
 import type { NetworkConsumer } from '../../worker/agent/index.js'
-import type { ListCsiPlugins } from '../../worker/csi/plugin.js'
+import type { ListCsiPlugins } from '../../features/csi/worker/plugin.js'
 import type { Finding } from '../../worker/doctor/index.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
 import type { Executor } from '../../worker/executor/interface.js'

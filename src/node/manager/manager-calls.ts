@@ -6,11 +6,11 @@ import { taskAssignment } from '../../manager/dispatcher/assignment-set.js'
 import { applyForwarded } from '../../manager/forwarding-control.js'
 import { noLeaderText, repeatable } from '../../manager/leader-access.js'
 import type { Manager } from '../../manager/manager.js'
-import { serveBlob } from '../../manager/transfer/images/serve-blob.js'
+import { serveBlob } from '../../features/images/manager/serve-blob.js'
 import { clusterError } from '../../model/errors.js'
 import type { LogBatch } from '../../model/logs.js'
 import type { Spec } from '../../model/spec/index.js'
-import { fetchBlobCall, requestImageCall } from '../../wire/calls/image-calls.js'
+import { fetchBlobCall, requestImageCall } from '../../features/images/calls.js'
 import {
   certificateCall,
   joinRaftCall,
@@ -35,7 +35,7 @@ import {
 import { defaultClusterPort, parseHostPort } from '../cluster-port/addresses.js'
 import { attachmentCalls } from '../attachments/calls.js'
 import { managerPeer } from '../cluster-port/connect.js'
-import { discover, discoverCall } from '../discovery/calls.js'
+import { discover, discoverCall } from '../../features/discovery/calls.js'
 import type { LeaderCalls } from './leader-calls.js'
 
 interface ManagerCallOptions {

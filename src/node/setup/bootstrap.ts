@@ -8,7 +8,7 @@ import {
   publicKeyDer,
 } from '../../ca/index.js'
 import { firstRoot } from '../../manager/control/root-ca.js'
-import { withHiddenUrl } from '../../manager/notifications/hidden-url.js'
+import { withHiddenUrl } from '../../model/notify-url.js'
 import type { IoEnv } from '../../env/io.js'
 import { newId } from '../../env/id.js'
 import type { NewCluster } from '../../manager/bootstrap.js'

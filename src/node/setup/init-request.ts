@@ -1,5 +1,5 @@
 import { normaliseSwarmSpec, validateSwarmSpec } from '../../manager/control/swarm.js'
-import { withHiddenUrl } from '../../manager/notifications/hidden-url.js'
+import { withHiddenUrl } from '../../model/notify-url.js'
 import { badRequest, errorText, SwarmError } from '../../model/errors.js'
 import {
   defaultAddressPools,

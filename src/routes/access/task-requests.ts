@@ -6,7 +6,7 @@ import { TimeShares } from '../../env/time-shares.js'
 import { apiLabel } from '../../model/discovery.js'
 import { SwarmError } from '../../model/errors.js'
 import { Filters } from '../../model/filters.js'
-import type { Discovered } from '../../node/discovery/copy.js'
+import type { Discovered } from '../../features/discovery/worker/copy.js'
 import type { Query } from '../http/query.js'
 import { mayCall } from './roles.js'
 

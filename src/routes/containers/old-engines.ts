@@ -1,7 +1,8 @@
 import type { FastifyRequest } from 'fastify'
-import { createdShape, readResponse } from '../../worker/engine/responses.js'
+import { createdShape, readResponse } from '../../client/responses.js'
+import type { EngineResponse } from '../../client/transport.js'
 import { compareVersions } from '../../model/api-version.js'
-import type { EngineResponse, HostEngine } from '../../worker/engine/interface.js'
+import type { HostEngine } from '../../worker/engine/interface.js'
 import type { ContainerCreateBody, EndpointSettings } from '../../worker/engine/types.js'
 
 /** From this API version on, a container can be created in several networks, each with its own MAC address. */

@@ -1,5 +1,5 @@
-import { DockerClient } from '../../worker/engine/client.js'
-import { readLines } from '../../worker/engine/docker/multiplexed.js'
+import { DockerClient } from '../../client/client.js'
+import { readLines } from '../../client/multiplexed.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
 import type { Query } from '../http/query.js'
 

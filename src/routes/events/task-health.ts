@@ -1,4 +1,4 @@
-import { eventShape, readResponse } from '../../worker/engine/responses.js'
+import { eventShape, readResponse } from '../../client/responses.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
 import type { SwarmEvent } from '../../manager/events/event.js'
 import { engineEvents } from './engine.js'

@@ -1,8 +1,9 @@
 import type { FastifyReply } from 'fastify'
-import { bodyOf } from '../../worker/engine/client.js'
-import type { EngineResponse, HostEngine, LatestResponse } from '../../worker/engine/interface.js'
+import { bodyOf } from '../../client/client.js'
+import type { EngineResponse } from '../../client/transport.js'
+import type { HostEngine, LatestResponse } from '../../worker/engine/interface.js'
 import { isTransient } from '../../model/errors.js'
-import { parseResponse } from '../../worker/engine/responses.js'
+import { parseResponse } from '../../client/responses.js'
 
 /**
  * Sends a GET request to the engine. If the engine does not answer in time, returns the cached response for that path.

@@ -1,7 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
 import { SwarmError, errorText, type ErrorCode } from '../../model/errors.js'
-import { DaemonError } from '../../worker/engine/client.js'
+import { DaemonError } from '../../client/client.js'
 import { mediaTypeFault } from '../decode/body.js'
 import { BodyTooLargeError } from './body.js'
 import { hasPlainTextErrors } from './versions.js'

@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { EngineApi } from '../../worker/engine/api.js'
-import { connectBodyShape } from '../../worker/engine/responses.js'
+import { connectBodyShape } from '../../client/responses.js'
 import { SwarmError } from '../../model/errors.js'
 import type { RouteContext, WithId } from '../context.js'
 import { handOver, handOverWithBody } from '../engine.js'

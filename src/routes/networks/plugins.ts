@@ -1,4 +1,4 @@
-import { refusal } from '../../worker/engine/client.js'
+import { refusal } from '../../client/client.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
 import { clusterError, SwarmError } from '../../model/errors.js'
 

@@ -1,5 +1,5 @@
-import { DockerClient } from '../../worker/engine/client.js'
-import { prunedShape } from '../../worker/engine/responses.js'
+import { DockerClient } from '../../client/client.js'
+import { prunedShape } from '../../client/responses.js'
 import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
 import type { Env } from '../../env/env.js'
 import { hasCode } from '../../model/errors.js'

@@ -3,8 +3,8 @@ import { countsOf } from '../../env/counts.js'
 import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
-import { NodeCsi } from '../csi/node-csi.js'
-import type { ListCsiPlugins } from '../csi/plugin.js'
+import { NodeCsi } from '../../features/csi/worker/node-csi.js'
+import type { ListCsiPlugins } from '../../features/csi/worker/plugin.js'
 import type { Dependencies, Executor } from '../executor/interface.js'
 import type { DataPathDescription } from '../../model/data-path.js'
 import { errorText, isTransient, SwarmError } from '../../model/errors.js'
@@ -19,7 +19,7 @@ import type {
   SessionMessage,
   TunnelMessage,
 } from '../../wire/index.js'
-import { probeCall } from '../../wire/calls/probe-call.js'
+import { probeCall } from '../../features/https/calls.js'
 import { rehearseCall } from '../../wire/calls/rehearse-call.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import type { Inspector } from '../data/guard.js'
@@ -31,7 +31,7 @@ import { Reporter } from './reporter.js'
 import { SessionClient } from './session-client.js'
 import { StopNotice } from './stop-notice.js'
 import type { TaskStorage } from './task-database.js'
-import { UsageSampler } from './usage/sampler.js'
+import { UsageSampler } from '../../features/usage/worker/sampler.js'
 import { Worker } from './worker.js'
 
 export interface AgentOptions {

@@ -1,7 +1,7 @@
 import { abortable } from '../../env/abortable.js'
 import type { AttachedVolume } from '../../model/cluster-volumes.js'
 import { errorText } from '../../model/errors.js'
-import type { NodeCsi } from '../csi/node-csi.js'
+import type { NodeCsi } from '../../features/csi/worker/node-csi.js'
 import { TaskError, type AssignedTask } from '../executor/interface.js'
 
 export function usesVolume({ volumes = [] }: AssignedTask, volumeId: string): boolean {

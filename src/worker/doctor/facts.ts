@@ -1,5 +1,5 @@
 import type { MeasuredDisk } from '../../model/disk.js'
-import type { EngineInfo } from '../engine/responses.js'
+import type { EngineInfo } from '../../client/responses.js'
 import type { PathProbeResult } from './packets/probe.js'
 
 /** The measurements of this node that the doctor's diagnostic checks evaluate. Each field is measured independently. */

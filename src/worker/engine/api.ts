@@ -1,8 +1,8 @@
 import { SwarmError } from '../../model/errors.js'
 import { filtersQuery, type ListFilters } from '../../model/filters.js'
 import type { PullEvent, PullProgress } from '../../model/pull-progress.js'
-import { bodyOf, DaemonError, DockerClient, tolerating, type SendOptions } from './client.js'
-import { readLines } from './docker/multiplexed.js'
+import { bodyOf, DaemonError, DockerClient, tolerating, type SendOptions } from '../../client/client.js'
+import { readLines } from '../../client/multiplexed.js'
 import type { HostEngine } from './interface.js'
 import {
   containerShape,
@@ -28,7 +28,7 @@ import {
   type EngineVolume,
   type ImageSummary,
   type NetworkSummary,
-} from './responses.js'
+} from '../../client/responses.js'
 import type { ContainerCreateBody, EndpointSettings, NetworkCreateBody } from './types.js'
 
 /**

@@ -1,6 +1,6 @@
 import type { Files } from '../../env/io.js'
 import { hexOf } from '../../model/local-images.js'
-import type { EngineInfo } from './responses.js'
+import type { EngineInfo } from '../../client/responses.js'
 
 /** The folders in which an engine keeps its data. They may be on different file systems. */
 export interface EngineFolders {

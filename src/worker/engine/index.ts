@@ -1,6 +1,6 @@
 export { DockerEngine } from './docker/engine.js'
 export { KnownEngineSchema, type KnownEngine } from './docker/facts.js'
-export type { EngineRequest, EngineResponse, HostEngine } from './interface.js'
+export type { HostEngine } from './interface.js'
 export { openEngine, type OpenEngineOptions } from './open.js'
 export { SimulatedEngine } from './sim/engine.js'
 export { SimWorld, type SimWorldOptions } from './sim/world.js'

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
+import type { ApiTransport, EngineResponse } from '../../client/transport.js'
 
 /**
  * This host's container engine, as a server of Docker's HTTP API: a real one behind a socket (`docker/`: Docker or
@@ -31,52 +32,15 @@ export interface HostEngine extends ApiTransport {
    * version prefix. `apiVersion` is clamped to the versions that the engine supports.
    */
   passThrough(request: IncomingMessage, response: ServerResponse, path: string, apiVersion: string): void
-  /** Proxies a request with `DaemonConnection: Upgrade`, and then pipes raw bytes, with support for half-close. */
+  /** Proxies a request with `Connection: Upgrade`, and then pipes raw bytes, with support for half-close. */
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer, path: string, apiVersion: string): void
   close(): Promise<void>
-}
-
-/** Carries requests to a daemon. For a `HostEngine`, paths have no version prefix, for example `/info`. */
-export interface ApiTransport {
-  /**
-   * Makes a call, and buffers the whole response.
-   * @throws {SwarmError} Unavailable if an engine cannot be reached; or the reason of `signal`.
-   */
-  call(request: EngineRequest, signal?: AbortSignal): Promise<EngineResponse>
-  /**
-   * Sends a request with a streamed response, such as logs or events. Resolves when the headers arrive. `signal` ends
-   * the stream. Throws as `call` does.
-   */
-  stream(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream>
 }
 
 /** The host UID and GID that root in a container maps to. Both are 0 unless dockerd runs with `--userns-remap`. */
 export interface HostIds {
   readonly uid: number
   readonly gid: number
-}
-
-export interface EngineRequest {
-  readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE'
-  readonly path: string
-  /** The API version of the client on whose behalf Skep calls. Default: the version that Skep itself uses. */
-  readonly apiVersion?: string
-  readonly headers?: Readonly<Record<string, string>> | undefined
-  /** Sent as JSON. */
-  readonly body?: unknown
-  /** Streamed in place of `body`. If it throws, the request fails with that error. */
-  readonly upload?: AsyncIterable<Buffer> | undefined
-}
-
-/** A response whose body has not been read yet. */
-export interface EngineStream extends Omit<EngineResponse, 'body'> {
-  readonly body: AsyncIterable<Buffer>
-}
-
-export interface EngineResponse {
-  readonly status: number
-  readonly headers: Readonly<Record<string, string | string[] | undefined>>
-  readonly body: Buffer
 }
 
 export interface LatestResponse extends EngineResponse {

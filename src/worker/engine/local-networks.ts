@@ -1,4 +1,4 @@
-import { networkShape, readResponse } from './responses.js'
+import { networkShape, readResponse } from '../../client/responses.js'
 import type { HostEngine } from './interface.js'
 import { swarmNetworkIdLabel } from './swarm-networks.js'
 

@@ -1,7 +1,7 @@
 import { parseIpSubnet, withoutPrefix } from '../../model/ip.js'
 import { hostPrefix, isIpv6 } from '../dataplane/addresses.js'
 import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../engine/swarm-networks.js'
-import type { NetworkSummary } from '../engine/responses.js'
+import type { NetworkSummary } from '../../client/responses.js'
 import type { EndpointSettings, NetworkCreateBody } from '../engine/types.js'
 import { mtuOption } from '../../model/data-path-network.js'
 import { predefinedNetworkLabel } from '../../model/objects.js'

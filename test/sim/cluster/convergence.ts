@@ -1,4 +1,4 @@
-import { stepsOf } from '../../../src/manager/csi/steps.js'
+import { stepsOf } from '../../../src/features/csi/manager/steps.js'
 import type { Manager } from '../../../src/manager/manager.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { clusterVersion } from '../../../src/model/cluster-version.js'

@@ -1,6 +1,6 @@
 import { abortable } from '../../../src/env/abortable.js'
 import { SwarmError } from '../../../src/model/errors.js'
-import type { CsiMethod, CsiMethods, CsiPlugin } from '../../../src/worker/csi/plugin.js'
+import type { CsiMethod, CsiMethods, CsiPlugin } from '../../../src/features/csi/worker/plugin.js'
 import type { Machine } from './machine.js'
 import { pause, type World } from './world.js'
 

@@ -1,19 +1,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
+import type { EngineRequest, EngineResponse, EngineStream } from '../../../src/client/transport.js'
 import { createApp } from '../../../src/routes/app.js'
 import type { Control } from '../../../src/manager/control/interface.js'
 import { AccessControl, guardedControl, UserShares } from '../../../src/manager/access/index.js'
 import type { Callers } from '../../../src/routes/access/entrance.js'
 import { createControl } from '../../../src/manager/control/control.js'
 import type { NetworkDiffResponse } from '../../../src/routes/schema/types.js'
-import type {
-  EngineRequest,
-  EngineResponse,
-  EngineStream,
-  HostEngine,
-  LatestResponse,
-} from '../../../src/worker/engine/interface.js'
+import type { HostEngine, LatestResponse } from '../../../src/worker/engine/interface.js'
 import type { Finding } from '../../../src/worker/doctor/index.js'
 import type { PortMapping } from '../../../src/worker/dataplane/local-endpoint.js'
 import type { Env } from '../../../src/env/env.js'

@@ -15,7 +15,7 @@ import type { CopyProgress, MoveEnd, VolumeMove, VolumeRestore } from '../../../
 import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
-import { requiredTarget } from '../backups/plans.js'
+import { requiredTarget } from '../../../features/backups/manager/plans.js'
 import { copyOn, tasksUsing } from '../../data/copies.js'
 import type { Tx, View } from '../../../store/store.js'
 import {
@@ -27,9 +27,9 @@ import {
   tasksStoppedBy,
 } from '../../data/moves.js'
 import type { Call, Callee, CallOptions } from '../../../wire/rpc/index.js'
-import { backupCalls } from '../../../wire/calls/backup-calls.js'
+import { backupCalls } from '../../../features/backups/calls.js'
 import { volumeCalls, type ArgsOf } from '../../../wire/calls/volume-calls.js'
-import { withProgress } from '../backups/progress.js'
+import { withProgress } from '../../../features/backups/manager/progress.js'
 import { prepareSuccessors, type SuccessorContext } from '../successors.js'
 import { hasPlace, ownerOfService, withinLimit, type CopyPlaces } from '../turns.js'
 

@@ -1,4 +1,4 @@
-import type { EngineInfo } from '../../engine/responses.js'
+import type { EngineInfo } from '../../../client/responses.js'
 import type { EngineState } from '../facts.js'
 import { fail, ok, warn, type Verdict } from '../finding.js'
 import { check } from './check.js'

@@ -1,6 +1,6 @@
 import { EngineApi } from '../../engine/api.js'
 import { isSwarmModeError } from '../../engine/docker/facts.js'
-import { infoShape, readResponse } from '../../engine/responses.js'
+import { infoShape, readResponse } from '../../../client/responses.js'
 import type { HostEngine } from '../../engine/interface.js'
 import { errorText } from '../../../model/errors.js'
 import type { EngineState } from '../facts.js'

@@ -1,20 +1,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
+import type { EngineRequest, EngineResponse, EngineStream } from '../../../client/transport.js'
 import { anySignal } from '../../../env/any-signal.js'
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
-import { infoShape, readResponse } from '../responses.js'
-import type {
-  EngineRequest,
-  EngineResponse,
-  EngineStream,
-  HostEngine,
-  HostIds,
-  LatestResponse,
-} from '../interface.js'
+import { infoShape, readResponse } from '../../../client/responses.js'
+import type { HostEngine, HostIds, LatestResponse } from '../interface.js'
 import { clampApiVersion } from '../../../model/api-version.js'
-import { engineConnection, readWhole, type DaemonConnection } from './connection.js'
+import { engineConnection, readWhole, type DaemonConnection } from '../../../client/connection.js'
 import {
   askVersions,
   containerRootOf,

@@ -1,9 +1,10 @@
 import Type, { type Static } from 'typebox'
+import type { EngineResponse } from '../../../client/transport.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
-import type { EngineResponse, HostIds } from '../interface.js'
-import { readResponse, versionShape, type EngineInfo, type EngineVersion } from '../responses.js'
+import type { HostIds } from '../interface.js'
+import { readResponse, versionShape, type EngineInfo, type EngineVersion } from '../../../client/responses.js'
 import { compareVersions } from '../../../model/api-version.js'
-import { engineConnection } from './connection.js'
+import { engineConnection } from '../../../client/connection.js'
 
 /** The newest API version that Skep's own calls were written for. Skep also uses it with newer engines. */
 const newestKnownApi = '1.56'

@@ -1,7 +1,8 @@
+import type { EngineResponse } from '../../../client/transport.js'
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
-import type { EngineResponse, LatestResponse } from '../interface.js'
+import type { LatestResponse } from '../interface.js'
 
 /** How long to wait for the engine before using a cached response. List requests take about 1 s on a busy engine. */
 const waitTimeoutMs = 2000

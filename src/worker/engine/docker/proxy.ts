@@ -8,8 +8,8 @@ import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Env } from '../../../env/env.js'
 import { closeWhenGone, onHalfClose } from '../../../env/half-close.js'
-import { engineUnreachable, keepOpen } from './connection.js'
-import { bodyOfUpgrade, refusedUpgrade, serialized } from './upgrade-request.js'
+import { engineUnreachable, keepOpen } from '../../../client/connection.js'
+import { bodyOfUpgrade, refusedUpgrade, serialized } from '../../../client/upgrade-request.js'
 
 /**
  * Proxies a client's request to the engine, and the engine's response to the client, unchanged.

@@ -1,5 +1,5 @@
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
-import type { ContainerInspect } from '../../engine/responses.js'
+import type { ContainerInspect } from '../../../client/responses.js'
 import type { AssignedTask, NetworkPlan } from '../interface.js'
 
 /** Connects task containers to their networks. Every method is idempotent. */

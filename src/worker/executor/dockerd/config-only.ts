@@ -1,4 +1,4 @@
-import type { NetworkSummary } from '../../engine/responses.js'
+import type { NetworkSummary } from '../../../client/responses.js'
 import type { AssignedNetwork } from '../task-networks.js'
 import type { EngineApi } from '../../engine/api.js'
 

@@ -1,5 +1,5 @@
 import { backoffMs } from '../../../env/backoff.js'
-import type { ReceivedEvent } from '../../engine/responses.js'
+import type { ReceivedEvent } from '../../../client/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { taskIdLabel } from '../container-config.js'
 import type { EngineApi } from '../../engine/api.js'

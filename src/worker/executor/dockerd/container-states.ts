@@ -1,4 +1,4 @@
-import type { ContainerInspect } from '../../engine/responses.js'
+import type { ContainerInspect } from '../../../client/responses.js'
 
 /** Final states of a task's container. A task never restarts its container. */
 export const finishedStates: ReadonlySet<string> = new Set(['exited', 'dead', 'removing'])

@@ -1,5 +1,5 @@
 import { Condition } from '../../../env/condition.js'
-import type { ContainerInspect } from '../../engine/responses.js'
+import type { ContainerInspect } from '../../../client/responses.js'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { TaskError } from '../interface.js'

@@ -1,6 +1,6 @@
 import { awaitsVolumes } from '../../../model/assigned-task.js'
 import { protectsStart } from '../../../model/protected-start.js'
-import type { ContainerInspect } from '../../engine/responses.js'
+import type { ContainerInspect } from '../../../client/responses.js'
 import type { ContainerCreateBody } from '../../engine/types.js'
 import { abortable } from '../../../env/abortable.js'
 import { sleep, type Env } from '../../../env/env.js'
@@ -56,8 +56,8 @@ import { ownerLabel, type Owner } from './owner.js'
 import { checkPlatform } from './platform.js'
 import { forPodman } from './podman.js'
 import { awaitedPorts, dialledPorts, isTcp, numberOf, tcpPorts, type DialledPort } from './port-check.js'
-import { ProxyLink, statusInside } from './proxy-link.js'
-import { proxyVersionIn } from './proxy-version.js'
+import { ProxyLink, statusInside } from '../../../features/https/worker/proxy-link.js'
+import { proxyVersionIn } from '../../../features/https/worker/proxy-version.js'
 import { checkConfinedVolumes } from './confined-volumes.js'
 
 /** The services that all controllers of one executor share. */

@@ -1,5 +1,5 @@
 import { withDeadline } from '../../../env/deadline.js'
-import type { ContainerInspect } from '../../engine/responses.js'
+import type { ContainerInspect } from '../../../client/responses.js'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { hasCode } from '../../../model/errors.js'

@@ -5,8 +5,8 @@ import { systemFiles } from '../../../env/system-files.js'
 import { parseTime } from '../../../model/time.js'
 import { isSystemStopping } from '../../../systemd/host.js'
 import type { EngineApi } from '../../engine/api.js'
-import { tolerating } from '../../engine/client.js'
-import type { ContainerInspect } from '../../engine/responses.js'
+import { tolerating } from '../../../client/client.js'
+import type { ContainerInspect } from '../../../client/responses.js'
 
 /** The unit of times in `/proc`, on every architecture that Docker supports. */
 const ticksPerSecond = 100

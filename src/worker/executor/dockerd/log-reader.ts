@@ -1,5 +1,5 @@
 import { splitPair } from '../../../model/key-value.js'
-import { readFrames } from '../../engine/docker/multiplexed.js'
+import { readFrames } from '../../../client/multiplexed.js'
 import { SwarmError } from '../../../model/errors.js'
 import { sinceNs, type LogMessage, type LogOptions } from '../../../model/logs.js'
 

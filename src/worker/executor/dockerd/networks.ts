@@ -1,6 +1,6 @@
 import { compareVersions } from '../../../model/api-version.js'
 import { swarmNetworkIdLabel } from '../../engine/swarm-networks.js'
-import type { ContainerInspect, NetworkSummary } from '../../engine/responses.js'
+import type { ContainerInspect, NetworkSummary } from '../../../client/responses.js'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { errorText, hasCode } from '../../../model/errors.js'

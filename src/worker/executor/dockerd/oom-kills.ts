@@ -1,7 +1,7 @@
 import { closeSync, constants, openSync, readSync } from 'node:fs'
 import type { Env } from '../../../env/env.js'
 import { inSlices } from '../../../env/turns.js'
-import type { ContainerInspect } from '../../engine/responses.js'
+import type { ContainerInspect } from '../../../client/responses.js'
 
 const exitCodeOfSigkill = 137
 /** Buffer size for reading `/dev/kmsg`. Each read returns one log record, and fails if the record does not fit. */

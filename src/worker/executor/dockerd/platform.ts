@@ -1,6 +1,6 @@
 import type { Files } from '../../../env/io.js'
 import { normalArchitecture } from '../../../model/platform.js'
-import type { ImageInspect } from '../../engine/responses.js'
+import type { ImageInspect } from '../../../client/responses.js'
 import { TaskError, type Dependencies } from '../interface.js'
 
 /** For each architecture of images: the processors that run it, as kernels name them, and the names of its emulators. */

@@ -6,7 +6,7 @@ import { NamedNamespaces, namespacePath, type DesiredHostPort } from '../../data
 import type { GatewaySettings } from '../../dataplane/gateway.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
-import type { ContainerInspect, ContainerSummary } from '../../engine/responses.js'
+import type { ContainerInspect, ContainerSummary } from '../../../client/responses.js'
 import type { Env } from '../../../env/env.js'
 import { dataPathNetwork } from '../../../model/data-path-network.js'
 import { errorText } from '../../../model/errors.js'

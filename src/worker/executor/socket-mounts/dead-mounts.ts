@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { EngineApi } from '../../engine/api.js'
-import { containersShape } from '../../engine/responses.js'
+import { containersShape } from '../../../client/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 import type { Env } from '../../../env/env.js'
 import { taskIdLabel } from '../container-config.js'

@@ -1,7 +1,7 @@
 import { closeSync, mkdirSync, openSync, readdirSync, type Stats } from 'node:fs'
 import { chmod, chown, mkdir, readdir, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { mountsShape } from '../../engine/responses.js'
+import { mountsShape } from '../../../client/responses.js'
 import { bypassText } from '../../../model/discovery.js'
 import { dockerSocket } from '../../../model/docker-socket.js'
 import type { DockerEngine } from '../../engine/index.js'

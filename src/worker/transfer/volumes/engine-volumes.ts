@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { basename } from 'node:path'
 import { EngineApi } from '../../engine/api.js'
 import type { HostIds } from '../../engine/interface.js'
-import { infoShape, volumesShape, type EngineVolume } from '../../engine/responses.js'
+import { infoShape, volumesShape, type EngineVolume } from '../../../client/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 
 export interface VolumeUser {

@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream'
-import type { EngineVolume } from '../../engine/responses.js'
+import type { EngineVolume } from '../../../client/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { inTime, withDeadline } from '../../../env/deadline.js'

@@ -2,7 +2,7 @@ import { lstatSync, statSync } from 'node:fs'
 import { mkdir, rm, rmdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { wrongState } from '../../../model/errors.js'
-import type { EngineVolume } from '../../engine/responses.js'
+import type { EngineVolume } from '../../../client/responses.js'
 import { EngineVolumes } from './engine-volumes.js'
 import { resolveHostPath } from './exposed-paths.js'
 

@@ -14,7 +14,7 @@ import {
   type EndpointRequest,
 } from '../../../../src/node/attachments/requests.js'
 import { linksOption, macOption, namespacePath } from '../../../../src/worker/dataplane/attach/index.js'
-import type { ContainerInspect } from '../../../../src/worker/engine/responses.js'
+import type { ContainerInspect } from '../../../../src/client/responses.js'
 import type { HostConfig } from '../../../../src/worker/engine/types.js'
 import { taskIdLabel } from '../../../../src/worker/executor/container-config.js'
 import { aTask } from '../../../lib/builders.js'

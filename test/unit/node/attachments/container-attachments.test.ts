@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { PassThrough } from 'node:stream'
+import type { EngineRequest } from '../../../../src/client/transport.js'
 import { SimulatedEngine } from '../../../../src/worker/engine/sim/engine.js'
 import { SimWorld } from '../../../../src/worker/engine/sim/world.js'
 import type { EndpointSettings, HostConfig } from '../../../../src/worker/engine/types.js'
@@ -20,8 +21,7 @@ import {
   membershipsOf,
 } from '../../../../src/node/attachments/memberships.js'
 import { podmanBody } from '../../../../src/node/attachments/podman.js'
-import type { ContainerInspect, NetworkSummary } from '../../../../src/worker/engine/responses.js'
-import type { EngineRequest } from '../../../../src/worker/engine/interface.js'
+import type { ContainerInspect, NetworkSummary } from '../../../../src/client/responses.js'
 import { Reconciler } from '../../../../src/node/attachments/reconciler.js'
 import {
   containerRequestOf,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ContainerInspect } from '../../../../src/worker/engine/responses.js'
+import type { ContainerInspect } from '../../../../src/client/responses.js'
 import { ContainerWatch } from '../../../../src/worker/executor/dockerd/container-watch.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 

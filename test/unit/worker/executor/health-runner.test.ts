@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ContainerInspect } from '../../../../src/worker/engine/responses.js'
+import type { ContainerInspect } from '../../../../src/client/responses.js'
 import { HealthRunner, planCheck } from '../../../../src/worker/executor/dockerd/health-runner.js'
 import { formatTime } from '../../../../src/model/time.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'

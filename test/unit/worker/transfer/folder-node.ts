@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import type { EngineRequest } from '../../../../src/worker/engine/index.js'
+import type { EngineRequest } from '../../../../src/client/transport.js'
 import type { Env } from '../../../../src/env/env.js'
 import type { AssignedTask } from '../../../../src/model/assigned-task.js'
 import { SwarmError } from '../../../../src/model/errors.js'

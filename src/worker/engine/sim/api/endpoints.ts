@@ -1,5 +1,5 @@
 import { badRequest, SwarmError } from '../../../../model/errors.js'
-import { connectBodyShape } from '../../responses.js'
+import { connectBodyShape } from '../../../../client/responses.js'
 import type { SimWorld } from '../world.js'
 import { noContent, type SimResponse, type SimRequest } from './response.js'
 import { mustFind } from './containers.js'

@@ -1,0 +1,114 @@
+import { request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http'
+import { request as httpsRequest } from 'node:https'
+import { Readable } from 'node:stream'
+import { errorText, SwarmError } from '../model/errors.js'
+import type { ApiTransport, EngineRequest, EngineResponse, EngineStream } from './transport.js'
+
+/** The address and TLS files of a daemon with Docker's API: an engine, or skepd. */
+export interface DaemonEndpoint {
+  /** The address as users write it, for error messages. */
+  readonly url: string
+  readonly options: RequestOptions
+  readonly tls?: { readonly ca: Buffer; readonly cert: Buffer; readonly key: Buffer } | undefined
+}
+
+/**
+ * Asks the daemon to keep the connection open. Otherwise it may respond and close the connection before the final,
+ * empty write that ends our request, which would then fail.
+ */
+export const keepOpen = { Connection: 'keep-alive' } as const
+
+/** Sends requests to a daemon. Each request has its own connection, because the daemon may restart at any time. */
+export class DaemonConnection implements ApiTransport {
+  readonly #endpoint: DaemonEndpoint
+  readonly #unreachable: (cause: Error) => Error
+
+  /** @param unreachable builds the error for a request that gets no response. */
+  constructor(endpoint: DaemonEndpoint, unreachable: (cause: Error) => Error) {
+    this.#endpoint = endpoint
+    this.#unreachable = unreachable
+  }
+
+  async call(request: EngineRequest, signal?: AbortSignal): Promise<EngineResponse> {
+    return readWhole(await this.stream(request, signal), signal)
+  }
+
+  /** Sends the path as it is, without adding an API version. */
+  stream(
+    { method, path, headers, body, upload }: EngineRequest,
+    signal?: AbortSignal,
+  ): Promise<EngineStream & { readonly body: IncomingMessage }> {
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted()
+      const { options, tls } = this.#endpoint
+      const json = body === undefined ? undefined : Buffer.from(JSON.stringify(body))
+      const outgoing = (tls === undefined ? httpRequest : httpsRequest)({
+        ...options,
+        ...tls,
+        method,
+        path,
+        // Disable connection pooling, unless `createConnection` is set: Node.js ignores that option if `agent` is set.
+        ...(options.createConnection === undefined && { agent: false }),
+        headers: {
+          ...keepOpen,
+          ...headers,
+          ...(json !== undefined && { 'Content-Type': 'application/json', 'Content-Length': json.length }),
+        },
+      })
+      const onAbort = () => outgoing.destroy(signal?.reason as Error)
+      signal?.addEventListener('abort', onAbort, { once: true })
+      outgoing.once('close', () => {
+        signal?.removeEventListener('abort', onAbort)
+        // Without an agent, nothing else would close the connection.
+        if (options.createConnection !== undefined) outgoing.socket?.on('error', () => undefined).destroy()
+      })
+      outgoing.on('error', (error) => {
+        const isCancelled = signal?.aborted === true && error.name !== 'TimeoutError'
+        reject(isCancelled ? (signal.reason as Error) : this.#unreachable(error))
+      })
+      outgoing.once('response', (incoming) => {
+        // An error in a body that nobody reads must not crash the process. A reader still sees the error.
+        incoming.on('error', () => undefined)
+        resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: incoming })
+      })
+      if (upload === undefined) outgoing.end(json)
+      else {
+        const source = Readable.from(upload, { objectMode: false })
+        source.once('error', (error) => {
+          reject(error)
+          outgoing.destroy()
+        })
+        source.pipe(outgoing.once('close', () => source.destroy()))
+      }
+    })
+  }
+}
+
+/** Returns a connection to an engine's Unix socket. */
+export function engineConnection(socketPath: string): DaemonConnection {
+  const endpoint = { url: `unix://${socketPath}`, options: { socketPath } }
+  return new DaemonConnection(endpoint, (cause) => engineUnreachable(socketPath, cause))
+}
+
+/** The error for an engine that refuses the connection, or closes it without a response. */
+export function engineUnreachable(socketPath: string, cause: Error): SwarmError {
+  const text = `the container engine at unix://${socketPath} cannot be reached: ${cause.message}`
+  return new SwarmError('Unavailable', text, { cause })
+}
+
+/** Reads a response to its end. @throws {SwarmError} Unavailable if it breaks off; or the reason of `signal`. */
+export async function readWhole(response: EngineStream, signal?: AbortSignal): Promise<EngineResponse> {
+  try {
+    return { status: response.status, headers: response.headers, body: await readAll(response.body) }
+  } catch (cause) {
+    signal?.throwIfAborted()
+    const text = `the daemon did not finish its response: ${errorText(cause)}`
+    throw new SwarmError('Unavailable', text, { cause })
+  }
+}
+
+export async function readAll(body: AsyncIterable<Buffer>): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  for await (const chunk of body) chunks.push(chunk)
+  return Buffer.concat(chunks)
+}

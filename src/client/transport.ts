@@ -1,0 +1,36 @@
+/** Carries requests to a daemon. For a `HostEngine`, paths have no version prefix, for example `/info`. */
+export interface ApiTransport {
+  /**
+   * Makes a call, and buffers the whole response.
+   * @throws {SwarmError} Unavailable if an engine cannot be reached; or the reason of `signal`.
+   */
+  call(request: EngineRequest, signal?: AbortSignal): Promise<EngineResponse>
+  /**
+   * Sends a request with a streamed response, such as logs or events. Resolves when the headers arrive. `signal` ends
+   * the stream. Throws as `call` does.
+   */
+  stream(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream>
+}
+
+export interface EngineRequest {
+  readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE'
+  readonly path: string
+  /** The API version of the client on whose behalf Skep calls. Default: the version that Skep itself uses. */
+  readonly apiVersion?: string
+  readonly headers?: Readonly<Record<string, string>> | undefined
+  /** Sent as JSON. */
+  readonly body?: unknown
+  /** Streamed in place of `body`. If it throws, the request fails with that error. */
+  readonly upload?: AsyncIterable<Buffer> | undefined
+}
+
+/** A response whose body has not been read yet. */
+export interface EngineStream extends Omit<EngineResponse, 'body'> {
+  readonly body: AsyncIterable<Buffer>
+}
+
+export interface EngineResponse {
+  readonly status: number
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>
+  readonly body: Buffer
+}

@@ -1,0 +1,107 @@
+import { Type } from 'typebox'
+import type { Spec } from '../../model/spec/index.js'
+import { Time, WholeNumber } from '../../wire/bounds.js'
+import { defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
+import { Bytes, DataName, maxCopyMs, moveCopy } from '../../wire/calls/volume-calls.js'
+
+const Text = Type.String()
+const Nothing = Type.Null()
+const SnapshotId = Type.String({ pattern: '^[0-9a-f]{64}$' })
+
+/** The result of `accessTo`. */
+const repository = Type.Object({ url: Text, path: Text, password: Text, credentials: Text, image: Text })
+export type Repository = Spec<typeof repository>
+
+const SnapshotSchema = Type.Object({
+  id: SnapshotId,
+  timeMs: Time,
+  bytes: Bytes,
+  pathCount: WholeNumber,
+})
+/** The longest list. A backup each minute stays below it, because each week's check keeps only two days of them. */
+export const maxSnapshots = 15_000
+
+const Draft = Type.Object({ id: SnapshotId, bytes: Bytes })
+/** A call ends an earlier one with the same `job`, which may come from a leader that has died. */
+const task = { job: Text, repository }
+
+const long = {
+  requestBytes: 512 * kilobytes,
+  replyBytes: kilobytes,
+  timeoutMs: maxCopyMs,
+  perPeer: 64,
+}
+/** The node may have to pull restic's image first. */
+const short = { ...long, timeoutMs: 10 * 60_000 }
+
+/** Calls from managers to nodes about backups. `NodeBackups` describes each call. All are safe to retry. */
+export const backupCalls = {
+  open: defineNodeCall({
+    name: 'open-repository',
+    request: Type.Object({ repository, swarmId: Text }),
+    reply: Type.Object({ isEmpty: Type.Boolean() }),
+    limits: short,
+  }),
+  list: defineNodeCall({
+    name: 'list-snapshots',
+    request: Type.Object({
+      repository,
+      tag: Text,
+      paths: Type.Array(Text),
+      mayBeMissing: Type.Optional(Type.Boolean()),
+    }),
+    reply: Type.Array(SnapshotSchema),
+    limits: { ...short, replyBytes: 4 * megabytes, perPeer: 4 },
+  }),
+  prepare: defineNodeCall({
+    name: 'prepare-backup',
+    request: Type.Object({ containerId: Type.String({ pattern: '^\\w+$' }), command: Text }),
+    reply: Nothing,
+    limits: long,
+  }),
+  save: defineNodeCall({
+    name: 'save-volumes',
+    request: Type.Object({
+      ...task,
+      /** `path` is the place in the snapshot. */
+      volumes: Type.Array(Type.Object({ ...DataName.properties, path: Text })),
+      tags: Type.Array(Text),
+      mayCreate: Type.Boolean(),
+      /** Set for the first copy of `mode=stop`. */
+      isBase: Type.Boolean(),
+      /** Set for its second copy: the time since the first one was requested. */
+      baseAgeMs: Type.Optional(Type.Number({ minimum: 0 })),
+    }),
+    reply: Draft,
+    limits: long,
+  }),
+  saveSwarm: defineNodeCall({
+    name: 'save-swarm',
+    request: Type.Object({ ...task, swarmId: Text, key: Text }),
+    reply: Draft,
+    limits: long,
+  }),
+  publish: defineNodeCall({
+    name: 'publish-snapshot',
+    request: Type.Object({ ...task, id: SnapshotId }),
+    reply: Nothing,
+    limits: short,
+  }),
+  tidy: defineNodeCall({ name: 'tidy-repository', request: Type.Object(task), reply: Nothing, limits: long }),
+  fetch: defineNodeCall({
+    name: 'fetch-snapshot',
+    request: Type.Object({ ...task, ...moveCopy, id: SnapshotId, path: Text }),
+    reply: Type.Object({ bytes: Bytes }),
+    limits: long,
+  }),
+  progress: defineNodeCall({
+    name: 'backup-progress',
+    request: Type.Object({ job: Text }),
+    reply: Type.Object({ doneBytes: Bytes, totalBytes: Bytes }),
+    limits: { ...long, timeoutMs: 30_000 },
+  }),
+}
+
+export type BackupArgs<Name extends keyof typeof backupCalls> = Spec<
+  (typeof backupCalls)[Name]['request']['schema']
+>

@@ -1,0 +1,163 @@
+import { Command } from 'commander'
+import { DaemonClient } from '../../../client/daemon-client.js'
+import { sleep } from '../../../env/env.js'
+import { silentLog } from '../../../env/log.js'
+import { systemEnv } from '../../../env/system.js'
+import { swarmJobId } from '../../../model/backups.js'
+import { byteText } from '../../../model/units.js'
+import type { BackupState } from '../../../routes/schema/backups.js'
+import { call } from '../../../cli/api/call.js'
+import { timeText } from '../../../cli/change-text.js'
+import { formatOption, hostOption } from '../../../cli/flags.js'
+import { expandName } from '../../../cli/short-names.js'
+import { table } from '../../../cli/table.js'
+import { readPatiently, statusLine } from '../../../cli/volume/move.js'
+import { backUpToFile } from './file.js'
+import { credentialsOption, imageOption, setTarget } from './target.js'
+
+const pollMs = 200
+
+export const backupCommand = new Command('backup')
+  .summary('Back up the swarm and its volumes')
+  .description(
+    "Saves the swarm and the data of its services. Run it on a manager.\n'skep backup COMMAND --help' explains each command and its options.",
+  )
+  .addOption(hostOption())
+  .addOption(formatOption('Text for people, or the response of the API'))
+  .helpCommand(false)
+
+const connect = () => new DaemonClient(backupCommand.opts().host)
+const print = (response: unknown, lines: readonly string[]) =>
+  console.log(
+    backupCommand.opts().format === 'json' ? JSON.stringify(response, undefined, 2) : lines.join('\n'),
+  )
+
+backupCommand
+  .command('target')
+  .summary('Set the place for backups, and try it')
+  .description(
+    `URL is s3:https://HOST/BUCKET, sftp:USER@HOST:/FOLDER, or a folder that all nodes share. From now on, the swarm and
+the services with the label skep.backup are saved there. The URL "off" ends all backups, and deletes none.`,
+  )
+  .argument('<URL>')
+  .option('--key-file <FILE>', 'File with the key of all backups. If it does not exist, it is created')
+  .addOption(credentialsOption())
+  .addOption(imageOption())
+  .action(async (url, { keyFile, ...flags }, command) => {
+    const client = connect()
+    if (url === 'off') {
+      await call(client, 'DELETE /skep/v1/backups/target')
+      return print({ target: '' }, [
+        'The swarm makes no more backups. The existing ones stay in their target.',
+      ])
+    }
+    await setTarget(
+      client,
+      url,
+      keyFile ?? command.error("error: required option '--key-file <FILE>' not specified"),
+      flags,
+    )
+    console.error(
+      `The target works. Keep ${keyFile} outside the swarm: without it, nobody can read the backups.`,
+    )
+    await watch(client, [swarmJobId])
+  })
+
+backupCommand
+  .command('ls')
+  .alias('list')
+  .summary('List the local data with its last backup')
+  .description(
+    'Lists the local data with its last backup. With the NAME of a volume, a path or "(swarm)", lists its backups.',
+  )
+  .argument('[NAME]')
+  .option('--replica <REPLICA>', 'The replica, such as db.2, if several have their own copy of NAME', '')
+  .action(async (name, { replica }) => {
+    if (name === undefined) {
+      const response = await call(connect(), 'GET /skep/v1/backups')
+      const target = response.target
+        ? `Target: ${response.target}`
+        : "No target: set one with 'skep backup target'."
+      return print(response, [target, '', ...stateTable(response.backups)])
+    }
+    const snapshots = await call(connect(), 'GET /skep/v1/backups/snapshots', { query: { name, replica } })
+    const rows = snapshots.map(({ time, sizeBytes, repository, id }) => [
+      time,
+      byteText(sizeBytes),
+      repository,
+      id.slice(0, 8),
+    ])
+    print(snapshots, table([['TIME', 'SIZE', 'REPOSITORY', 'SNAPSHOT'], ...rows]))
+  })
+
+backupCommand
+  .command('now')
+  .summary('Run backups now, and wait for them')
+  .description(
+    'Runs the backups of a service or stack, or all. Exits with 1 if one fails. They continue if this command ends.',
+  )
+  .argument('[SERVICE|STACK]')
+  .option('--check', 'Check the repositories and delete old backups instead, as Skep does each week', false)
+  .action(async (wanted = '', { check }) => {
+    const client = connect()
+    const name = await expandName(client, wanted, { orStack: true })
+    const { names } = await call(client, 'POST /skep/v1/backups/run', { query: { name, check } })
+    await watch(client, names)
+  })
+
+backupCommand
+  .command('file', { isDefault: true })
+  .summary("Write the swarm's objects into one file. This is the default command")
+  .description(
+    `Writes the swarm's data into one file: all objects, the root CA with its key, and the identity of this manager.
+The manager does not have to stop. The file is encrypted with the swarm's unlock key or, without autolock, with a
+new key. That key is printed, or written to --key-file.`,
+  )
+  .requiredOption('-o, --output <FILE>', 'New file for the backup')
+  .option('--key-file <FILE>', 'File with the key of the backup. If it does not exist, it is created')
+  .option('--stale', 'Continue without a leader. This manager may lack changes', false)
+  .action((flags) => backUpToFile(connect(), flags, backupCommand.opts().format))
+
+/** Shows the progress of requested backups until all have ended, and then their results. */
+async function watch(client: DaemonClient, names: readonly string[]): Promise<void> {
+  const show = backupCommand.opts().format === 'text' ? statusLine(process.stdout) : () => undefined
+  for (;;) {
+    const response = await readPatiently(() => call(client, 'GET /skep/v1/backups'), show)
+    const backups = response.backups.filter(({ name, schedule }) => names.includes(name) && schedule !== '')
+    const busy = backups.filter(({ activity }) => activity !== 'idle')
+    show(busy.map((backup) => `${backup.name}: ${activityText(backup)}`).join(', '))
+    if (busy.length === 0) {
+      print({ ...response, backups }, stateTable(backups))
+      if (backups.length < names.length)
+        throw new Error('a backup was cancelled, because its label or the target is gone')
+      if (backups.some(({ problem }) => problem !== '')) process.exitCode = 1
+      return
+    }
+    await sleep(systemEnv(silentLog), pollMs)
+  }
+}
+
+function stateTable(backups: readonly BackupState[]): readonly string[] {
+  const rows = backups.map((backup) => [
+    backup.name,
+    backup.volumes.join(', ') || '-',
+    backup.hostname || '-',
+    backup.lastSuccessAt ? timeText(backup.lastSuccessAt) : 'never',
+    backup.sizeBytes === undefined ? '-' : byteText(backup.sizeBytes),
+    backup.stoppedMs === undefined ? '-' : `${(backup.stoppedMs / 1000).toFixed(1)} s`,
+    statusText(backup),
+  ])
+  return table([['WHAT', 'DATA', 'NODE', 'LAST SUCCESS', 'SIZE', 'STOPPED FOR', 'STATUS'], ...rows])
+}
+
+function statusText(backup: BackupState): string {
+  const { schedule, lost, problem, activity, lastSuccessAt } = backup
+  if (schedule === '') return 'no backup'
+  if (lost.length > 0) return 'lost with its node'
+  return problem || (activity === 'idle' ? (lastSuccessAt ? 'ok' : 'scheduled') : activityText(backup))
+}
+
+function activityText({ activity, doneBytes, totalBytes }: BackupState): string {
+  const isCopying = activity.startsWith('copying') && totalBytes > 0
+  return isCopying ? `${activity} ${byteText(doneBytes)} of ${byteText(totalBytes)}` : activity
+}

@@ -1,0 +1,277 @@
+import { createHash } from 'node:crypto'
+import { withAnySignal } from '../../../env/any-signal.js'
+import { withDeadline } from '../../../env/deadline.js'
+import { sleep } from '../../../env/env.js'
+import { accessTo, replicaTag, snapshotPath } from '../../../model/backups.js'
+import { existingCluster } from '../../../model/cluster-of.js'
+import { faultOf } from '../../../model/data-check.js'
+import { formatDuration, nanosPerMs } from '../../../model/duration.js'
+import { serviceNameIn, replicaName, volumeKey, volumeOn } from '../../../model/local-volumes.js'
+import type { BackupRun, BackupTarget, LocalVolume, Task } from '../../../model/objects.js'
+import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
+import type { Tx } from '../../../store/store.js'
+import { backupCalls, type Repository } from '../calls.js'
+import { volumeCalls } from '../../../wire/calls/volume-calls.js'
+import type { Callee } from '../../../wire/rpc/index.js'
+import { awaitsBackupKey, copiesToHold, imagesToSave, type BackupPlan } from './plans.js'
+import { tasksUsing } from '../../../manager/data/copies.js'
+import { activeMoveOf } from '../../../manager/data/moves.js'
+import { prepareSuccessors, type SuccessorContext } from '../../../manager/transfer/successors.js'
+import { withProgress } from './progress.js'
+
+const pollMs = 50
+const beforeTimeoutMs = 3 * 3600_000
+/** The longest wait for built images to reach the leader, and for a replica to start. */
+const patienceMs = 120_000
+/** A user who deploys all the time must not keep the swarm's backup from ending. */
+const maxSwarmCopies = 3
+
+export interface BackupContext extends SuccessorContext {
+  readonly ownNodeId: string
+}
+
+type DataPlan = Extract<BackupPlan, { kind: 'data' }>
+
+export interface AttemptResult {
+  readonly bytes: number
+  readonly stoppedMs?: number
+  /** Set if the snapshot was published, but lacks something. */
+  readonly error?: string
+}
+
+/** Lets the tasks start again that a job has stopped. */
+export function releaseHolds(tx: Tx, jobId: string): void {
+  const run = tx.backups.get(jobId)?.run
+  if (run === undefined || run.held.length === 0) return
+  for (const id of run.held) tx.update('localVolumes', id, { hold: undefined })
+  tx.update('backups', jobId, { run: { ...run, held: [] } })
+}
+
+/** One attempt of a backup job. It does not survive the leader: the next one releases its holds, and starts again. */
+export class BackupAttempt {
+  /** Whether this attempt has stopped tasks. */
+  hasStopped = false
+  readonly #context: BackupContext
+  readonly #plan: BackupPlan
+  readonly #nodeId: string
+  readonly #callee: Callee
+  readonly #target: BackupTarget
+  readonly #task: { readonly job: string; readonly repository: Repository }
+  readonly #signal: AbortSignal
+
+  constructor(
+    context: BackupContext,
+    plan: BackupPlan,
+    nodeId: string,
+    target: BackupTarget,
+    signal: AbortSignal,
+  ) {
+    this.#context = context
+    this.#plan = plan
+    this.#nodeId = nodeId
+    this.#callee = context.calleeOf(nodeId)
+    this.#target = target
+    this.#task = { job: plan.id, repository: accessTo(target, plan.repository) }
+    this.#signal = signal
+  }
+
+  /** @throws {Error} with the reason why there is no new backup. The caller must then release the holds. */
+  async run(): Promise<AttemptResult> {
+    const plan = this.#plan
+    const options = { signal: this.#signal }
+    if (plan.kind === 'check')
+      return this.#callee.call(backupCalls.tidy, this.#task, options).then(() => ({ bytes: 0 }))
+    const { id, ...result } = await (plan.kind === 'data' ? this.#saveData(plan) : this.#saveSwarm())
+    await this.#callee.call(backupCalls.publish, { ...this.#task, id }, options)
+    return result
+  }
+
+  async #saveSwarm() {
+    const { view } = this.#context.store
+    if (awaitsBackupKey(view))
+      throw new Error("the old backup key would reveal the swarm's new keys: finish 'skep keys rotate'")
+    const missing = () => imagesToSave(view).filter(({ holders }) => !holders.includes(this.#nodeId))
+    const args = { ...this.#task, swarmId: existingCluster(view).id, key: this.#target.key }
+    for (let copies = 1; ; copies++) {
+      await this.#waitAWhile(() => missing().every(({ holders }) => holders.length === 0))
+      const [known, [absent]] = [imagesToSave(view).map(({ id }) => id), missing()]
+      const draft = await this.#copy('copying', this.#signal, (options) =>
+        this.#callee.call(backupCalls.saveSwarm, args, options),
+      )
+      // After a deployment during the copy, the saved state may name an image that the snapshot lacks.
+      const newer = imagesToSave(view).find(({ id }) => !known.includes(id))
+      if (newer !== undefined && copies < maxSwarmCopies) continue
+      const lacking = absent ?? newer
+      return {
+        ...draft,
+        ...(lacking && {
+          error: `it lacks the built image ${lacking.id}, which has not reached the leader in time`,
+        }),
+      }
+    }
+  }
+
+  async #saveData(plan: DataPlan) {
+    const { env, store } = this.#context
+    const { rules, copies } = plan
+    for (const copy of copies) {
+      const location = `${volumeKey(copy)} is on ${copy.hostname}`
+      if (copy.nodeId !== this.#nodeId) throw new Error(`${location}, apart from the replica's other data`)
+      if (store.view.nodes.get(copy.nodeId)?.status.state !== 'ready')
+        throw new Error(`${location}, which is down`)
+    }
+    if (this.#activeTasks(plan).some((task) => isRunning(task) && task.nodeId !== this.#nodeId))
+      throw new Error('it runs on another node than its recorded data')
+    if (rules.before !== undefined) await this.#runBefore(plan, rules.before)
+    // With `stop`, this copy is only a base for the next one, which then has little to do.
+    const firstAtMs = env.monotonicMs()
+    const first = await this.#saveCopies(plan, this.#signal)
+    if (rules.mode === 'live') return first
+
+    // A missing backup does less harm than a service that stays stopped.
+    const tasks = () => this.#tasksOn(copiesToHold(store.view, copies, this.#nodeId)).filter(isRunning)
+    const stop = { tasks, nodeId: this.#nodeId, refusal: 'could not start again after a stop' }
+    await prepareSuccessors(this.#context, stop, this.#signal)
+    const held = copiesToHold(store.view, copies, this.#nodeId)
+    const stoppedAtMs = env.monotonicMs()
+    const draft = await this.#within(
+      rules.maxStopMs,
+      'the service was stopped for skep.backup.max-stop',
+      async (signal) => {
+        this.hasStopped = true
+        await this.#update({ step: 'stopping', held: held.map(({ id }) => id) }, (tx) => hold(tx, held))
+        while (this.#tasksOn(held).length > 0) await sleep(env, pollMs, signal)
+        return this.#saveCopies(plan, signal, firstAtMs)
+      },
+    )
+    if (this.#tasksOn(copiesToHold(store.view, copies, this.#nodeId)).length > 0)
+      throw new Error('a task started on a subfolder of its data during the copy')
+    // This write succeeds only for the leader that set the holds. So they have lasted for the whole copy.
+    await this.#update({ step: 'finishing' }, (tx) => releaseHolds(tx, plan.id))
+    // The next replica of the service must not stop before this one is back.
+    await this.#waitForReplica(plan)
+    return { ...draft, stoppedMs: Math.round(env.monotonicMs() - stoppedAtMs) }
+  }
+
+  /** A replica that is scaled away needs no preparation, because nothing changes its files. */
+  async #runBefore(plan: DataPlan, command: string): Promise<void> {
+    await this.#waitForReplica(plan)
+    const isOwn = (task: Task) => task.serviceAnnotations.name === serviceNameIn(plan.id) && isRunning(task)
+    const containerId = this.#tasksOn(plan.copies).find(isOwn)?.status.container?.containerId
+    if (containerId === undefined && this.#activeTasks(plan).length === 0) return
+    if (containerId === undefined) throw new Error(`skep.backup.before needs a running task of ${plan.id}`)
+    await this.#within(beforeTimeoutMs, 'the command of skep.backup.before took too long', (signal) =>
+      this.#callee.call(backupCalls.prepare, { containerId, command }, { signal }),
+    )
+  }
+
+  /**
+   * Checks that the node has the data that the replica last wrote, and saves it as a draft.
+   * @param baseAtMs when the first copy began, in monotonic time, if this is the second one.
+   */
+  async #saveCopies({ id, copies, repository, rules }: DataPlan, signal: AbortSignal, baseAtMs?: number) {
+    const { env, store } = this.#context
+    const { view } = store
+    const step = baseAtMs === undefined ? 'copying' : 'copying changes'
+    const { Hostname: hostname = '', Platform: platform = {} } =
+      view.nodes.get(this.#nodeId)?.description ?? {}
+    const names = copies.map((copy) => volumeOn(copy, { id: this.#nodeId, hostname, platform }))
+    const stamps = copies.map((copy) => view.localVolumes.get(copy.id)?.stamp)
+    const facts = await this.#callee.call(volumeCalls.inspect, names, { signal })
+    const volumes = copies.map((copy, at) => {
+      const found = facts[at] ?? { isLocal: true, exists: false }
+      const fault =
+        rules.mode === 'stop' && found.writer !== undefined
+          ? `is being written by container ${found.writer}`
+          : faultOf(found, stamps[at] ?? { atMs: 0 })
+      if (fault !== undefined) throw new Error(`${volumeKey(copy)} on ${copy.hostname} ${fault}`)
+      return { type: copy.type, source: names[at]?.source ?? copy.source, path: snapshotPath(copy) }
+    })
+    // Retention counts within one set of tags. So copies of a new or empty folder never push out those of the old one.
+    const folders = facts
+      .map(({ stamp, hasFiles }) => (hasFiles === false ? 'empty' : (stamp?.id ?? '')))
+      .toSorted()
+    const tags = [
+      replicaTag(id),
+      `data=${createHash('sha256').update(folders.join()).digest('hex').slice(0, 12)}`,
+    ]
+    const mayCreate = !view.backups
+      .unsorted()
+      .some((job) => job.repository === repository && (job.last?.atMs ?? 0) > (this.#target.setAtMs ?? 0))
+    const args = {
+      ...this.#task,
+      volumes,
+      tags,
+      mayCreate,
+      isBase: rules.mode === 'stop' && step === 'copying',
+    }
+    const draft = await this.#copy(step, signal, (options) => {
+      const age = baseAtMs !== undefined && { baseAgeMs: env.monotonicMs() - baseAtMs }
+      return this.#callee.call(backupCalls.save, { ...args, ...age }, options)
+    })
+    if (draft.bytes > 0) return draft
+    // The store forgets its successes when the target changes, so ask the repository.
+    const query = { repository: this.#task.repository, tag: replicaTag(id), paths: [] }
+    const newest = (await this.#callee.call(backupCalls.list, query, { signal })).at(-1)
+    if ((newest?.bytes ?? 0) === 0) return draft
+    throw new Error('its data is empty, so the last backup with files stays the newest')
+  }
+
+  async #copy<T>(
+    step: BackupRun['step'],
+    signal: AbortSignal,
+    call: (options: { signal: AbortSignal }) => Promise<T>,
+  ) {
+    await this.#update({ step, doneBytes: 0, totalBytes: 0 })
+    const watch = { env: this.#context.env, callee: this.#callee, job: this.#plan.id, signal }
+    return withProgress(watch, call({ signal }), (progress) => this.#update(progress))
+  }
+
+  #tasksOn(copies: readonly LocalVolume[]): readonly Task[] {
+    return copies.flatMap((copy) => tasksUsing(this.#context.store.view, copy, copy.nodeId))
+  }
+
+  /** Lists the replica's tasks that should run, including one that has no node yet. */
+  #activeTasks({ id, copies }: DataPlan): readonly Task[] {
+    const tasks = copies.flatMap((copy) => this.#context.store.view.tasks.by('localVolume', volumeKey(copy)))
+    return tasks.filter((task) => replicaName(task) === id && isActiveTask(task))
+  }
+
+  #waitForReplica(plan: DataPlan): Promise<void> {
+    return this.#waitAWhile(() => this.#activeTasks(plan).every(isRunning))
+  }
+
+  async #waitAWhile(condition: () => boolean): Promise<void> {
+    const { env } = this.#context
+    const untilMs = env.monotonicMs() + patienceMs
+    while (!condition() && env.monotonicMs() < untilMs) await sleep(env, pollMs, this.#signal)
+  }
+
+  #within<T>(limitMs: number, reason: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    return withDeadline(this.#context.env, limitMs, (late) =>
+      withAnySignal([late, this.#signal], work).catch((cause: unknown) => {
+        throw late.aborted
+          ? new Error(`${reason} (${formatDuration(limitMs * nanosPerMs)})`, { cause })
+          : cause
+      }),
+    )
+  }
+
+  async #update(change: Partial<BackupRun>, alsoWrite?: (tx: Tx) => void): Promise<void> {
+    await this.#context.store.update((tx) => {
+      this.#signal.throwIfAborted()
+      alsoWrite?.(tx)
+      const run = tx.backups.get(this.#plan.id)?.run
+      if (run === undefined) throw new Error('the run has ended')
+      tx.update('backups', this.#plan.id, { run: { ...run, ...change } })
+    })
+  }
+}
+
+function hold(tx: Tx, copies: readonly LocalVolume[]): void {
+  for (const copy of copies) {
+    if (tx.localVolumes.get(copy.id)?.hold !== undefined || activeMoveOf(tx, copy.source) !== undefined)
+      throw new Error(`${volumeKey(copy)} is being moved or restored`)
+    tx.update('localVolumes', copy.id, { hold: `${volumeKey(copy)} is being backed up` })
+  }
+}

@@ -1,0 +1,241 @@
+import { withAnySignal } from '../../../env/any-signal.js'
+import { backoffMs } from '../../../env/backoff.js'
+import type { WorkQueue } from '../../../env/work-queue.js'
+import { maxClockStepMs } from '../../../model/backups.js'
+import { clusterOf, existingCluster } from '../../../model/cluster-of.js'
+import { errorText } from '../../../model/errors.js'
+import type { BackupJob, BackupTarget } from '../../../model/objects.js'
+import { timetableOf } from '../../../model/timetable.js'
+import { hasEnded } from '../../../model/volume-move.js'
+import type { Patch } from '../../../store/action.js'
+import type { Change, Tx, View } from '../../../store/store.js'
+import { wholeCluster, type Loop, type LoopFactory } from '../../../manager/loop/loop.js'
+import type { Work } from '../../../manager/loop/work.js'
+import {
+  awaitsBackupKey,
+  backupPlans,
+  ensureBackupJob,
+  isRebuilding,
+  requestBackup,
+  swarmPlan,
+  type BackupPlan,
+} from './plans.js'
+import { activeMoveOf } from '../../../manager/data/moves.js'
+import { hasPlace, Turns, withinLimit, type CopyPlaces } from '../../../manager/transfer/turns.js'
+import { BackupAttempt, releaseHolds, type AttemptResult, type BackupContext } from './attempt.js'
+
+const retryBackoff = { firstMs: 30_000, maxMs: 3600_000 }
+/** The wall clock can step, so the loop does not rely on one long timer. */
+const recheckMs = 10_000
+/** The places of each node for backups of data, and those of the leader for checks. */
+const places: CopyPlaces = { count: 1, turnMs: 60_000 }
+
+interface RunningAttempt {
+  /** The attempt ends when its `basisOf` changes. */
+  readonly basis: string
+  /** Its repository, which no other attempt uses meanwhile. */
+  readonly owner: string
+  /** Names the places that it competes for. */
+  readonly lane: string
+  /** Monotonic time. */
+  readonly startedAtMs: number
+}
+
+/** Starts the backup jobs that are due, and records their results. */
+class BackupLoop implements Loop {
+  readonly name = 'backups'
+  readonly #context: BackupContext
+  readonly #queue: WorkQueue
+  /** By job ID. */
+  readonly #running = new Map<string, RunningAttempt>()
+  readonly #turns = new Turns()
+
+  constructor(context: BackupContext, queue: WorkQueue) {
+    this.#context = context
+    this.#queue = queue
+  }
+
+  onChange({ table, before, after }: Change): void {
+    const isRelevant =
+      (table === 'nodes' && before?.status.state !== after?.status.state) ||
+      (table === 'backups' && before?.isRequested !== after?.isRequested) ||
+      (table === 'volumeMoves' && before?.state !== after?.state) ||
+      (table === 'clusters' &&
+        (before?.backupTarget !== after?.backupTarget || before?.keyRotation !== after?.keyRotation))
+    if (isRelevant && this.#context.store.view.backups.size > 0) this.#queue.add(wholeCluster)
+  }
+
+  async tick(work: Work): Promise<void> {
+    const { view } = this.#context.store
+    this.#queue.take()
+    if (view.backups.size === 0) return
+    const target = clusterOf(view)?.backupTarget
+    if (target !== undefined) this.#queue.addAfter(wholeCluster, recheckMs)
+    const all = backupPlans(view)
+    const plans = new Map((isRebuilding(view, all) ? [] : all).map((plan) => [plan.id, plan]))
+    for (const [id, { basis }] of this.#running) {
+      const plan = plans.get(id)
+      if (plan === undefined || this.#basisOf(plan) !== basis) this.#queue.forget(id)
+      if (!this.#queue.isRunning(id)) this.#running.delete(id)
+    }
+    work.update((tx) => {
+      const needed = new Set(backupPlans(tx).map(({ id }) => id))
+      for (const { id, run } of tx.backups.list()) {
+        if (run !== undefined && !this.#running.has(id)) endRun(tx, id, { isRequested: true })
+        if (!needed.has(id)) retire(tx, id)
+      }
+      for (const plan of plans.values())
+        if (isDue(ensureBackupJob(tx, plan), plan, tx)) requestBackup(tx, plan)
+    })
+    await work.end()
+    // Within a stack, the job that has waited longest goes first, so that a frequent one cannot starve the others.
+    const turnOf = ({ id }: BackupPlan) => view.backups.get(id)?.scheduledAfterMs ?? 0
+    const waiting = [...plans.values()].filter(({ id }) => view.backups.get(id)?.isRequested === true)
+    if (target === undefined || !work.canContinue) return
+    this.#turns.serve(
+      waiting.toSorted((a, b) => turnOf(a) - turnOf(b)),
+      ({ repository }) => repository,
+      (plan) => this.#tryStart(plan, target),
+    )
+  }
+
+  #tryStart(plan: BackupPlan, target: BackupTarget): boolean {
+    const {
+      env,
+      store: { view },
+    } = this.#context
+    const { id, kind, repository: owner } = plan
+    const nowMs = env.monotonicMs()
+    const lane = kind === 'data' ? `node ${this.#nodeOf(plan)}` : `kind ${kind}`
+    const running = Array.from(this.#running.values(), (one) => ({ ...one, ageMs: nowMs - one.startedAtMs }))
+    const state = view.nodes.get(this.#nodeOf(plan))?.status.state ?? 'down'
+    if (
+      this.#running.has(id) ||
+      running.some((other) => other.owner === owner) ||
+      !hasPlace(
+        places,
+        running.filter((other) => other.lane === lane),
+        owner,
+      ) ||
+      yieldsToMove(view, plan) ||
+      (state !== 'ready' && state !== 'down')
+    )
+      return false
+    this.#running.set(id, { basis: this.#basisOf(plan), owner, lane, startedAtMs: nowMs })
+    this.#queue.run(id, (signal) => {
+      const ended = new AbortController()
+      return withAnySignal([signal, ended.signal], (until) => this.#attempt(plan, target, until)).finally(
+        () => {
+          ended.abort()
+          this.#queue.add(wholeCluster)
+        },
+      )
+    })
+    return true
+  }
+
+  async #attempt(plan: BackupPlan, target: BackupTarget, signal: AbortSignal): Promise<void> {
+    const { env, store } = this.#context
+    const { id } = plan
+    const write = (change: (tx: Tx) => unknown) =>
+      store.update((tx) => {
+        signal.throwIfAborted()
+        change(tx)
+      })
+    const run = { step: 'preparing', doneBytes: 0, totalBytes: 0, held: [] } as const
+    await write((tx) => tx.update('backups', id, { isRequested: undefined, run }))
+    const attempt = new BackupAttempt(this.#context, plan, this.#nodeOf(plan), target, signal)
+    let result: AttemptResult
+    try {
+      result = await withinLimit(env, attempt.run())
+    } catch (error) {
+      if (signal.aborted) return
+      env.log.warn({ job: id, err: error }, 'backup failed')
+      // A retry could stop the service again and again, so the job then waits for its schedule.
+      return write((tx) =>
+        endRun(tx, id, { failure: failureOf(tx, id, errorText(error), !attempt.hasStopped) }),
+      )
+    }
+    env.log.info({ job: id, ...result }, 'backup finished')
+    await write((tx) => succeed(tx, plan, result))
+  }
+
+  #nodeOf(plan: BackupPlan): string {
+    return (plan.kind === 'data' ? plan.copies[0]?.nodeId : undefined) ?? this.#context.ownNodeId
+  }
+
+  #basisOf(plan: BackupPlan): string {
+    const { view } = this.#context.store
+    const copies = plan.kind === 'data' ? plan.copies.map(({ id }) => id) : []
+    const state = view.nodes.get(this.#nodeOf(plan))?.status.state
+    const yields = yieldsToMove(view, plan) || (plan.kind === 'swarm' && awaitsBackupKey(view))
+    return [clusterOf(view)?.backupTarget?.setAtMs, state, yields, ...copies].join()
+  }
+}
+
+/** A move changes the data's node, and a restore reads files that a check could delete. */
+function yieldsToMove(view: View, plan: BackupPlan): boolean {
+  if (plan.kind === 'data') return plan.copies.some(({ source }) => activeMoveOf(view, source) !== undefined)
+  return view.volumeMoves
+    .list()
+    .some((move) => !hasEnded(move) && move.restore?.snapshot.repository === plan.repository)
+}
+
+/** A run that was missed while the swarm had no leader is made up for, once. */
+function isDue(
+  { scheduledAfterMs, failure, isRequested, run }: BackupJob,
+  { schedule }: BackupPlan,
+  tx: Tx,
+): boolean {
+  if (isRequested === true || run !== undefined) return false
+  return (
+    timetableOf({ schedule, timezone: 'UTC' }).after(scheduledAfterMs) <= tx.nowMs ||
+    scheduledAfterMs > tx.nowMs + maxClockStepMs ||
+    (failure?.retryAtMs ?? Infinity) <= tx.clusterMs
+  )
+}
+
+function endRun(tx: Tx, id: string, patch: Patch<BackupJob>): void {
+  releaseHolds(tx, id)
+  tx.update('backups', id, { run: undefined, ...patch })
+}
+
+function failureOf(tx: Tx, id: string, error: string, retries: boolean): BackupJob['failure'] {
+  const count = (tx.backups.get(id)?.failure?.count ?? 0) + 1
+  return { error, count, ...(retries && { retryAtMs: tx.clusterMs + backoffMs(retryBackoff, count) }) }
+}
+
+function succeed(tx: Tx, plan: BackupPlan, { error, ...result }: AttemptResult): void {
+  const { id, repository } = plan
+  const { volumes, isRequested } = ensureBackupJob(tx, plan)
+  endRun(tx, id, {
+    repository,
+    volumes: [
+      ...new Set([...volumes, ...(plan.kind === 'data' ? plan.copies.map(({ source }) => source) : [])]),
+    ],
+    last: { atMs: tx.nowMs, ...result },
+    ...(error === undefined
+      ? { failure: undefined, dueSinceMs: isRequested && tx.clusterMs }
+      : { failure: failureOf(tx, id, error, true) }),
+  })
+  // A rebuilt swarm must know the service as it was when it wrote the data, so the state follows each copy of data.
+  if (plan.kind === 'data' && tx.backups.get(swarmPlan.id)?.isRequested !== true) requestBackup(tx, swarmPlan)
+  if (plan.kind === 'swarm') tx.update('clusters', existingCluster(tx).id, { lastBackupMs: tx.nowMs })
+}
+
+/** Ends a job that the swarm no longer needs. Its record stays if it leads to backups. */
+function retire(tx: Tx, id: string): void {
+  const { volumes = [], dueSinceMs } = tx.backups.get(id) ?? {}
+  if (volumes.length === 0) tx.remove('backups', id)
+  else if (dueSinceMs !== undefined)
+    tx.update('backups', id, { isRequested: undefined, dueSinceMs: undefined, failure: undefined })
+}
+
+export function backupLoop(
+  obstaclesOn: BackupContext['obstaclesOn'],
+  calleeOf: BackupContext['calleeOf'],
+  ownNodeId: string,
+): LoopFactory {
+  return ({ env, store, newQueue }) =>
+    new BackupLoop({ env, store, obstaclesOn, calleeOf, ownNodeId }, newQueue())
+}

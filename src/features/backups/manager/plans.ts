@@ -1,0 +1,212 @@
+import { groupBy } from '../../../env/group-by.js'
+import {
+  backupRulesOf,
+  repositoryOf,
+  swarmJobId,
+  swarmRepository,
+  type BackupRules,
+} from '../../../model/backups.js'
+import { clusterOf } from '../../../model/cluster-of.js'
+import { SwarmError, wrongState } from '../../../model/errors.js'
+import { hasReached } from '../../../model/key-rotation.js'
+import { localDigestOf } from '../../../model/local-images.js'
+import {
+  isBelow,
+  localMountsOf,
+  parseVolumeName,
+  readsPath,
+  replicaOf,
+  serviceNameIn,
+  slotIn,
+  volumeKey,
+  type VolumeName,
+} from '../../../model/local-volumes.js'
+import { isDeclaredScratch } from '../../../model/mount-kinds.js'
+import type { BackupJob, BackupTarget, LocalImage, LocalVolume, Service } from '../../../model/objects.js'
+import type { Mount } from '../../../model/spec/index.js'
+import { stackOf } from '../../../model/stack.js'
+import { mayRun } from '../../../model/task-predicates.js'
+import type { View } from '../../../store/schema.js'
+import type { Tx } from '../../../store/transaction.js'
+import { copyOn, copyUsedBy } from '../../../manager/data/copies.js'
+import { declaringSpec } from '../../../manager/data/mounts.js'
+
+export const swarmPlan = {
+  kind: 'swarm',
+  id: swarmJobId,
+  repository: swarmRepository,
+  schedule: '0 0,12 * * *',
+} as const
+const checkSchedule = '0 5 * * 0'
+/** A job that has neither succeeded nor failed this long after it was due is overdue. */
+const overdueMs = 6 * 3600_000
+
+/** The work that the `BackupJob` with the same ID must do. */
+export type BackupPlan = Pick<BackupJob, 'id' | 'repository'> & { readonly schedule: string } & (
+    | { readonly kind: 'swarm' | 'check' }
+    | { readonly kind: 'data'; readonly rules: BackupRules; readonly copies: readonly LocalVolume[] }
+  )
+
+/** The local data that one replica, such as `db.1`, has written and still mounts. */
+interface ReplicaData {
+  readonly replica: string
+  readonly service: Service
+  readonly copies: readonly LocalVolume[]
+}
+
+/** Lists the data of all services. If replicas of one service share a copy, only the first one lists it. */
+export function replicaData(view: View): readonly ReplicaData[] {
+  const uses = view.localVolumes.list().flatMap((copy) =>
+    Array.from(groupBy(copy.users, serviceNameIn)).flatMap(([name, replicas]) => {
+      const [service] = view.services.by('name', name.toLowerCase())
+      const [replica = ''] = replicas.toSorted((a, b) => (slotIn(a) ?? 0) - (slotIn(b) ?? 0))
+      return service !== undefined && mountOf(service, replica, copy) !== undefined
+        ? { replica, service, copy }
+        : []
+    }),
+  )
+  return Array.from(groupBy(uses, ({ replica }) => replica).values()).flatMap((group) =>
+    group
+      .slice(0, 1)
+      .map(({ replica, service }) => ({ replica, service, copies: group.map(({ copy }) => copy) })),
+  )
+}
+
+/** Finds the mount through which a replica writes to a volume or path. */
+export function mountOf(service: Service, replica: string, volume: VolumeName): Mount | undefined {
+  const task = replicaOf(service, slotIn(replica) ?? 0)
+  const found = localMountsOf(task).find(
+    (mount) => volumeKey(mount) === volumeKey(volume) && !readsPath(mount),
+  )
+  return found && task.spec.ContainerSpec?.Mounts?.[found.index]
+}
+
+/**
+ * Lists the copies whose tasks must stop for a backup of `copies`: these, and their subfolders that tasks mount.
+ * @throws {SwarmError} FailedPrecondition if a task writes to a subfolder that has no record, so that no hold stops it,
+ *   and is not declared as scratch.
+ */
+export function copiesToHold(
+  view: View,
+  copies: readonly LocalVolume[],
+  nodeId: string,
+): readonly LocalVolume[] {
+  const isSubfolder = ({ source }: VolumeName) => copies.some((copy) => isBelow(source, copy.source))
+  for (const task of view.tasks.by('node', nodeId).filter(mayRun)) {
+    const { Labels = {} } = declaringSpec(view, task)
+    const mount = localMountsOf(task)
+      .filter(({ isReadOnly, target }) => !isReadOnly && !isDeclaredScratch({ Labels }, target))
+      .find((one) => isSubfolder(one) && copyOn(view, one, nodeId) === undefined)
+    if (mount !== undefined)
+      throw wrongState(
+        `Skep cannot stop ${task.serviceAnnotations.name}, which writes to ${mount.source}: name ${mount.target} in its label skep.data or skep.scratch`,
+      )
+  }
+  const isOwn = ({ id }: LocalVolume) => copies.some((copy) => copy.id === id)
+  return view.localVolumes
+    .list()
+    .filter((copy) => isOwn(copy) || (copy.nodeId === nodeId && isSubfolder(copy)))
+}
+
+/** Lists the jobs that the swarm needs: one for each labelled replica, one for itself, and a check of each repository. */
+export function backupPlans(view: View): readonly BackupPlan[] {
+  if (clusterOf(view)?.backupTarget === undefined) return []
+  const data = replicaData(view).flatMap(({ replica: id, service, copies }): BackupPlan | readonly [] => {
+    const rules = backupRulesOf(service.spec.Labels)
+    const repository = repositoryOf(service.spec.Name ?? '', stackOf(service))
+    return rules === undefined
+      ? []
+      : { kind: 'data', id, repository, schedule: rules.schedule, rules, copies }
+  })
+  const saves = [...data, swarmPlan]
+  const filled = saves.filter(({ id, repository }) => {
+    const job = view.backups.get(id)
+    return job?.last !== undefined && job.repository === repository
+  })
+  const checks = Array.from(new Set(filled.map(({ repository }) => repository)), (repository): BackupPlan => {
+    return { kind: 'check', id: `(check of ${repository})`, repository, schedule: checkSchedule }
+  })
+  return [...saves, ...checks]
+}
+
+/** Lists the names of a replica's data that has a backup, and that a restore of the swarm has not found again. */
+export function awaitedRestores(view: View, plan: BackupPlan): readonly string[] {
+  const saved = view.backups.get(plan.id)?.volumes ?? []
+  const copies = plan.kind === 'data' ? plan.copies : []
+  return copies.flatMap(({ isUnconfirmed, source }) =>
+    isUnconfirmed && saved.includes(source) ? source : [],
+  )
+}
+
+/**
+ * Whether no job may run, because the swarm is being rebuilt. So a rebuild that is given up leaves the repositories as
+ * they are.
+ */
+export function isRebuilding(view: View, plans: readonly BackupPlan[]): boolean {
+  return plans.some((plan) => awaitedRestores(view, plan).length > 0)
+}
+
+/** Whether the swarm's state has new keys, while the target still has the key that a thief may know. */
+export function awaitsBackupKey(view: View): boolean {
+  const rotation = clusterOf(view)?.keyRotation
+  return rotation !== undefined && !hasReached(rotation, 'backups')
+}
+
+/** Says that a job has failed or is overdue, with the reason. @param nowMs cluster time. */
+export function backupFault(
+  { failure, run, dueSinceMs }: Partial<BackupJob> = {},
+  nowMs: number,
+): string | undefined {
+  if (failure !== undefined) return `failed: ${failure.error}`
+  if (nowMs - (dueSinceMs ?? nowMs) < overdueMs) return undefined
+  return `is overdue: ${run === undefined ? 'it waits for its node, a move or another backup' : `it is still ${run.step}`}`
+}
+
+/** @throws {SwarmError} FailedPrecondition if the swarm has no target. */
+export function requiredTarget(view: View): BackupTarget {
+  const target = clusterOf(view)?.backupTarget
+  if (target !== undefined) return target
+  throw wrongState("the swarm has no backup target: set one with 'skep backup target'")
+}
+
+/** Lists the jobs that have saved a volume or path, the latest first. */
+export function backupsOf(view: View, name: string): readonly BackupJob[] {
+  const jobs = view.backups.list().filter(({ volumes }) => volumes.includes(name))
+  return jobs.toSorted((a, b) => (b.last?.atMs ?? 0) - (a.last?.atMs ?? 0))
+}
+
+/**
+ * Finds the job that has saved a volume or path.
+ * @throws {SwarmError} NotFound; FailedPrecondition if `replica` is empty, and several have their own copy.
+ */
+export function findBackup(view: View, name: string, replica: string): BackupJob {
+  const key = volumeKey(parseVolumeName(name))
+  const jobs = backupsOf(view, name).filter(({ id }) => replica === '' || id === replica)
+  const owners = jobs.filter(({ id }) => copyUsedBy(view, id, key) !== undefined)
+  if (new Set(owners.map(({ id }) => copyUsedBy(view, id, key))).size > 1) {
+    const names = owners.map(({ id }) => id).toSorted()
+    throw wrongState(`${names.join(', ')} each have their own ${key}: choose one with --replica`)
+  }
+  const [job] = [...owners, ...jobs]
+  if (job !== undefined) return job
+  throw new SwarmError('NotFound', `${key} has no backup${replica && ` of ${replica}`}: see 'skep backup ls'`)
+}
+
+/** Lists the built images that services use now. The leader saves them with the swarm's state. */
+export function imagesToSave(view: View): readonly LocalImage[] {
+  if (clusterOf(view)?.backupTarget === undefined) return []
+  const digests = new Set(view.services.list().flatMap(({ spec }) => localDigestOf(spec) ?? []))
+  return [...digests].flatMap((id) => view.localImages.get(id) ?? [])
+}
+
+/** Makes a job run as soon as possible, and once more if it is running. */
+export function requestBackup(tx: Tx, plan: BackupPlan): void {
+  const { id, dueSinceMs = tx.clusterMs } = ensureBackupJob(tx, plan)
+  tx.update('backups', id, { isRequested: true, scheduledAfterMs: tx.nowMs, dueSinceMs })
+}
+
+export function ensureBackupJob(tx: Tx, { id, repository }: BackupPlan): BackupJob {
+  return (
+    tx.backups.get(id) ?? tx.create('backups', { id, repository, volumes: [], scheduledAfterMs: tx.nowMs })
+  )
+}

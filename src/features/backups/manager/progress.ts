@@ -1,0 +1,25 @@
+import { inTime } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import type { CopyProgress } from '../../../model/objects.js'
+import { backupCalls } from '../calls.js'
+import type { Callee } from '../../../wire/rpc/index.js'
+
+const progressEveryMs = 2000
+/** A copy of many hours must survive a short fault, but a broken connection may never report its end. */
+const maxMissedReports = 10
+
+/** Waits for a long call about `job`, and reports its progress meanwhile. It fails if the node no longer runs it. */
+export async function withProgress<T>(
+  { env, callee, job, signal }: { env: Env; callee: Callee; job: string; signal: AbortSignal },
+  call: Promise<T>,
+  report: (progress: CopyProgress) => Promise<void>,
+): Promise<T> {
+  const ended = Promise.allSettled([call])
+  for (let missed = 0; (await inTime(env, progressEveryMs, ended)) === undefined;) {
+    const [asked] = await Promise.allSettled([callee.call(backupCalls.progress, { job }, { signal })])
+    missed = asked.status === 'rejected' ? missed + 1 : 0
+    if (asked.status === 'rejected' && missed === maxMissedReports) throw asked.reason
+    if (asked.status === 'fulfilled' && asked.value.totalBytes > 0) await report(asked.value)
+  }
+  return call
+}

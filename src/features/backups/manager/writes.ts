@@ -1,0 +1,217 @@
+import { newId } from '../../../env/id.js'
+import { snapshotPath } from '../../../model/backups.js'
+import { existingCluster } from '../../../model/cluster-of.js'
+import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
+import { badRequest, SwarmError, wrongState } from '../../../model/errors.js'
+import {
+  isBelow,
+  isCurrent,
+  isPlainVolume,
+  overlaps,
+  parseVolumeName,
+  serviceNameIn,
+  volumeKey,
+} from '../../../model/local-volumes.js'
+import { hostnameOf, type LocalVolume, type Node } from '../../../model/objects.js'
+import { stackOf } from '../../../model/stack.js'
+import { restoredNamePattern } from '../../../model/volume-move.js'
+import type { View } from '../../../store/schema.js'
+import type { Tx } from '../../../store/store.js'
+import {
+  backupPlans,
+  isRebuilding,
+  mountOf,
+  replicaData,
+  requestBackup,
+  requiredTarget,
+  swarmPlan,
+} from './plans.js'
+import {
+  copiesOf,
+  copyOn,
+  copyUsedBy,
+  hostnameOfCopy,
+  serviceOfReplica,
+} from '../../../manager/data/copies.js'
+import { activeMoveOf, mustNotBeMoving } from '../../../manager/data/moves.js'
+import type { ControlContext } from '../../../manager/control/context.js'
+import type { Control } from '../../../manager/control/interface.js'
+import { findNode } from '../../../manager/control/lookup.js'
+import { checkTarget, createMove } from '../../../manager/control/volume-moves.js'
+
+type TargetArgs = Parameters<Control['setBackupTarget']>[0]
+
+export function setBackupTarget({ store }: ControlContext, args: TargetArgs): Promise<void> {
+  return store.update((tx) => writeBackupTarget(tx, args))
+}
+
+export function writeBackupTarget(tx: Tx, { target, isEmpty }: TargetArgs): void {
+  const { id: swarmId, backupTarget: before } = existingCluster(tx)
+  if (before?.former?.some(({ key }) => key === target?.key))
+    throw wrongState(`'skep keys rotate' has replaced this key: use the new one, with ${before.url}`)
+  // New credentials, or a copy of the target, still lead to the backups of the earlier keys.
+  const kept = isEmpty !== true &&
+    before?.former !== undefined &&
+    before.key === target?.key && { former: before.former }
+  tx.update('clusters', swarmId, { backupTarget: target && { ...kept, ...target, setAtMs: tx.nowMs } })
+  // The recorded successes belong to the former target, even if this one has older backups.
+  if (isEmpty || (isEmpty === false && target?.url !== before?.url))
+    for (const { id } of tx.backups.list()) tx.update('backups', id, { last: undefined })
+  if (target !== undefined) requestBackup(tx, swarmPlan)
+}
+
+export function startBackup(
+  { store }: ControlContext,
+  { name, check }: Parameters<Control['startBackup']>[0],
+): ReturnType<Control['startBackup']> {
+  return store.update((tx) => {
+    requiredTarget(tx)
+    const all = backupPlans(tx)
+    if (isRebuilding(tx, all))
+      throw wrongState("backups are paused until all data is restored: see 'skep status'")
+    const named = all.filter(({ id, kind }) => {
+      const spec = kind === 'data' ? serviceOfReplica(tx, id)?.spec : undefined
+      return name === '' || (spec !== undefined && [serviceNameIn(id), stackOf({ spec })].includes(name))
+    })
+    if (named.length === 0)
+      throw new SwarmError('NotFound', `no service or stack ${name} has local data and the label skep.backup`)
+    const plans = check
+      ? all.filter(
+          ({ kind, repository }) => kind === 'check' && named.some((one) => one.repository === repository),
+        )
+      : named.filter(({ kind }) => kind !== 'check')
+    if (plans.length === 0) throw wrongState("there is no backup to check yet: run 'skep backup now' first")
+    for (const plan of plans) requestBackup(tx, plan)
+    return { ids: [...new Set([...plans, ...(check ? [] : [swarmPlan])].map(({ id }) => id))] }
+  })
+}
+
+export function restoreVolume(
+  { env, store }: ControlContext,
+  { names, as, node, replica, snapshot }: Parameters<Control['restoreVolume']>[0],
+): ReturnType<Control['restoreVolume']> {
+  return store.update((tx) => {
+    const [first = ''] = names
+    const bad = (as === '' ? names : [as]).find((name) => !restoredNamePattern.test(name))
+    if (bad !== undefined)
+      throw badRequest(`"${bad}" is neither a volume's name nor a plain absolute path: set --as`)
+    const running = activeMoveOf(tx, as || first)
+    if (
+      running?.restore?.snapshot.id === snapshot.id &&
+      (node === '' || findNode(tx, node).id === running.to.nodeId)
+    )
+      return { id: running.id }
+    if (as !== '' && copiesOf(tx, parseVolumeName(as)).some(({ users }) => users.length > 0))
+      throw wrongState(`a service has its data in ${volumeKey(parseVolumeName(as))}: choose another name`)
+
+    const used = names.flatMap((name) => copyUsedBy(tx, replica, volumeKey(parseVolumeName(name))) ?? [])
+    const replaced = as === '' ? names : []
+    const target = node === '' ? chooseNode(tx, replica, replaced, used[0]) : findNode(tx, node)
+    checkTarget(target)
+    const to = { nodeId: target.id, hostname: hostnameOf(target) }
+    const [source] = as === '' ? used : []
+    if (source !== undefined) checkWholeReplica(tx, replica, used, source, target)
+    const resident = residentOn(tx, replica, replaced, target)
+    if (resident !== undefined)
+      throw wrongState(`${resident} has its own data there on ${to.hostname}: choose another node`)
+
+    const copied = names.filter((name) => !names.some((other) => isBelow(name, other)))
+    // A folder takes its subfolders along, so their tasks must stop too.
+    const below = tx.localVolumes
+      .unsorted()
+      .filter((copy) => copy.nodeId === target.id && replaced.some((name) => isBelow(copy.source, name)))
+    const volumes = as === '' ? [...new Set([...names, ...below.map((copy) => copy.source)])] : [as]
+    for (const name of volumes) mustNotBeMoving(tx, name)
+    const sources = copied.map((name) => ({
+      name: as || name,
+      path: snapshotPath(parseVolumeName(name)),
+      labels: labelsOfPlainVolume(tx, replica, as || name),
+    }))
+    return createMove(tx, {
+      id: newId(env),
+      volumes,
+      from: source === undefined ? to : { nodeId: source.nodeId, hostname: hostnameOfCopy(tx, source) },
+      to,
+      replace: as === '',
+      restore: { snapshot, sources, ...(as === '' && { replica, names }) },
+    })
+  })
+}
+
+/**
+ * Returns the labels that a replica's spec gives a volume.
+ * @throws {SwarmError} FailedPrecondition if it also gives driver options. On a new node, a restore would create the
+ *   volume without them, and the engine would then ignore those of the spec.
+ */
+function labelsOfPlainVolume(view: View, replica: string, name: string): Readonly<Record<string, string>> {
+  const [service] = view.services.by('name', serviceNameIn(replica).toLowerCase())
+  const { Labels = {}, DriverConfig } =
+    (service && mountOf(service, replica, parseVolumeName(name)))?.VolumeOptions ?? {}
+  if (isPlainVolume({ Driver: 'local', Options: DriverConfig?.Options ?? {} })) return Labels
+  throw wrongState(
+    `volume ${name} has driver options, so Skep cannot replace it: restore it with --as, copy the files into a volume ${name} with these options, and run 'skep volume use'`,
+  )
+}
+
+/** Refuses to spread a replica's data over several nodes, where its task could not start. */
+function checkWholeReplica(
+  view: View,
+  replica: string,
+  used: readonly LocalVolume[],
+  source: LocalVolume,
+  target: Node,
+) {
+  const apart = used.find(({ nodeId }) => nodeId !== source.nodeId)
+  if (apart !== undefined)
+    throw wrongState(`${volumeKey(apart)} is on another node than ${source.source}: restore each alone`)
+  const saved = view.backups.get(replica)?.volumes ?? []
+  const left = (replicaData(view).find((data) => data.replica === replica)?.copies ?? [])
+    .filter((copy) => copy.nodeId === source.nodeId && !used.includes(copy) && saved.includes(copy.source))
+    .map((copy) => copy.source)
+  if (left.length > 0 && source.nodeId !== target.id)
+    throw wrongState(`${replica} needs all its data on ${hostnameOf(target)}: also name ${left.join(' ')}`)
+}
+
+/** Finds another replica whose files the restore would replace, although it does not share them with `replica`. */
+function residentOn(view: View, replica: string, names: readonly string[], node: Node): string | undefined {
+  return names.map(parseVolumeName).flatMap((volume) => {
+    const sharers = copyUsedBy(view, replica, volumeKey(volume))?.users ?? [replica]
+    const residents = copyOn(view, volume, node.id)?.users ?? []
+    return residents.filter(
+      (other) => !sharers.includes(other) && serviceOfReplica(view, other) !== undefined,
+    )
+  })[0]
+}
+
+/**
+ * Chooses where data is restored. It prefers, in this order: its own node, the node with the replica's other data or
+ * with a folder above or below it, a node with the old host name, and the node with the least data.
+ */
+function chooseNode(
+  view: View,
+  replica: string,
+  names: readonly string[],
+  used: LocalVolume | undefined,
+): Node {
+  const own = view.nodes.get(used?.nodeId)
+  if (own !== undefined && own.status.state !== 'down') return own
+  const constraints =
+    tryParseConstraints(serviceOfReplica(view, replica)?.spec?.TaskTemplate?.Placement?.Constraints) ?? []
+  const fitting = view.nodes
+    .list()
+    .filter((node) => node.status.state === 'ready' && node.spec.Availability === 'active')
+    .filter((node) => nodeMatches(constraints, node) && residentOn(view, replica, names, node) === undefined)
+  const current = view.localVolumes.unsorted().filter(isCurrent)
+  const isNested = (copy: LocalVolume) =>
+    used !== undefined && copy.source !== used.source && overlaps(copy, used)
+  const load = ({ id }: Node) => current.filter(({ nodeId }) => nodeId === id).length
+  const node =
+    fitting.find(({ id }) => view.localVolumes.by('replica', replica).some(({ nodeId }) => nodeId === id)) ??
+    fitting.find(({ id }) => current.some((copy) => copy.nodeId === id && isNested(copy))) ??
+    fitting.find((one) => hostnameOf(one) === used?.hostname) ??
+    fitting.toSorted((a, b) => load(a) - load(b))[0]
+  if (node !== undefined) return node
+  throw wrongState(
+    `no active node meets the constraints of ${replica} and is free of its siblings' data: add or label a node`,
+  )
+}

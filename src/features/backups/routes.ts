@@ -1,0 +1,247 @@
+import type { FastifyInstance } from 'fastify'
+import { parseUnlockKey } from '../../ca/index.js'
+import { hostnameOfCopy } from '../../manager/data/copies.js'
+import {
+  backupFault,
+  backupPlans,
+  findBackup,
+  replicaData,
+  requiredTarget,
+  swarmPlan,
+  type BackupPlan,
+} from './manager/plans.js'
+import {
+  accessTo,
+  chooseSnapshot,
+  defaultResticImage,
+  replicaTag,
+  snapshotPath,
+  swarmRepository,
+  swarmTag,
+  variablesOf,
+} from '../../model/backups.js'
+import { existingCluster } from '../../model/cluster-of.js'
+import { secondOf } from '../../model/data-check.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
+import { parseImageReference } from '../../model/image-reference.js'
+import { parseVolumeName } from '../../model/local-volumes.js'
+import type { BackupTarget, LocalVolume } from '../../model/objects.js'
+import type { Spec } from '../../model/spec/index.js'
+import { formatTime, parseTime } from '../../model/time.js'
+import type { View } from '../../store/schema.js'
+import { backupCalls } from './calls.js'
+import type { ManagerReader } from '../../routes/backend.js'
+import type { Plain, RouteContext } from '../../routes/context.js'
+import { strictBoolean } from '../../routes/http/query.js'
+import { sendJson, sendNothing } from '../../routes/http/response.js'
+import { findReadyNode, moveResponse } from '../../routes/local-volumes/index.js'
+import {
+  backupOperations as operations,
+  type BackupImageSchema,
+  type BackupState,
+  type BackupTargetSchema,
+  type SwarmRestoreRequestSchema,
+  type VolumeRestoreRequestSchema,
+} from '../../routes/schema/backups.js'
+
+const path = '/skep/v1/backups'
+
+/** The routes behind `skep backup`, `skep volume restore` and `skep restore --from`. */
+export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, events }: RouteContext): void {
+  const ownNode = () => swarm.calleeOf(swarm.status().nodeId ?? '')
+
+  const tryTarget = (view: View, target: BackupTarget) =>
+    ownNode().call(backupCalls.open, {
+      repository: accessTo(target, swarmRepository),
+      swarmId: existingCluster(view).id,
+    })
+
+  /** Lists the snapshots that have all these volumes and paths, oldest first. */
+  async function snapshotsOf(view: View, names: readonly string[], replica = '') {
+    const [name = ''] = names
+    const target = requiredTarget(view)
+    const { id, repository } = name === swarmPlan.id ? swarmPlan : findBackup(view, name, replica)
+    const tag = id === swarmPlan.id ? swarmTag(existingCluster(view).id) : replicaTag(id)
+    const paths = id === swarmPlan.id ? [] : names.map((one) => snapshotPath(parseVolumeName(one)))
+    const { length: formerKeys } = target.former ?? []
+    const query = { tag, paths, mayBeMissing: formerKeys > 0 }
+    const snapshots = []
+    for (let generation = 0; generation <= formerKeys; generation++) {
+      const args = { ...query, repository: accessTo(target, repository, generation) }
+      const listed = await ownNode().call(backupCalls.list, args)
+      snapshots.push(...listed.map((snapshot) => ({ ...snapshot, generation })))
+    }
+    return { replica: id, repository, snapshots }
+  }
+
+  app.get(path, { schema: operations.list }, async ({ access }, reply) => {
+    const manager = await access.manager()
+    const { url: target = '', image = '' } = existingCluster(manager.view).backupTarget ?? {}
+    const backups = backupStates(manager).filter(
+      ({ name }) => access.restriction?.seesLocalVolume(name) ?? true,
+    )
+    return sendJson(reply, { target, image, backups })
+  })
+
+  app.post<{ Body: Spec<typeof BackupTargetSchema> }>(
+    `${path}/target`,
+    { schema: operations.setTarget },
+    async ({ access, body }, reply) => {
+      const target = targetOf(body)
+      const { isEmpty } = await tryTarget((await access.manager()).view, target)
+      await (await access.manager()).control.setBackupTarget({ target, isEmpty })
+      return sendNothing(reply, 204)
+    },
+  )
+
+  app.post<{ Body: Spec<typeof BackupImageSchema> }>(
+    `${path}/image`,
+    { schema: operations.setImage },
+    async ({ access, body: { image } }, reply) => {
+      const targetIn = (view: View) => ({ ...requiredTarget(view), image: imageOf(image) })
+      const before = (await access.manager()).view
+      const { isEmpty } = await tryTarget(before, targetIn(before))
+      // The pull takes time, so the target may have changed.
+      const { view, control } = await access.manager()
+      await control.setBackupTarget({ target: targetIn(view), isEmpty })
+      return sendNothing(reply, 204)
+    },
+  )
+
+  app.delete(`${path}/target`, { schema: operations.removeTarget }, async ({ access }, reply) => {
+    await (await access.manager()).control.setBackupTarget({})
+    return sendNothing(reply, 204)
+  })
+
+  app.post<Plain>(`${path}/run`, { schema: operations.run }, async ({ access, query }, reply) => {
+    const args = { name: query['name'] ?? '', check: strictBoolean(query, 'check') }
+    const { ids } = await (await access.manager()).control.startBackup(args)
+    return sendJson(reply, { names: ids }, 202)
+  })
+
+  app.get<Plain>(`${path}/snapshots`, { schema: operations.snapshots }, async ({ access, query }, reply) => {
+    const { name = '', replica } = query
+    const { repository, snapshots } = await snapshotsOf(
+      (await access.manager()).view,
+      [parseVolumeName(name).source],
+      replica,
+    )
+    return sendJson(
+      reply,
+      snapshots.map(({ id, timeMs, bytes }) => ({
+        id,
+        repository,
+        time: secondOf(timeMs),
+        sizeBytes: bytes,
+      })),
+    )
+  })
+
+  app.post<{ Body: Spec<typeof VolumeRestoreRequestSchema> }>(
+    `${path}/restore-volumes`,
+    { schema: operations.restoreVolumes },
+    async ({ access, body: { at = '', node = '', as = '', ...body } }, reply) => {
+      const names = [...new Set(body.names?.map((name) => parseVolumeName(name).source))]
+      if (names.length === 0 || (as !== '' && names.length > 1))
+        throw badRequest('name the volumes to restore, and only one with --as')
+      const untilMs = limitOf(at)
+      const { view, control } = await access.manager()
+      const nodeId = node && findReadyNode(view, node).id
+      const { replica, repository, snapshots } = await snapshotsOf(view, names, body.replica)
+      const found = chooseSnapshot(snapshots, untilMs, env.nowMs())
+      if (found === undefined)
+        throw new SwarmError(
+          'NotFound',
+          `no backup${at && ` until ${at}`} has ${names.join(' and ')}: see 'skep backup ls ${names[0]}'`,
+        )
+      const bytes = found.pathCount === names.length ? found.bytes : 0
+      const snapshot = { repository, generation: found.generation, id: found.id, atMs: found.timeMs, bytes }
+      const { id } = await control.restoreVolume({
+        names,
+        as: parseVolumeName(as).source,
+        node: nodeId,
+        replica,
+        snapshot,
+      })
+      return sendJson(reply, moveResponse((await swarm.manager()).view, id), 202)
+    },
+  )
+
+  app.post<{ Body: Spec<typeof SwarmRestoreRequestSchema> }>(
+    `${path}/restore-swarm`,
+    { schema: operations.restoreSwarm },
+    async ({ access, body: { at = '', listenAddr = '', advertiseAddr = '', ...body } }, reply) => {
+      const target = targetOf(body)
+      const manifest = await swarm.restoreFrom(target, limitOf(at), { listenAddr, advertiseAddr })
+      events.attach()
+      // The saved URL and credentials may be out of date.
+      await (await access.manager()).control.setBackupTarget({ target })
+      return sendJson(reply, manifest)
+    },
+  )
+}
+
+/** Lists each replica's data with the state of its backup, and then the swarm's own jobs. */
+function backupStates({ view, clock }: ManagerReader): readonly BackupState[] {
+  const plans = new Map(backupPlans(view).map((plan) => [plan.id, plan]))
+  const isLost = ({ nodeId, isUnconfirmed, newerOn }: LocalVolume) =>
+    newerOn === undefined &&
+    (isUnconfirmed === true || (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down')
+  const stateOf = (
+    name: string,
+    copies: readonly LocalVolume[],
+    plan: BackupPlan | undefined,
+  ): BackupState => {
+    const job = view.backups.get(name)
+    const { run, last, isRequested } = job ?? {}
+    return {
+      name,
+      volumes: copies.map(({ source }) => source).toSorted(),
+      lost: copies.flatMap((copy) => (isLost(copy) ? copy.source : [])).toSorted(),
+      saved: copies.flatMap(({ source }) => (job?.volumes.includes(source) ? source : [])).toSorted(),
+      hostname: copies[0] === undefined ? '' : hostnameOfCopy(view, copies[0]),
+      schedule: plan?.schedule ?? '',
+      activity: run?.step ?? (isRequested ? 'waiting' : 'idle'),
+      doneBytes: run?.doneBytes ?? 0,
+      totalBytes: run?.totalBytes ?? 0,
+      problem: backupFault(job, clock.nowMs()) ?? '',
+      ...(last && { lastSuccessAt: formatTime(last.atMs) }),
+      ...(last && plan?.kind !== 'check' && { sizeBytes: last.bytes }),
+      ...(last?.stoppedMs !== undefined && { stoppedMs: last.stoppedMs }),
+    }
+  }
+  return [
+    ...replicaData(view)
+      .map(({ replica, copies }) => stateOf(replica, copies, plans.get(replica)))
+      .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
+    ...[...plans.values()].flatMap((plan) => (plan.kind === 'data' ? [] : stateOf(plan.id, [], plan))),
+  ]
+}
+
+/** @throws {SwarmError} InvalidArgument. */
+function targetOf({
+  url = '',
+  credentials = '',
+  key = '',
+  image,
+}: Spec<typeof BackupTargetSchema>): BackupTarget {
+  const target = { url, credentials, key, image: imageOf(image) }
+  variablesOf(target)
+  parseUnlockKey(key)
+  return target
+}
+
+/** @throws {SwarmError} InvalidArgument. */
+function imageOf(image = ''): string {
+  if (image !== '' && parseImageReference(image) === undefined) throw badRequest(`invalid image ${image}`)
+  return image || defaultResticImage
+}
+
+/** Returns the end of the second or day that a user has named, in Unix ms. */
+function limitOf(at: string): number {
+  const ms = at === '' ? Infinity : (parseTime(at) ?? parseTime(`${at}T23:59:59Z`))
+  if (ms !== undefined) return ms + 999
+  throw badRequest(
+    `invalid time "${at}": want a day such as 2027-01-07, or a time such as 2027-01-07T12:00:00Z`,
+  )
+}

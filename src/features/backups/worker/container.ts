@@ -1,0 +1,211 @@
+import { StringDecoder } from 'node:string_decoder'
+import Type from 'typebox'
+import { Budget } from '../../../env/budget.js'
+import { withDeadline } from '../../../env/deadline.js'
+import { sleep, type Env } from '../../../env/env.js'
+import { newId } from '../../../env/id.js'
+import { variablesOf } from '../../../model/backups.js'
+import { errorText, wrongState } from '../../../model/errors.js'
+import { Shape } from '../../../model/shape.js'
+import type { Repository } from '../calls.js'
+import { EngineApi } from '../../../worker/engine/api.js'
+import { tolerating } from '../../../client/client.js'
+import { readFrames } from '../../../client/multiplexed.js'
+import type { HostEngine } from '../../../worker/engine/index.js'
+import { createdShape, infoShape } from '../../../client/responses.js'
+import type { ContainerCreateBody, EngineMount } from '../../../worker/engine/types.js'
+import { EngineVolumes, helperLabel } from '../../../worker/transfer/volumes/engine-volumes.js'
+import { resolveMounts, sealMounts } from './task-mounts.js'
+
+export interface CommandOptions {
+  readonly signal: AbortSignal
+  /** Gets standard output in pieces. If it throws, the command fails with that error. */
+  readonly onOutput?: (text: string) => void
+  /** The same for standard error. */
+  readonly onError?: (text: string) => void
+}
+
+/** Runs a command, and resolves with its exit code. */
+export type RunCommand = (command: readonly string[], options: CommandOptions) => Promise<number>
+
+export interface ResticNeeds {
+  /** Files that a task can change, or that come from a stack's repository. No link is followed in them. */
+  readonly taskMounts?: readonly EngineMount[]
+  /** Files of skepd. */
+  readonly ownMounts?: readonly EngineMount[]
+  /** Set if restic reads only snapshots, which takes little memory. */
+  readonly onlyLists?: true
+}
+
+/** Gives `work` a place that has restic, a shell and the repository's settings. */
+export type ResticPlace = <T>(
+  repository: Repository,
+  needs: ResticNeeds,
+  signal: AbortSignal,
+  work: (run: RunCommand) => Promise<T>,
+) => Promise<T>
+
+/** The path at which a container has the target, if that is a folder. */
+export const targetFolder = '/target'
+const cacheVolume = 'skep-backup-cache'
+const interruptTimeoutMs = 5000
+const execPollMs = 20
+const execShape = new Shape(Type.Object({ Running: Type.Boolean(), ExitCode: Type.Unknown() }))
+/** The memory for a list. Other commands need more as the repository grows, and get half of the host's. */
+const listMemoryBytes = 512 * 2 ** 20
+/** A command that writes faster must wait, so that it cannot keep skepd busy. */
+const outputBytes = { perSecond: 2 * 2 ** 20, burst: 2 ** 20 }
+/** A frame of output counts as at least this many bytes. */
+const minFrameBytes = 256
+
+/**
+ * The container's main process. It ends after two idle minutes, in case skepd has been killed. It deletes the caches
+ * that were not used for a month, and kills a restic whose cache outgrows the free room on its disk.
+ */
+const mainScript = `
+find /cache -mindepth 2 -maxdepth 2 -type d -mtime +30 -exec rm -rf {} +
+while [ $((idle += 1)) -lt 24 ]; do
+  if [ "$(du -sk "$RESTIC_CACHE_DIR" | cut -f 1)" -gt "$(df -Pk /cache | awk 'END { print $2 - $3 }')" ]; then
+    killall -KILL restic
+    rm -rf "$RESTIC_CACHE_DIR"
+  fi
+  sleep 5
+  ! pidof restic sync find || idle=0
+done >/dev/null 2>&1`
+const interruptScript = 'killall -INT restic; while pidof restic; do sleep 0.1; done'
+const sshScript = `cd /root/.ssh && umask 077 && echo "$SSH_KEY" >key && echo "$SSH_HOSTS" >known_hosts &&
+  printf '%s\\n' 'IdentityFile ~/.ssh/key' 'BatchMode yes' 'ServerAliveInterval 30' >config`
+
+/**
+ * Runs restic in containers of the engine, so hosts need no restic. Secrets go only into the environment of an exec,
+ * which `docker inspect` does not show.
+ */
+export function resticContainers(env: Env, engine: HostEngine): ResticPlace {
+  const api = new EngineApi(engine)
+  let owner: string | undefined
+
+  /** restic removes its lock after SIGINT. If that fails, the lock expires. */
+  async function remove(id: string, isBusy: boolean): Promise<void> {
+    const interrupt = (signal: AbortSignal) =>
+      execIn(env, api, id, { Cmd: ['sh', '-c', interruptScript] }, { signal })
+    if (isBusy) await Promise.allSettled([withDeadline(env, interruptTimeoutMs, interrupt)])
+    await tolerating([404, 409], api.removeContainer(id))
+  }
+
+  return async (repository, { taskMounts = [], ownMounts = [], onlyLists }, signal, work) => {
+    if (engine.kind === 'simulated')
+      throw wrongState('backups need a real engine, but this node simulates one')
+    const { url, path, password, image } = repository
+    const Env = [
+      `RESTIC_REPOSITORY=${url.startsWith('/') ? targetFolder : url}/${path}`,
+      `RESTIC_PASSWORD=${password}`,
+      ...variablesOf(repository),
+    ]
+    owner ??= newId(env)
+    for (const { Id, Labels } of await api.listContainers(helperLabel))
+      if (Labels?.[helperLabel] !== owner) await remove(Id, true)
+    if ((await api.findImage(image, signal)) === undefined) {
+      await api.pullImage(image, undefined, signal).catch((cause: unknown) => {
+        throw wrongState(`cannot pull ${image}: ${errorText(cause)}`, cause)
+      })
+    }
+    const { MemTotal = 0 } = await api.read(infoShape, 'GET', '/info', { signal })
+    const memoryBytes = Math.max(listMemoryBytes, onlyLists ? 0 : Math.floor(MemTotal / 2))
+    const sealed = await resolveMounts(taskMounts, await new EngineVolumes(engine).users())
+    const name = `skep-backup-${newId(env)}`
+    // An aborted request could still create the container, and nobody would remove it.
+    const id = await api.createContainer(
+      name,
+      specOf(name, repository, [...sealed, ...ownMounts], owner, memoryBytes),
+      new AbortController().signal,
+    )
+    let isBusy = false
+    const run: RunCommand = async (Cmd, options) => {
+      isBusy = true
+      const exitCode = await execIn(env, api, id, { Cmd, Env }, options)
+      isBusy = false
+      return exitCode
+    }
+    try {
+      await api.startContainer(id)
+      if (sealed.length > 0)
+        await sealMounts({ pid: (await api.inspectContainer(id)).State.Pid, hostname: name }, sealed, signal)
+      if (url.startsWith('sftp:') && (await run(['sh', '-c', sshScript], { signal })) !== 0)
+        throw wrongState(`cannot store the SSH key in a container of ${image}`)
+      return await work(run)
+    } finally {
+      await remove(id, isBusy)
+    }
+  }
+}
+
+function specOf(
+  name: string,
+  { url, path, image }: Repository,
+  mounts: readonly EngineMount[],
+  owner: string,
+  memoryBytes: number,
+): ContainerCreateBody {
+  return {
+    Image: image,
+    // restic takes a lock with its own host name for stale if it cannot see that process.
+    Hostname: name,
+    Entrypoint: ['sh', '-c', mainScript],
+    User: '0:0',
+    Env: [
+      `RESTIC_CACHE_DIR=/cache/${path.replaceAll('/', '-')}`,
+      'RESTIC_PROGRESS_FPS=1',
+      // Go then collects its garbage before the kernel kills it.
+      `GOMEMLIMIT=${Math.floor(0.8 * memoryBytes)}`,
+    ],
+    Labels: { [helperLabel]: owner },
+    HostConfig: {
+      AutoRemove: true,
+      NetworkMode: 'host',
+      UsernsMode: 'host',
+      CapAdd: ['MKNOD'],
+      SecurityOpt: ['label=disable'],
+      Memory: memoryBytes,
+      MemorySwap: memoryBytes,
+      // If the host runs out of memory first, restic must die before a task does.
+      OomScoreAdj: 800,
+      Tmpfs: { '/root/.ssh': 'mode=700' },
+      Mounts: [
+        ...mounts,
+        { Type: 'volume', Source: cacheVolume, Target: '/cache' },
+        ...(url.startsWith('/') ? [{ Type: 'bind', Source: url, Target: targetFolder }] : []),
+      ],
+    },
+  }
+}
+
+/** Runs a command in a container, and resolves with its exit code. An abort does not end the command. */
+export async function execIn(
+  env: Env,
+  api: EngineApi,
+  containerId: string,
+  process: { readonly Cmd: readonly string[]; readonly Env?: readonly string[] },
+  { signal, onOutput, onError }: CommandOptions,
+): Promise<number> {
+  const json = { ...process, AttachStdout: true, AttachStderr: true }
+  const { Id } = await api.read(createdShape, 'POST', `/containers/${containerId}/exec`, { json, signal })
+  const { body } = await api.open('POST', `/exec/${Id}/start`, {
+    json: { Detach: false, Tty: false },
+    signal,
+  })
+  const budget = new Budget(env, outputBytes)
+  const [stdout, stderr] = [new StringDecoder(), new StringDecoder()]
+  for await (const frames of readFrames(body)) {
+    for (const { stream, data } of frames) {
+      if (stream === 1) onOutput?.(stdout.write(data))
+      else onError?.(stderr.write(data))
+      budget.spend(Math.max(data.length, minFrameBytes))
+    }
+    if (budget.waitMs > 0) await sleep(env, budget.waitMs, signal)
+  }
+  for (;;) {
+    const { Running, ExitCode } = await api.read(execShape, 'GET', `/exec/${Id}/json`, { signal })
+    if (!Running) return typeof ExitCode === 'number' ? ExitCode : -1
+    await sleep(env, execPollMs, signal)
+  }
+}

@@ -1,0 +1,213 @@
+import { join, posix } from 'node:path'
+import { withAnySignal } from '../../../env/any-signal.js'
+import { withDeadline } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import type { IoEnv } from '../../../env/io.js'
+import { chooseSnapshot, swarmTag } from '../../../model/backups.js'
+import { SwarmError, wrongState } from '../../../model/errors.js'
+import { parseVolumeName, type VolumeName } from '../../../model/local-volumes.js'
+import { backupCalls, type BackupArgs, type Repository } from '../calls.js'
+import { maxCopyMs } from '../../../wire/calls/volume-calls.js'
+import { handle, type Handler } from '../../../wire/rpc/index.js'
+import { EngineApi } from '../../../worker/engine/api.js'
+import type { HostEngine } from '../../../worker/engine/index.js'
+import type { EngineMount } from '../../../worker/engine/types.js'
+import type { NodeVolumes } from '../../../worker/transfer/volumes/node-volumes.js'
+import { execIn, resticContainers, type ResticNeeds, type ResticPlace } from './container.js'
+import { isMissingRepository, Restic } from './restic.js'
+
+export interface BackupHost {
+  readonly engine: HostEngine
+  /** Default: containers of the engine. */
+  readonly resticPlace?: ResticPlace | undefined
+  /** `DATA_ROOT/swarm`. */
+  readonly swarmFolder: string
+  /** Streams a backup of this manager, which `key` alone unlocks. */
+  readonly archiveState: (key: string) => Promise<AsyncIterable<Buffer>>
+}
+
+/** The folders of the swarm's snapshot, below `/swarm`. They have the same names in `DATA_ROOT/swarm`. */
+const swarmParts = ['state', 'images/blobs', 'images/held'] as const
+const archiveName = 'state/swarm.backup'
+const loggedErrorChars = 500
+/** A firewall that drops packets would otherwise keep a user waiting for minutes. */
+const openTimeoutMs = 60_000
+
+function mountOf({ type, source }: VolumeName, Target: string, ReadOnly: boolean): EngineMount {
+  return {
+    Type: type,
+    Source: source,
+    Target,
+    ReadOnly,
+    ...(type === 'volume' && { VolumeOptions: { NoCopy: true } }),
+  }
+}
+
+/** Handles the calls about backups. The leader decides what counts as a backup, so this class keeps no records. */
+export class NodeBackups {
+  readonly #env: Env & Pick<IoEnv, 'files'>
+  readonly #host: BackupHost
+  readonly #place: ResticPlace
+  /** The running call of each job. */
+  readonly #jobs = new Map<string, { readonly abort: AbortController; restic?: Restic }>()
+
+  constructor(env: Env & Pick<IoEnv, 'files'>, host: BackupHost) {
+    this.#env = env
+    this.#host = host
+    this.#place = host.resticPlace ?? resticContainers(env, host.engine)
+  }
+
+  handlers(volumes: NodeVolumes): readonly Handler[] {
+    return [
+      handle(backupCalls.open, (args, { signal }) => this.#open(args, signal)),
+      handle(backupCalls.list, async (args, { signal }) => {
+        const snapshots = await this.#with(args, { onlyLists: true }, signal, (restic) =>
+          restic.list(args.tag, args.paths),
+        ).catch((error: unknown) => {
+          if (args.mayBeMissing === true && isMissingRepository(error)) return []
+          throw error
+        })
+        return snapshots.map(({ tags: _tags, ...snapshot }) => snapshot)
+      }),
+      handle(backupCalls.prepare, (args, { signal }) => this.#prepare(args, signal)),
+      handle(backupCalls.save, (args, { signal }) => this.#save(args, signal)),
+      handle(backupCalls.saveSwarm, (args, { signal }) => this.#saveSwarm(args, signal)),
+      handle(backupCalls.publish, (args, { signal }) =>
+        this.#with(args, {}, signal, (restic) => restic.publish(args.id)).then(() => null),
+      ),
+      handle(backupCalls.tidy, (args, { signal }) =>
+        this.#with(args, {}, signal, (restic) => restic.tidy()).then(() => null),
+      ),
+      handle(backupCalls.fetch, (args, { signal }) => this.#fetch(volumes, args, signal)),
+      handle(backupCalls.progress, ({ job }) => {
+        const call = this.#jobs.get(job)
+        if (call === undefined) throw new SwarmError('Unavailable', 'restic no longer runs')
+        return call.restic?.progress ?? { doneBytes: 0, totalBytes: 0 }
+      }),
+    ]
+  }
+
+  /**
+   * Restores a swarm's built images into this node's empty swarm folder, and streams the archive of its state.
+   * @param atMs chooses the newest snapshot until then.
+   * @throws {SwarmError} FailedPrecondition if there is none, or if restic fails.
+   */
+  async *fetchSwarm(repository: Repository, atMs: number): AsyncGenerator<Buffer> {
+    const { swarmFolder } = this.#host
+    const ownMounts = [mountOf({ type: 'bind', source: swarmFolder }, '/restored', false)]
+    const archive = join(swarmFolder, archiveName)
+    const restore = async (restic: Restic) => {
+      const snapshot = chooseSnapshot(await restic.list(), atMs, this.#env.nowMs())
+      if (snapshot === undefined) throw wrongState(`${repository.url} has no such backup of a swarm`)
+      for (const name of ['state', 'images']) await restic.restore(snapshot.id, `/swarm/${name}`, '/restored')
+    }
+    try {
+      await withDeadline(this.#env, maxCopyMs, (late) =>
+        this.#with({ repository }, { ownMounts }, late, restore),
+      )
+      yield* this.#env.files.stream(archive)
+    } finally {
+      await this.#env.files.remove(archive)
+    }
+  }
+
+  /** Tries a new target. A new swarm must not hide the backups of a lost one behind its own. */
+  #open({ repository, swarmId }: BackupArgs<'open'>, signal: AbortSignal) {
+    return this.#place(repository, { onlyLists: true }, signal, (run) =>
+      withDeadline(this.#env, openTimeoutMs, async (late) => {
+        const snapshots = await withAnySignal([signal, late], async (until) => {
+          const restic = new Restic(repository, run, until)
+          return restic.open().then(() => restic.list())
+        }).catch((error: unknown) => {
+          throw late.aborted
+            ? wrongState(`${repository.url} does not answer: check the URL and the firewall`)
+            : error
+        })
+        if (snapshots.every(({ tags }) => tags.includes(swarmTag(swarmId))))
+          return { isEmpty: snapshots.length === 0 }
+        throw wrongState(
+          `${repository.url} has the backups of another swarm: bring that swarm back with 'skep restore --from', or choose another folder`,
+        )
+      }),
+    )
+  }
+
+  /** Runs the command of `skep.backup.before`. Its output may hold secrets, so it stays on this node. */
+  async #prepare({ containerId, command }: BackupArgs<'prepare'>, signal: AbortSignal): Promise<null> {
+    let errors = ''
+    const onError = (text: string) => (errors = (errors + text).slice(-loggedErrorChars))
+    const [api, Cmd] = [new EngineApi(this.#host.engine), ['sh', '-c', command]]
+    const exitCode = await execIn(this.#env, api, containerId, { Cmd }, { signal, onError })
+    if (exitCode === 0) return null
+    this.#env.log.warn({ containerId, stderr: errors.trim() }, 'skep.backup.before failed')
+    throw wrongState(
+      `the command of skep.backup.before ended with code ${exitCode}: see skepd's log on its node`,
+    )
+  }
+
+  #save(args: BackupArgs<'save'>, signal: AbortSignal) {
+    const { isBase, baseAgeMs } = args
+    const sinceMs = baseAgeMs === undefined ? undefined : this.#env.nowMs() - baseAgeMs
+    const taskMounts = args.volumes.map((volume) => mountOf(volume, volume.path, sinceMs === undefined))
+    const paths = args.volumes.map(({ path }) => path)
+    return this.#with(args, { taskMounts }, signal, async (restic) => {
+      if (isBase) await restic.flush(paths)
+      if (sinceMs !== undefined) await restic.markChanged(paths, sinceMs)
+      return restic.save(paths, args.tags, args.mayCreate)
+    })
+  }
+
+  async #saveSwarm(args: BackupArgs<'saveSwarm'>, signal: AbortSignal) {
+    const { files } = this.#env
+    const { swarmFolder, archiveState } = this.#host
+    const ownMounts = swarmParts.map((part) => {
+      const source = join(swarmFolder, part)
+      files.makeFolder(source)
+      return mountOf({ type: 'bind', source }, `/swarm/${part}`, true)
+    })
+    return this.#with(args, { ownMounts }, signal, async (restic) => {
+      const archive = join(swarmFolder, archiveName)
+      try {
+        await files.write(archive, await archiveState(args.key), 0o600)
+        return await restic.save(['/swarm'], [swarmTag(args.swarmId)], false)
+      } finally {
+        await files.remove(archive)
+      }
+    })
+  }
+
+  /** Restores a volume or path into the staging volume of a move. A second attempt keeps the files of the first. */
+  async #fetch(volumes: NodeVolumes, args: BackupArgs<'fetch'>, signal: AbortSignal) {
+    let bytes = 0
+    await volumes.fill(args, signal, async (staging, until) => {
+      const taskMounts = [mountOf(parseVolumeName(staging), '/staging', false)]
+      bytes = await this.#with(args, { taskMounts }, until, (restic) =>
+        restic.restore(args.id, args.path, '/staging/restored'),
+      )
+      return join('restored', posix.basename(args.path))
+    })
+    return { bytes }
+  }
+
+  async #with<T>(
+    { repository, job }: { readonly repository: Repository; readonly job?: string },
+    needs: ResticNeeds,
+    signal: AbortSignal,
+    work: (restic: Restic) => Promise<T>,
+  ): Promise<T> {
+    const call: { readonly abort: AbortController; restic?: Restic } = { abort: new AbortController() }
+    if (job !== undefined) {
+      this.#jobs.get(job)?.abort.abort()
+      this.#jobs.set(job, call)
+    }
+    try {
+      return await withAnySignal([signal, call.abort.signal], (until) =>
+        this.#place(repository, needs, until, (run) =>
+          work((call.restic = new Restic(repository, run, until))),
+        ),
+      )
+    } finally {
+      if (job !== undefined && this.#jobs.get(job) === call) this.#jobs.delete(job)
+    }
+  }
+}

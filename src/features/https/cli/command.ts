@@ -1,0 +1,124 @@
+import { Command, InvalidArgumentError } from 'commander'
+import { DaemonClient } from '../../../client/daemon-client.js'
+import { parseDuration, second } from '../../../model/duration.js'
+import { parseIp, parseIpSubnet } from '../../../model/ip.js'
+import { followedImage, programs } from '../../../model/programs.js'
+import { proxyName } from '../../../model/sites.js'
+import type { ServiceResponse } from '../../../routes/schema/types.js'
+import { call } from '../../../cli/api/call.js'
+import { pinImage } from '../../../cli/deploy/pin-images.js'
+import { formatOption, hostOption, memorySize, nonEmpty, wholeNumber } from '../../../cli/flags.js'
+import { relabelSwarm } from '../../../cli/label/command.js'
+import { deployProxy, isOwnProxy } from './own-proxy.js'
+import { proxyPorts, proxySpec } from './proxy-service.js'
+import { siteLines, sitesIn } from '../../../cli/status/site-table.js'
+
+const defaultImage = followedImage(programs.traefik)
+
+export const httpCommand = new Command('http')
+  .summary('Serve the services with the label skep.http over HTTPS')
+  .description(
+    `Runs a proxy for the services with a label such as skep.http=shop.example.org:8080, and gets their certificates.
+'skep http COMMAND --help' explains each command and its options.`,
+  )
+  .addOption(hostOption())
+  .addOption(formatOption('Text for people, or JSON'))
+  .helpCommand(false)
+
+httpCommand
+  .command('on')
+  .summary('Start the proxy on ports 80 and 443 of all nodes')
+  .description(
+    `Creates the service ${proxyName}, which runs Traefik, and waits until it runs. Run it again to change an option.
+Ordering a certificate agrees to the terms of the certificate authority.`,
+  )
+  .option('--email <ADDRESS>', 'The contact for the certificate authority')
+  .option('--acme <URL>', "The ACME directory (default: Let's Encrypt)")
+  .option('--image <IMAGE>', `Another image of Traefik 3 (default: ${defaultImage})`, nonEmpty)
+  .option('--replicas <COUNT>', 'The number of proxies (default: 2)', wholeNumber(1))
+  .option(
+    '--trust <SUBNETS>',
+    'Believe X-Forwarded-For from these load balancers, separated by commas',
+    subnets,
+  )
+  .option(
+    '--read-timeout <DURATION>',
+    'The time for a client to send a request or an upload (default: 1m)',
+    timeout,
+  )
+  .option('--memory <SIZE>', 'The memory limit of each proxy (default: 512m)', memorySize)
+  .option('--force', 'Keep the proxy even if another program has its ports on some nodes', false)
+  .action(async ({ email, acme, force, ...options }) => {
+    const { host, format } = httpCommand.opts()
+    const api = new DaemonClient(host)
+    const services = await call(api, 'GET /services')
+    checkPortsAreFree(services)
+    const settings = Object.entries({ email, acme }).filter(([, value]) => value !== undefined)
+    await relabelSwarm(
+      api,
+      settings.map(([name, value]) => `skep.http.${name}=${value}`),
+      [],
+    )
+    const existing = services.find(isOwnProxy)
+    const tag = options.image ?? (existing ? undefined : defaultImage)
+    const spec = proxySpec({ ...options, image: tag && (await pinImage(api, tag)) }, existing?.Spec)
+    process.exitCode = await deployProxy(api, spec, existing, format)
+    const { problems } = await call(api, 'GET /skep/v1/status')
+    if (existing === undefined && !force && problems.some(({ kind }) => kind === 'proxy-port')) {
+      await call(api, 'DELETE /services/{id}', { id: proxyName })
+      throw new Error('the proxy was removed again, because its ports are taken. Free them, or add --force')
+    }
+    if (process.exitCode !== 0) return
+    const text = 'The proxy runs. Give a service a label such as skep.http=shop.example.org:8080'
+    console.log(format === 'json' ? JSON.stringify({ service: proxyName }) : text)
+  })
+
+httpCommand
+  .command('off')
+  .summary('Remove the proxy')
+  .description(`Removes the service ${proxyName}. The labels and the certificates stay.`)
+  .action(async () => {
+    const { host, format } = httpCommand.opts()
+    const api = new DaemonClient(host)
+    const existing = (await call(api, 'GET /services')).find(isOwnProxy)
+    if (existing !== undefined) await call(api, 'DELETE /services/{id}', { id: existing.ID })
+    const removed = existing !== undefined
+    const text = removed ? 'The proxy is removed.' : `The swarm has no service ${proxyName}.`
+    console.log(format === 'json' ? JSON.stringify({ removed }) : text)
+  })
+
+httpCommand
+  .command('ls')
+  .alias('list')
+  .summary('List the sites with their certificates')
+  .description('Lists each route with its service, its tasks and the state of its certificate.')
+  .action(async () => {
+    const { host, format } = httpCommand.opts()
+    const sites = sitesIn((await call(new DaemonClient(host), 'GET /skep/v1/status')).services)
+    console.log(format === 'json' ? JSON.stringify(sites, undefined, 2) : siteLines(sites).join('\n'))
+  })
+
+/** @throws {Error} if another service publishes a port of the proxy. */
+function checkPortsAreFree(services: readonly ServiceResponse[]): void {
+  for (const { Spec } of services.filter((service) => !isOwnProxy(service))) {
+    const taken = Spec.EndpointSpec?.Ports?.find(
+      ({ PublishedPort = 0, Protocol = 'tcp' }) => Protocol === 'tcp' && proxyPorts.includes(PublishedPort),
+    )
+    if (taken !== undefined)
+      throw new Error(
+        `the service ${Spec.Name} publishes port ${taken.PublishedPort}, which the proxy needs. Remove that port. If the service is your own Traefik, it can get the routes instead: see docs/https.md`,
+      )
+  }
+}
+
+function subnets(text: string): string {
+  if (text !== '' && !text.split(',').every((item) => (parseIpSubnet(item) ?? parseIp(item)) !== undefined))
+    throw new InvalidArgumentError('It must be addresses or subnets, such as 192.0.2.7,10.1.0.0/16.')
+  return text
+}
+
+function timeout(text: string): number {
+  const nanos = /^(\d+[hms])+$/.test(text) ? parseDuration(text) : 0
+  if (nanos < second) throw new InvalidArgumentError('It must be a duration such as 90s, 10m or 1h.')
+  return nanos
+}

@@ -1,0 +1,115 @@
+import { formatDuration, second } from '../../../model/duration.js'
+import { followedImage, programs } from '../../../model/programs.js'
+import { proxyFolder, proxyName } from '../../../model/sites.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+
+export const proxyPorts: readonly number[] = [80, 443]
+
+const entryPoints = ['web', 'websecure']
+const onEntryPoints = (flag: string) => entryPoints.map((name) => `--entrypoints.${name}.${flag}`)
+/** Traefik's one timeout for the headers and the body of a request. Its default is a minute. */
+const readTimeoutFlag = 'transport.respondingtimeouts.readtimeout'
+
+const defaultArgs = [
+  `--providers.file.directory=${proxyFolder}`,
+  // By default, Traefik applies a change only every two seconds, and each drain would wait for that.
+  '--providers.providersthrottleduration=10ms',
+  '--global.checknewversion=false',
+  ...entryPoints.map((name, at) => `--entrypoints.${name}.address=:${proxyPorts[at]}`),
+  // By default, one connection can hold 250 requests with 1 MiB of headers each.
+  ...onEntryPoints('http.maxheaderbytes=32768'),
+  ...onEntryPoints('http2.maxconcurrentstreams=100'),
+]
+/** Defaults of earlier builds, which an update removes. `--read-timeout 1h` is written as `1h0m0s`. */
+const formerArgs = onEntryPoints(`${readTimeoutFlag}=1h`)
+
+const defaultMemoryBytes = 512 * 2 ** 20
+/** Go collects garbage harder at this share of the limit. The rest is for the program's code and the kernel's buffers. */
+const heapShare = 0.8
+const defaultMode = { Replicated: { Replicas: 2 } }
+const rollout = { Parallelism: 1, Order: 'start-first' }
+
+const defaultSpec: ServiceSpec = {
+  Name: proxyName,
+  // Both replicas may start on one node. They must spread as soon as there is another.
+  Labels: { 'skep.http.proxy': 'true', 'skep.placement.strategy': 'spread', 'skep.rebalance': 'auto' },
+  Mode: defaultMode,
+  TaskTemplate: {
+    ContainerSpec: {
+      Image: followedImage(programs.traefik),
+      ReadOnly: true,
+      CapabilityDrop: ['ALL'],
+      CapabilityAdd: ['CAP_NET_BIND_SERVICE'],
+      // Traefik gives open requests ten seconds.
+      StopGracePeriod: 15 * second,
+    },
+    RestartPolicy: { Condition: 'any', Delay: second },
+  },
+  UpdateConfig: { ...rollout, FailureAction: 'rollback' },
+  RollbackConfig: rollout,
+  EndpointSpec: {
+    Ports: proxyPorts.map((port) => ({ Protocol: 'tcp', PublishedPort: port, TargetPort: port })),
+  },
+}
+
+export interface ProxyOptions {
+  readonly image?: string | undefined
+  readonly replicas?: number
+  /** The addresses or subnets, with commas, whose `X-Forwarded-For` counts. */
+  readonly trust?: string
+  /** In nanoseconds. */
+  readonly readTimeout?: number
+  /** The limit of each replica, in bytes. */
+  readonly memory?: number
+}
+
+/** Returns the spec of the proxy. An existing one keeps everything that the options do not name, except 0 replicas. */
+export function proxySpec({ replicas, ...options }: ProxyOptions, spec = defaultSpec): ServiceSpec {
+  return {
+    ...spec,
+    ...(spec.Mode?.Replicated?.Replicas === 0 && { Mode: defaultMode }),
+    ...(replicas !== undefined && { Mode: { Replicated: { Replicas: replicas } } }),
+    TaskTemplate: proxyTemplate(options, spec),
+  }
+}
+
+/** Returns the task template of a proxy with these options, and with the default flags and limits that it lacks. */
+export function proxyTemplate(
+  { image, trust, readTimeout, memory }: ProxyOptions,
+  { TaskTemplate: task = {} }: ServiceSpec,
+): NonNullable<ServiceSpec['TaskTemplate']> {
+  const { Args: present = [], Env = [], ...container } = task.ContainerSpec ?? {}
+  const kept = present.filter((arg) => !formerArgs.includes(arg))
+  const Args = withValues(
+    [...kept, ...defaultArgs.filter((arg) => !kept.some(hasNameOf(arg)))],
+    [
+      ...(trust === undefined ? [] : onEntryPoints(`forwardedheaders.trustedips=${trust}`)),
+      ...(readTimeout === undefined
+        ? []
+        : onEntryPoints(`${readTimeoutFlag}=${formatDuration(readTimeout)}`)),
+    ],
+  )
+  const MemoryBytes = memory ?? (task.Resources?.Limits?.MemoryBytes || defaultMemoryBytes)
+  return {
+    ...task,
+    ContainerSpec: {
+      ...container,
+      ...(image !== undefined && { Image: image }),
+      Args,
+      Env: withValues(Env, [`GOMEMLIMIT=${Math.floor(heapShare * MemoryBytes)}`]),
+    },
+    Resources: { ...task.Resources, Limits: { ...task.Resources?.Limits, MemoryBytes } },
+  }
+}
+
+/** Sets items of the form `NAME=VALUE`. An empty value removes the item. The order stays, because a new one would replace the tasks. */
+function withValues(items: readonly string[], changes: readonly string[]): string[] {
+  const added = changes.filter((change) => !items.some(hasNameOf(change)))
+  return [...items.map((item) => changes.find(hasNameOf(item)) ?? item), ...added].filter(
+    (item) => !(changes.includes(item) && item.endsWith('=')),
+  )
+}
+
+/** Traefik ignores the case of flags. */
+const nameOf = (item: string) => item.split('=')[0]?.toLowerCase()
+const hasNameOf = (item: string) => (other: string) => nameOf(other) === nameOf(item)

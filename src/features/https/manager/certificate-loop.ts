@@ -1,0 +1,57 @@
+import type { Web } from '../../../env/web.js'
+import { existingCluster } from '../../../model/cluster-of.js'
+import { isProxy, routesOf } from '../../../model/sites.js'
+import type { LoopFactory } from '../../../manager/loop/loop.js'
+import { hasServingProxy, siteRoutes } from './proxy-state.js'
+import { acmeSettingsOf, nextStep } from './plan.js'
+import { steps } from './steps.js'
+
+/** Limits how many steps begin in `pacingMs`, so that hundreds of new names do not flood the authority. */
+const maxStarts = 4
+const pacingMs = 2000
+/** Timers follow the monotonic clock, and certificates the wall clock, which may jump. */
+const maxTimerMs = 600_000
+
+/** Control loop that obtains and renews the certificates of sites. Its keys are host names. */
+export function certificateLoop(web: Web): LoopFactory {
+  return ({ env, store, newQueue }) => {
+    const { view } = store
+    const hosts = newQueue()
+    const wanted = () => siteRoutes(view).flatMap(({ host, tls }) => (tls === 'auto' ? host : []))
+    const addWanted = () => wanted().forEach((host) => hosts.add(host))
+
+    function visit(host: string, isWanted: boolean): void {
+      const certificate = view.certificates.get(host)
+      if (certificate === undefined && !isWanted) return hosts.forget(host)
+      const settings = acmeSettingsOf(existingCluster(view))
+      const { kind, atMs } = nextStep(certificate ?? {}, isWanted, settings, env.nowMs())
+      if (atMs > env.nowMs()) hosts.addAfter(host, Math.min(atMs - env.nowMs(), maxTimerMs))
+      else if (hosts.startedWithin(pacingMs) >= maxStarts) hosts.addAfter(host, pacingMs)
+      else if (kind !== 'order' || hasServingProxy(view))
+        hosts.run(host, (signal) => steps[kind]({ env, store, web, host, settings, signal }))
+    }
+
+    function addAll(): void {
+      addWanted()
+      hosts.addAll(view.certificates.list())
+    }
+
+    addAll()
+    return {
+      name: 'certificates',
+      onChange(change) {
+        if (change.table === 'certificates') hosts.add(change.id)
+        else if (change.table === 'clusters') addAll()
+        else if (change.table === 'tasks' && isProxy(change.after?.serviceAnnotations.labels)) addWanted()
+        else if (change.table === 'services')
+          for (const service of [change.before, change.after])
+            for (const { host } of routesOf(service?.spec.Labels)) hosts.add(host)
+      },
+      tick() {
+        // Without a proxy, nobody serves a certificate, so a retired one need not wait for a successor.
+        const names = new Set(view.services.countBy('http', 'proxy') > 0 ? wanted() : [])
+        for (const host of hosts.take()) visit(host, names.has(host))
+      },
+    }
+  }
+}

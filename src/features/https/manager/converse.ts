@@ -1,0 +1,19 @@
+import { AcmeClient, type AcmeOptions } from './acme.js'
+import { withAnySignal } from '../../../env/any-signal.js'
+import { withDeadline } from '../../../env/deadline.js'
+
+/** An order that takes longer continues in the next attempt. */
+const conversationMs = 120_000
+
+/** Runs one conversation with a certificate authority, within a time limit. */
+export function converse<T>(
+  { env, web, signal: stopping }: Pick<AcmeOptions, 'env' | 'web' | 'signal'>,
+  { directory, keyPem }: Pick<AcmeOptions, 'directory' | 'keyPem'>,
+  talk: (acme: AcmeClient) => Promise<T>,
+): Promise<T> {
+  return withDeadline(env, conversationMs, (late) =>
+    withAnySignal([stopping, late], (signal) =>
+      talk(new AcmeClient({ env, web, directory, keyPem, signal })),
+    ),
+  )
+}

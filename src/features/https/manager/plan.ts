@@ -1,0 +1,128 @@
+import { thumbprintOf } from './acme.js'
+import { backoffMs } from '../../../env/backoff.js'
+import { existingCluster } from '../../../model/cluster-of.js'
+import { readValidLabel } from '../../../model/labels/index.js'
+import type {
+  AcmeAccount,
+  Cluster,
+  HostCertificate,
+  IssuedChain,
+  OrderFailure,
+} from '../../../model/objects.js'
+import { printable } from '../../../model/printable.js'
+import type { View } from '../../../store/schema.js'
+
+/** Decides when a host name's certificate needs work. Times are Unix ms, as those in certificates. */
+
+/** For failures that cost nothing, such as a wrong DNS record. */
+const checkBackoff = { firstMs: 2000, maxMs: 60_000 }
+/** Allows five refusals in the first hour, as Let's Encrypt does for failed validations of one name. */
+const refusalBackoff = { firstMs: 2 * 60_000, maxMs: 6 * 3600_000 }
+/** The longest period of a rate limit at Let's Encrypt. */
+const maxRetryAfterMs = 7 * 24 * 3600_000
+const maxFailureLength = 400
+
+export interface AcmeSettings {
+  readonly directory: string
+  readonly email: string | undefined
+  readonly checksNames: boolean
+  /** The thumbprint of the account's key. Empty until the first order. */
+  readonly account: string
+}
+
+export function acmeSettingsOf({
+  spec: { Labels },
+  acmeKeyPem,
+}: Pick<Cluster, 'spec' | 'acmeKeyPem'>): AcmeSettings {
+  return {
+    directory: readValidLabel(Labels, 'skep.http.acme'),
+    email: readValidLabel(Labels, 'skep.http.email'),
+    checksNames: readValidLabel(Labels, 'skep.http.check') === 'on',
+    account: acmeKeyPem === undefined ? '' : thumbprintOf(acmeKeyPem),
+  }
+}
+
+/** Whether a certificate or an order is from before the last rotation of the keys. */
+export const isRetired = ({ account }: Pick<IssuedChain, 'account'>, settings: AcmeSettings): boolean =>
+  account !== settings.account
+
+type Progress = Pick<HostCertificate, 'issued' | 'failure' | 'former'>
+
+/**
+ * `review` asks the authority whether it wants an earlier renewal, and forgets a failed order. `withdraw` gives up a
+ * certificate without a successor, so that it can be revoked.
+ */
+interface Step {
+  readonly kind: 'order' | 'review' | 'withdraw' | 'remove'
+  readonly atMs: number
+}
+
+/** @param isWanted whether a service needs the certificate. Others are kept, because ordering again counts against limits. */
+export function nextStep(
+  { issued, failure, former = [] }: Progress,
+  isWanted: boolean,
+  settings: AcmeSettings,
+  nowMs: number,
+): Step {
+  const mustGo = issued !== undefined && isRetired(issued, settings)
+  if (!isWanted) {
+    const ends = [issued?.notAfterMs ?? 0, failure?.retryAtMs ?? 0, ...former.map((one) => one.notAfterMs)]
+    return mustGo ? { kind: 'withdraw', atMs: 0 } : { kind: 'remove', atMs: Math.max(...ends) }
+  }
+  const current = issued?.directory === settings.directory && !mustGo ? issued : undefined
+  // The failed order is no longer needed, for example because the user has returned to the previous authority.
+  if (current !== undefined && failure !== undefined && nowMs < current.renewAtMs)
+    return { kind: 'review', atMs: 0 }
+  if (current !== undefined && current.reviewAtMs < current.renewAtMs)
+    return { kind: 'review', atMs: current.reviewAtMs }
+  // A failure in the future comes from a clock that was wrong, and so does its time for a retry.
+  const retryAtMs =
+    failure?.settings === JSON.stringify(settings) && failure.atMs <= nowMs ? failure.retryAtMs : 0
+  return { kind: 'order', atMs: Math.max(current?.renewAtMs ?? 0, retryAtMs) }
+}
+
+/** Other servers choose parts of the text, and users read it in a terminal. */
+export const failureText = (text: string): string => printable(text.slice(0, maxFailureLength), ' ')
+
+/** Counts a failed attempt, and chooses the time of the next one. Changed settings start the count again. */
+export function afterFailure(
+  last: OrderFailure | undefined,
+  {
+    cause,
+    text,
+    retryAfterMs = 0,
+  }: Pick<OrderFailure, 'cause' | 'text'> & { readonly retryAfterMs?: number },
+  settings: AcmeSettings,
+  nowMs: number,
+): OrderFailure {
+  const same = last?.settings === JSON.stringify(settings) ? last : undefined
+  const count = (same?.count ?? 0) + 1
+  const refusals = (same?.refusals ?? 0) + (cause === 'refused' ? 1 : 0)
+  // A single refusal may only mean that a skepd died while it answered the challenge.
+  const isRefusedAgain = cause === 'refused' && refusals > 1
+  const delayMs = isRefusedAgain ? backoffMs(refusalBackoff, refusals) : backoffMs(checkBackoff, count)
+  return {
+    cause,
+    text: failureText(text),
+    settings: JSON.stringify(settings),
+    count,
+    refusals,
+    sinceMs: Math.min(last?.sinceMs ?? nowMs, nowMs),
+    atMs: nowMs,
+    retryAtMs: nowMs + Math.max(delayMs, Math.min(retryAfterMs, maxRetryAfterMs)),
+  }
+}
+
+/** Lists the accounts of replaced keys that are not closed yet. */
+export function retiredAccounts({ acmeAccounts = [], acmeKeyPem }: Cluster): readonly AcmeAccount[] {
+  return acmeAccounts.filter(({ keyPem }) => keyPem !== acmeKeyPem)
+}
+
+/** Lists the certificates of replaced keys that the proxies no longer get, and that are neither revoked nor expired. */
+export function retiredChains(view: View, nowMs: number) {
+  const settings = acmeSettingsOf(existingCluster(view))
+  return view.certificates
+    .list()
+    .flatMap(({ id: host, former = [] }) => former.map((chain) => ({ ...chain, host })))
+    .filter((chain) => isRetired(chain, settings) && chain.notAfterMs > nowMs)
+}

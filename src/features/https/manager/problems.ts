@@ -1,0 +1,220 @@
+import { hostnameOf, type HostCertificate, type Service } from '../../../model/objects.js'
+import { shell } from '../../../model/shell.js'
+import {
+  isSamePlace,
+  isSite,
+  routesOf,
+  tlsOf,
+  urlOf,
+  type certificateStates,
+  type siteFailures,
+} from '../../../model/sites.js'
+import { runsAsDesired, servesAsDesired } from '../../../model/task-predicates.js'
+import { formatTime } from '../../../model/time.js'
+import type { View } from '../../../store/schema.js'
+import { certificateInSecret, hasServingProxy, proxyTasks } from './proxy-state.js'
+import { portAdvice } from '../../../manager/problems/ports.js'
+import {
+  problemId,
+  type Advice,
+  type Problem,
+  type ProblemFacts,
+  type Warning,
+} from '../../../manager/problems/problem.js'
+
+/** A renewal is a problem once it has failed for this part of the certificate's lifetime: a day of 90. */
+const failingShare = 1 / 90
+/** A user's own certificate is a problem in this last part of its lifetime, but not earlier than `maxNoticeMs`. */
+const noticeShare = 1 / 6
+const maxNoticeMs = 21 * 24 * 3600_000
+
+interface CertificateState {
+  readonly certificate: (typeof certificateStates)[number]
+  /** Unix ms. */
+  readonly expiresAtMs?: number
+  /** Why the site has no certificate, or gets no new one. A failure that is not `isUrgent` may end by itself. */
+  readonly failure?: {
+    readonly cause: (typeof siteFailures)[number]
+    readonly text: string
+    readonly isUrgent: boolean
+  }
+}
+
+/** The state of one route. `tasks` counts those that get its requests. */
+export type SiteState = CertificateState & {
+  readonly host: string
+  readonly url: string
+  readonly tasks: number
+}
+
+type SiteFacts = Pick<ProblemFacts, 'view' | 'wholeView' | 'unixMs'>
+
+export function siteStates(
+  { view: own, wholeView: view = own, unixMs }: SiteFacts,
+  { id, spec }: Service,
+): readonly SiteState[] {
+  if (!isSite(spec.Labels)) return []
+  const tls = tlsOf(spec.Labels)
+  const running = view.tasks.by('service', id).filter(runsAsDesired)
+  const serving = running.filter((task) => servesAsDesired(task) && task.status.portFault === undefined)
+  const served = serving.flatMap(({ serviceAnnotations }) => routesOf(serviceAnnotations.labels))
+  const hasProxy = hasServingProxy(view)
+  const portFault =
+    serving.length === 0 ? running.find(({ status }) => status.portFault)?.status.portFault : undefined
+  return routesOf(spec.Labels).map((route) => {
+    const { host } = route
+    const state: CertificateState =
+      tls.mode === 'secret'
+        ? ownState(view, tls.secret, unixMs)
+        : tls.mode === 'auto'
+          ? issuedState(view.certificates.get(host) ?? {}, unixMs)
+          : { certificate: 'off' }
+    return {
+      host,
+      url: urlOf(route, spec.Labels),
+      tasks: served.filter((one) => isSamePlace(one, route)).length,
+      ...state,
+      ...(portFault !== undefined &&
+        state.failure?.isUrgent !== true && {
+          failure: { cause: 'port', text: `a task ${portFault.text}`, isUrgent: true },
+        }),
+      ...(!hasProxy && {
+        certificate: state.certificate === 'ordering' ? 'missing' : state.certificate,
+        failure: { cause: 'no-proxy', text: 'no proxy is running', isUrgent: true },
+      }),
+    }
+  })
+}
+
+function issuedState(
+  { issued, failure: last }: Pick<HostCertificate, 'issued' | 'failure'>,
+  unixMs: number,
+): CertificateState {
+  const lifetimeMs = issued === undefined ? 0 : issued.notAfterMs - issued.notBeforeMs
+  const failure = last && {
+    cause: last.cause,
+    text: last.cause === 'refused' ? `${last.text} (next attempt: ${timeText(last.retryAtMs)})` : last.text,
+    isUrgent:
+      last.retryAtMs - last.sinceMs >= failingShare * lifetimeMs ||
+      last.retryAtMs >= (issued?.notAfterMs ?? 0),
+  }
+  // An expired certificate without a failure has not been in use. A first failure may only mean that a proxy was slow.
+  const hasJustBegun = last === undefined || (last.count === 1 && last.cause !== 'refused')
+  if (hasJustBegun && unixMs >= (issued?.notAfterMs ?? 0)) return { certificate: 'ordering' }
+  return {
+    ...(issued ? validity(issued.notAfterMs, unixMs) : { certificate: 'missing' }),
+    ...(failure && { failure }),
+  }
+}
+
+function ownState(view: View, secret: string, unixMs: number): CertificateState {
+  const found = certificateInSecret(view, secret)
+  const failure = (text: string) => ({ failure: { cause: 'secret', text, isUrgent: true } as const })
+  if (typeof found === 'string') return { certificate: 'missing', ...failure(found) }
+  const { notBeforeMs, notAfterMs } = found
+  const isDue = notAfterMs - unixMs < Math.min(noticeShare * (notAfterMs - notBeforeMs), maxNoticeMs)
+  return { ...validity(notAfterMs, unixMs), ...(isDue && failure(`Skep cannot renew the secret ${secret}`)) }
+}
+
+const validity = (expiresAtMs: number, unixMs: number) =>
+  ({ certificate: unixMs < expiresAtMs ? 'valid' : 'expired', expiresAtMs }) as const
+
+const timeText = (unixMs: number) => formatTime(unixMs - (unixMs % 1000))
+
+/** Finds the host names of a service that are not served, lack a certificate, or will lack one. */
+export function siteProblems(
+  facts: SiteFacts,
+  service: Service,
+): { problems: Problem[]; warnings: Warning[] } {
+  const { Name: name = '' } = service.spec
+  const found: ReturnType<typeof siteProblems> = { problems: [], warnings: [] }
+  const byHost = new Map(siteStates(facts, service).map((state) => [state.host, state]))
+  for (const [host, { certificate, expiresAtMs, failure }] of byHost) {
+    if (failure === undefined) continue
+    const { cause, isUrgent } = failure
+    const what =
+      cause === 'no-proxy' || cause === 'port'
+        ? `${host} is not served`
+        : expiresAtMs === undefined
+          ? `${host} has no certificate`
+          : `the certificate of ${host} ${certificate === 'valid' ? 'expires' : 'expired'} at ${timeText(expiresAtMs)}`
+    const common = { text: `${what}: ${failure.text}`, services: [name] }
+    const id = problemId('site', service.id, host, cause, certificate)
+    if (isUrgent)
+      found.problems.push({
+        id,
+        topic: problemId('site', host),
+        kind: cause === 'port' ? 'not-listening' : 'site',
+        advice: adviceFor(cause, host, name),
+        ...common,
+      })
+    else found.warnings.push(common)
+  }
+  return found
+}
+
+function adviceFor(cause: (typeof siteFailures)[number], host: string, service: string): readonly Advice[] {
+  const useSecret = shell`docker service update --label-add skep.http.tls=secret:NAME ${service}`
+  const advice = {
+    'no-proxy': [{ text: 'Start the proxy, or see why it does not start.', command: 'skep http on' }],
+    port: portAdvice('the label skep.http'),
+    secret: [
+      { text: 'Create a secret with a new certificate and its key, and name it.', command: useSecret },
+    ],
+    dns: [
+      {
+        text: `Point all DNS records of ${host} to nodes of this swarm, and open their port 80. Skep keeps checking.`,
+      },
+      {
+        text: 'If only the managers cannot reach that address, order without the check.',
+        command: 'skep label skep.http.check=off',
+      },
+    ],
+    unreachable: [{ text: 'Let the managers reach the certificate authority. Skep keeps trying.' }],
+    refused: [
+      { text: 'Remove the reason that the certificate authority gives. Skep tries again.' },
+      { text: 'Or bring your own certificate in a secret.', command: useSecret },
+    ],
+  }
+  return advice[cause]
+}
+
+/** Finds the proxies that do not work, and the nodes that do not lead to them. */
+export function proxyProblems(view: View): readonly Problem[] {
+  const deaf = proxyTasks(view)
+    .filter((task) => servesAsDesired(task) && task.status.portless === true)
+    .map(({ id, nodeId = '', serviceAnnotations: { name } }): Problem => ({
+      id: problemId('not-listening', id),
+      kind: 'not-listening',
+      text: `the proxy on ${hostnameOf(view.nodes.get(nodeId) ?? { id: nodeId })} does not load its routes and certificates`,
+      advice: [
+        { text: 'Read its log.', command: shell`docker service logs ${name}` },
+        {
+          text: 'Remove the cause, and replace the proxies.',
+          command: shell`docker service update --force ${name}`,
+        },
+      ],
+      services: [name],
+    }))
+  return [...portProblems(view), ...deaf]
+}
+
+/** Finds the nodes on which another program has a port of a proxy, so that their clients reach no site. */
+function portProblems(view: View): readonly Problem[] {
+  return view.services.by('http', 'proxy').flatMap(({ id, spec, endpoint }) => {
+    const ports = (endpoint?.ports ?? []).map(
+      ({ PublishedPort, Protocol = 'tcp' }) => ` ${PublishedPort}/${Protocol}`,
+    )
+    return view.nodes.unsorted().flatMap((node): Problem | readonly [] => {
+      const warning = node.dataPath?.warnings?.find((text) => ports.some((port) => text.includes(port)))
+      if (warning === undefined || node.status.state !== 'ready') return []
+      return {
+        id: problemId('proxy-port', id, node.id),
+        kind: 'proxy-port',
+        text: `node ${hostnameOf(node)} does not serve the sites: ${warning.replaceAll('\n', ' ')}`,
+        advice: [{ text: `Stop the program or container that has the port on ${hostnameOf(node)}.` }],
+        services: [spec.Name ?? ''],
+      }
+    })
+  })
+}

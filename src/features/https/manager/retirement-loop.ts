@@ -1,0 +1,132 @@
+import { isFinalRefusal } from './acme.js'
+import { sleep, type Env } from '../../../env/env.js'
+import type { Web } from '../../../env/web.js'
+import { existingCluster } from '../../../model/cluster-of.js'
+import { errorText } from '../../../model/errors.js'
+import type { AcmeAccount, RetirementFailure } from '../../../model/objects.js'
+import type { Store } from '../../../store/store.js'
+import type { LoopFactory } from '../../../manager/loop/loop.js'
+import { laggingProxies } from './proxy-state.js'
+import { converse } from './converse.js'
+import { failureText, retiredAccounts, retiredChains } from './plan.js'
+
+const backoff = { firstMs: 2000, maxMs: 60_000 }
+/** Longer than a node needs to report a proxy that has not loaded its file. */
+const loadMs = 7000
+/** How long the leader keeps an account that it cannot close. Let's Encrypt reuses a validation for at most this time. */
+const giveUpMs = 30 * 24 * 3600_000
+
+interface Context {
+  readonly env: Env
+  readonly store: Store
+  readonly web: Web
+  readonly signal: AbortSignal
+}
+
+/** Each resolves with whether nothing is left to retry. */
+const jobs = { accounts: closeAccounts, certificates: revokeCertificates }
+
+/** Control loop that closes the ACME accounts of replaced keys, and revokes their certificates. */
+export function retirementLoop(web: Web): LoopFactory {
+  return ({ env, store, newQueue }) => {
+    const queue = newQueue(backoff)
+    const addAll = () => Object.keys(jobs).forEach((name) => queue.add(name))
+    addAll()
+    return {
+      name: 'retirement',
+      onChange({ table, before, after }) {
+        // The loop's own record of a failure must not end its backoff.
+        const isNews =
+          (table === 'clusters' &&
+            (before?.acmeKeyPem !== after?.acmeKeyPem ||
+              before?.acmeAccounts?.length !== after?.acmeAccounts?.length)) ||
+          (table === 'certificates' && before?.issued?.keyPem !== after?.issued?.keyPem)
+        if (isNews) addAll()
+      },
+      tick() {
+        for (const [name, job] of Object.entries(jobs))
+          if (queue.delete(name) && !queue.isRunning(name))
+            queue.run(name, async (signal) => {
+              if (!(await job({ env, store, web, signal }))) throw new Error('not done')
+            })
+      },
+    }
+  }
+}
+
+async function closeAccounts(context: Context): Promise<boolean> {
+  const { env, store } = context
+  for (const account of retiredAccounts(existingCluster(store.view))) {
+    const { failure: last, url, directory, keyPem } = account
+    const isOver = last !== undefined && env.nowMs() - last.sinceMs > giveUpMs
+    if (last?.isFinal && !isOver) continue
+    const failure = isOver ? undefined : await attempt(context, account, close(context, account))
+    if (last !== undefined && failure?.text === last.text) continue
+    await store.update((tx) => {
+      const { id, acmeAccounts: all = [] } = existingCluster(tx)
+      const isOther = (one: AcmeAccount) =>
+        one.keyPem !== keyPem || one.directory !== directory || one.url !== url
+      const acmeAccounts = all.flatMap((one) => (isOther(one) ? one : failure ? { ...one, failure } : []))
+      tx.update('clusters', id, { acmeAccounts })
+    })
+  }
+  return retiredAccounts(existingCluster(store.view)).every(({ failure }) => failure?.isFinal)
+}
+
+/** A new key for the same account would not do, because a thief may have placed orders with it. */
+async function close(context: Context, { url, ...signer }: AcmeAccount): Promise<void> {
+  // This is the account that the key has now, or else a new one. Once it is closed, the key can open no other.
+  await converse(context, signer, async (acme) => acme.deactivate(await acme.logIn(undefined))).catch(
+    (error: unknown) => {
+      if (!isFinalRefusal(error)) throw error
+    },
+  )
+  // The authority refuses this if a thief has given the account another key.
+  if (url !== undefined) await converse(context, signer, (acme) => acme.deactivate(url))
+}
+
+async function revokeCertificates(context: Context): Promise<boolean> {
+  const { env, store, signal } = context
+  const due = () => retiredChains(store.view, env.nowMs()).filter(({ failure }) => !failure?.isFinal)
+  const chains = due()
+  if (chains.length === 0) return true
+  // A client may refuse a revoked certificate, so all proxies must have its successor first.
+  await sleep(env, loadMs, signal)
+  if (laggingProxies(store.view).length > 0) return false
+  for (const { host, ...chain } of chains) {
+    const failure = await attempt(
+      context,
+      chain,
+      converse(context, chain, (acme) => acme.revoke(chain.chainPem)),
+    )
+    if (chain.failure !== undefined && failure?.text === chain.failure.text) continue
+    await store.update((tx) => {
+      const former = tx.certificates
+        .get(host)
+        ?.former?.flatMap((one) => (one.keyPem !== chain.keyPem ? one : failure ? { ...one, failure } : []))
+      if (former !== undefined) tx.update('certificates', host, { former })
+    })
+  }
+  return due().length === 0
+}
+
+/** @returns why the request has failed, or undefined if it has succeeded. */
+async function attempt(
+  { env, signal }: Context,
+  { directory, failure: last }: Pick<AcmeAccount, 'directory' | 'failure'>,
+  request: Promise<void>,
+): Promise<RetirementFailure | undefined> {
+  try {
+    await request
+    return undefined
+  } catch (error) {
+    signal.throwIfAborted()
+    const isFinal = isFinalRefusal(error)
+    const text = failureText(
+      `${new URL(directory).host} ${isFinal ? 'refuses' : 'fails'}: ${errorText(error)}`,
+    )
+    if (text !== last?.text)
+      env.log.warn({ err: text }, 'could not close an old account, or revoke its certificate')
+    return { text, isFinal, sinceMs: last?.sinceMs ?? env.nowMs() }
+  }
+}

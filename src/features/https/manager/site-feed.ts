@@ -1,0 +1,44 @@
+import { isDeepStrictEqual } from 'node:util'
+import { isProxy, isSite, type Sites } from '../../../model/sites.js'
+import { isDesired, mayRun } from '../../../model/task-predicates.js'
+import type { Change, Commit, View } from '../../../store/store.js'
+import { proxyTasks, sitesOf } from './proxy-state.js'
+
+/** Decides which nodes get the routes and the keys of the sites: only those that run a proxy. */
+export class SiteFeed {
+  readonly #view: View
+  #sites: Sites | undefined
+  #isStale = true
+
+  constructor(view: View) {
+    this.#view = view
+  }
+
+  /** @returns the IDs of the nodes whose sites may have changed. */
+  onCommit({ changes }: Commit): readonly string[] {
+    if (!changes.some(concernsSites)) return []
+    this.#isStale = true
+    return proxyTasks(this.#view).flatMap(({ nodeId }) => nodeId ?? [])
+  }
+
+  /**
+   * Returns the sites that a node must have, or undefined if it must forget them.
+   * @param sent the last result for this session. It is returned again if nothing has changed.
+   */
+  of(nodeId: string, sent: Sites | undefined): Sites | undefined {
+    if (this.#view.services.countBy('http', 'proxy') === 0) return undefined
+    const tasks = this.#view.tasks.by('node', nodeId)
+    const proxies = tasks.filter((task) => mayRun(task) && isProxy(task.serviceAnnotations.labels))
+    // A node gets no new keys by claiming that a stopped proxy still runs.
+    if (!proxies.some(isDesired)) return proxies.length > 0 ? sent : undefined
+    const sites = this.#isStale ? sitesOf(this.#view) : this.#sites
+    if (!isDeepStrictEqual(sites, this.#sites)) this.#sites = sites
+    this.#isStale = false
+    return this.#sites
+  }
+}
+
+function concernsSites(change: Change): boolean {
+  if (change.table !== 'services') return ['certificates', 'secrets', 'clusters'].includes(change.table)
+  return [change.before, change.after].some((service) => isSite(service?.spec.Labels))
+}

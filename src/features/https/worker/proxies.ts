@@ -1,0 +1,156 @@
+import { STATUS_CODES } from 'node:http'
+import { createRootCa } from '../../../ca/index.js'
+import { withAnySignal } from '../../../env/any-signal.js'
+import { Condition } from '../../../env/condition.js'
+import { withDeadline } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import type { NetworkTables } from '../../../model/data-path.js'
+import { errorText } from '../../../model/errors.js'
+import { isProxy, isSamePlace, proxyNetwork, type ChainAndKey, type Sites } from '../../../model/sites.js'
+import { isLive } from '../../../model/task-predicates.js'
+import { TaskState } from '../../../model/task-state.js'
+import { probeTimeoutMs, type SiteProbe } from '../calls.js'
+import { targetsOf } from '../../../worker/dataplane/plan/balancing.js'
+import { TaskError, type ProxyConfig } from '../../../worker/executor/interface.js'
+import type { TaskManager } from '../../../worker/agent/task-manager.js'
+import { traefikConfig } from './traefik-config.js'
+
+/** Limits the wait for the managers' routes, and for a proxy to load them. After either, the agent tries again. */
+const timeoutMs = 5000
+
+/**
+ * Keeps the configuration of this node's proxies up to date. The keys are only in memory. So after a restart of skepd,
+ * the proxies keep their files until the managers have sent the sites again.
+ */
+export class Proxies {
+  readonly #env: Env
+  readonly #tasks: () => Iterable<TaskManager>
+  readonly #closing: AbortSignal
+  readonly #changed = new Condition()
+  #sites: Sites | undefined
+  #tables: NetworkTables | undefined
+  #silent: ReadonlySet<string> = new Set()
+  #config: ProxyConfig | undefined
+  #defaultCertificate: ChainAndKey | undefined
+  #cancelRetry: () => void = () => undefined
+
+  constructor(env: Env, tasks: () => Iterable<TaskManager>, closing: AbortSignal) {
+    this.#env = env
+    this.#tasks = tasks
+    this.#closing = closing
+    closing.addEventListener('abort', () => this.#cancelRetry())
+  }
+
+  /** Undefined until the sites and the table of the proxy network have arrived. */
+  get config(): ProxyConfig | undefined {
+    const table = this.#tables?.networks.get(proxyNetwork.id)
+    if (this.#sites === undefined || this.#tables === undefined || table === undefined) return undefined
+    return (this.#config ??= traefikConfig({
+      sites: this.#sites,
+      endpoints: [...table.endpoints.values()],
+      peers: { nodes: this.#tables.nodes, silent: this.#silent },
+      defaultCertificate: (this.#defaultCertificate ??= selfSigned(this.#env)),
+    }))
+  }
+
+  setSites(sites: Sites | undefined): void {
+    this.#sites = sites
+    this.#onChange()
+  }
+
+  setSilent(nodeIds: ReadonlySet<string>): void {
+    this.#silent = nodeIds
+    this.#onChange()
+  }
+
+  /**
+   * Takes the tables that the kernel has.
+   * @param onLoaded called when no proxy uses older ones. Not called if that takes longer than a drain would wait.
+   */
+  setTables(tables: NetworkTables, onLoaded: () => void): void {
+    this.#tables = tables
+    this.#onChange(onLoaded)
+  }
+
+  /** Waits until there is a configuration. @throws {TaskError} a temporary one if that takes long. */
+  async ready(signal: AbortSignal): Promise<void> {
+    const isReady = () => this.config !== undefined
+    await this.#inTime(signal, (until) => this.#changed.until(isReady, until))
+    if (!isReady()) throw new TaskError('the proxy waits for its routes from a manager', { temporary: true })
+  }
+
+  /**
+   * Sends a request for a route through one of this node's proxies.
+   * @returns why none of these tasks has answered it, as words that follow "the proxy". Undefined if one has.
+   */
+  async probe({ taskIds, ...place }: SiteProbe): Promise<string | undefined> {
+    const route = this.#sites?.routes.find((one) => isSamePlace(one, place))
+    const table = this.#tables?.networks.get(proxyNetwork.id)
+    const controller = this.#started()
+      .find(({ status }) => status.state === TaskState.Running)
+      ?.resolve()
+    if (controller?.askProxy === undefined) return 'is not running'
+    if (route === undefined || this.#tables === undefined || table === undefined) return 'has no such route'
+    const tasks = [...table.endpoints.values()].filter(
+      ({ serviceId, routes }) =>
+        serviceId === route.serviceId && routes?.some((own) => isSamePlace(own, route)),
+    )
+    const targets = targetsOf(tasks, { nodes: this.#tables.nodes, silent: this.#silent })
+    // Without a target, the proxy itself would answer with 503, which an application may do too.
+    if (targets.length === 0) return 'knows no task of the route'
+    if (targets.some(({ id }) => !taskIds.includes(id))) return 'still sends requests to an old task'
+    const url = new URL(`${route.tls === 'off' ? 'http' : 'https'}://${route.host}${route.path}`)
+    return withDeadline(this.#env, probeTimeoutMs, async (late) => {
+      try {
+        await controller.reloadProxy?.(late)
+        const status = await controller.askProxy?.(url, late)
+        return status === 502 || status === 504 ? `answers with ${status} ${STATUS_CODES[status]}` : undefined
+      } catch (error) {
+        return late.aborted
+          ? `gives no answer within ${probeTimeoutMs / 1000} seconds`
+          : `gives no answer: ${errorText(error)}`
+      }
+    })
+  }
+
+  #started(): readonly TaskManager[] {
+    return [...this.#tasks()].filter(
+      ({ task, status: { state } }) =>
+        isProxy(task.serviceAnnotations.labels) &&
+        isLive(task) &&
+        (state === TaskState.Starting || state === TaskState.Running),
+    )
+  }
+
+  #onChange(onLoaded: () => void = () => undefined): void {
+    this.#config = undefined
+    this.#changed.notify()
+    if (this.#sites === undefined) onLoaded()
+    else void this.#reload(onLoaded)
+  }
+
+  async #reload(onLoaded?: () => void): Promise<void> {
+    const started = this.#started()
+    try {
+      await this.#inTime(this.#closing, (until) =>
+        Promise.all(started.map(async (manager) => manager.resolve()?.reloadProxy?.(until))),
+      )
+      onLoaded?.()
+    } catch (error) {
+      if (this.#closing.aborted) return
+      this.#env.log.warn({ err: error }, 'a proxy has not loaded its routes; retrying')
+      for (const manager of started) manager.doubtListening()
+      this.#cancelRetry()
+      this.#cancelRetry = this.#env.after(timeoutMs, () => void this.#reload())
+    }
+  }
+
+  #inTime(signal: AbortSignal, work: (until: AbortSignal) => Promise<unknown>): Promise<unknown> {
+    return withDeadline(this.#env, timeoutMs, (late) => withAnySignal([signal, late], work))
+  }
+}
+
+function selfSigned(env: Env): ChainAndKey {
+  const { certPem, keyPem } = createRootCa(env, { commonName: 'no certificate for this name' })
+  return { chainPem: certPem, keyPem }
+}

@@ -1,0 +1,163 @@
+import { closeSync } from 'node:fs'
+import { chmod, mkdir, rename, writeFile } from 'node:fs/promises'
+import { get, type Server } from 'node:http'
+import { Socket } from 'node:net'
+import { join } from 'node:path'
+import { connect } from 'node:tls'
+import { backoffMs } from '../../../env/backoff.js'
+import { sleep, type Env } from '../../../env/env.js'
+import { libc } from '../../../env/libc.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { challengePort, proxyFolder } from '../../../model/sites.js'
+import type { LocalEndpoint } from '../../../worker/dataplane/local-endpoint.js'
+import { AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC } from '../../../worker/dataplane/netlink/constants.js'
+import { socketAddress } from '../../../worker/dataplane/netlink/messages.js'
+import type { FileMount } from '../../../worker/executor/container-config.js'
+import type { ProxyConfig } from '../../../worker/executor/interface.js'
+import { challengeServer } from './challenge-server.js'
+
+const pollBackoff = { firstMs: 10, maxMs: 100 }
+/** The status of Traefik's service `noop@internal`. */
+const markerStatus = 418
+const [SOL_SOCKET, SO_REUSEADDR] = [1, 2]
+
+interface ProxyTask {
+  readonly config: () => ProxyConfig | undefined
+  /** Creates the task's private folder in memory, and returns its path. */
+  readonly taskFolder: () => Promise<string>
+  /** Returns the container's interface in the proxy network, while it has one. */
+  readonly endpoint: () => LocalEndpoint | undefined
+}
+
+/**
+ * Connects skepd to the container of a proxy: it writes the file with the routes, and answers challenges. Its sockets are
+ * in the container's network namespace, so the host gets no new port.
+ */
+export class ProxyLink {
+  readonly #env: Env
+  readonly #task: ProxyTask
+  readonly #writes = new SerialQueue()
+  #written: ProxyConfig | undefined
+  #loadedMarker = ''
+  #server: Server | undefined
+  #isClosed = false
+
+  constructor(env: Env, task: ProxyTask) {
+    this.#env = env
+    this.#task = task
+  }
+
+  /** Writes the file, and returns the mount of its folder. A mount of the file itself would miss each replacement. */
+  async mount(): Promise<FileMount> {
+    await this.#write()
+    return { source: await this.#folder(), target: proxyFolder }
+  }
+
+  /** Writes the newest configuration. Resolves when the proxy uses it, or does not run. */
+  async reload(signal: AbortSignal): Promise<void> {
+    for (let polls = 1; ; polls++) {
+      const markerPath = (await this.#write())?.markerPath
+      const endpoint = this.#task.endpoint()
+      if (this.#isClosed || markerPath === undefined || endpoint === undefined) return
+      const isLoaded =
+        markerPath === this.#loadedMarker || (await hasMarker(endpoint.sandbox, markerPath, signal))
+      // Meanwhile, another call may have written a newer file.
+      if (isLoaded && markerPath === this.#written?.markerPath && !this.#isClosed) {
+        this.#loadedMarker = markerPath
+        this.#server ??= this.#listen(endpoint)
+        return
+      }
+      await sleep(this.#env, backoffMs(pollBackoff, polls), signal)
+    }
+  }
+
+  /** Closes the sockets, which would keep the container's namespace alive. Afterwards, nothing is written. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#server?.close().closeAllConnections()
+    this.#server = undefined
+    await this.#writes.idle()
+  }
+
+  /** @returns the configuration in the file, if this process has written one. */
+  #write(): Promise<ProxyConfig | undefined> {
+    return this.#writes.run(async () => {
+      const config = this.#task.config()
+      if (this.#isClosed || config === undefined) return this.#written
+      if (config.markerPath !== this.#written?.markerPath) {
+        const folder = await this.#folder()
+        // Traefik reads its folder at each event, so the new file is prepared outside.
+        const temporary = `${folder}.new`
+        await writeFile(temporary, config.text)
+        await chmod(temporary, 0o644)
+        await rename(temporary, join(folder, 'routes.yml'))
+        this.#loadedMarker = ''
+      }
+      return (this.#written = config)
+    })
+  }
+
+  async #folder(): Promise<string> {
+    const folder = join(await this.#task.taskFolder(), 'proxy')
+    if ((await mkdir(folder, { recursive: true })) !== undefined) await chmod(folder, 0o755)
+    return folder
+  }
+
+  #listen({ sandbox, addresses: [own = ''] }: LocalEndpoint): Server {
+    const fd = openSocket(sandbox, (socket) => {
+      const address = socketAddress(own, challengePort)
+      libc.setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, Int32Array.of(1), Int32Array.BYTES_PER_ELEMENT)
+      libc.bind(socket, address, address.length)
+    })
+    return challengeServer(() => this.#written?.thumbprint ?? '')
+      .on('error', (error) => this.#env.log.warn({ err: error }, 'cannot answer ACME challenges'))
+      .listen({ fd })
+  }
+}
+
+/** Whether the proxy has the route that only one version of the file contains. False if it does not listen yet. */
+function hasMarker(sandbox: string, path: string, signal: AbortSignal): Promise<boolean> {
+  // While the container starts, its namespace may not exist yet, or have no loopback address.
+  return statusInside(sandbox, new URL(path, 'http://localhost'), signal).then(
+    (status) => status === markerStatus,
+    () => false,
+  )
+}
+
+/** Sends a GET request to the proxy in a network namespace, and returns the status. Any certificate will do. */
+export function statusInside(sandbox: string, url: URL, signal: AbortSignal): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const isSecure = url.protocol === 'https:'
+    const socket = connectInside(sandbox, '127.0.0.1', isSecure ? 443 : 80)
+    const stream = isSecure
+      ? connect({ socket, servername: url.hostname, rejectUnauthorized: false })
+      : socket
+    const headers = { Host: url.host, 'User-Agent': 'skep' }
+    const request = get(
+      { path: url.pathname, headers, signal, createConnection: () => stream },
+      (response) => {
+        resolve(response.statusCode ?? 0)
+        request.destroy()
+      },
+    ).on('error', reject)
+  })
+}
+
+/** Connects to an IPv4 address from a network namespace. @throws {SystemCallError} */
+export function connectInside(sandbox: string, address: string, port: number): Socket {
+  // Node.js itself must connect. On a socket that is connected already, the reply to a TLS hello can arrive before an
+  // HTTP request takes the socket. Node.js 24 then fails the request with "socket hang up".
+  return new Socket({ fd: openSocket(sandbox) }).connect(port, address)
+}
+
+/** Opens a TCP socket in a network namespace. @throws {SystemCallError} */
+function openSocket(sandbox: string, prepare?: (fd: number) => void): number {
+  const fd = libc.inNamespace(sandbox, () => libc.socket(AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC, 0))
+  try {
+    prepare?.(fd)
+    return fd
+  } catch (error) {
+    closeSync(fd)
+    throw error
+  }
+}

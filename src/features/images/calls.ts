@@ -1,0 +1,157 @@
+import { Type, type Static } from 'typebox'
+import { DigestSchema as Digest, type FoundImage } from '../../model/local-images.js'
+import type { Spec } from '../../model/spec/index.js'
+import { defineCall, defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
+
+/** A node answers `copy-image` after this time at the latest, and goes on copying. */
+export const copyPollMs = 2000
+/** With the default size of chunks, receiving a blob takes a quarter more CPU time. */
+export const blobChunkBytes = megabytes
+
+const NodeId = Type.String({ maxLength: 64 })
+const Bytes = Type.Integer({ minimum: 0, maximum: 2 ** 40 })
+const Digests = Type.Array(Digest)
+
+const CopyRequestSchema = Type.Object({
+  image: Digest,
+  manifest: Type.Optional(Digest),
+  /** `store` makes the node a holder. With `both`, it stores the blobs as they pass to its engine. */
+  into: Type.Enum(['engine', 'store', 'both']),
+  /** The source of the blobs. Without it, the node uses only what it has, or replies `missing`. */
+  holder: Type.Optional(NodeId),
+})
+export type CopyRequest = Static<typeof CopyRequestSchema>
+
+const CopyStateSchema = Type.Object({
+  state: Type.Enum(['running', 'done', 'missing']),
+  doneBytes: Bytes,
+  totalBytes: Bytes,
+})
+export type CopyState = Static<typeof CopyStateSchema>
+
+const RequestStateSchema = Type.Object({
+  ...CopyStateSchema.properties,
+  /** The digest of the image's config, once a holder has the image. */
+  image: Type.Optional(Digest),
+})
+export type RequestState = Static<typeof RequestStateSchema>
+
+/** An index has one manifest for each platform, and an engine keeps only those that it has pulled. */
+export const maxOfferedManifests = 8
+
+const ImageOfferSchema = Type.Object({
+  /** The image's ID in the node's engine. */
+  id: Digest,
+  /** The registry's index and manifests in base64, as far as the engine has kept them. */
+  manifests: Type.Array(Type.String(), { maxItems: maxOfferedManifests }),
+})
+export type ImageOffer = Spec<typeof ImageOfferSchema>
+
+const small = { requestBytes: kilobytes, replyBytes: kilobytes }
+
+/** Calls from managers to nodes about local images (see `NodeImages`). All are safe to retry. */
+export const imageCalls = {
+  /** Starts a copy, or waits for the one that runs. */
+  copy: defineNodeCall({
+    name: 'copy-image',
+    request: CopyRequestSchema,
+    reply: CopyStateSchema,
+    limits: { ...small, timeoutMs: 20_000, perPeer: 32 },
+  }),
+  sendBlob: defineNodeCall({
+    name: 'send-blob',
+    request: Type.Object({ image: Digest, blob: Digest }),
+    reply: Type.Null(),
+    // Far more than one node can use, so that slow nodes leave room for the others.
+    limits: { ...small, timeoutMs: 20_000, perPeer: 128 },
+    streams: { output: true, stallMs: 60_000, chunkBytes: blobChunkBytes },
+  }),
+  /** Looks for a pinned image in the engine: by the result of `nameHashOf`, or as a copy with this pin. */
+  offer: defineNodeCall({
+    name: 'offer-image',
+    request: Type.Object({ nameHash: Digest, pin: Digest }),
+    reply: Type.Union([ImageOfferSchema, Type.Null()]),
+    limits: { ...small, replyBytes: megabytes, timeoutMs: 10_000, perPeer: 8 },
+  }),
+  /** Streams an image of the engine as the archive of `docker save`. */
+  export: defineNodeCall({
+    name: 'export-image',
+    request: Type.Object({ id: Digest }),
+    reply: Type.Null(),
+    // Docker's classic store writes the whole archive to its disk before it sends the first byte.
+    limits: { ...small, timeoutMs: 10 * 60_000, perPeer: 4 },
+    streams: { output: true, stallMs: 5 * 60_000 },
+  }),
+  /**
+   * Removes the blobs of images that are not `used`, and the engine's images that are not `wanted`. `held` lists the
+   * manifests of the remaining blobs. `cached` lists the remaining images of the engine, unless it is down.
+   */
+  sweep: defineNodeCall({
+    name: 'sweep-images',
+    request: Type.Object({ used: Digests, wanted: Digests }),
+    reply: Type.Object({ held: Digests, cached: Type.Optional(Digests) }),
+    limits: { requestBytes: 4 * megabytes, replyBytes: megabytes, timeoutMs: 120_000, perPeer: 1 },
+  }),
+}
+
+/** A node fetches a blob through a manager, because nodes cannot reach workers. */
+export const fetchBlobCall = defineCall({
+  name: 'fetch-blob',
+  callers: ['manager', 'worker'],
+  servedBy: 'manager',
+  request: Type.Object({ image: Digest, blob: Digest, holder: NodeId }),
+  reply: Type.Null(),
+  // More than the copies of one stack can use.
+  limits: { ...small, timeoutMs: 30_000, perPeer: 32 },
+  streams: { output: true, stallMs: 90_000, chunkBytes: blobChunkBytes },
+})
+
+/** A node asks the leader for an image, and repeats the call while the state is `running`. See `ImageSupply`. */
+export const requestImageCall = defineCall({
+  name: 'request-image',
+  callers: ['manager', 'worker'],
+  servedBy: 'manager',
+  request: Type.Object({ key: Digest }),
+  reply: RequestStateSchema,
+  limits: { ...small, timeoutMs: 20_000, perPeer: 16 },
+})
+
+export type EngineImage = Omit<FoundImage, 'nodeId'>
+
+export interface FindOptions {
+  /**
+   * `plan` only looks. The others make this node a holder. `stage` keeps the image for an hour, so that a deployment
+   * can follow.
+   */
+  readonly use: 'plan' | 'stage' | 'deploy'
+  /** Called with the size of each chunk that is stored. */
+  readonly onProgress?: (bytes: number) => void
+}
+
+export interface PinnedOptions extends Pick<FindOptions, 'onProgress'> {
+  /** Gets the digest and the platform of the config that has arrived. If it throws, nothing is stored. */
+  readonly verify: (image: EngineImage) => void
+}
+
+/** The images of a manager's own node. */
+export interface ImageSource {
+  /**
+   * Looks up an image of the engine by tag or ID.
+   * @throws {SwarmError} Unavailable if the engine is down; FailedPrecondition if the disk has no room.
+   */
+  find(reference: string, options: FindOptions): Promise<EngineImage | undefined>
+  /**
+   * Stores the image in an untrusted archive of `docker save` as `stage` does, and returns its digest. The engine gets
+   * none of the archive's tags.
+   * @param stack the stack whose quota the upload uses. An administrator's upload has none.
+   * @throws {SwarmError} InvalidArgument unless the archive has the whole image; as `find` and `UploadQuotas.run`.
+   */
+  receive(archive: AsyncIterable<Buffer>, stack?: string): Promise<string>
+  /** Like `receive`, for a pinned image from another node. The engine does not get it. @throws also what `verify` throws. */
+  receivePinned(archive: AsyncIterable<Buffer>, options: PinnedOptions): Promise<EngineImage>
+  /**
+   * Streams a blob of an image that this node holds. Each chunk is valid only until the next one is requested.
+   * @throws {SwarmError} NotFound.
+   */
+  readBlob(image: string, blob: string): AsyncIterable<Buffer>
+}

@@ -1,0 +1,148 @@
+import { isDeepStrictEqual } from 'node:util'
+import { sleep, type Env } from '../../../env/env.js'
+import { errorText } from '../../../model/errors.js'
+import { hostnameOf, type CopyProgress, type LocalImage, type Node } from '../../../model/objects.js'
+import { acceptsImageCalls, holdersOf, setPresence } from '../../../manager/policy/local-images.js'
+import type { Store, Tx } from '../../../store/store.js'
+import { copyPollMs, imageCalls } from '../calls.js'
+import type { CalleeOf } from '../../../wire/rpc/index.js'
+import type { DesiredCopy } from './plan.js'
+
+export interface ImageContext {
+  readonly env: Env
+  readonly store: Store
+  readonly calleeOf: CalleeOf
+}
+
+/** A copy fails if `minProgressBytes` take this long. That leaves an engine time to unpack a large layer. */
+const stallTimeoutMs = 10 * 60_000
+const minProgressBytes = 2 ** 20
+/** The time limit of an attempt with one holder. */
+const maxCopyHours = 6
+
+/** One attempt to copy an image to a node. It tries what the node may have, and then each holder once. */
+export class ImageCopy {
+  readonly desired: DesiredCopy
+  /** Monotonic time. */
+  readonly startedAtMs: number
+  readonly #context: ImageContext
+  readonly #signal: AbortSignal
+  #holder: Node | undefined
+
+  constructor(context: ImageContext, desired: DesiredCopy, signal: AbortSignal) {
+    this.#context = context
+    this.#signal = signal
+    this.desired = desired
+    this.startedAtMs = context.env.monotonicMs()
+  }
+
+  /** IDs of the nodes involved in this transfer: the target, and the current holder if there is one. */
+  get nodeIds(): readonly string[] {
+    return [this.desired.nodeId, ...(this.#holder === undefined ? [] : [this.#holder.id])]
+  }
+
+  /** Copies the image, and records that the node has it. @throws {Error} with the reasons why the holders failed. */
+  async run(): Promise<void> {
+    const { store, env } = this.#context
+    const image = store.view.localImages.get(this.desired.image)
+    if (image === undefined) throw new Error(lostText)
+    const { nodeId } = this.desired
+    const holders = holdersOf(store.view, image).filter(({ id }) => id !== nodeId)
+    const mayHave = [...image.holders, ...image.cachedOn, ...Object.keys(image.copies)].includes(nodeId)
+    if ((mayHave || !holders.some(acceptsImageCalls)) && (await this.#copy(image))) return
+    const reasons = holders
+      .filter((node) => !acceptsImageCalls(node))
+      .map((node) => `${hostnameOf(node)} has the image, but is ${node.status.state}`)
+    // Managers come first, because they need no relay. The random order spreads the load, and keeps one slow holder
+    // from delaying every attempt.
+    const ranked = holders
+      .filter(acceptsImageCalls)
+      .map((node) => ({ node, rank: (node.role === 'manager' ? 0 : 1000) + env.randomInt(1000) }))
+    for (const { node } of ranked.sort((a, b) => a.rank - b.rank)) {
+      this.#holder = node
+      try {
+        // This entry allows the node to fetch the blobs.
+        await this.#setProgress({ doneBytes: 0, totalBytes: 0 })
+        if (await this.#copy(image)) return
+      } catch (error) {
+        this.#signal.throwIfAborted()
+        reasons.unshift(errorText(error))
+      }
+    }
+    throw new Error([...new Set(reasons)].slice(0, 3).join('; ') || lostText)
+  }
+
+  /** @returns false if the node needs a holder. */
+  async #copy({ manifest }: LocalImage): Promise<boolean> {
+    const { env, store, calleeOf } = this.#context
+    const { image, nodeId, into } = this.desired
+    const signal = this.#signal
+    const holder = this.#holder?.id
+    const request = { image, into, ...(manifest && { manifest }), ...(holder && { holder }) }
+    let progress = { doneBytes: 0, atMs: env.monotonicMs() }
+    const untilMs = progress.atMs + maxCopyHours * 3600_000
+    for (;;) {
+      const askedAtMs = env.monotonicMs()
+      const { state, ...bytes } = await calleeOf(nodeId).call(imageCalls.copy, request, { signal })
+      if (state !== 'running') {
+        signal.throwIfAborted()
+        await store.update((tx) => {
+          if (tx.localImages.get(image)?.manifest !== manifest) return
+          // After `both`, `missing` does not say whether the engine has the image.
+          if (into === 'engine' || (into === 'both' && state === 'done'))
+            setPresence(tx, image, 'cachedOn', nodeId, state === 'done')
+          if (into !== 'engine') setPresence(tx, image, 'holders', nodeId, state === 'done')
+          if (state === 'done') endCopy(tx, image, nodeId, undefined)
+          if (state === 'done' && into !== 'store') endRequest(tx, image, nodeId)
+        })
+        if (bytes.doneBytes > 0) {
+          const ms = Math.round(env.monotonicMs() - this.startedAtMs)
+          env.log.info(
+            { image, into, from: holder, to: nodeId, bytes: bytes.doneBytes, ms },
+            'copied an image',
+          )
+        }
+        return state === 'done'
+      }
+      if (bytes.doneBytes >= progress.doneBytes + minProgressBytes)
+        progress = { doneBytes: bytes.doneBytes, atMs: askedAtMs }
+      if (askedAtMs - progress.atMs > stallTimeoutMs) throw new Error('the copy makes no progress')
+      if (askedAtMs > untilMs) throw new Error(`the copy has not finished within ${maxCopyHours} hours`)
+      await this.#setProgress(bytes)
+      // A node that answers at once must not cause a flood of writes.
+      await sleep(env, Math.max(0, askedAtMs + copyPollMs - env.monotonicMs()), signal)
+    }
+  }
+
+  async #setProgress(progress: CopyProgress): Promise<void> {
+    const { image, nodeId } = this.desired
+    this.#signal.throwIfAborted()
+    await this.#context.store.update((tx) => {
+      const copies = tx.localImages.get(image)?.copies
+      if (copies !== undefined && !isDeepStrictEqual(copies[nodeId], progress))
+        tx.update('localImages', image, { copies: { ...copies, [nodeId]: progress } })
+    })
+  }
+}
+
+const lostText = 'no node holds the image: build it and deploy again'
+
+/** Records that a node's request for an image has its answer: the image, or the error in `failures`. */
+export function endRequest(tx: Tx, digest: string, nodeId: string): void {
+  const { requestedBy = [] } = tx.localImages.get(digest) ?? {}
+  if (requestedBy.includes(nodeId))
+    tx.update('localImages', digest, { requestedBy: requestedBy.filter((id) => id !== nodeId) })
+}
+
+/** Records that a copy to a node no longer runs, and why it failed, if it did. */
+export function endCopy(tx: Tx, digest: string, nodeId: string, failure: string | undefined): void {
+  const image = tx.localImages.get(digest)
+  if (image === undefined) return
+  const { [nodeId]: progress, ...copies } = image.copies
+  const { [nodeId]: before, ...failures } = image.failures
+  if (progress === undefined && before === failure) return
+  tx.update('localImages', digest, {
+    copies,
+    failures: failure === undefined ? failures : { ...failures, [nodeId]: failure },
+  })
+}

@@ -1,0 +1,239 @@
+import type { WorkQueue } from '../../../env/work-queue.js'
+import { errorText } from '../../../model/errors.js'
+import { localDigestOfTask, usesLocalImage } from '../../../model/local-images.js'
+import { TaskState } from '../../../model/task-state.js'
+import { acceptsImageCalls, awaitedDigest, setPresence } from '../../../manager/policy/local-images.js'
+import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../../../manager/loop/loop.js'
+import type { Change, Tx } from '../../../store/store.js'
+import { hasPlace, Turns, type CopyPlaces } from '../../../manager/transfer/turns.js'
+import { endCopy, endRequest, ImageCopy, type ImageContext } from './copy.js'
+import {
+  copiesForBackups,
+  hasImages,
+  imageUse,
+  desiredCopies,
+  type DesiredCopy,
+  type ImageUse,
+} from './plan.js'
+import { Sweeper } from './sweeper.js'
+
+/** The places of each node. Two copies at a time let a small image pass a large one. */
+const places: CopyPlaces = { count: 2, turnMs: 2000 }
+/**
+ * Spreads the load of many copies on the holders. A copy counts only during its first `startMs`, so that slow or silent
+ * nodes cannot use up the limit.
+ */
+const maxStarting = 16
+const startMs = 5000
+/** A node whose copy for a holder has run this long becomes the last choice as a holder. */
+const slowMs = 60_000
+/** One more node may overtake a slow holder. Without a limit, a large image would spread to every node. */
+const maxNewHolders = 2
+/** A new service's tasks appear just after its image. A copy for a holder that is this young yields to one for both. */
+const replaceWithinMs = 1000
+const copyBackoff = { firstMs: 2000, maxMs: 60_000 }
+/**
+ * Tasks that wait for an image are rejected after this many failed attempts to copy it. The retries give nodes time to
+ * reconnect after an election.
+ */
+const failuresUntilRejection = 3
+/**
+ * How long to trust a successful image copy. If a task on the target node is still preparing after this time, the
+ * leader checks again whether the node has the image.
+ */
+const confirmedForMs = 5000
+const tickEveryMs = 1000
+
+/** Copies local images to the nodes that need them. The transfers are slow, so they run in the background. */
+class ImageLoop implements Loop {
+  readonly name = 'local images'
+  readonly #context: ImageContext
+  readonly #ownNodeId: string
+  readonly #sweeper: Sweeper
+  /** The copies, by `keyOf`. A copy waits for a timer after a failure, and also after a success. */
+  readonly #queue: WorkQueue
+  readonly #copies = new Set<ImageCopy>()
+  readonly #turns = new Turns()
+  #use: ImageUse | undefined
+
+  constructor(context: ImageContext, ownNodeId: string, newQueue: LoopContext['newQueue']) {
+    this.#ownNodeId = ownNodeId
+    this.#context = context
+    this.#queue = newQueue(copyBackoff)
+    this.#sweeper = new Sweeper(context, newQueue())
+  }
+
+  onChange(change: Change): void {
+    if (mayChangeUse(change, this.#use?.hasPins === true)) this.#use = undefined
+    if (!hasImages(this.#context.store.view)) return
+    if (
+      change.table !== 'tasks' ||
+      (change.after !== undefined && localDigestOfTask(change.after) !== undefined)
+    )
+      this.#queue.add(wholeCluster)
+  }
+
+  async tick(): Promise<void> {
+    const { view } = this.#context.store
+    this.#queue.take()
+    for (const copy of this.#copies) {
+      // Aborts transfers to or from an unavailable node, without waiting for their timeouts.
+      const nodes = copy.nodeIds.map((id) => view.nodes.get(id))
+      if (nodes.some((node) => node === undefined || !acceptsImageCalls(node)))
+        this.#queue.forget(keyOf(copy.desired))
+    }
+    const use = (this.#use ??= imageUse(view))
+    this.#sweeper.startDue(use)
+    if (!hasImages(view)) return
+    this.#queue.addAfter(wholeCluster, tickEveryMs)
+    this.#startCopies(use)
+    await this.#dropRecords(use)
+  }
+
+  #startCopies(use: ImageUse): void {
+    const { env, store } = this.#context
+    const nowMs = env.monotonicMs()
+    const failuresOf = (copy: DesiredCopy) => this.#queue.failures(keyOf(copy))
+    let room = maxStarting - this.#queue.startedWithin(startMs)
+    const toHolders = [...this.#copies].filter(({ desired }) => desired.into !== 'engine')
+    const slow = new Set(
+      toHolders.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
+    )
+    const copies = [
+      ...desiredCopies(store.view, use, failuresOf, slow),
+      ...copiesForBackups(store.view, this.#ownNodeId),
+    ]
+    const ownerOf = ({ image }: DesiredCopy) => use.owners.get(image) ?? ''
+    this.#turns.serve(copies, ownerOf, (desired) => {
+      if (room <= 0) return false
+      const newHolders = toHolders.filter((copy) => copy.desired.image === desired.image)
+      if (desired.into !== 'engine' && newHolders.length >= maxNewHolders) return false
+      const key = keyOf(desired)
+      if (this.#queue.isWaiting(key) || this.#queue.isRunning(key)) return false
+      const begun = newHolders.find((copy) => copy.desired.nodeId === desired.nodeId)
+      if (desired.into === 'both' && begun !== undefined && nowMs - begun.startedAtMs < replaceWithinMs)
+        this.#queue.forget(keyOf(begun.desired))
+      const running = this.#copiesTo(desired.nodeId).map((copy) => {
+        return { ...copy.desired, owner: ownerOf(copy.desired), ageMs: nowMs - copy.startedAtMs }
+      })
+      // A copy for a holder leaves the second place to a task.
+      const count =
+        desired.into === 'store' && running.some(({ into }) => into === 'store') ? 1 : places.count
+      if (
+        running.some(({ image }) => image === desired.image) ||
+        !hasPlace({ ...places, count }, running, ownerOf(desired))
+      )
+        return false
+      room--
+      this.#queue.run(key, (signal) => this.#copy(desired, signal))
+      return true
+    })
+  }
+
+  #copiesTo(nodeId: string): readonly ImageCopy[] {
+    return [...this.#copies].filter(({ desired }) => desired.nodeId === nodeId)
+  }
+
+  async #copy(desired: DesiredCopy, signal: AbortSignal): Promise<void> {
+    const { env, store } = this.#context
+    const { image, nodeId, into } = desired
+    const key = keyOf(desired)
+    const copy = new ImageCopy(this.#context, desired, signal)
+    this.#copies.add(copy)
+    try {
+      await copy.run()
+      this.#queue.addAfter(key, confirmedForMs)
+    } catch (error) {
+      if (signal.aborted) return
+      const failures = this.#queue.failures(key) + 1
+      const reason = errorText(error)
+      env.log.warn({ image, node: nodeId, err: reason }, 'cannot copy an image; retrying later')
+      // A failed write is ignored, because it means lost leadership and the next leader retries the copy.
+      await Promise.allSettled([
+        store.update((tx) => {
+          endCopy(tx, image, nodeId, reason)
+          if (into === 'engine') endRequest(tx, image, nodeId)
+          if (into === 'engine' && failures >= failuresUntilRejection) rejectTasks(tx, image, nodeId, reason)
+        }),
+      ])
+      throw error
+    } finally {
+      this.#copies.delete(copy)
+      this.#queue.add(wholeCluster)
+    }
+  }
+
+  /**
+   * Cleans up the store's image records: deletes references to nodes that have left the swarm and to copies that no
+   * longer run, and deletes a record once its image is unused and no node has it.
+   */
+  async #dropRecords({ digests }: ImageUse): Promise<void> {
+    const { store } = this.#context
+    const { view } = store
+    for (const {
+      id,
+      version,
+      holders,
+      cachedOn,
+      copies,
+      failures,
+      requestedBy = [],
+    } of view.localImages.unsorted()) {
+      const nodeIds = [...holders, ...cachedOn]
+      const gone = [...nodeIds, ...Object.keys(failures), ...requestedBy].filter(
+        (nodeId) => view.nodes.get(nodeId) === undefined,
+      )
+      const hasEnded = (nodeId: string) => !this.#copiesTo(nodeId).some(({ desired }) => desired.image === id)
+      const ended = Object.keys(copies).filter(hasEnded)
+      const isUnused = nodeIds.length === 0 && !digests.has(id)
+      if (gone.length + ended.length === 0 && !isUnused) continue
+      await store.update((tx) => {
+        if (isUnused && tx.localImages.get(id)?.version === version && !imageUse(tx).digests.has(id))
+          tx.remove('localImages', id)
+        for (const nodeId of [...gone, ...ended.filter(hasEnded)]) endCopy(tx, id, nodeId, undefined)
+        for (const nodeId of gone) {
+          endRequest(tx, id, nodeId)
+          for (const place of ['holders', 'cachedOn'] as const) setPresence(tx, id, place, nodeId, false)
+        }
+      })
+    }
+  }
+}
+
+/** Whether a change may alter the set of images in use. Recomputing that set reads all services and revisions. */
+function mayChangeUse(change: Change, hasPins: boolean): boolean {
+  if (change.table === 'localImages') return change.before?.pins?.length !== change.after?.pins?.length
+  if (change.table !== 'services' && change.table !== 'revisions') return change.table === 'deployments'
+  if (hasPins && change.before?.spec !== change.after?.spec) return true
+  return [change.before, change.after].some(
+    (object) =>
+      object !== undefined &&
+      (usesLocalImage(object.spec.Labels) ||
+        ('previousSpec' in object && usesLocalImage(object.previousSpec?.Labels))),
+  )
+}
+
+function keyOf({ image, nodeId, into }: DesiredCopy): string {
+  return `${image} ${nodeId} ${into}`
+}
+
+/** Rejects the tasks that wait for an image, as a failed pull would, so that their restart policy applies. */
+function rejectTasks(tx: Tx, digest: string, nodeId: string, reason: string): void {
+  for (const task of tx.tasks.by('node', nodeId)) {
+    if (awaitedDigest(task) !== digest) continue
+    const err = `No such image: ${task.spec.ContainerSpec?.Image ?? digest} (${reason})`
+    tx.update('tasks', task.id, {
+      status: {
+        state: TaskState.Rejected,
+        message: 'preparing',
+        err,
+        timestampMs: tx.nowMs,
+        appliedAtMs: tx.clusterMs,
+      },
+    })
+  }
+}
+
+export function imageLoop(calleeOf: ImageContext['calleeOf'], ownNodeId: string): LoopFactory {
+  return ({ env, store, newQueue }) => new ImageLoop({ env, store, calleeOf }, ownNodeId, newQueue)
+}

@@ -1,0 +1,139 @@
+import { confinedLabel } from '../../../model/access.js'
+import { badRequest, SwarmError } from '../../../model/errors.js'
+import { parseImageReference } from '../../../model/image-reference.js'
+import {
+  imageSourceLabel,
+  localDigestOf,
+  localImageTag,
+  ownRegistry,
+  usesLocalImage,
+  type FoundImage,
+} from '../../../model/local-images.js'
+import { hostnameOf, type LocalImage } from '../../../model/objects.js'
+import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
+import { holdersOf } from '../../../manager/policy/local-images.js'
+import type { View } from '../../../store/store.js'
+import type { FindOptions, ImageSource } from '../calls.js'
+import type { Control } from '../../../manager/control/interface.js'
+
+/** Looks up local images on the engine of the manager that received the client's request. */
+interface ImageFinder {
+  readonly view: View
+  readonly nodeId: string
+  readonly images: Pick<ImageSource, 'find'>
+}
+
+interface Pinned {
+  readonly specs: readonly ServiceSpec[]
+  /** The pinned images. `images` is omitted if empty. */
+  readonly found: { readonly images?: readonly FoundImage[] }
+}
+
+const imageId = /^(sha256:[0-9a-f]{12,64}|[0-9a-f]{64})$/
+
+/**
+ * Wraps `control` so that services with `skep.image=local` have their image pinned to a digest first. This runs on the
+ * manager that the client talks to, because only its engine has the image.
+ *
+ * The wrapped methods also throw InvalidArgument if the image is missing, and Unavailable if there is no engine.
+ */
+export function pinningControl(control: Control, finder: ImageFinder): Control {
+  async function pinOne<Args extends { readonly spec: ServiceSpec }>(args: Args): Promise<Args> {
+    const { specs, found } = await pinAll(finder, [args.spec], 'deploy')
+    return { ...args, spec: specs[0], ...found }
+  }
+  return {
+    ...control,
+    createService: async (args) => control.createService(await pinOne(args)),
+    // A rollback ignores the spec in the request.
+    updateService: async (args) =>
+      control.updateService(args.rollback === 'none' ? await pinOne(args) : args),
+    deployStack: async (args) => {
+      const { specs, found } = await pinAll(finder, args.stack.services, args.dryRun ? 'plan' : 'deploy')
+      return control.deployStack({ ...args, stack: { ...args.stack, services: specs }, ...found })
+    },
+  }
+}
+
+async function pinAll(
+  finder: ImageFinder,
+  sent: readonly ServiceSpec[],
+  use: FindOptions['use'],
+): Promise<Pinned> {
+  const specs: ServiceSpec[] = []
+  const images: FoundImage[] = []
+  for (const spec of sent) {
+    const reference = spec.TaskTemplate?.ContainerSpec?.Image ?? ''
+    const [name = '', digest] = reference.split('@')
+    const known = finder.view.localImages.get(digest)
+    if (!usesLocalImage(spec.Labels)) {
+      const [existing] = finder.view.services.by('name', (spec.Name ?? '').toLowerCase())
+      // If the update removes `skep.image=local`, drop the pinned digest too, because no registry knows that digest.
+      const losesLabel = digest !== undefined && digest === localDigestOf(existing?.spec)
+      specs.push(losesLabel ? withImage(spec, name, []) : spec)
+    } else if (known !== undefined) {
+      if (use !== 'plan') images.push(...(await takeBack(finder, known)))
+      specs.push(withImage(spec, `${name}@${known.id}`, [known.platform]))
+    } else if (imageId.test(reference) || parseImageReference(reference) !== undefined) {
+      const image = await find(finder, spec, { name, digest }, use)
+      images.push(image)
+      const shown = imageId.test(name) ? `${ownRegistry}/image` : name
+      specs.push(withImage(spec, `${shown}@${image.digest}`, [image.platform]))
+    } else {
+      // The image reference is invalid. Pass it on unchanged, so that the leader rejects it with Docker's error text.
+      specs.push(spec)
+    }
+  }
+  return { specs, found: images.length === 0 ? {} : { images } }
+}
+
+/** Stores an image that has lost its holders again, if this manager's engine still has it. */
+async function takeBack({ view, nodeId, images }: ImageFinder, known: LocalImage): Promise<FoundImage[]> {
+  const isHeld = holdersOf(view, known).some(({ status }) => status.state !== 'down')
+  if (isHeld) return []
+  for (const reference of [localImageTag(known.id), known.id]) {
+    const image = await images.find(reference, { use: 'deploy' }).catch((error: unknown) => {
+      // A stopped engine or a full disk must not block the update. The status goes on reporting the image.
+      if (!(error instanceof SwarmError)) throw error
+    })
+    if (image?.digest === known.id) return [{ ...image, nodeId }]
+  }
+  return []
+}
+
+async function find(
+  { view, nodeId, images }: ImageFinder,
+  { Name: service = '', Labels }: ServiceSpec,
+  { name, digest }: { readonly name: string; readonly digest: string | undefined },
+  use: FindOptions['use'],
+): Promise<FoundImage> {
+  // Docker's CLI appends the tag's digest from the registry, but the local image may have a different digest. So look
+  // the image up by digest first, and then by its tag, if it has one.
+  const hasTag = parseImageReference(name)?.tag !== undefined
+  const byName = hasTag ? name : `${name}@${digest}`
+  // A deployer must not reach the engine's other images by their names.
+  const isConfined = Labels?.[confinedLabel] !== undefined
+  const references =
+    digest === undefined ? [name] : [localImageTag(digest), digest, ...(isConfined ? [] : [byName])]
+  for (const reference of references) {
+    const image = await images.find(reference, { use })
+    if (image !== undefined) return { ...image, nodeId }
+  }
+  const node = view.nodes.get(nodeId)
+  const host = node === undefined ? 'this manager' : hostnameOf(node)
+  throw badRequest(
+    `service ${service} has the label ${imageSourceLabel}=local, but ${host} has no image ${name}: build or load the image on ${host}, or remove the label to pull it from a registry`,
+  )
+}
+
+function withImage(spec: ServiceSpec, Image: string, Platforms: readonly Platform[]): ServiceSpec {
+  const { TaskTemplate: task = {} } = spec
+  return {
+    ...spec,
+    TaskTemplate: {
+      ...task,
+      ContainerSpec: { ...task.ContainerSpec, Image },
+      Placement: { ...task.Placement, Platforms },
+    },
+  }
+}

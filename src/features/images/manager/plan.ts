@@ -1,0 +1,229 @@
+import { clusterOf } from '../../../model/cluster-of.js'
+import { cleanAbovePercent } from '../../../model/disk.js'
+import { localDigestOf, minHolders } from '../../../model/local-images.js'
+import type { LocalImage, Node } from '../../../model/objects.js'
+import { pinnedImageOf, pinnedImageOfTask, type PinnedImage } from '../../../model/pinned-images.js'
+import { hasPlatform } from '../../../model/platform.js'
+import { isJob } from '../../../model/service-mode.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+import { mayRun } from '../../../model/task-predicates.js'
+import { hasEnded } from '../../../model/volume-move.js'
+import { imagesToSave } from '../../backups/manager/plans.js'
+import {
+  acceptsImageCalls,
+  awaitedDigest,
+  awaitedImage,
+  holdersOf,
+  isDrained,
+} from '../../../manager/policy/local-images.js'
+import { recentSpecs } from '../../../manager/policy/revisions.js'
+import { tasksStoppedBy } from '../../../manager/data/moves.js'
+import type { View } from '../../../store/store.js'
+import type { CopyRequest } from '../calls.js'
+import { ownerOfService } from '../../../manager/transfer/turns.js'
+
+/** After a failed pull, the leader asks at most this many nodes for the image. */
+const maxSources = 32
+
+/** The local images (those not pulled from a registry) that services use or could roll back to, and those services. */
+export interface ImageUse {
+  /** The images that holders keep. */
+  readonly digests: ReadonlySet<string>
+  /** The images of `recentSpecs`, which engines keep too. */
+  readonly recent: ReadonlySet<string>
+  /** The current images of jobs and of services without replicas. No failing task would reveal their loss. */
+  readonly idle: ReadonlySet<string>
+  /** The images that only stand in for a registry. They need no second holder, because other nodes have pulled them. */
+  readonly standIns: ReadonlySet<string>
+  /** Whether any record has pins. */
+  readonly hasPins: boolean
+  readonly serviceIds: ReadonlySet<string>
+  /** The owner of each image's copies, by digest. */
+  readonly owners: ReadonlyMap<string, string>
+}
+
+export interface DesiredCopy extends Pick<CopyRequest, 'image' | 'into'> {
+  readonly nodeId: string
+}
+
+export function imageUse(view: View): ImageUse {
+  const current = view.services.unsorted().flatMap(({ id, spec, previousSpec }) => [
+    { serviceId: id, spec },
+    { serviceId: id, spec: previousSpec },
+  ])
+  const specs = [...current, ...view.revisions.unsorted()].filter(
+    ({ spec }) => localDigestOf(spec) !== undefined,
+  )
+  const deployed = view.deployments.unsorted().flatMap(({ services }) => services)
+  const all = [...specs.map(({ spec }) => spec), ...deployed]
+  const idle = view.services
+    .unsorted()
+    .filter(({ spec }) => isJob(spec) || spec.Mode?.Replicated?.Replicas === 0)
+  const built = new Set(all.flatMap((spec) => localDigestOf(spec) ?? []))
+  const recent = recentSpecs(view)
+  const withPins = view.localImages.unsorted().filter(({ pins }) => pins !== undefined)
+  const pinned = (withPins.length === 0 ? [] : recent).flatMap((spec) => {
+    const pin = pinnedImageOf(spec)?.pin ?? ''
+    return withPins.flatMap(({ id, pins }) =>
+      pins?.includes(pin) ? { id, owner: ownerOfService(spec) } : [],
+    )
+  })
+  const pinnedIds = pinned.map(({ id }) => id)
+  return {
+    idle: new Set(idle.flatMap(({ spec }) => localDigestOf(spec) ?? [])),
+    digests: new Set([...built, ...pinnedIds]),
+    recent: new Set([...recent.flatMap((spec) => localDigestOf(spec) ?? []), ...pinnedIds]),
+    standIns: new Set(pinnedIds.filter((id) => !built.has(id))),
+    hasPins: withPins.length > 0,
+    serviceIds: new Set(specs.map(({ serviceId }) => serviceId)),
+    owners: new Map([
+      ...pinned.map(({ id, owner }) => [id, owner] as const),
+      ...all.flatMap((spec) =>
+        spec === undefined ? [] : [[localDigestOf(spec) ?? '', ownerOfService(spec)] as const],
+      ),
+    ]),
+  }
+}
+
+/** Returns the specs whose images a node may ask for: those of its tasks, and of the services that start there next. */
+export function specsFor(view: View, nodeId: string): readonly ServiceSpec[] {
+  const own = view.tasks.by('node', nodeId).filter(mayRun)
+  const arriving = view.volumeMoves
+    .list()
+    .filter((move) => !hasEnded(move) && move.to.nodeId === nodeId)
+    .flatMap((move) => tasksStoppedBy(view, move))
+  return [
+    ...own.map(({ spec, serviceAnnotations }) => ({ Labels: serviceAnnotations.labels, TaskTemplate: spec })),
+    ...[...own, ...arriving].flatMap(({ serviceId }) => view.services.get(serviceId)?.spec ?? []),
+  ]
+}
+
+/**
+ * Returns the nodes to ask for a pinned image. A deployer's image comes only from a node that has run it for the same
+ * stack, because other nodes may have pulled it with a login that the deployer lacks.
+ */
+export function possibleSources(
+  view: View,
+  { pin, name, isConfined }: PinnedImage,
+  target: Node,
+): readonly Node[] {
+  const users = new Set(
+    view.tasks
+      .unsorted()
+      .filter(({ spec, status }) => spec.ContainerSpec?.Image === name && status.container !== undefined)
+      .flatMap((task) => (pinnedImageOfTask(task)?.pin === pin ? (task.nodeId ?? []) : [])),
+  )
+  const rank = ({ id, role }: Node) => (users.has(id) ? 0 : role === 'manager' ? 1 : 2)
+  return view.nodes
+    .unsorted()
+    .filter((node) => acceptsImageCalls(node) && (users.has(node.id) || !isConfined))
+    .filter(({ description }) => hasPlatform(target, [description?.Platform ?? {}]))
+    .toSorted((a, b) => rank(a) - rank(b))
+    .slice(0, maxSources)
+}
+
+/** Whether a node may have built images. An uploaded image has no record until a service uses it. */
+export function hasImages({ localImages, stacks }: View): boolean {
+  return localImages.size > 0 || stacks.unsorted().some(({ images }) => images.length > 0)
+}
+
+/** Returns the images that a node may hold. A node that is short of room gives up those of older revisions. */
+export function imagesToHold(view: View, use: ImageUse, { diskPressure }: Node): ReadonlySet<string> {
+  const makesRoom =
+    diskPressure !== undefined && cleanAbovePercent(clusterOf(view)?.spec.Labels) !== undefined
+  return makesRoom ? use.recent : use.digests
+}
+
+/**
+ * Returns which images to copy to which nodes, in the order in which each node should get them. A node whose task is
+ * waiting for an image is included even if the store says that its engine has it, because a prune may have removed it.
+ * @param failuresOf returns how many attempts of a copy failed in a row. A new holder is another node if possible.
+ * @param slow the IDs of nodes that are taking long to store an image.
+ */
+export function desiredCopies(
+  view: View,
+  use: ImageUse,
+  failuresOf: (copy: DesiredCopy) => number,
+  slow: ReadonlySet<string>,
+): readonly DesiredCopy[] {
+  const nodes = view.nodes.unsorted().filter(acceptsImageCalls)
+  const reachable = new Set(nodes.map(({ id }) => id))
+  const services = [...use.serviceIds].flatMap((id) => view.services.get(id) ?? [])
+  const forTasks = services
+    .flatMap(({ id }) => view.tasks.by('service', id))
+    .flatMap((task): DesiredCopy[] => {
+      const image = awaitedDigest(task)
+      const { nodeId } = task
+      return image === undefined || nodeId === undefined ? [] : [{ image, nodeId, into: 'engine' }]
+    })
+  const forUpdates = services
+    .flatMap((service) => awaitedImage(view, service) ?? [])
+    .flatMap(({ image, nodes: lacking }) =>
+      Array.from(lacking.keys(), (nodeId): DesiredCopy => ({ image: image.id, nodeId, into: 'engine' })),
+    )
+  const requested = view.localImages
+    .unsorted()
+    .flatMap(({ id, requestedBy = [] }) =>
+      requestedBy.map((nodeId): DesiredCopy => ({ image: id, nodeId, into: 'engine' })),
+    )
+  const urgent = [...forTasks, ...forUpdates, ...requested].filter(({ nodeId }) => reachable.has(nodeId))
+  const spare = [...use.digests].flatMap((digest): DesiredCopy[] => {
+    if (use.standIns.has(digest)) return []
+    const image = view.localImages.get(digest)
+    // A node that is reconnecting still counts as a holder.
+    const holders = holdersOf(view, image).filter(({ status }) => status.state !== 'down')
+    // A drained node may be about to leave, so its copy counts only if no other node can take one.
+    const staying = holders.filter((node) => !isDrained(node))
+    if (image === undefined || staying.length >= minHolders || !holders.some(acceptsImageCalls)) return []
+    if (image.wasPruned === true && !use.recent.has(digest)) return []
+    const candidates = nodes.filter(
+      (node) =>
+        (holders.length < minHolders || !isDrained(node)) && imagesToHold(view, use, node).has(digest),
+    )
+    const copyTo = (nodeId: string) => ({ image: digest, nodeId, into: 'store' }) as const
+    const holder = chooseHolder(view, image, candidates, slow, (nodeId) => failuresOf(copyTo(nodeId)))
+    return holder === undefined ? [] : [copyTo(holder.id)]
+  })
+  // A new holder that also runs the image gets it once for both. If that fails, the two copies run apart.
+  const isNeeded = (copy: DesiredCopy) =>
+    urgent.some(({ image, nodeId }) => image === copy.image && nodeId === copy.nodeId)
+  const both = spare.filter(isNeeded).map((copy): DesiredCopy => ({ ...copy, into: 'both' }))
+  return [...both, ...urgent, ...spare]
+}
+
+/** Returns the copies that the leader needs, because it saves the built images with the swarm's state. */
+export function copiesForBackups(view: View, nodeId: string): readonly DesiredCopy[] {
+  if (view.nodes.get(nodeId)?.status.state !== 'ready') return []
+  return imagesToSave(view)
+    .filter((image) => !image.holders.includes(nodeId) && holdersOf(view, image).some(acceptsImageCalls))
+    .map(({ id }) => ({ image: id, nodeId, into: 'store' }))
+}
+
+/**
+ * Chooses a further holder. Prefers, in this order: nodes without disk pressure, nodes that are not slow, nodes with
+ * fewer failed copies, nodes that are not drained, nodes that hold more images and so probably have most layers, and
+ * managers.
+ */
+function chooseHolder(
+  view: View,
+  image: LocalImage,
+  nodes: readonly Node[],
+  slow: ReadonlySet<string>,
+  failuresOf: (nodeId: string) => number,
+): Node | undefined {
+  const others = nodes.filter(({ id }) => !image.holders.includes(id))
+  if (others.length === 0) return undefined
+  const held = new Map<string, number>()
+  for (const id of view.localImages.unsorted().flatMap(({ holders }) => holders))
+    held.set(id, (held.get(id) ?? 0) + 1)
+  const costs: readonly ((node: Node) => number)[] = [
+    ({ diskPressure }) => Number(diskPressure !== undefined),
+    ({ id }) => Number(slow.has(id)),
+    ({ id }) => failuresOf(id),
+    (node) => Number(isDrained(node)),
+    ({ id }) => -(held.get(id) ?? 0),
+    ({ role }) => Number(role !== 'manager'),
+  ]
+  const compare = (a: Node, b: Node) => costs.map((cost) => cost(a) - cost(b)).find((by) => by !== 0)
+  return others.sort((a, b) => compare(a, b) ?? (a.id < b.id ? -1 : 1))[0]
+}

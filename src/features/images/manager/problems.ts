@@ -1,0 +1,87 @@
+import { localDigestOf, minHolders } from '../../../model/local-images.js'
+import { hostnameOf, type LocalImage, type Node, type Service } from '../../../model/objects.js'
+import { shell } from '../../../model/shell.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+import { stackOf } from '../../../model/stack.js'
+import { copyText, holdersOf, isDrained, storesImages } from '../../../manager/policy/local-images.js'
+import type { View } from '../../../store/schema.js'
+import { problemId, type Problem, type Warning } from '../../../manager/problems/problem.js'
+
+/** Finds an image without a registry that no live node has. A service needs it even while it has no tasks. */
+export function missingImage(view: View, { id, spec }: Service): readonly Problem[] {
+  const digest = localDigestOf(spec)
+  if (digest === undefined) return []
+  const holders = holdersOf(view, view.localImages.get(digest))
+  if (holders.some(isLive)) return []
+  const { Name: name = '' } = spec
+  const image = imageNameOf(spec)
+  const stack = stackOf({ spec })
+  const down = holders.map(hostnameOf).sort().join(' or ')
+  const load = {
+    text: `Build or load ${image} on a manager, and update the service there.`,
+    command: shell`docker service update --detach --image ${image} ${name}`,
+  }
+  const [manager] = (view.localImages.get(digest)?.cachedOn ?? [])
+    .flatMap((nodeId) => view.nodes.get(nodeId) ?? [])
+    .filter((node) => node.role === 'manager' && isLive(node))
+  const takeBack = (from: Node) => ({
+    text: `Or update the service on ${hostnameOf(from)}, whose engine still has the image.`,
+    command: shell`docker service update --detach ${name}`,
+  })
+  const deploy = (to: string) => ({
+    text: "Deploy again from the project's folder, which builds the image.",
+    command: shell`skep deploy ${to}`,
+  })
+  return [
+    {
+      id: problemId('image', id, digest, down),
+      kind: 'image-missing',
+      text: `${name} needs the image ${image}, which ${down ? 'only nodes that are down have' : 'no node has any longer'}`,
+      advice: [
+        ...(down ? [{ text: `Bring ${down} back.` }] : []),
+        ...(stack === undefined ? [] : [deploy(stack)]),
+        load,
+        ...(manager === undefined ? [] : [takeBack(manager)]),
+      ],
+      services: [name],
+    },
+  ]
+}
+
+/** Finds an image of a service that one loss would destroy, and a rollback that has no image. */
+export function imageWarnings(view: View, { spec, previousSpec }: Service): readonly Warning[] {
+  const { Name: name = '' } = spec
+  const [digest, previous] = [localDigestOf(spec), localDigestOf(previousSpec)]
+  const image = view.localImages.get(digest)
+  const risk = image && riskOf(view, image)
+  const cannotRollBack =
+    previous !== undefined &&
+    previous !== digest &&
+    !holdersOf(view, view.localImages.get(previous)).some(isLive)
+  return [
+    ...(risk === undefined ? [] : [`the image ${imageNameOf(spec)} of ${name} ${risk}`]),
+    ...(cannotRollBack ? [`${name} cannot be rolled back: no live node has its previous image`] : []),
+  ].map((text) => ({ text, services: [name] }))
+}
+
+function riskOf(view: View, image: LocalImage): string | undefined {
+  const live = holdersOf(view, image).filter(isLive)
+  const [only] = live
+  if (only === undefined) return undefined
+  const isLeaving = live.length >= minHolders && live.every(isDrained)
+  if (live.length >= minHolders && !isLeaving) return undefined
+  const others = view.nodes
+    .list()
+    .filter((node) => !live.includes(node) && storesImages(node) && !(isLeaving && isDrained(node)))
+  // A swarm of one node has one copy of everything.
+  if (others.length === 0) return undefined
+  const [attempt = ''] = others.flatMap((node) => {
+    const text = copyText(image, node.id)
+    return text === '' ? [] : `; next: ${hostnameOf(node)}${text}`
+  })
+  if (isLeaving) return `is only on drained nodes: ${live.map(hostnameOf).sort().join(', ')}${attempt}`
+  return `has only one copy, on ${hostnameOf(only)}${attempt}`
+}
+
+const isLive = ({ status }: Node) => status.state !== 'down'
+const imageNameOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image?.split('@')[0] ?? ''

@@ -1,0 +1,164 @@
+import { Condition } from '../../../env/condition.js'
+import { inTime, withDeadline } from '../../../env/deadline.js'
+import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
+import { localDigestOf } from '../../../model/local-images.js'
+import { hostnameOf, type LocalImage, type Node } from '../../../model/objects.js'
+import { nameHashOf, pinnedImageOf, provenConfigs, type PinnedImage } from '../../../model/pinned-images.js'
+import { hasPlatform } from '../../../model/platform.js'
+import { copyPollMs, imageCalls, type ImageOffer, type ImageSource, type RequestState } from '../calls.js'
+import { acceptsImageCalls, holdersOf, recordHolder } from '../../../manager/policy/local-images.js'
+import { endCopy, type ImageContext } from './copy.js'
+import { possibleSources, specsFor } from './plan.js'
+
+/** The time limit for getting an image from one node. */
+const importMs = 60 * 60_000
+const missing = { state: 'missing', doneBytes: 0, totalBytes: 0 } as const
+
+interface Import {
+  /** False if no node has the image. */
+  readonly isFound: Promise<boolean>
+  readonly progress: { doneBytes: number }
+}
+
+/**
+ * Answers the nodes that ask the leader for an image. The leader first gets a pinned image from a node that has pulled
+ * it, verifies it, and becomes its holder. The image loop then copies it like a built image.
+ */
+export class ImageSupply {
+  readonly #context: ImageContext
+  readonly #own: { readonly nodeId: string; readonly images: Pick<ImageSource, 'receivePinned'> }
+  /** The running imports, by pin and platform. */
+  readonly #imports = new Map<string, Import>()
+
+  constructor(
+    context: ImageContext,
+    own: { readonly nodeId: string; readonly images: Pick<ImageSource, 'receivePinned'> },
+  ) {
+    this.#context = context
+    this.#own = own
+  }
+
+  /**
+   * Starts to bring an image to a node's engine, or waits a little for the work that runs.
+   * @param key the pin of a registry's image, or the digest of a built one.
+   * @throws {SwarmError} PermissionDenied unless the node needs the image; FailedPrecondition if the copy has failed.
+   */
+  async request(nodeId: string, key: string): Promise<RequestState> {
+    const { env, store } = this.#context
+    const node = store.view.nodes.get(nodeId)
+    const spec = specsFor(store.view, nodeId).find(
+      (one) => (pinnedImageOf(one)?.pin ?? localDigestOf(one)) === key,
+    )
+    if (node === undefined || spec === undefined)
+      throw new SwarmError('PermissionDenied', 'this node has no task with that image')
+    const pinned = pinnedImageOf(spec)
+    const image = pinned === undefined ? store.view.localImages.get(key) : this.#held(pinned, node)
+    if (image !== undefined) return this.#copy(image.id, nodeId)
+    if (pinned === undefined) return missing
+    const { isFound, progress } = this.#importOnce(pinned, node)
+    if ((await inTime(env, copyPollMs, isFound)) === false) return missing
+    return { state: 'running', ...progress, totalBytes: 0 }
+  }
+
+  #held({ pin }: PinnedImage, node: Node): LocalImage | undefined {
+    const { view } = this.#context.store
+    return this.#recordsOf(pin).find(
+      (image) => hasPlatform(node, [image.platform]) && holdersOf(view, image).some(acceptsImageCalls),
+    )
+  }
+
+  #recordsOf(pin: string): readonly LocalImage[] {
+    return this.#context.store.view.localImages.unsorted().filter(({ pins }) => pins?.includes(pin))
+  }
+
+  async #copy(digest: string, nodeId: string): Promise<RequestState> {
+    const { env, store } = this.#context
+    const record = () => store.view.localImages.get(digest)
+    const isRequested = () => record()?.requestedBy?.includes(nodeId) === true
+    if (!isRequested())
+      await store.update((tx) => {
+        endCopy(tx, digest, nodeId, undefined)
+        const others = tx.localImages.get(digest)?.requestedBy ?? []
+        tx.update('localImages', digest, { requestedBy: [...others, nodeId] })
+      })
+    const changed = new Condition()
+    const unwatch = store.watch(() => changed.notify())
+    await withDeadline(env, copyPollMs, (late) => changed.until(() => !isRequested(), late)).finally(unwatch)
+    const failure = record()?.failures[nodeId]
+    if (failure !== undefined && !isRequested()) throw wrongState(failure)
+    const { doneBytes = 0, totalBytes = 0 } = record()?.copies[nodeId] ?? {}
+    return { state: isRequested() ? 'running' : 'done', doneBytes, totalBytes, image: digest }
+  }
+
+  #importOnce(pinned: PinnedImage, target: Node): Import {
+    const key = `${pinned.pin} ${JSON.stringify(target.description?.Platform)}`
+    const running = this.#imports.get(key)
+    if (running !== undefined) return running
+    const progress = { doneBytes: 0 }
+    const isFound = this.#import(pinned, target, progress).finally(() => this.#imports.delete(key))
+    this.#imports.set(key, { isFound, progress })
+    return { isFound, progress }
+  }
+
+  /** Asks all possible sources at once, and tries them in the order of their replies. So a silent node delays no copy. */
+  async #import(pinned: PinnedImage, target: Node, progress: Import['progress']): Promise<boolean> {
+    const { env, store, calleeOf } = this.#context
+    const query = { nameHash: nameHashOf(pinned.name), pin: pinned.pin }
+    const ask = async (node: Node) => {
+      try {
+        return { node, offer: await calleeOf(node.id).call(imageCalls.offer, query) }
+      } catch (error) {
+        env.log.info({ node: node.id, err: errorText(error) }, 'cannot ask a node for an image')
+        return { node, offer: null }
+      }
+    }
+    const replies = new Map(possibleSources(store.view, pinned, target).map((node) => [node, ask(node)]))
+    const reasons: string[] = []
+    while (replies.size > 0) {
+      const { node, offer } = await Promise.race(replies.values())
+      replies.delete(node)
+      if (offer === null) continue
+      try {
+        await this.#take(pinned, { node, offer }, target, progress)
+        env.log.info({ image: pinned.name, from: node.id }, 'took an image from a node after a failed pull')
+        return true
+      } catch (error) {
+        reasons.push(`${hostnameOf(node)} has it, but: ${errorText(error)}`)
+        env.log.warn({ image: pinned.name, from: node.id, err: errorText(error) }, 'cannot take an image')
+      }
+    }
+    if (reasons.length === 0) return false
+    throw wrongState(reasons.slice(0, 3).join('; '))
+  }
+
+  async #take(
+    { pin, digest }: PinnedImage,
+    { node, offer }: { readonly node: Node; readonly offer: ImageOffer },
+    target: Node,
+    progress: Import['progress'],
+  ): Promise<void> {
+    const { env, store, calleeOf } = this.#context
+    const files = offer.manifests.map((text) => Buffer.from(text, 'base64'))
+    const genuine = [...provenConfigs(digest, files), ...this.#recordsOf(pin).map(({ id }) => id)]
+    // A manager needs no proof, because it can run anything on any node. An engine that pushed the image has none.
+    if (genuine.length === 0 && node.role !== 'manager')
+      throw new Error("it cannot show the registry's manifest, which proves that a worker's copy is genuine")
+    const image = await withDeadline(env, importMs, async (signal) => {
+      const { output } = await calleeOf(node.id).open(imageCalls.export, { id: offer.id }, { signal })
+      return this.#own.images
+        .receivePinned(output, {
+          onProgress: (bytes) => (progress.doneBytes += bytes),
+          verify(found) {
+            if (genuine.length > 0 && !genuine.includes(found.digest))
+              throw new Error('its copy does not match the digest')
+            if (!hasPlatform(target, [found.platform])) throw new Error('its copy is for another platform')
+          },
+        })
+        .finally(() => output.destroy())
+    })
+    await store.update((tx) => {
+      const { pins = [] } = recordHolder(tx, { ...image, nodeId: this.#own.nodeId })
+      if (!pins.includes(pin)) tx.update('localImages', image.digest, { pins: [...pins, pin] })
+    })
+  }
+}

@@ -1,0 +1,89 @@
+import type { WorkQueue } from '../../../env/work-queue.js'
+import type { LocalImage, Node } from '../../../model/objects.js'
+import { acceptsImageCalls, setPresence } from '../../../manager/policy/local-images.js'
+import { imageCalls } from '../calls.js'
+import type { ImageContext } from './copy.js'
+import { hasImages, imagesToHold, type ImageUse } from './plan.js'
+
+export const sweepEveryMs = 60_000
+/** The interval for a node with an image that is unused or idle. */
+const soonMs = 10_000
+/** The limit for sweeps that began in the last `soonMs`. Older ones do not count, because their nodes may never answer. */
+const maxSweeps = 4
+
+/** Periodically sends nodes the list of images in use, and records which images they still have. */
+export class Sweeper {
+  readonly #context: ImageContext
+  /** Runs the sweeps, by node ID. A key is ready when its sweep has ended, so that the next node gets its turn. */
+  readonly #queue: WorkQueue
+  /** Monotonic time of each node's last sweep, by node ID. */
+  readonly #sweptAtMs = new Map<string, number>()
+
+  constructor(context: ImageContext, queue: WorkQueue) {
+    this.#context = context
+    this.#queue = queue
+  }
+
+  /**
+   * Starts an image cleanup (sweep) on each node that is due for one. Covers the nodes known to have images, and all
+   * managers, because images are built there.
+   */
+  startDue(use: ImageUse): void {
+    const { env, store } = this.#context
+    const images = store.view.localImages.unsorted()
+    this.#queue.take()
+    if (!hasImages(store.view)) return
+    const nodesOf = ({ holders, cachedOn }: LocalImage) => [...holders, ...cachedOn]
+    const involved = new Set(images.flatMap(nodesOf))
+    const urgent = new Set(
+      images.filter(({ id }) => !use.digests.has(id) || use.idle.has(id)).flatMap(nodesOf),
+    )
+    const nowMs = env.monotonicMs()
+    let room = maxSweeps - this.#queue.startedWithin(soonMs)
+    for (const node of store.view.nodes.unsorted()) {
+      const { id, role } = node
+      if (!acceptsImageCalls(node) || (!involved.has(id) && role !== 'manager')) {
+        this.#sweptAtMs.delete(id)
+        continue
+      }
+      const dueMs = (this.#sweptAtMs.get(id) ?? -Infinity) + (urgent.has(id) ? soonMs : sweepEveryMs)
+      if (nowMs < dueMs || this.#queue.isRunning(id) || room-- <= 0) continue
+      this.#queue.run(id, async (signal) => {
+        await this.#sweep(node, use, signal).catch((error: unknown) =>
+          env.log.debug({ node: id, err: error }, 'image sweep failed'),
+        )
+        this.#sweptAtMs.set(id, env.monotonicMs())
+        this.#queue.add(id)
+      })
+    }
+  }
+
+  async #sweep(node: Node, use: ImageUse, signal: AbortSignal): Promise<void> {
+    const { id: nodeId, role } = node
+    const { digests, recent } = use
+    const { store, calleeOf } = this.#context
+    const before = store.view.localImages.unsorted()
+    // For an image without a holder, an engine has the only copy.
+    const unheld = before.flatMap(({ id, holders }) => (digests.has(id) && holders.length === 0 ? id : []))
+    const request = { used: [...imagesToHold(store.view, use, node)], wanted: [...recent, ...unheld] }
+    const reply = await calleeOf(nodeId).call(imageCalls.sweep, request, { signal })
+    const [held, cached] = [new Set(reply.held), reply.cached && new Set(reply.cached)]
+    const corrections = before.flatMap((image) => {
+      // A worker that names itself as a holder would get no blobs, but keep other nodes from getting a copy.
+      const mayHold = role === 'manager' || image.holders.includes(nodeId)
+      const facts = [
+        { place: 'holders', has: mayHold && held.has(image.manifest ?? '') },
+        { place: 'cachedOn', has: cached?.has(image.id) ?? image.cachedOn.includes(nodeId) },
+      ] as const
+      return facts
+        .filter(({ place, has }) => image[place].includes(nodeId) !== has)
+        .map((fact) => ({ image, ...fact }))
+    })
+    if (corrections.length === 0 || signal.aborted) return
+    await store.update((tx) => {
+      for (const { image, place, has } of corrections)
+        if (tx.localImages.get(image.id)?.manifest === image.manifest)
+          setPresence(tx, image.id, place, nodeId, has)
+    })
+  }
+}

@@ -1,0 +1,141 @@
+import { once } from 'node:events'
+import { PassThrough } from 'node:stream'
+import { inTime } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import { SwarmError } from '../../../model/errors.js'
+import { copyPollMs, type CopyRequest, type CopyState } from '../calls.js'
+import { observed, type BlobStore, type Chunks } from './blob-store.js'
+import type { EngineCache } from './engine-cache.js'
+import { blobsOf, maxManifestBytes, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
+
+/** Streams a blob of an image from one of its holders. Neither its length nor its content can be trusted. */
+export type FetchBlob = (
+  request: { readonly image: string; readonly blob: string; readonly holder: string },
+  signal: AbortSignal,
+) => Promise<AsyncIterable<Buffer>>
+
+export interface CopyContext {
+  readonly env: Env
+  readonly blobs: BlobStore
+  readonly cache: EngineCache
+  readonly fetch: FetchBlob
+}
+
+/** A copy ends if no leader has asked about it for this long. That is enough for an election. */
+const abandonedMs = 30_000
+
+/** Copies one image into this node's engine, its blob store, or both. It fetches only the blobs that are missing there. */
+export class CopyJob {
+  readonly request: CopyRequest
+  readonly #context: CopyContext
+  readonly #abort = new AbortController()
+  readonly #result: Promise<'done' | 'missing'>
+  readonly #onAbandoned: () => void
+  /** The writes of the blobs that pass to the engine. They never reject. */
+  readonly #writes: Promise<unknown>[] = []
+  #cancelTimer: () => void = () => undefined
+  #doneBytes = 0
+  #totalBytes = 0
+
+  constructor(context: CopyContext, request: CopyRequest, onAbandoned: () => void) {
+    this.#context = context
+    this.request = request
+    this.#onAbandoned = onAbandoned
+    this.#result = this.#run()
+  }
+
+  /** Waits a little for the end of the copy. Call it right after the constructor. @throws the copy's error. */
+  async poll(): Promise<CopyState> {
+    const { env } = this.#context
+    this.#cancelTimer()
+    this.#cancelTimer = env.after(abandonedMs, this.#onAbandoned)
+    const state = (await inTime(env, copyPollMs, this.#result)) ?? 'running'
+    return { state, doneBytes: this.#doneBytes, totalBytes: this.#totalBytes }
+  }
+
+  stop(): void {
+    this.#cancelTimer()
+    this.#abort.abort(new Error('the copy was stopped'))
+  }
+
+  async #run(): Promise<'done' | 'missing'> {
+    const { blobs, cache } = this.#context
+    const { image, into, holder } = this.request
+    const found = blobs.find(image)
+    const held = found?.digest === this.request.manifest ? found : undefined
+    const lacksInEngine = into !== 'store' && !(await cache.has(image))
+    const lacksInStore = into !== 'engine' && held === undefined
+    if (!lacksInEngine && !lacksInStore) return 'done'
+    if (held === undefined && holder === undefined) return 'missing'
+    const manifest = held ?? (await this.#fetchManifest())
+    if (lacksInStore) await blobs.add(() => this.#store(manifest, lacksInEngine))
+    else await this.#load(manifest, false)
+    return 'done'
+  }
+
+  async #store(manifest: ManifestFile, alsoLoads: boolean): Promise<ManifestFile> {
+    const { blobs } = this.#context
+    const missing = () => blobsOf(manifest).filter((blob) => !blobs.has(blob))
+    const missingBytes = () => missing().reduce((sum, { size }) => sum + size, 0)
+    blobs.requireRoom(missingBytes())
+    try {
+      if (alsoLoads) await this.#load(manifest, true)
+    } finally {
+      await Promise.all(this.#writes)
+    }
+    this.#totalBytes += missingBytes()
+    for (const blob of missing()) await blobs.put(this.#counted(await this.#fetch(blob)))
+    return manifest
+  }
+
+  #load(manifest: ManifestFile, alsoStores: boolean): Promise<void> {
+    const { blobs, cache } = this.#context
+    const read = async (blob: BlobId) => {
+      this.#totalBytes += blob.size
+      if (blobs.has(blob)) return this.#counted(blobs.read(blob.digest))
+      const chunks = this.#counted(await this.#fetch(blob))
+      return alsoStores ? this.#storing(chunks) : chunks
+    }
+    return cache.load({ manifest, read, alsoStores }, this.#abort.signal)
+  }
+
+  /** Passes chunks on, and stores them as a blob. The slower side sets the pace. */
+  async *#storing(chunks: Chunks): AsyncGenerator<Buffer> {
+    const copy = new PassThrough({ objectMode: true, highWaterMark: 2 })
+    const stored = this.#context.blobs.put(copy)
+    this.#writes.push(Promise.allSettled([stored]))
+    try {
+      for await (const chunk of chunks) {
+        if (!copy.write(chunk)) await Promise.race([stored, once(copy, 'drain')])
+        yield chunk
+      }
+      copy.end()
+    } finally {
+      if (!copy.writableEnded) copy.destroy()
+    }
+  }
+
+  async #fetchManifest(): Promise<ManifestFile> {
+    const { manifest: digest = '', image } = this.request
+    const chunks: Buffer[] = []
+    for await (const chunk of await this.#fetch({ digest, size: maxManifestBytes })) chunks.push(chunk)
+    const manifest = parseManifest(Buffer.concat(chunks))
+    if (manifest?.digest === digest && manifest.config.digest === image) return manifest
+    throw new SwarmError('FailedPrecondition', `the manifest ${digest} has not arrived intact`)
+  }
+
+  async #fetch({ digest, size }: BlobId): Promise<AsyncIterable<Buffer>> {
+    const { image, holder = '' } = this.request
+    const chunks = await this.#context.fetch({ image, blob: digest, holder }, this.#abort.signal)
+    let receivedBytes = 0
+    return observed(chunks, ({ length }) => {
+      receivedBytes += length
+      if (receivedBytes > size)
+        throw new SwarmError('FailedPrecondition', 'the holder sent more than the blob')
+    })
+  }
+
+  #counted(chunks: Chunks): AsyncIterable<Buffer> {
+    return observed(chunks, ({ length }) => (this.#doneBytes += length))
+  }
+}

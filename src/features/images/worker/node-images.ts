@@ -1,0 +1,292 @@
+import { isTransient, SwarmError } from '../../../model/errors.js'
+import {
+  blobChunkBytes,
+  imageCalls,
+  type CopyRequest,
+  type CopyState,
+  type EngineImage,
+  type FindOptions,
+  type ImageSource,
+  type PinnedOptions,
+  type RequestState,
+} from '../calls.js'
+import { handle, handleStream, type Handler } from '../../../wire/rpc/index.js'
+import { SimulatedEngine, type HostEngine } from '../../../worker/engine/index.js'
+import { BlobStore, observed, type ImageEnv } from './blob-store.js'
+import { CopyJob, type CopyContext, type FetchBlob } from './copy-job.js'
+import { EngineCache } from './engine-cache.js'
+import { EngineImages, type ImageDetails } from './engine-images.js'
+import { RegistryLink, type EngineLink } from './engine-link.js'
+import { platformOf, receiveUpload } from './image-archive.js'
+import {
+  blobsOf,
+  measureLayer,
+  pushedImage,
+  writeManifest,
+  type ImageManifest,
+  type ManifestFile,
+} from './manifest.js'
+import { offerOf, requestImage } from './pinned.js'
+import type { PushTarget } from './registry.js'
+import { SimulatedLink } from './simulated-link.js'
+import { imageLimit, UploadQuotas } from './upload-quotas.js'
+
+/** How long an image stays without a service, by its last use. The leader's list may predate a deployment. */
+const graceMs = { deploy: 30_000, stage: 60 * 60_000 }
+
+/** Manages this node's built images: stores them for the API, and handles the leader's calls to copy and remove them. */
+export class NodeImages implements ImageSource {
+  readonly handlers: readonly Handler[] = [
+    handle(imageCalls.copy, (request) => this.#copy(request)),
+    handleStream(imageCalls.sendBlob, ({ image, blob }) =>
+      Promise.resolve({ reply: null, output: this.readBlob(image, blob) }),
+    ),
+    handle(imageCalls.offer, (query) => offerOf(this.#env.files, this.#images, query)),
+    handleStream(imageCalls.export, async ({ id }, { signal }) => ({
+      reply: null,
+      output: await this.#images.save(id, signal),
+    })),
+    handle(imageCalls.sweep, ({ used, wanted }) => this.#sweep(new Set(used), new Set(wanted))),
+  ]
+
+  readonly #env: ImageEnv
+  readonly #images: EngineImages
+  readonly #link: EngineLink
+  readonly #context: CopyContext
+  readonly #quotas = new UploadQuotas()
+  readonly #stopped = new AbortController()
+  /** The copies whose end the leader has not yet learned, by image. */
+  readonly #jobs = new Map<string, CopyJob>()
+  /** Caches config digests by image ID, because the containerd store reveals them only in a push. */
+  readonly #configDigests = new Map<string, string>()
+  /** The monotonic time until which each image stays without a service, by digest. */
+  readonly #keptUntilMs = new Map<string, number>()
+  /** A request records its images only after it has stored the last one. So none expires during a store, or just after. */
+  readonly #stores = { running: 0, lastEndMs: -Infinity }
+
+  /** @param folder for the blobs and other files. It is created on first use. */
+  constructor(env: ImageEnv, engine: HostEngine, folder: string, fetch: FetchBlob) {
+    this.#env = env
+    this.#images = new EngineImages(env, engine)
+    this.#link =
+      engine instanceof SimulatedEngine
+        ? new SimulatedLink(engine.world)
+        : new RegistryLink(env, this.#images, folder)
+    const cache = new EngineCache(env, this.#images, this.#link, folder)
+    this.#context = { env, blobs: new BlobStore(env, folder), cache, fetch }
+  }
+
+  async find(reference: string, { use, onProgress }: FindOptions): Promise<EngineImage | undefined> {
+    const image = await this.#images.inspect(reference)
+    if (image === undefined) return undefined
+    const { id, platform } = image
+    const known = (await this.#images.usesConfigDigestsAsIds()) ? id : this.#configDigests.get(id)
+    if (use === 'plan') return { digest: known ?? (await this.#probe(image)), platform }
+
+    this.#stores.running++
+    try {
+      const found = await this.#hold(image, known, onProgress)
+      // The deployment that a staged image has waited for ends its hour.
+      if (use === 'deploy') this.#keptUntilMs.delete(found.digest)
+      this.#keep(found.digest, use)
+      return found
+    } finally {
+      this.#stores.running--
+      this.#stores.lastEndMs = this.#env.monotonicMs()
+    }
+  }
+
+  /** Stores an image and gives it Skep's tag. @param known the digest of its config, if that needs no push. */
+  async #hold(
+    image: ImageDetails,
+    known: string | undefined,
+    onProgress: FindOptions['onProgress'],
+  ): Promise<EngineImage> {
+    const { blobs, cache } = this.#context
+    const { id, platform } = image
+    if (known !== undefined) this.#keep(known, 'deploy')
+    const isAdopted = known !== undefined && (await cache.has(known))
+    const held = known === undefined ? undefined : blobs.find(known)
+    const [manifest] = await Promise.all([
+      held ?? this.#store(image, onProgress),
+      isAdopted || this.#link.flush(),
+    ])
+    const digest = manifest.config.digest
+    this.#keep(digest, 'deploy')
+    if (!isAdopted) await cache.adopt(id, digest)
+    return { digest, platform, manifest: manifest.digest }
+  }
+
+  receive(archive: AsyncIterable<Buffer>, stack?: string): Promise<string> {
+    if (stack === undefined) return this.#receive(archive, () => undefined)
+    return this.#quotas.run(stack, (count) => this.#receive(archive, count))
+  }
+
+  async #receive(archive: AsyncIterable<Buffer>, count: (bytes: number) => void): Promise<string> {
+    const { blobs, cache } = this.#context
+    const manifest = await blobs.addWhole(async (put) => {
+      const received = await receiveUpload(archive, { blobs, put, count })
+      this.#keep(received.config.digest, 'stage')
+      return received
+    })
+    const { digest } = manifest.config
+    const read = (blob: { readonly digest: string }) => Promise.resolve(blobs.read(blob.digest))
+    if (!(await cache.has(digest)))
+      await cache.load({ manifest, read, alsoStores: false }, this.#stopped.signal)
+    return digest
+  }
+
+  async receivePinned(
+    archive: AsyncIterable<Buffer>,
+    { verify, onProgress }: PinnedOptions,
+  ): Promise<EngineImage> {
+    const { blobs } = this.#context
+    const describe = async ({ config, digest }: ManifestFile) => ({
+      digest: config.digest,
+      manifest: digest,
+      platform: await platformOf(config, blobs),
+    })
+    const counted = observed(archive, ({ length }) => onProgress?.(length))
+    const stored = await blobs.addWhole(async (put) => {
+      const received = await receiveUpload(counted, { blobs, put, count: imageLimit() })
+      verify(await describe(received))
+      this.#keep(received.config.digest, 'deploy')
+      return received
+    })
+    return describe(stored)
+  }
+
+  /** See `Dependencies.requestImage`. */
+  async request(
+    key: string,
+    ask: () => Promise<RequestState>,
+    signal: AbortSignal,
+    onProgress?: (text: string) => void,
+  ): Promise<boolean> {
+    const digest = await requestImage(this.#env, ask, signal, onProgress)
+    if (digest !== undefined && digest !== key) await this.#context.cache.pin(digest, key)
+    return digest !== undefined
+  }
+
+  readBlob(image: string, blob: string): AsyncIterable<Buffer> {
+    const { blobs } = this.#context
+    const manifest = blobs.manifestOf(image)
+    const isPart =
+      manifest !== undefined && [manifest, ...blobsOf(manifest)].some(({ digest }) => digest === blob)
+    if (isPart && blobs.sizeOf(blob) !== undefined)
+      return blobs.read(blob, Buffer.allocUnsafe(blobChunkBytes))
+    throw new SwarmError('NotFound', 'it no longer holds the image')
+  }
+
+  /**
+   * Deletes the stored images that no recent spec has, or only lists them.
+   * @param unneededOf returns those of the digests that may go.
+   */
+  async prune(unneededOf: (digests: readonly string[]) => Promise<readonly string[]>, dryRun: boolean) {
+    const { blobs } = this.#context
+    const unneeded = await unneededOf(this.#settled())
+    const builds = this.#settled().filter((image) => unneeded.includes(image))
+    const storedBytes = blobs.bytesOf(blobs.list())
+    const keptBytes = blobs.bytesOf(blobs.list().filter((image) => !builds.includes(image)))
+    if (!dryRun) await blobs.remove(builds)
+    return { builds, storedBytes, freedBytes: storedBytes - keptBytes }
+  }
+
+  /** Ends all transfers. */
+  stop(): void {
+    this.#stopped.abort(new SwarmError('Unavailable', 'this node is stopping'))
+    for (const job of this.#jobs.values()) job.stop()
+  }
+
+  /** Has the engine push an image into the blob store. */
+  async #store(image: ImageDetails, onProgress: FindOptions['onProgress']) {
+    const { blobs } = this.#context
+    const fill = async () => {
+      const pushed = await this.#push(image, {
+        sizeOf: (digest) => blobs.sizeOf(digest),
+        put: (content) => blobs.put(observed(content, ({ length }) => onProgress?.(length))),
+      })
+      const sizes = pushed.layers.map(async (layer) => measureLayer(layer, await blobs.lastBytes(layer, 4)))
+      const manifest = writeManifest(pushed, await Promise.all(sizes))
+      this.#keep(manifest.config.digest, 'deploy')
+      return manifest
+    }
+    return blobs.add(fill)
+  }
+
+  /** Learns the config's digest from a push to a registry that claims to have every blob. */
+  async #probe(image: ImageDetails): Promise<string> {
+    const manifest = await this.#push(image, {
+      sizeOf: () => 0,
+      put: () => Promise.reject(new Error('the engine sent a blob that the registry has')),
+    })
+    return manifest.config.digest
+  }
+
+  async #push(image: ImageDetails, target: Omit<PushTarget, 'addManifest'>): Promise<ImageManifest> {
+    const pushed: Buffer[] = []
+    await this.#link.push(
+      image,
+      { ...target, addManifest: (bytes) => pushed.push(bytes) },
+      this.#stopped.signal,
+    )
+    const manifest = pushedImage(pushed, image)
+    this.#configDigests.set(image.id, manifest.config.digest)
+    return manifest
+  }
+
+  async #copy(request: CopyRequest): Promise<CopyState> {
+    this.#stopped.signal.throwIfAborted()
+    const { image } = request
+    this.#keep(image, 'deploy')
+    const running = this.#jobs.get(image)
+    // A new leader takes over a running copy. Its first request names no holder.
+    const isSame =
+      running?.request.into === request.into &&
+      running.request.manifest === request.manifest &&
+      (request.holder ?? running.request.holder) === running.request.holder
+    if (!isSame) running?.stop()
+    const end = () => {
+      job.stop()
+      if (this.#jobs.get(image) === job) this.#jobs.delete(image)
+    }
+    const job: CopyJob = isSame ? running : new CopyJob(this.#context, request, end)
+    this.#jobs.set(image, job)
+    let result: CopyState | undefined
+    try {
+      return (result = await job.poll())
+    } finally {
+      if (result?.state !== 'running') end()
+    }
+  }
+
+  async #sweep(used: ReadonlySet<string>, wanted: ReadonlySet<string>) {
+    const { blobs, cache } = this.#context
+    await blobs.remove(this.#settled().filter((image) => !used.has(image)))
+    this.#quotas.release((image) => used.has(image) || !this.#keptUntilMs.has(image))
+    // The blobs do not depend on the engine, so report them while it is down.
+    const cached = await cache
+      .sweep((digest) => wanted.has(digest) || this.#keptUntilMs.has(digest))
+      .catch((error: unknown) => {
+        if (!isTransient(error)) throw error
+      })
+    for (const [id, digest] of this.#configDigests)
+      if (cached?.includes(digest) === false && !this.#keptUntilMs.has(digest)) this.#configDigests.delete(id)
+    const held = blobs.list().flatMap((image) => blobs.find(image)?.digest ?? [])
+    return { held, ...(cached !== undefined && { cached }) }
+  }
+
+  /** Ends the grace periods that are over, and returns the stored images that have none. */
+  #settled(): readonly string[] {
+    const nowMs = this.#env.monotonicMs()
+    if (this.#stores.running === 0 && nowMs >= this.#stores.lastEndMs + graceMs.deploy)
+      for (const [digest, untilMs] of this.#keptUntilMs)
+        if (nowMs >= untilMs) this.#keptUntilMs.delete(digest)
+    return this.#context.blobs.list().filter((image) => !this.#keptUntilMs.has(image))
+  }
+
+  #keep(digest: string, use: keyof typeof graceMs): void {
+    const untilMs = this.#env.monotonicMs() + graceMs[use]
+    this.#keptUntilMs.set(digest, Math.max(untilMs, this.#keptUntilMs.get(digest) ?? untilMs))
+  }
+}

@@ -1,0 +1,72 @@
+import { sleep, type Env } from '../../../env/env.js'
+import type { Files } from '../../../env/io.js'
+import { isTransient } from '../../../model/errors.js'
+import { localImageTag } from '../../../model/local-images.js'
+import { manifestsIn, nameHashOf } from '../../../model/pinned-images.js'
+import { progressText } from '../../../model/pull-progress.js'
+import { byteText } from '../../../model/units.js'
+import { maxOfferedManifests, type ImageOffer, type RequestState } from '../calls.js'
+import { manifestPaths } from '../../../worker/engine/folders.js'
+import type { EngineImages, ListedImage } from './engine-images.js'
+import { maxManifestBytes } from './manifest.js'
+
+/** A request outlasts this time without a leader, which is enough for an election. */
+const leaderlessMs = 30_000
+const retryMs = 500
+
+/**
+ * Asks the leader for an image until the engine has it.
+ * @returns the digest of its config, or undefined if no node has it.
+ */
+export async function requestImage(
+  env: Env,
+  ask: () => Promise<RequestState>,
+  signal: AbortSignal,
+  onProgress?: (text: string) => void,
+): Promise<string | undefined> {
+  for (let repliedAtMs = env.monotonicMs(); ;) {
+    try {
+      const { state, image, doneBytes, totalBytes } = await ask()
+      if (state !== 'running') return image
+      onProgress?.(totalBytes > 0 ? progressText(doneBytes, totalBytes) : byteText(doneBytes))
+      repliedAtMs = env.monotonicMs()
+    } catch (error) {
+      if (!isTransient(error) || env.monotonicMs() - repliedAtMs > leaderlessMs) throw error
+      await sleep(env, retryMs, signal)
+    }
+  }
+}
+
+/** Finds a pinned image in the engine, with the registry's manifests that prove its content. */
+export async function offerOf(
+  files: Pick<Files, 'read' | 'size'>,
+  images: Pick<EngineImages, 'list' | 'info'>,
+  { nameHash, pin }: { readonly nameHash: string; readonly pin: string },
+): Promise<ImageOffer | null> {
+  const all = await images.list()
+  const isAsked = (name: string) => nameHashOf(name) === nameHash
+  // The containerd store may list a name with a digest among the tags.
+  const nameOf = ({ digests, tags }: ListedImage) => [...digests, ...tags].find(isAsked)
+  const image =
+    all.find((one) => nameOf(one) !== undefined) ??
+    all.find(({ tags }) => tags.includes(localImageTag(pin, 'pinned')))
+  if (image === undefined) return null
+  const info = await images.info()
+  const read = (digest: string | undefined): Buffer[] =>
+    (digest === undefined ? [] : manifestPaths(files, info, image.id, digest))
+      .filter((path) => (sizeIfVisible(files, path) ?? Infinity) <= maxManifestBytes)
+      .slice(0, 1)
+      .map((path) => Buffer.from(files.read(path) ?? ''))
+  const top = read(nameOf(image)?.split('@')[1])
+  const manifests = [...top, ...top.flatMap(manifestsIn).flatMap(read)].slice(0, maxOfferedManifests)
+  return { id: image.id, manifests: manifests.map((bytes) => bytes.toString('base64')) }
+}
+
+/** A skepd without root cannot enter the engine's folders. The leader then reports that the proof is missing. */
+function sizeIfVisible(files: Pick<Files, 'size'>, path: string): number | undefined {
+  try {
+    return files.size(path)
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,47 @@
+import { Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
+import { SwarmError } from '../../../model/errors.js'
+import { hexOf } from '../../../model/local-images.js'
+import type { SimWorld } from '../../../worker/engine/index.js'
+import type { ImageDetails } from './engine-images.js'
+import type { EngineLink } from './engine-link.js'
+import { digestOf } from './manifest.js'
+import { repository, type PullSource, type PushTarget } from './registry.js'
+
+const configPrefix = 'simulated image '
+
+/** Moves the images of a simulated engine. Such an image has no layers, and its config names its ID. */
+export class SimulatedLink implements EngineLink {
+  readonly #world: SimWorld
+
+  constructor(world: SimWorld) {
+    this.#world = world
+  }
+
+  async push({ id }: ImageDetails, target: PushTarget): Promise<void> {
+    const bytes = Buffer.from(`${configPrefix}${id}`)
+    const config = { mediaType: 'text/plain', digest: digestOf(bytes), size: bytes.length }
+    if (target.sizeOf(config.digest) === undefined) await target.put([bytes])
+    target.addManifest(Buffer.from(JSON.stringify({ config, layers: [] })))
+  }
+
+  async pull(source: PullSource, _: AbortSignal, use: (reference: string) => Promise<void>): Promise<void> {
+    const { images, env } = this.#world
+    const { config, layers, digest } = source.manifest
+    if (layers.length > 0)
+      throw new SwarmError('Unimplemented', 'the simulated engine cannot load a real image')
+    const content = await text(Readable.from(await source.read(config)))
+    if (digestOf(Buffer.from(content)) !== config.digest)
+      throw new Error('the config does not match its digest')
+    const id = content.slice(configPrefix.length)
+    const image = images.find(id) ?? { id, createdAtMs: env.nowMs(), tags: [], digests: [] }
+    const reference = `${repository}:${hexOf(digest)}`
+    images.restore(image)
+    images.tag(image, reference)
+    await use(reference).finally(() => images.remove(images.find(id) ?? image, reference))
+  }
+
+  readonly removeLeftovers = () => Promise.resolve()
+  readonly folder = () => Promise.resolve(undefined)
+  readonly flush = () => Promise.resolve()
+}

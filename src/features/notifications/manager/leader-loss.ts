@@ -1,0 +1,79 @@
+import type { Env } from '../../../env/env.js'
+import type { IoEnv } from '../../../env/io.js'
+import { WorkQueue } from '../../../env/work-queue.js'
+import { clusterOf } from '../../../model/cluster-of.js'
+import { hostnameOf } from '../../../model/objects.js'
+import type { View } from '../../../store/store.js'
+import { noLeader } from '../../../manager/problems/nodes.js'
+import { problemId } from '../../../manager/problems/problem.js'
+import { lastsMs, postBackoff, postNotification } from './post.js'
+
+const key = 'leader'
+
+/** The node that posts. It outlives a manager that pauses. */
+interface Speaker {
+  readonly nodeId: string
+  /** Whether the node's last message said that there is no leader. */
+  readonly isAnnounced: () => boolean
+  /** Changes `isAnnounced` at once, and resolves when a restart would keep it. */
+  readonly remember: (isAnnounced: boolean) => Promise<void>
+  /** Says why the manager has paused. Empty if it runs. */
+  readonly pauseReason: () => string
+}
+
+/**
+ * Announces the one problem that no leader can: that there is none. The store accepts no writes then, so each manager
+ * that is left speaks for itself.
+ */
+export class LeaderLossNotifier {
+  readonly #env: Pick<IoEnv, 'web'> & Env
+  readonly #node: Speaker
+  readonly #queue: WorkQueue
+  #view: View | undefined
+  /** Undefined until the first call of `onLeadership`. */
+  #isLost: boolean | undefined
+  #changedAtMs = 0
+
+  constructor(env: Pick<IoEnv, 'web'> & Env, node: Speaker) {
+    this.#env = env
+    this.#node = node
+    this.#queue = new WorkQueue(env, () => queueMicrotask(() => this.#announce()), postBackoff)
+  }
+
+  /** @param view has the URL. It may belong to a manager that has stopped. */
+  onLeadership(view: View, hasLeader: boolean): void {
+    this.#view = view
+    if (this.#isLost === !hasLeader) return
+    this.#isLost = !hasLeader
+    this.#changedAtMs = this.#env.nowMs()
+    this.#queue.forget(key)
+    if (this.#isLost !== this.#node.isAnnounced()) this.#queue.addAfter(key, lastsMs)
+  }
+
+  stop(): void {
+    this.#queue.stop()
+  }
+
+  #announce(): void {
+    const { nodeId, pauseReason, remember } = this.#node
+    const [cluster, node] = [this.#view && clusterOf(this.#view), this.#view?.nodes.get(nodeId)]
+    if (!this.#queue.delete(key) || cluster?.notify === undefined || node === undefined) return
+    const isLost = this.#isLost === true
+    const notification = {
+      id: problemId(nodeId, this.#changedAtMs),
+      remark: `This is the view of manager ${hostnameOf(node)}. ${pauseReason()}`.trim(),
+      begun: isLost ? [noLeader] : [],
+      ended: isLost ? [] : [noLeader],
+    }
+    this.#queue.run(key, async () => {
+      await postNotification(this.#env, this.#env.web, cluster, notification).catch((error: unknown) => {
+        this.#env.log.warn({ err: error }, 'could not send a notification; retrying')
+        throw error
+      })
+      if (this.#isLost !== isLost) this.#queue.addAfter(key, lastsMs)
+      await remember(isLost).catch((error: unknown) =>
+        this.#env.log.warn({ err: error }, 'could not save that a notification was sent'),
+      )
+    })
+  }
+}

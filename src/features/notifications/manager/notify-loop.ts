@@ -1,0 +1,119 @@
+import type { Web } from '../../../env/web.js'
+import { clusterOf } from '../../../model/cluster-of.js'
+import { errorText } from '../../../model/errors.js'
+import type { Cluster, NotifyState } from '../../../model/objects.js'
+import { cutText } from '../../../wire/index.js'
+import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
+import { findProblems } from '../../../manager/problems/index.js'
+import { problemId, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
+import { lastsMs, postBackoff, postNotification } from './post.js'
+
+const lookEveryMs = 10_000
+/** These two limit the size of the cluster object. */
+const maxAnnounced = 1000
+const maxTextLength = 200
+const delivery = 'delivery'
+
+interface Changes {
+  readonly begun: readonly Problem[]
+  readonly ended: NotifyState['announced']
+}
+
+const topicOf = ({ id, topic }: Problem) => topic ?? id
+
+/**
+ * Posts the problems that begin and end to the URL of `skep.notify`. The store has the announced ones, so a new leader
+ * repeats none, unless the old one died between a post and its record. Such a message has the same `id`.
+ */
+export function notifyLoop(managerStatus: ProblemFacts['managerStatus'], web: Web): LoopFactory {
+  return ({ env, store, newQueue }) => {
+    const queue = newQueue(postBackoff)
+    /** Since when each topic has differed from what was announced, in monotonic time. */
+    let changedAtMs = new Map<string, number>()
+    /** The changes of the last message that failed. They are news even if their problems have ended since. */
+    let unsent: Changes | undefined
+
+    function lastingChanges({ announced }: NotifyState): Changes {
+      const facts = {
+        view: store.view,
+        nowMs: store.clock.nowMs(),
+        unixMs: env.nowMs(),
+        hasLeader: true,
+        managerStatus,
+      }
+      const { open, acknowledged } = findProblems(facts)
+      const present = new Set([...open, ...acknowledged].map(topicOf))
+      const known = new Set(announced.map(({ topic }) => topic))
+      const begun = open.filter((problem) => !known.has(topicOf(problem)) && problem.kind !== 'notify-failed')
+      const ended = announced.filter(({ topic }) => !present.has(topic))
+      const nowMs = env.monotonicMs()
+      const topics = [...begun.map(topicOf), ...ended.map(({ topic }) => topic)]
+      changedAtMs = new Map(topics.map((topic) => [topic, changedAtMs.get(topic) ?? nowMs]))
+      const hasLasted = (topic: string) => nowMs - (changedAtMs.get(topic) ?? nowMs) >= lastsMs
+      return {
+        begun: begun
+          .filter((problem) => hasLasted(topicOf(problem)))
+          .slice(0, maxAnnounced - announced.length),
+        ended: ended.filter(({ topic }) => hasLasted(topic)),
+      }
+    }
+
+    /** Stores the next state, unless a user has changed the URL meanwhile. */
+    const record = (notify: NotifyState) =>
+      store.update((tx) => {
+        const cluster = clusterOf(tx)
+        if (cluster?.notify?.url === notify.url) tx.update('clusters', cluster.id, { notify })
+      })
+
+    async function deliver(cluster: Cluster, state: NotifyState, { begun, ended }: Changes): Promise<void> {
+      const topics = [...begun.map(topicOf), ...ended.map(({ topic }) => topic)]
+      const id = problemId(state.url, state.count, topics.join())
+      try {
+        await postNotification(env, web, cluster, { id, begun, ended })
+      } catch (cause) {
+        const error = errorText(cause)
+        env.log.warn({ err: error }, 'could not send a notification; retrying')
+        if (error !== state.error) await record({ ...state, error })
+        throw cause
+      }
+      const announced = [
+        ...state.announced.filter(({ topic }) => !topics.includes(topic)),
+        ...begun.map((problem) => ({ topic: topicOf(problem), text: cutText(problem.text, maxTextLength) })),
+      ]
+      await record({ url: state.url, count: state.count + 1, announced })
+      for (const topic of topics) changedAtMs.delete(topic)
+    }
+
+    queue.add(wholeCluster)
+    return {
+      name: 'notifications',
+      onChange({ table, before, after }) {
+        if (table !== 'clusters' || before?.notify?.url === after?.notify?.url) return
+        unsent = undefined
+        queue.forget(delivery)
+        queue.add(wholeCluster)
+      },
+      tick() {
+        queue.take()
+        const cluster = clusterOf(store.view)
+        if (cluster?.notify === undefined) return
+        const state = cluster.notify
+        queue.addAfter(wholeCluster, lookEveryMs)
+        const lasting = lastingChanges(state)
+        if (queue.isRunning(delivery) || queue.isWaiting(delivery)) return
+        const changes = unsent ?? lasting
+        if (changes.begun.length + changes.ended.length > 0) {
+          unsent = changes
+          queue.run(delivery, async (signal) => {
+            await deliver(cluster, state, changes)
+            if (!signal.aborted) unsent = undefined
+          })
+        } else if (state.error !== undefined && changedAtMs.size === 0) {
+          // An earlier leader failed to announce a problem that has ended since.
+          const { error: _error, ...notify } = state
+          queue.run(delivery, () => record(notify))
+        }
+      },
+    }
+  }
+}

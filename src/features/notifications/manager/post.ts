@@ -1,0 +1,93 @@
+import { withDeadline } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import type { Web } from '../../../env/web.js'
+import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
+import type { Cluster } from '../../../model/objects.js'
+import type { Problem } from '../../../manager/problems/problem.js'
+import { printable } from '../../../model/printable.js'
+
+/** A problem is announced after it has lasted this long. It must also be gone this long, so that none flaps. */
+export const lastsMs = 60_000
+export const postBackoff = { firstMs: 5000, maxMs: 300_000 }
+
+const timeoutMs = 10_000
+/** Chats cut or refuse long messages. */
+const maxLines = 20
+/** Chats would act on `<!channel>`, `@all` or a link in a text that a worker or a deployer has chosen. */
+const escapes: Readonly<Record<string, string>> = {
+  '&': '&amp;',
+  '<': '&lt;',
+  '>': '&gt;',
+  '@': '@\u200b',
+  ']': ']\u200b',
+}
+
+export interface Notification {
+  /** The same for each attempt to deliver one message. */
+  readonly id: string
+  /** A sentence for the start of the text. */
+  readonly remark?: string
+  readonly begun: readonly Problem[]
+  readonly ended: readonly Pick<Problem, 'text'>[]
+}
+
+/**
+ * Posts a notification to the URL of `skep.notify`, and returns the URL's origin.
+ * @throws {SwarmError} FailedPrecondition without that label; Unknown unless the receiver accepts the message. No
+ * message contains more of the URL than its host.
+ */
+export async function postNotification(
+  env: Env,
+  web: Web,
+  { id: swarmId, notify }: Cluster,
+  notification: Notification,
+): Promise<string> {
+  if (notify === undefined) throw wrongState("the swarm notifies nobody: run 'skep label skep.notify=URL'")
+  const { id, begun, ended } = notification
+  const body = JSON.stringify({
+    text: textOf(swarmId, notification),
+    id,
+    swarmId,
+    begun: begun.map(printableProblem),
+    ended: ended.map(({ text }) => ({ text: printable(text, ' ') })),
+  })
+  const request = { method: 'POST', url: notify.url, headers: { 'Content-Type': 'application/json' }, body }
+  const { origin } = new URL(notify.url)
+  const { status } = await withDeadline(env, timeoutMs, (signal) =>
+    web.request(request, signal).catch((error: unknown) => {
+      const reason = errorText(signal.aborted ? signal.reason : error)
+      throw new SwarmError('Unknown', `could not post to ${origin}: ${reason}`)
+    }),
+  )
+  if (status < 200 || status > 299)
+    throw new SwarmError('Unknown', `${origin} responded with status ${status}`)
+  return origin
+}
+
+function printableProblem(problem: Problem): unknown {
+  return JSON.parse(JSON.stringify(problem), (_key, value: unknown) =>
+    typeof value === 'string' ? printable(value, ' ') : value,
+  )
+}
+
+function textOf(swarmId: string, { remark, begun, ended }: Notification): string {
+  const lines = [
+    ...begun.map(({ text, advice: [first] }) =>
+      [`Problem: ${text}.`, first?.text, first?.command].filter((part) => part !== undefined).join(' '),
+    ),
+    ...ended.map(({ text }) => `Ended: ${text}`),
+  ]
+  return [
+    `Swarm ${swarmId.slice(0, 12)}:${remark === undefined ? '' : ` ${remark}`}`,
+    ...lines.slice(0, maxLines),
+    ...(lines.length > maxLines
+      ? [`There are ${lines.length - maxLines} more changes. See 'skep status'.`]
+      : []),
+  ]
+    .map((line) =>
+      printable(line, ' ')
+        .replaceAll(/\s+/g, ' ')
+        .replaceAll(/[&<>@\]]/g, (char) => escapes[char] ?? char),
+    )
+    .join('\n')
+}

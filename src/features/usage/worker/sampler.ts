@@ -1,0 +1,134 @@
+import type { Env } from '../../../env/env.js'
+import type { DiskSpace } from '../../../env/io.js'
+import { groupBy } from '../../../env/group-by.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { TaskState } from '../../../model/task-state.js'
+import { handle, type Handler } from '../../../wire/rpc/index.js'
+import { usageCall, usageStepMs, type UsageReport } from '../calls.js'
+import type { AssignedTask } from '../../../worker/executor/interface.js'
+import type { Counters, Meter, Reading } from '../../../worker/executor/meter.js'
+import type { TaskManager } from '../../../worker/agent/task-manager.js'
+import { UsageHistory, type Use } from './history.js'
+
+/** A reading younger than this is reused. That limits the cost of frequent requests, and avoids noisy CPU rates. */
+export const minReadingGapMs = 2000
+
+type LocalTasks = () => Iterable<Pick<TaskManager, 'task' | 'status'>>
+
+export interface Sample {
+  readonly reading: Reading
+  readonly tasks: readonly AssignedTask[]
+}
+
+/**
+ * Measures the CPU and memory usage of this node and its tasks, and keeps an hour of history in memory. See "Usage" in
+ * ../DESIGN.md.
+ */
+export class UsageSampler {
+  readonly #env: Env
+  readonly #meter: Meter
+  readonly #tasks: LocalTasks
+  readonly #history = new UsageHistory()
+  readonly #samples = new SerialQueue()
+  #latest: Sample | undefined
+  #beforeLatest: Reading | undefined
+  /** The counter values when the history was last updated. The next data point is measured against them. */
+  #recorded: Reading | undefined
+  #cancelStep: () => void = () => undefined
+
+  constructor(env: Env, meter: Meter, tasks: LocalTasks) {
+    this.#env = env
+    this.#meter = meter
+    this.#tasks = tasks
+  }
+
+  /** Handles the managers' requests for a usage report. */
+  get handler(): Handler {
+    return handle(usageCall, ({ serviceIds }) => this.report(serviceIds))
+  }
+
+  /** Starts sampling usage periodically for the history. */
+  start(): void {
+    this.#cancelStep = this.#env.after(usageStepMs, () => this.start())
+    this.#record().catch((error: unknown) => {
+      // Logs only at debug level, because users see the same error when they request a usage report.
+      this.#env.log.debug({ err: error }, 'cannot measure the use of CPU and memory')
+    })
+  }
+
+  stop(): void {
+    this.#cancelStep()
+  }
+
+  /**
+   * Reads the CPU and memory counters of this node and its tasks, or reuses a very recent reading.
+   * @throws {Error} if this host does not provide such counters.
+   */
+  sample(): Promise<Sample> {
+    return this.#samples.run(async () => {
+      const latest = this.#latest
+      if (latest !== undefined && this.#env.monotonicMs() - latest.reading.atMs < minReadingGapMs)
+        return latest
+      const running = [...this.#tasks()].flatMap(({ task, status: { state, container } }) =>
+        container === undefined || state > TaskState.Running
+          ? []
+          : { task, containerId: container.containerId },
+      )
+      const reading = await this.#meter.measure(running)
+      this.#beforeLatest = latest?.reading
+      this.#latest = { reading, tasks: running.map(({ task }) => task) }
+      return this.#latest
+    })
+  }
+
+  /** @returns undefined if the engine's disk cannot be measured. */
+  diskSpace(): Promise<DiskSpace | undefined> {
+    return this.#meter.diskSpace().catch((error: unknown) => {
+      this.#env.log.debug({ err: error }, "cannot measure the engine's disk")
+      return undefined
+    })
+  }
+
+  /** Builds the usage report that managers request. @throws {Error} if this host has no usage counters. */
+  async report(serviceIds?: readonly string[]): Promise<UsageReport> {
+    const disk = await this.diskSpace()
+    const { reading } = await this.sample()
+    const { node, tasks } = useBetween(this.#beforeLatest, reading)
+    return {
+      node,
+      tasks: Array.from(tasks, ([id, use]) => ({ id, ...use })),
+      ...(disk !== undefined && { disk: { freeBytes: disk.freeBytes, totalBytes: disk.totalBytes } }),
+      history: this.#history.read(serviceIds),
+    }
+  }
+
+  async #record(): Promise<void> {
+    const { reading, tasks } = await this.sample()
+    const before = this.#recorded
+    this.#recorded = reading
+    if (before === undefined) return
+    const uses = useBetween(before, reading)
+    const services = Array.from(
+      groupBy(tasks, ({ serviceId = '' }) => serviceId),
+      ([serviceId, own]) => [serviceId, own.flatMap(({ id }) => uses.tasks.get(id) ?? [])] as const,
+    )
+    this.#history.add(uses.node, new Map(services))
+  }
+}
+
+/** Returns the average CPU usage between two readings, and the memory usage at the second one. */
+function useBetween(
+  before: Reading | undefined,
+  now: Reading,
+): { node: Use; tasks: ReadonlyMap<string, Use> } {
+  const seconds = (now.atMs - (before?.atMs ?? 0)) / 1000
+  const useOf = (first: Counters | undefined, { cpuSeconds, memoryBytes }: Counters): Use => {
+    // The CPU counter resets to zero when the container is restarted, so it can go backwards.
+    if (first === undefined || cpuSeconds < first.cpuSeconds || seconds <= 0) return { memoryBytes }
+    return { nanoCpus: Math.round(((cpuSeconds - first.cpuSeconds) / seconds) * 1e9), memoryBytes }
+  }
+  return {
+    node: useOf(before?.node, now.node),
+    tasks: new Map(Array.from(now.tasks, ([id, counters]) => [id, useOf(before?.tasks.get(id), counters)])),
+  }
+}

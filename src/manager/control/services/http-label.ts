@@ -1,0 +1,134 @@
+import { coversHost } from '../../../ca/site-certificate.js'
+import { defaultSubnetSize } from '../../../model/cluster-defaults.js'
+import { clusterOf } from '../../../model/cluster-of.js'
+import { badRequest } from '../../../model/errors.js'
+import { joinedNetworks } from '../../../model/joined-networks.js'
+import { predefinedNetworkLabel, type Service } from '../../../model/objects.js'
+import {
+  isSamePlace,
+  isSite,
+  joinsProxyNetwork,
+  proxyNetwork,
+  routesOf,
+  tlsSecretOf,
+} from '../../../model/sites.js'
+import type { NetworkSpec, ServiceSpec } from '../../../model/spec/index.js'
+import { stackOf } from '../../../model/stack.js'
+import { isLive } from '../../../model/task-predicates.js'
+import type { Tx, View } from '../../../store/store.js'
+import { isTaskDirty } from '../../orchestrator/dirty.js'
+import { certificateInSecret } from '../../../features/https/manager/proxy-state.js'
+import { findService } from '../lookup.js'
+import { normaliseNetworkSpec } from '../network-spec.js'
+
+/** All sites share the proxy network, so its prefix is shorter than that of other networks by this many bits. */
+const extraAddressBits = 2
+
+/**
+ * Checks the `skep.http` labels of a service that the transaction has written, and creates the proxy network at its first
+ * use. A deployment calls it after it has written all services, because a route may move from one to another.
+ * @throws {SwarmError} InvalidArgument.
+ */
+export function admitSite(tx: Tx, id: string): void {
+  const service = findService(tx, id)
+  const targets = joinedNetworks(service.spec).map(({ Target = '' }) => Target)
+  if (targets.includes(proxyNetwork.id))
+    throw badRequest(
+      `a service cannot name the network ${proxyNetwork.name}: it joins with the label skep.http`,
+    )
+  if (!joinsProxyNetwork(service.spec.Labels)) return
+  checkNetworks(targets.flatMap((target) => tx.networks.get(target)?.spec ?? []))
+  checkSecret(tx, service)
+  for (const other of tx.services.list()) if (other.id !== service.id) checkClaims(tx, service, other)
+  if (tx.networks.get(proxyNetwork.id) !== undefined) return
+  const Subnet = `0.0.0.0/${(clusterOf(tx)?.subnetSize || defaultSubnetSize) - extraAddressBits}`
+  const spec = normaliseNetworkSpec({ Name: proxyNetwork.name, IPAM: { Config: [{ Subnet }] } })
+  tx.create('networks', { id: proxyNetwork.id, spec })
+}
+
+/**
+ * Checks the spec of a proxy network that a user creates, for example to encrypt it. A stack cannot own it.
+ * @throws {SwarmError} InvalidArgument.
+ */
+export function checkProxyNetwork(
+  id: string,
+  { Driver, Attachable, Ingress, Internal, EnableIPv6 }: NetworkSpec,
+): void {
+  if (
+    id !== proxyNetwork.id ||
+    Driver !== 'overlay' ||
+    [Attachable, Ingress, Internal, EnableIPv6].includes(true)
+  )
+    throw badRequest(
+      `the network ${proxyNetwork.name} carries the label skep.http: create it with 'docker network create --driver overlay ${proxyNetwork.name}', and without --attachable, --ingress, --internal and --ipv6`,
+    )
+}
+
+/** Returns the services that present the certificate in a secret. */
+export function sitesWithSecret(view: View, name: string): readonly Service[] {
+  const presents = ({ Labels }: ServiceSpec) => tlsSecretOf(Labels)?.toLowerCase() === name.toLowerCase()
+  return view.services.list().filter((service) => siteSpecs(view, service).some(presents))
+}
+
+/** Returns a service's spec, and the one to which its update may still roll back, if they have routes. */
+function siteSpecs(view: View, service: Service): readonly ServiceSpec[] {
+  const { id, spec, previousSpec = {}, updateStatus } = service
+  const isUnfinished = () =>
+    updateStatus === undefined
+      ? view.tasks
+          .by('service', id)
+          .some((task) => isLive(task) && isTaskDirty(service, task, view.nodes.get(task.nodeId)))
+      : updateStatus.completedAtMs === undefined
+  return [
+    ...(isSite(spec.Labels) ? [spec] : []),
+    ...(isSite(previousSpec.Labels) && isUnfinished() ? [previousSpec] : []),
+  ]
+}
+
+function checkNetworks(networks: readonly NetworkSpec[]): void {
+  const local = networks.find(({ Labels }) => Labels?.[predefinedNetworkLabel] !== undefined)
+  if (local !== undefined)
+    throw badRequest(
+      `the proxy cannot reach a service in the network ${local.Name}: use an overlay network, or none`,
+    )
+  if (networks.length > 0 && networks.every(({ Internal }) => Internal === true))
+    throw badRequest(
+      'the service is only in internal networks, but the proxy network would let it reach the outside: add a network that is not internal',
+    )
+}
+
+function checkSecret(view: View, { spec: { Labels } }: Service): void {
+  const secret = tlsSecretOf(Labels)
+  if (secret === undefined) return
+  const certificate = certificateInSecret(view, secret)
+  if (typeof certificate === 'string')
+    throw badRequest(
+      `${certificate}. Create one with: cat fullchain.pem key.pem | docker secret create NAME -`,
+    )
+  const uncovered = routesOf(Labels).find(({ host }) => !coversHost(certificate, host))
+  if (uncovered !== undefined)
+    throw badRequest(
+      `the certificate in secret ${secret} is for ${certificate.names.join(', ')}, not for ${uncovered.host}`,
+    )
+}
+
+/** A host name belongs to one stack. Each of its paths leads to one service. */
+function checkClaims(view: View, service: Service, other: Service): void {
+  const isSameStack = stackOf(service) === stackOf(other)
+  const claimed = (isSameStack ? [other.spec] : siteSpecs(view, other)).flatMap(({ Labels }) =>
+    routesOf(Labels),
+  )
+  if (claimed.length === 0) return
+  const { Name: name } = other.spec
+  for (const route of routesOf(service.spec.Labels)) {
+    const { host, path, port } = route
+    if (!isSameStack && claimed.some((one) => one.host === host))
+      throw badRequest(
+        `${host} belongs to another stack: remove it from the label skep.http of ${name}, and let that update finish`,
+      )
+    if (claimed.some((one) => isSamePlace(one, route)))
+      throw badRequest(
+        `${host}${path} already leads to ${name}: add a path, such as ${host}${path}/api:${port}`,
+      )
+  }
+}

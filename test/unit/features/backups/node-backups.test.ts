@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { test } from 'node:test'
+import { sleep } from '../../../../src/env/env.js'
+import { backupCalls } from '../../../../src/features/backups/calls.js'
+import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
+import { EngineApi } from '../../../../src/worker/engine/api.js'
+import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
+import { execIn } from '../../../../src/features/backups/worker/container.js'
+import { NodeBackups } from '../../../../src/features/backups/worker/node-backups.js'
+import { NodeVolumes } from '../../../../src/worker/transfer/volumes/node-volumes.js'
+import { simulatedFiles } from '../../../../src/worker/transfer/volumes/volume-files.js'
+import { calleeServing } from '../../../lib/calls.js'
+import { realEnv as env } from '../../../lib/real-env.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+
+const newEngine = () =>
+  new SimulatedEngine(env, new SimWorld(env, { hostname: 'h', cpus: 1, memoryBytes: 1e9 }))
+const respond = <T>(body: T) => Promise.resolve({ status: 200, headers: {}, body })
+
+test("the errors of skep.backup.before go to the node's log, and not to the leader", async (t) => {
+  const engine = newEngine()
+  const stderr = Buffer.concat([Buffer.from([2, 0, 0, 0, 0, 0, 0, 6]), Buffer.from('secret')])
+  t.mock.method(engine, 'call', () => respond(Buffer.from('{"Id":"1","Running":false,"ExitCode":3}')))
+  t.mock.method(engine, 'stream', () => respond(Readable.from([stderr])))
+  const warn = t.mock.method(env.log, 'warn')
+  const backups = new NodeBackups(env, { engine, swarmFolder: '', archiveState: () => assert.fail() })
+  const node = calleeServing('node', backups.handlers(new NodeVolumes(env, engine)))
+  await assert.rejects(node.call(backupCalls.prepare, { containerId: 'db', command: 'dump' }), {
+    message: /ended with code 3: see skepd's log on its node$/,
+  })
+  assert.deepEqual(warn.mock.calls[0]?.arguments[0], { containerId: 'db', stderr: 'secret' })
+})
+
+test('a command that floods its output must wait', async (t) => {
+  const [engine, clock, megabyte] = [newEngine(), new SimulatedEnv(), 2 ** 20]
+  const frame = Buffer.concat([Buffer.from([2, 0, 0, 0, 0, 0x10, 0, 0]), Buffer.alloc(megabyte)])
+  t.mock.method(engine, 'call', () => respond(Buffer.from('{"Id":"1","Running":false,"ExitCode":0}')))
+  t.mock.method(engine, 'stream', () => respond(Readable.from(Array(100).fill(frame))))
+  let chars = 0
+  const options = { signal: new AbortController().signal, onError: (text: string) => (chars += text.length) }
+  void execIn(clock, new EngineApi(engine), 'db', { Cmd: [] }, options)
+  for (let step = 0; step < 30; step++) await clock.advanceAsync(100)
+  assert.ok(chars > 4 * megabyte && chars <= 8 * megabyte, `${chars}`)
+})
+
+test('a restore ends before it fills the disk, whatever size its snapshot claims', async (t) => {
+  const volumes = new NodeVolumes(env, newEngine())
+  const copy = { moveId: 'm1', name: 'data' }
+  const args = { ...copy, labels: {}, replace: false, size: { bytes: 0, inodes: 0 } }
+  await calleeServing('node', volumes.handlers).call(volumeCalls.checkTarget, args)
+  t.mock.method(simulatedFiles, 'room', () => ({ bytes: 0, inodes: 1 }))
+  const restore = (_staging: string, signal: AbortSignal) => sleep(env, 20_000, signal).then(() => '')
+  // oxlint-disable-next-line unicorn/no-array-fill-with-reference-type -- not an array
+  await assert.rejects(volumes.fill(copy, new AbortController().signal, restore), /the disk is almost full/)
+})

@@ -1,0 +1,206 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { restrictedView } from '../../../../src/manager/access/restricted-view.js'
+import { createControl } from '../../../../src/manager/control/index.js'
+import { backupPlans, findBackup } from '../../../../src/features/backups/manager/plans.js'
+import { ensureCopy } from '../../../../src/manager/data/copies.js'
+import { accessTo, chooseSnapshot, repositoryOf, variablesOf } from '../../../../src/model/backups.js'
+import { parseVolumeName } from '../../../../src/model/local-volumes.js'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { stackLabel } from '../../../../src/model/stack.js'
+import { aCluster, aNode, newObject } from '../../../lib/builders.js'
+import { instantStore } from '../../../lib/instant-store.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+
+const target = {
+  url: 's3:https://s3/secret-bucket',
+  credentials: 'secret-credentials',
+  key: 'secret-key',
+  image: 'restic',
+}
+const saved = { 'skep.backup': '@daily', 'skep.backup.mode': 'stop' }
+
+/** Nodes a, b and c, and a target. */
+async function setUp() {
+  const env = new SimulatedEnv()
+  const store = instantStore(env)
+  const control = createControl(env, store)
+  await store.update((tx) => {
+    tx.create('clusters', newObject(aCluster()))
+    for (const id of ['a', 'b', 'c'])
+      tx.create('nodes', newObject(aNode({ id, description: { Hostname: id } })))
+  })
+  await control.setBackupTarget({ target })
+  const create = (Name: string, sources: readonly string[], more: ServiceSpec = {}) => {
+    const Mounts = sources.map((Source, at) => ({
+      Type: parseVolumeName(Source).type,
+      Source,
+      Target: `/m${at}`,
+    }))
+    const Labels = { [stackLabel]: Name.split('_')[0] ?? '', ...(more.Labels ?? saved) }
+    return control.createService({
+      spec: { Name, TaskTemplate: { ContainerSpec: { Image: 'app', Mounts } }, ...more, Labels },
+    })
+  }
+  /** Records that a replica has its data on a node, and a backup of it. */
+  const place = (replica: string, nodeId: string, volumes: readonly string[]) =>
+    store.update((tx) => {
+      for (const name of volumes) {
+        const { id, users } = ensureCopy(tx, parseVolumeName(name), nodeId)
+        tx.update('localVolumes', id, { users: [...users, replica] })
+      }
+      const failure = { error: `cannot use ${target.url}`, count: 1 }
+      tx.create('backups', { id: replica, repository: 'stacks/shop', volumes, scheduledAfterMs: 0, failure })
+    })
+  const restore = async (names: readonly string[], { as = '', node = '', replica = 'shop_db.1' } = {}) => {
+    const snapshot = { repository: 'stacks/shop', id: 'snapshot', atMs: 0, bytes: 0 }
+    const { id } = await control.restoreVolume({ names, as, node, replica, snapshot })
+    return store.view.volumeMoves.get(id) ?? assert.fail()
+  }
+  return { store, view: store.view, control, create, place, restore }
+}
+
+test('a bad label is refused with its way out', async () => {
+  const { create, view } = await setUp()
+  for (const [more, message] of [
+    [{ Labels: { 'skep.backup': '@daily' } }, /needs a mode: set skep.backup.mode=stop/],
+    [
+      { Labels: { ...saved, 'skep.backup': 'nightly' } },
+      /invalid label skep.backup=nightly: want minute, hour/,
+    ],
+    [{ Labels: { ...saved, 'skep.backup.mode': 'pause' } }, /want live or stop/],
+    [{ Labels: { 'skep.backup.before': 'dump' } }, /skep.backup.before needs a schedule/],
+    [{ Labels: { ...saved, 'skep.scratch': 'all' } }, /needs a service that follows its data/],
+    [{ Mode: { Global: {} } }, /must not be global/],
+  ] as const)
+    await assert.rejects(create('shop_db', ['data'], more), { code: 'InvalidArgument', message })
+  assert.equal(view.services.size, 0)
+})
+
+test('each stack has its own repository and password, whatever its name is', () => {
+  const paths = ['shop', 'Shop', 'shop/../wiki', '../swarm', 'wiki'].map((stack) => repositoryOf('db', stack))
+  for (const path of paths) assert.match(path, /^stacks\/[\w=-]+$/)
+  const passwords = [...paths, repositoryOf('shop', undefined), 'swarm'].map(
+    (path) => accessTo(target, path).password,
+  )
+  assert.equal(new Set(passwords).size, paths.length + 2)
+  assert.doesNotMatch(JSON.stringify(accessTo(target, 'stacks/shop')), /secret-key/)
+})
+
+test("credentials come from a shell's or AWS's file, and a URL holds no password", () => {
+  const { url } = target
+  const expected = ['AWS_ACCESS_KEY_ID=id', 'AWS_SECRET_ACCESS_KEY=a/b+c']
+  const profile = '[default]\r\naws_access_key_id = id\r\naws_secret_access_key = a/b+c\r\n'
+  for (const credentials of [
+    profile,
+    'export AWS_ACCESS_KEY_ID="id"\nAWS_SECRET_ACCESS_KEY=a/b+c\nLD_PRELOAD=x',
+  ])
+    assert.deepEqual(variablesOf({ url, credentials }), expected)
+  assert.throws(() => variablesOf({ url, credentials: profile + profile }), /each once/)
+  assert.throws(() => variablesOf({ url: 'sftp:me@host:/backups', credentials: '' }), /private SSH key/)
+  for (const bad of [
+    's3:https://me:secret@s3/bucket',
+    'rclone:remote:',
+    'backups',
+    '/',
+    'sftp:-oProxyCommand=x:/a',
+  ])
+    assert.throws(() => variablesOf({ url: bad, credentials: '' }), /invalid backup target/)
+})
+
+test('replicas that share a copy have one backup, and those with their own must be named', async () => {
+  const { view, create, place } = await setUp()
+  await create('shop_db', ['data'])
+  await create('shop_cache', ['cache'], { Labels: {} })
+  await place('shop_cache.1', 'a', ['cache'])
+  await place('shop_db.2', 'a', ['data'])
+  await place('shop_db.1', 'a', ['data', 'unmounted'])
+  await place('shop_db.3', 'b', ['data'])
+  const plans = backupPlans(view).map((plan) =>
+    [plan.id, ...(plan.kind === 'data' ? plan.copies.map(({ source }) => source) : [])].join(' '),
+  )
+  assert.deepEqual(plans.toSorted(), ['(swarm)', 'shop_db.1 data', 'shop_db.3 data'])
+  assert.throws(
+    () => findBackup(view, 'data', ''),
+    /each have their own volume data: choose one with --replica/,
+  )
+  assert.equal(findBackup(view, 'data', 'shop_db.3').id, 'shop_db.3')
+  assert.throws(() => findBackup(view, 'other', ''), { code: 'NotFound' })
+})
+
+test("a restore neither splits a replica's data nor replaces that of another", async () => {
+  const { store, create, place, restore } = await setUp()
+  await create('shop_db', ['data', 'wal'])
+  await place('shop_db.1', 'a', ['data', 'wal'])
+  await place('shop_db.2', 'b', ['data', 'wal'])
+  await assert.rejects(restore(['data'], { node: 'c' }), /shop_db.1 needs all its data on c: also name wal/)
+  await assert.rejects(restore(['data', 'wal'], { node: 'b' }), /shop_db.2 has its own data there on b/)
+  await assert.rejects(restore(['data'], { as: 'wal' }), /a service has its data in volume wal/)
+  for (const as of ['/srv/../etc', '/', 'a b'])
+    await assert.rejects(restore(['data'], { as }), { code: 'InvalidArgument' })
+  await store.update((tx) => tx.remove('nodes', 'a'))
+  const move = await restore(['data', 'wal'])
+  assert.deepEqual([move.from.hostname, move.to.hostname], ['a', 'c'])
+  assert.equal((await restore(['data', 'wal'])).id, move.id)
+})
+
+test('a restore under another name replaces no files', async () => {
+  const { create, place, restore } = await setUp()
+  await create('shop_db', ['data'])
+  await place('shop_db.1', 'a', ['data'])
+  assert.equal((await restore(['data'], { as: '/srv' })).replace, false)
+  assert.equal((await restore(['data'])).replace, true)
+})
+
+test('a restore does not turn a volume with driver options into a plain one', async () => {
+  const { create, place, restore } = await setUp()
+  const VolumeOptions = { DriverConfig: { Options: { type: 'none', o: 'bind', device: '/srv/db' } } }
+  const Mounts = [{ Type: 'volume', Source: 'data{{.Task.Slot}}', Target: '/data', VolumeOptions }]
+  await create('shop_db', [], { TaskTemplate: { ContainerSpec: { Image: 'app', Mounts } } })
+  await place('shop_db.1', 'a', ['data1'])
+  await assert.rejects(restore(['data1'], { node: 'b' }), /data1 has driver options.*restore it with --as/)
+  assert.deepEqual((await restore(['data1'], { as: 'copy' })).volumes, ['copy'])
+})
+
+test('a snapshot from the future is restored only if the user names a time', () => {
+  const dayMs = 24 * 3600_000
+  const snapshots = [{ timeMs: dayMs }, { timeMs: 9 * dayMs }]
+  assert.throws(() => chooseSnapshot(snapshots, Infinity, 2 * dayMs), /dated in the future.*--at/)
+  assert.equal(chooseSnapshot(snapshots, 2 * dayMs, 2 * dayMs), snapshots[0])
+  assert.equal(chooseSnapshot(snapshots, 9 * dayMs, 2 * dayMs), snapshots[1])
+  assert.equal(chooseSnapshot(snapshots, Infinity, 9 * dayMs - 60_000), snapshots[1])
+})
+
+test('a restored folder takes along the subfolders that other services mount', async () => {
+  const { create, place, restore } = await setUp()
+  await create('shop_db', ['/srv/shop'])
+  await place('shop_db.1', 'a', ['/srv/shop'])
+  await place('shop_web.1', 'a', ['/srv/shop/uploads', '/srv/shopping'])
+  const { volumes, restore: { sources } = assert.fail() } = await restore(['/srv/shop'])
+  assert.deepEqual(volumes, ['/srv/shop', '/srv/shop/uploads'])
+  assert.deepEqual(
+    sources.map(({ path }) => path),
+    ['/paths/srv/shop'],
+  )
+})
+
+test("a deployer sees only its stack's backups, and nothing of the target", async () => {
+  const { view, create, place } = await setUp()
+  for (const stack of ['shop', 'wiki']) {
+    await create(`${stack}_db`, [`${stack}_data`])
+    await place(`${stack}_db.1`, 'a', [`${stack}_data`])
+  }
+  const meta = { id: 'ci', version: 1, createdAtMs: 0, updatedAtMs: 0 }
+  const seen = restrictedView(
+    { ...meta, role: 'deploy', stacks: ['shop'], expiresAtMs: 0, fingerprint: '' },
+    view,
+  )
+  assert.deepEqual(
+    seen.backups.list().map(({ id }) => id),
+    ['shop_db.1'],
+  )
+  assert.doesNotMatch(
+    JSON.stringify([seen.backups.list(), seen.clusters.list(), backupPlans(seen)]),
+    /secret-|wiki/,
+  )
+})

@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { backupCalls, maxSnapshots } from '../../../../src/features/backups/calls.js'
+import { parseHostileMessage } from '../../../../src/wire/rpc/message.js'
+import type { RunCommand } from '../../../../src/features/backups/worker/container.js'
+import { Restic } from '../../../../src/features/backups/worker/restic.js'
+
+const repository = { url: '/backups', path: 'stacks/shop', password: '', credentials: '', image: '' }
+
+/** A restic that ends each command in the same way. The lines in this file are those of restic 0.18.1. */
+function resticThat(exitCode: number, output: readonly string[], errors: readonly string[]): Restic {
+  return new Restic(
+    repository,
+    (_command, { onOutput, onError }) => {
+      for (const line of output) onOutput?.(`${line}\n`)
+      for (const line of errors) onError?.(`${line}\n`)
+      return Promise.resolve(exitCode)
+    },
+    new AbortController().signal,
+  )
+}
+
+test('a copy may lack a file that was deleted meanwhile, but no other', async () => {
+  const error = (item: string, reason: string) =>
+    JSON.stringify({
+      message_type: 'error',
+      error: { message: `incomplete metadata for ${item}: xattr.list ${item}: ${reason}` },
+      during: 'archival',
+      item,
+    })
+  const end =
+    '{"message_type":"exit_error","code":3,"message":"Warning: at least one source file could not be read"}'
+  const save = (...errors: readonly string[]) =>
+    resticThat(3, ['{"snapshot_id":"1","total_bytes_processed":2}'], [...errors, end, '']).save(
+      ['/d'],
+      [],
+      false,
+    )
+  const gone = error('/d/gone', 'no such file or directory')
+  assert.deepEqual(await save(gone), { id: '1', bytes: 2 })
+  for (const item of ['/d/file', `/d/${gone}`])
+    await assert.rejects(save(error(item, 'input/output error'), gone, gone, gone), /input\/output error/)
+})
+
+test('a draft that has disappeared does not count as published', async () => {
+  await resticThat(0, ['saved new snapshot 5da7c80f', 'modified 1 snapshots'], []).publish('1')
+  const restic = resticThat(0, ['no snapshots were modified'], ['Ignoring "1": failed to load snapshot 1'])
+  await assert.rejects(restic.publish('1'), /no longer has the copy/)
+})
+
+const snapshot = (more = {}) =>
+  JSON.stringify({
+    time: '2027-01-08T09:14:30.5Z',
+    paths: ['/d'],
+    tags: ['{"time":'],
+    id: 'a'.repeat(64),
+    ...more,
+  })
+
+/** A restic whose output may be endless. */
+function resticPrinting(pieces: Iterable<string>): Restic {
+  const run: RunCommand = (_command, { onOutput }) => {
+    for (const piece of pieces) onOutput?.(piece)
+    return Promise.resolve(0)
+  }
+  return new Restic(repository, run, new AbortController().signal)
+}
+const listOf = (pieces: Iterable<string>) => resticPrinting(pieces).list()
+
+function* endless(start: string, piece: string): Generator<string> {
+  yield start
+  for (let chars = 0; chars < 30e6; chars += piece.length) yield piece
+  assert.fail('Skep keeps reading')
+}
+
+test('a list may arrive in any pieces, and the longest one fits into a reply', async () => {
+  assert.deepEqual(await listOf('[]\n'), [])
+  const older = snapshot({ time: '2027-01-07T00:00:00Z', summary: { total_bytes_processed: 7 } })
+  const two = await listOf(`[${snapshot()},${older}]\n`)
+  assert.deepEqual(
+    two.map(({ bytes }) => bytes),
+    [7, 0],
+  )
+  const all = await listOf([`[${Array(maxSnapshots).fill(older).join()}]\n`])
+  const reply = Buffer.from(JSON.stringify(all.map(({ tags: _tags, ...one }) => one)))
+  assert.ok(reply.length < backupCalls.list.limits.replyBytes)
+  assert.equal(parseHostileMessage(backupCalls.list.reply, reply)?.length, maxSnapshots)
+})
+
+test('a list ends at the first snapshot that exceeds a limit, and names the repository', async () => {
+  const malformed = /^\/backups\/stacks\/shop has a snapshot that is too large or malformed: see/
+  await assert.rejects(listOf(endless('[{"time":"","tags":[', '"x",'.repeat(1000))), { message: malformed })
+  for (const more of [
+    { tags: Array(33).fill('') },
+    { time: '0000-01-01T00:00:00Z' },
+    { time: '9999-12-31T23:59:59-12:00' },
+    { summary: { total_bytes_processed: 2 ** 63 } },
+  ])
+    await assert.rejects(listOf([`[${snapshot(more)}]`]), { message: malformed })
+  for (const more of [{}, { hostname: 'x'.repeat(60_000) }])
+    await assert.rejects(listOf(endless('[', `${snapshot(more)},`)), /has too many snapshots/)
+})
+
+test('long lines neither reach an error nor hide the next line', async () => {
+  const long = 'x'.repeat(1e6)
+  for (const errors of [[long, long, long], [`retrying after 1m0s: ${long}`]])
+    await assert.rejects(resticThat(1, [], errors).tidy(), ({ message }: Error) => message.length < 2000)
+  const pieces = [`{"current_files":["${long}`, long, '"]}\n{"snapshot_id":"1"}']
+  assert.equal((await resticPrinting(pieces).save([], [], false)).id, '1')
+})
+
+test('a restic that was killed is no empty list', async () => {
+  await assert.rejects(
+    resticThat(137, ['[{"time":"'], []).list(),
+    /was killed, probably for its use of memory/,
+  )
+})

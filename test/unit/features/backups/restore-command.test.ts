@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { restoreLost } from '../../../../src/features/backups/cli/restore-volumes.js'
+import { DaemonClient } from '../../../../src/client/daemon-client.js'
+import { replyTo } from '../../../lib/replies.js'
+
+const flags = { at: '', node: '', as: '', replica: '' }
+const options = { ...flags, host: 'unix:///unused.sock', format: 'text' } as const
+
+test('--lost restores the data that has a backup, and names the rest', async (t) => {
+  const backup = { name: 'db.1', lost: ['data', 'new'], saved: ['data'] }
+  const requests: unknown[] = []
+  t.mock.method(DaemonClient.prototype, 'json', (method: string, _path: string, options?: unknown) => {
+    if (method === 'GET') return Promise.resolve(replyTo('GET /skep/v1/backups', { backups: [backup] }))
+    requests.push(options)
+    return Promise.reject(new Error('no room'))
+  })
+  const error = t.mock.method(console, 'error', () => undefined)
+  assert.equal(await restoreLost(options), 1)
+  assert.deepEqual(requests, [{ json: { ...flags, names: ['data'], replica: 'db.1' } }])
+  assert.deepEqual(
+    error.mock.calls.map((call): unknown => call.arguments[0]),
+    [
+      'db.1: no room',
+      "! db.1 still lacks data: see 'skep status'",
+      "! db.1 still lacks new, which has no backup: see 'skep status'",
+    ],
+  )
+})
+
+test('--lost with nothing to restore says what it has checked, and where other losses show', async (t) => {
+  const backups = [{ name: 'db.1', lost: [], saved: ['data'] }]
+  t.mock.method(DaemonClient.prototype, 'json', () =>
+    Promise.resolve(replyTo('GET /skep/v1/backups', { backups })),
+  )
+  const error = t.mock.method(console, 'error', () => undefined)
+  assert.equal(await restoreLost(options), 0)
+  assert.match(
+    String(error.mock.calls[0]?.arguments[0]),
+    /no service has its data on a lost node[^]*skep volume ls/,
+  )
+})

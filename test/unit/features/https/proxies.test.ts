@@ -1,0 +1,109 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { abortable } from '../../../../src/env/abortable.js'
+import type { DataPathEndpoint, NetworkTables } from '../../../../src/model/data-path.js'
+import { proxyNetwork, type Sites } from '../../../../src/model/sites.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { Proxies } from '../../../../src/features/https/worker/proxies.js'
+import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
+import { aTask } from '../../../lib/builders.js'
+import { FakeExecutor } from '../../../lib/fake-executor.js'
+import { runFor } from '../../../lib/run-for.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+
+const route = { host: 'a.test', path: '' }
+const sites: Sites = {
+  routes: [{ ...route, serviceId: 'web', tls: 'auto' }],
+  certificates: [],
+  thumbprint: '',
+}
+
+function task(number: number, fields: Partial<DataPathEndpoint> = {}): DataPathEndpoint {
+  const place = { id: `t${number}`, nodeId: `n${number}`, addresses: [`10.0.4.${number}`] }
+  return { ...place, serviceId: 'web', names: [], serving: true, routes: [{ ...route, port: 80 }], ...fields }
+}
+
+function tablesOf(...tasks: DataPathEndpoint[]): NetworkTables {
+  const network = {
+    ...proxyNetwork,
+    vxlanId: 1,
+    subnets: [],
+    ingress: false,
+    internal: false,
+    encrypted: false,
+  }
+  const table = { network, endpoints: new Map(tasks.map((one) => [one.id, one])), services: new Map() }
+  const nodes = new Map(tasks.map(({ nodeId: id }, index) => [id, { id, index, addr: '' }]))
+  return { nodeId: 'n1', port: 0, nodes, networks: new Map([[network.id, table]]) }
+}
+
+/** A node with a running proxy, which loads its file when the test calls one of `loads`. */
+function node(httpStatus = 200) {
+  const env = new SimulatedEnv()
+  const loads: (() => void)[] = []
+  const status = { state: TaskState.Running, timestampMs: 0, message: '' }
+  const serviceAnnotations = { name: 'proxy', labels: { 'skep.http.proxy': 'true' } }
+  const proxy = { ...aTask({ id: 'proxy', serviceAnnotations }), networks: [] }
+  const dependencies = {
+    secret: () => undefined,
+    config: () => undefined,
+    node: { id: '', hostname: '', platform: { Architecture: '', OS: '' } },
+  }
+  const controller = Object.assign(new FakeExecutor(env).controller(proxy, dependencies), {
+    askProxy: () => Promise.resolve(httpStatus),
+    reloadProxy: (signal: AbortSignal) =>
+      abortable(signal, new Promise<void>((resolve) => loads.push(resolve))),
+  })
+  const host = { controller: () => controller, onStatus: () => undefined, whenReady: () => Promise.resolve() }
+  const proxies = new Proxies(
+    env,
+    () => [new TaskManager(env, host, proxy, status)],
+    new AbortController().signal,
+  )
+  return { env, proxies, loads, targets: () => proxies.config?.text.match(/10\.0\.4\.\d+:\d+/g) }
+}
+
+test("a route leads to its service's serving tasks on responsive nodes, each at its own port", () => {
+  const { proxies, targets } = node()
+  const tasks = [
+    task(1),
+    task(2, { routes: [{ ...route, port: 81 }] }),
+    task(3, { serving: false }),
+    task(4, { serviceId: 'other' }),
+    task(5, { routes: [{ host: 'b.test', path: '', port: 80 }] }),
+  ]
+  proxies.setTables(tablesOf(...tasks), () => undefined)
+  assert.equal(targets(), undefined)
+  proxies.setSites(sites)
+  assert.deepEqual(targets(), ['10.0.4.1:80', '10.0.4.2:81'])
+  proxies.setSilent(new Set(['n2']))
+  assert.deepEqual(targets(), ['10.0.4.1:80'])
+})
+
+test('tables count as applied only when the proxy has loaded them', async () => {
+  const { env, proxies, loads } = node()
+  const applied: string[] = []
+  proxies.setSites(sites)
+  proxies.setTables(tablesOf(task(1)), () => applied.push('first'))
+  await runFor(env, 1000)
+  assert.equal(applied.length, 0)
+  for (const load of loads.splice(0)) load()
+  proxies.setTables(tablesOf(task(2)), () => applied.push('second'))
+  await runFor(env, 12_000)
+  assert.deepEqual([applied, loads.length], [['first'], 2], 'a proxy that hangs is asked again')
+})
+
+test('a probe succeeds only if a task that it names has answered', async () => {
+  const probe = async (httpStatus: number, ...tasks: DataPathEndpoint[]) => {
+    const { proxies, loads } = node(httpStatus)
+    proxies.setSites(sites)
+    proxies.setTables(tablesOf(...tasks), () => undefined)
+    const fault = proxies.probe({ ...route, taskIds: ['t1'] })
+    for (const load of loads) load()
+    return fault
+  }
+  for (const httpStatus of [200, 404, 503]) assert.equal(await probe(httpStatus, task(1)), undefined)
+  assert.equal(await probe(502, task(1)), 'answers with 502 Bad Gateway')
+  assert.equal(await probe(503), 'knows no task of the route')
+  assert.equal(await probe(200, task(1), task(2)), 'still sends requests to an old task')
+})

@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { proxySpec } from '../../../../src/features/https/cli/proxy-service.js'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+
+const argsOf = (spec: ServiceSpec, part: RegExp) =>
+  spec.TaskTemplate?.ContainerSpec?.Args?.filter((arg) => part.test(arg))
+
+test("the proxy keeps a user's own value of a default flag, however it is spelled", () => {
+  const Args = ['--entryPoints.web.http.maxHeaderBytes=65536']
+  const spec = proxySpec({}, { TaskTemplate: { ContainerSpec: { Args } } })
+  assert.deepEqual(argsOf(spec, /maxheaderbytes/i), [
+    ...Args,
+    '--entrypoints.websecure.http.maxheaderbytes=32768',
+  ])
+})
+
+test('the same options change nothing, and an empty --trust removes its flags', () => {
+  const spec = proxySpec({ readTimeout: 90e9 }, proxySpec({ trust: '192.0.2.7' }))
+  assert.deepEqual(proxySpec({ trust: '192.0.2.7' }, spec), spec)
+  assert.equal(argsOf(spec, /trustedips=192/)?.length, 2)
+  assert.deepEqual(argsOf(proxySpec({ trust: '' }, spec), /trustedips/), [])
+})

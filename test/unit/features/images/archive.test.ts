@@ -1,0 +1,143 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { PassThrough, Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { test, type TestContext } from 'node:test'
+import { gzipSync } from 'node:zlib'
+import { silentLog } from '../../../../src/env/log.js'
+import { systemFiles } from '../../../../src/env/system-files.js'
+import { systemEnv } from '../../../../src/env/system.js'
+import { tarEnd, tarHeader, tarPadding } from '../../../../src/env/tar.js'
+import { hexOf } from '../../../../src/model/local-images.js'
+import { BlobStore } from '../../../../src/features/images/worker/blob-store.js'
+import {
+  archiveOf,
+  receiveUpload,
+  storeArchive,
+} from '../../../../src/features/images/worker/image-archive.js'
+import { digestOf, writeManifest } from '../../../../src/features/images/worker/manifest.js'
+import { uploadLimits, UploadQuotas } from '../../../../src/features/images/worker/upload-quotas.js'
+import { eventually } from '../../../lib/eventually.js'
+
+const blobOf = (bytes: Buffer) => ({ mediaType: '', digest: digestOf(bytes), size: bytes.length })
+
+/** Returns an archive as Docker 25 saves it. */
+function saved(config: Buffer, layers: readonly Buffer[]): Readable {
+  const nameOf = (bytes: Buffer) => `blobs/sha256/${hexOf(digestOf(bytes))}`
+  const listing = [{ Config: nameOf(config), Layers: layers.map(nameOf) }]
+  const files = [
+    ...[config, ...layers].map((bytes) => [nameOf(bytes), bytes] as const),
+    ['manifest.json', Buffer.from(JSON.stringify(listing))] as const,
+  ].flatMap(([name, bytes]) => [tarHeader(name, bytes.length, 0o600, 0), bytes, tarPadding(bytes.length)])
+  return Readable.from([...files, tarEnd])
+}
+
+test("an engine's archive gives its layers with their compression, and a known blob is not stored again", async () => {
+  const [config, plain, packed] = [Buffer.from('{}'), Buffer.from('layer'), gzipSync('layer')]
+  const stored: Buffer[] = []
+  const { layers } = await storeArchive(saved(config, [packed, plain]), {
+    sizeOf: (digest) => (digest === digestOf(packed) ? packed.length : undefined),
+    put: async (content) => {
+      const bytes = await buffer(Readable.from(content))
+      stored.push(bytes)
+      return blobOf(bytes)
+    },
+  })
+  assert.deepEqual(stored, [config, plain])
+  assert.deepEqual(
+    layers.map(({ mediaType }) => mediaType.split('.').at(-1)),
+    ['tar+gzip', 'tar'],
+  )
+})
+
+function newStore(context: TestContext): BlobStore {
+  const folder = mkdtempSync(join(tmpdir(), 'skep-upload-'))
+  context.after(() => rmSync(folder, { recursive: true }))
+  return new BlobStore({ ...systemEnv(silentLog), files: systemFiles }, folder)
+}
+
+const uploadTo = (blobs: BlobStore, archive: Readable, count: (bytes: number) => void = () => undefined) =>
+  blobs.addWhole((put) => receiveUpload(archive, { blobs, put, count }))
+const configOf = (layer: Buffer) => Buffer.from(JSON.stringify({ rootfs: { diff_ids: [digestOf(layer)] } }))
+
+test('a slow upload keeps its own blobs, but not those of an upload that has failed', async (context) => {
+  const blobs = newStore(context)
+  const [layer, junk] = [Buffer.from('layer'), Buffer.from('junk')]
+  const [archive, slow] = [await buffer(saved(configOf(layer), [layer])), new PassThrough()]
+  const uploaded = uploadTo(blobs, slow)
+  slow.write(archive.subarray(0, 2048))
+  await eventually('the first blobs', () => blobs.has(blobOf(layer)))
+  await assert.rejects(uploadTo(blobs, saved(configOf(layer), [junk])), /lacks the layer/)
+  assert.deepEqual([blobs.has(blobOf(layer)), blobs.has(blobOf(junk))], [true, false])
+  slow.end(archive.subarray(2048))
+  assert.notEqual(blobs.find((await uploaded).config.digest), undefined)
+})
+
+test("an upload's size includes what its layers unpack to", async (context) => {
+  const layer = Buffer.alloc(1e6)
+  let total = 0
+  await uploadTo(newStore(context), saved(configOf(layer), [gzipSync(layer)]), (bytes) => (total += bytes))
+  assert.ok(total > layer.length + 2048, `${total}`)
+})
+
+test("a stack's uploads have a limit each and together, and leave other stacks their room", async () => {
+  const quotas = new UploadQuotas()
+  const upload = (stack: string, digest: string, bytes: number) =>
+    quotas.run(stack, (count) =>
+      Promise.resolve(bytes)
+        .then(count)
+        .then(() => digest),
+    )
+  await assert.rejects(
+    upload('hog', 'huge', uploadLimits.image + 1),
+    /larger than 10 GiB: push it to a registry/,
+  )
+  for (const digest of ['first', 'first', 'second']) await upload('hog', digest, uploadLimits.image)
+  await assert.rejects(upload('hog', 'third', 1), /stack hog has too many uploads/)
+  await upload('shop', 'other', 1)
+  quotas.release((digest) => digest === 'first')
+  await upload('hog', 'third', 1)
+  const many = await Promise.allSettled(Array.from({ length: 200 }, (_, at) => upload('wiki', `${at}`, 0)))
+  assert.ok(many.filter(({ status }) => status === 'fulfilled').length < 110)
+})
+
+test('several deployments can add the same image at once', async (context) => {
+  const blobs = newStore(context)
+  const fill = async () =>
+    writeManifest({ config: { mediaType: '', ...(await blobs.put([Buffer.from('{}')])) }, layers: [] }, [])
+  await Promise.all(Array.from({ length: 8 }, () => blobs.add(fill)))
+  assert.deepEqual(blobs.list(), [digestOf(Buffer.from('{}'))])
+})
+
+test('an upload must have the layers that its config names', async (context) => {
+  const blobs = newStore(context)
+  const upload = (config: object, layers = [Buffer.from('own')]) =>
+    uploadTo(blobs, saved(Buffer.from(JSON.stringify(config)), layers))
+  const [own, foreign] = [digestOf(Buffer.from('own')), digestOf(Buffer.from('foreign'))]
+  const naming = (...diff_ids: string[]) => ({ rootfs: { diff_ids } })
+  const { layers } = await upload(naming(foreign, own), [gzipSync('foreign'), Buffer.from('own')])
+  assert.deepEqual(
+    layers.map(({ annotations }) => annotations?.['skep.unpacked-size']),
+    ['7', '3'],
+  )
+  await assert.rejects(upload(naming(foreign)), /lacks the layer/)
+  await assert.rejects(upload(naming(own, foreign)), /names other layers/)
+  const zstd = Buffer.from('28b52ffd', 'hex')
+  await assert.rejects(upload(naming(digestOf(zstd)), [zstd]), /must be plain/)
+  // Only Go reads these keys.
+  for (const config of [
+    { ...naming(own), RootFS: { diff_ids: [foreign] } },
+    { rootfs: { diff_ids: [own], DIFF_IDS: [foreign] } },
+  ])
+    await assert.rejects(upload(config), /names its layers twice/)
+})
+
+test('an archive for an engine breaks off if a holder sends other content', async () => {
+  const manifest = writeManifest({ config: blobOf(Buffer.from('genuine')), layers: [] }, [])
+  const archive = (content: string) =>
+    buffer(archiveOf({ manifest, read: () => Promise.resolve([Buffer.from(content)]) }, 'app:1'))
+  assert.match(String(await archive('genuine')), /"RepoTags":\["app:1"\]/)
+  await assert.rejects(archive('malware'), /has not arrived intact/)
+})

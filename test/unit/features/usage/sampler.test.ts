@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { usageStepMs, usageSteps } from '../../../../src/features/usage/calls.js'
+import { maxFormerServices, UsageHistory } from '../../../../src/features/usage/worker/history.js'
+import { minReadingGapMs, UsageSampler } from '../../../../src/features/usage/worker/sampler.js'
+import type { Meter } from '../../../../src/worker/executor/meter.js'
+import { SimMeter } from '../../../../src/worker/executor/sim/meter.js'
+import { aTask } from '../../../lib/builders.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+
+/** A task that uses one CPU and 100 bytes on the simulated engine. */
+function local(id: string, serviceId: string, state: TaskState = TaskState.Running) {
+  const spec = { Resources: { Reservations: { NanoCPUs: 2e9, MemoryBytes: 200 } } }
+  const container = { containerId: id, pid: 1, exitCode: 0 }
+  return {
+    task: { ...aTask({ id, serviceId, spec }), networks: [] },
+    status: { state, timestampMs: 0, message: '', container },
+  }
+}
+
+function setUp(...tasks: ReturnType<typeof local>[]) {
+  const env = new SimulatedEnv()
+  const meter: Meter = new SimMeter(env)
+  const sampler = new UsageSampler(env, meter, () => tasks)
+  sampler.start()
+  return { env, meter, sampler, tasks }
+}
+
+test('a report has the memory of a running task at once, and its CPUs from the second reading on', async () => {
+  const { env, sampler } = setUp(local('a', 'web'), local('b', 'web', TaskState.Failed))
+  assert.deepEqual((await sampler.report()).tasks, [{ id: 'a', memoryBytes: 100 }])
+  await env.advanceAsync(minReadingGapMs)
+  const { node, tasks } = await sampler.report()
+  assert.deepEqual(tasks, [{ id: 'a', nanoCpus: 1e9, memoryBytes: 100 }])
+  assert.deepEqual(node, { nanoCpus: 1e9, memoryBytes: 100 })
+})
+
+test('requests in quick succession share a reading, and a stopped sampler takes none', async (t) => {
+  const { env, meter, sampler } = setUp()
+  await env.advanceAsync(minReadingGapMs)
+  const { mock } = t.mock.method(meter, 'measure')
+  await Promise.all([sampler.report(), sampler.sample()])
+  await env.advanceAsync(minReadingGapMs - 1)
+  await sampler.report()
+  sampler.stop()
+  await env.advanceAsync(2 * usageStepMs)
+  assert.equal(mock.callCount(), 1)
+})
+
+test('the history of a service adds its tasks, and outlasts them', async () => {
+  const { env, sampler, tasks } = setUp(local('a', 'web'), local('b', 'web'), local('c', 'db'))
+  await env.advanceAsync(usageStepMs)
+  tasks.shift()
+  await env.advanceAsync(usageStepMs)
+  tasks.shift()
+  await env.advanceAsync(usageStepMs)
+  const historyOf = async (...ids: string[]) => (await sampler.report(ids)).history
+  assert.deepEqual(await historyOf('web'), { nanoCpus: [2e9, 1e9, 0], memoryBytes: [200, 100, 0] })
+  assert.deepEqual((await historyOf('web', 'db', 'other')).memoryBytes, [300, 200, 100])
+  assert.deepEqual((await sampler.report()).history.nanoCpus, [3e9, 2e9, 1e9])
+})
+
+test('a counter that starts again gives no negative use', async () => {
+  const { env, meter, sampler } = setUp()
+  await env.advanceAsync(minReadingGapMs)
+  for (const cpuSeconds of [50, 1]) {
+    const node = { cpuSeconds, memoryBytes: 1 }
+    meter.measure = () => Promise.resolve({ atMs: env.monotonicMs(), node, tasks: new Map() })
+    await env.advanceAsync(minReadingGapMs)
+    await sampler.sample()
+  }
+  assert.deepEqual((await sampler.report()).node, { memoryBytes: 1 })
+})
+
+test('a failed reading fails the report, but the history continues, also without a disk', async (t) => {
+  const { env, meter, sampler } = setUp(local('a', 'web'))
+  await env.advanceAsync(0)
+  const { mock } = t.mock.method(meter, 'measure', () => Promise.reject(new Error('too many open files')))
+  meter.diskSpace = () => Promise.reject(new Error('the engine is down'))
+  await env.advanceAsync(usageStepMs)
+  await assert.rejects(sampler.report(), /too many open files/)
+  mock.restore()
+  await env.advanceAsync(usageStepMs)
+  const { history, disk } = await sampler.report()
+  assert.deepEqual([history.nanoCpus, disk], [[1e9], undefined])
+})
+
+const use = { nanoCpus: 1, memoryBytes: 1 }
+
+test('the history covers an hour, and forgets a service an hour after it has left', () => {
+  const history = new UsageHistory()
+  history.add(use, new Map([['web', [use]]]))
+  for (let step = 1; step < usageSteps; step++) history.add(use, new Map())
+  assert.equal(history.read(['web']).memoryBytes[0], 1)
+  history.add(use, new Map())
+  assert.deepEqual(history.read(['web']).memoryBytes, [])
+  assert.equal(history.read().memoryBytes.length * usageStepMs, 3600_000)
+})
+
+test('with too many former services, the one that left first loses its history', () => {
+  const history = new UsageHistory()
+  const add = (...ids: string[]) => history.add(use, new Map(ids.map((id) => [id, [use]])))
+  add('stays', 'leaves')
+  add('stays', ...Array.from({ length: maxFormerServices }, (_, at) => `job-${at}`))
+  add('stays')
+  assert.deepEqual(
+    ['stays', 'leaves', 'job-0'].map((id) => history.read([id]).memoryBytes),
+    [[1, 1, 1], [], [1, 0]],
+  )
+})
