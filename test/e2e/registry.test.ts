@@ -156,13 +156,16 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
   })
 
   test('6.27 whatever refuses a new task, it refuses while the old container runs', async () => {
-    const data = join(dir, 'data')
-    mkdirSync(data)
-    const mount = `type=bind,src=${data},dst=/data`
+    const bind = (name: string) => {
+      mkdirSync(join(dir, name))
+      return `type=bind,src=${join(dir, name)},dst=/${name}`
+    }
+    const [mount, newMount] = [bind('data'), bind('new')]
     await member.ok(
-      `${create} --name db --mount ${mount} --rollback-monitor 1ms --with-registry-auth ${image('three')} sleep 1000`,
+      `${create} --name db --label skep.data=all --mount ${mount} --rollback-monitor 1ms --with-registry-auth ${image('three')} sleep 1000`,
     )
     const { ID } = await node.runsOnce('db')
+    const pinned = await imageOf('db')
     const refuses = async (flags: string, error: RegExp) => {
       await member.ok(`service update --detach --no-resolve-image ${flags} db`)
       await eventually(`the error ${error}`, async () =>
@@ -184,6 +187,19 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     const foreign = registry.put('foreign', '1', Buffer.alloc(1024), { file: Buffer.from('x') }, 's390x')
     await refuses(`--image ${foreign}`, /is built for the architecture s390x/)
     await rollBack()
+
+    await member.ok(
+      `run --detach --name rival --network none --mount ${mount} --mount ${newMount} ${pinned} sleep 1000`,
+    )
+    await refuses(`--mount-add ${newMount}`, /container rival writes to path \S+new/)
+    await rollBack()
+    // The service has used its own folder before, so there the other writer is only reported.
+    await member.ok('service update --detach --no-resolve-image --env-add A=1 db')
+    await eventually('the update', async () => (await node.runsOnce('db')).ID !== ID)
+    await eventually('the report', async () =>
+      /db.1 and the container rival both write to path \S+data/.test((await skep(node, ['status'])).stdout),
+    )
+    await member.ok('rm --force rival')
     await node.removed('db')
   })
 

@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url'
 import type { Advice, Problem } from '../../src/manager/problems/problem.js'
 import { hasEnded, moveStates } from '../../src/model/volume-move.js'
 import type { VolumeMoveResponse } from '../../src/routes/schema/local-volumes.js'
+import { readStamp, writeStamp } from '../../src/worker/data/stamp-attribute.js'
 import { TestCluster } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 import { describeTree, fillTree } from '../lib/file-tree.js'
@@ -15,9 +16,6 @@ import { needs } from '../lib/needs.js'
 import { commandsOf } from '../lib/page-commands.js'
 import { skep } from '../lib/skep-cli.js'
 import { firstSeed } from '../sim/seeds.js'
-
-/** Leaves out the stamp, because that of the source says afterwards that it is an old copy. */
-const describeFiles = (root: string) => describeTree(root, 'trusted.skep.stamp')
 
 const [manager, docker, podman] = [1, 2, 3]
 const tlsPipe = fileURLToPath(new URL('../lib/tls-pipe-process.js', import.meta.url))
@@ -43,7 +41,9 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
 
   const on = async (node: number, line: string) => (await cluster.node(node).docker.ok(line)).trim()
   const pathOf = (node: number, name: string) => on(node, `volume inspect -f {{.Mountpoint}} ${name}`)
-  const treeOf = async (node: number, name: string) => describeFiles(await pathOf(node, name))
+  const stampOf = async (node: number, name: string) => readStamp(await pathOf(node, name))
+  const awaitRetirement = (node: number, name: string) =>
+    eventually('the mark of the old copy', async () => (await stampOf(node, name))?.retiredAtMs)
 
   async function volume(line: string, expectedCode = 0, node = manager): Promise<string> {
     const { code, stdout, stderr } = await skep(cluster.node(node), ['volume', ...line.split(' ')])
@@ -51,11 +51,18 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     return stdout + stderr
   }
 
-  async function createVolume(name: string, megabytes: number): Promise<string> {
+  /** Creates a stamped volume on node-2. `assertMoved` expects its files and that stamp on node-3. */
+  async function createVolume(name: string, megabytes: number) {
     await on(docker, `volume create --label owner=shop ${name}`)
     const path = await pathOf(docker, name)
     await fillTree(path, megabytes)
-    return path
+    await writeStamp(path, { id: 'stamp', atMs: 1 })
+    const tree = await describeTree(path)
+    const assertMoved = async () => {
+      await awaitRetirement(docker, name)
+      assert.equal(await describeTree(await pathOf(podman, name)), tree)
+    }
+    return { path, assertMoved }
   }
 
   async function callMoves(method: string, path: string): Promise<VolumeMoveResponse> {
@@ -93,7 +100,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
 
   const megabytes = 400
   test(`${megabytes} MB arrive unchanged, with little memory`, async (t) => {
-    const path = await createVolume('large', megabytes)
+    const { path, assertMoved } = await createVolume('large', megabytes)
     await hosts.host(docker).exec('sync', '-f', path)
     const pids = cluster.nodes.map(({ skepd }) => skepd.pid)
     const startMs = performance.now()
@@ -104,7 +111,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     const tarMs = await timeTar(path)
     const result = `move ${Math.round(moveMs)} ms, tar through TLS ${Math.round(tarMs)} ms, speed ratio ${(tarMs / moveMs).toFixed(2)}; extra MB in leader, source, target: ${growth.join(', ')}`
     t.diagnostic(result)
-    assert.deepEqual(...(await Promise.all([treeOf(podman, 'large'), describeFiles(path)])))
+    await assertMoved()
     assert.equal(await on(podman, 'volume inspect -f {{.Labels.owner}} large'), 'shop')
     assert.ok(Math.max(...growth) < 100, result)
   })
@@ -120,6 +127,12 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     await on(manager, 'node update --availability active node-3')
     await on(docker, `exec ${await task(docker)} touch /d/first /w/log`)
     await on(docker, `exec ${await task(docker)} chown 999:998 /d`)
+    const { id } = (await stampOf(docker, 'data')) ?? assert.fail('no stamp')
+    const assertStampMoved = async (from: number, to: number) => {
+      await awaitRetirement(from, 'data')
+      const stamp = await stampOf(to, 'data')
+      assert.deepEqual([stamp?.id, stamp?.retiredAtMs], [id, undefined])
+    }
     assert.match(await volume('move data node-3', 1, docker), /not a swarm manager/)
     assert.match(await volume('move data node-3'), /^Moved data, wal from node-2 to node-3/m)
     assert.equal(await task(docker), '')
@@ -129,6 +142,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
       'the rehearsal leaves nothing',
     )
     assert.equal(await on(podman, `exec ${await task(podman)} stat -c %u:%g /d`), '999:998')
+    await assertStampMoved(docker, podman)
     await on(podman, `exec ${await task(podman)} mv /w/log /d/second`)
 
     await on(podman, 'run -d --name box --network none --stop-signal KILL -v data:/d whoami')
@@ -141,6 +155,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     const [, backup] = /volume (data-before-\w+)/.exec(await volume('move data node-2 --replace')) ?? []
     assert.equal(await on(docker, `exec ${await task(docker)} ls /d /w`), '/d:\nfirst\nsecond\n\n/w:')
     assert.equal(await hosts.host(docker).exec('ls', await pathOf(docker, backup ?? '')), 'first\n')
+    await assertStampMoved(podman, docker)
     await on(manager, 'service rm db')
     assert.match(await volume('forget data'), /^Forgot data on node-2/)
   })
@@ -181,17 +196,24 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
           async () => (await on(manager, `service ps -q ${data}`)) === '',
         )
       }
-      /** Damages the data of the stopped service. Returns the advice of the status once it names the damage. */
-      const adviceAfter = async (damage: () => Promise<unknown>, reason: RegExp) => {
+      const problems = async () => {
+        const reply = await cluster.node(manager).skepd.request('GET', `/skep/v1/status?name=${data}`)
+        return (reply.json() as { problems: Problem[] }).problems
+      }
+      /** Damages the data of the stopped service, and starts it. Returns the problem that names the damage. */
+      const problemAfter = async (damage: () => Promise<unknown>, reason: RegExp) => {
         await stop()
         await damage()
         await on(manager, `service scale -d ${data}=1`)
-        const problem = await eventually(`the status to say ${reason}`, async () => {
-          const reply = await cluster.node(manager).skepd.request('GET', `/skep/v1/status?name=${data}`)
-          return (reply.json() as { problems: Problem[] }).problems.find(({ text }) => reason.test(text))
-        })
+        return eventually(`the status to say ${reason}`, async () =>
+          (await problems()).find(({ text }) => reason.test(text)),
+        )
+      }
+      /** Like `problemAfter`, for a damage that must hold the task back. */
+      const adviceAfter = async (damage: () => Promise<unknown>, reason: RegExp) => {
+        const { advice } = await problemAfter(damage, reason)
         assert.equal(await task(), '')
-        return problem.advice
+        return advice
       }
       const filesAfter = async (cure: Promise<unknown>) => {
         await cure
@@ -211,6 +233,13 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
       assert.equal(await filesAfter(swap()), 'new\nold')
       const [, use] = await adviceAfter(swap, /has data from/)
       assert.equal(await filesAfter(follow(use)), 'old')
+
+      const box = `run -d --name rival --network none --stop-signal KILL -v ${data}:/d whoami`
+      const { advice } = await problemAfter(() => on(node, box), /container rival both write to volume/)
+      assert.equal(await on(node, `exec ${await task()} ls /d`), 'old', 'another writer delays no restart')
+      await on(node, /'docker (.*?)'/.exec(advice[0]?.text ?? '')?.[1] ?? '')
+      await eventually('the status to recover', async () => (await problems()).length === 0)
+      await on(node, 'rm rival')
 
       const prune = () =>
         eventually(
@@ -267,7 +296,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     const step = steps[(firstSeed + at) % 4] ?? ''
     test(`a move survives kill -9 of the ${role}, from the step ${step} on`, async () => {
       const name = `${role}-${step}`
-      const path = await createVolume(name, 32)
+      const { assertMoved } = await createVolume(name, 32)
       const { id } = await callMoves('POST', `?name=${name}&from=node-2&to=node-3`)
       // Poll without a pause, because some steps take only milliseconds.
       for (let state = ''; steps.indexOf(state) < steps.indexOf(step);)
@@ -275,7 +304,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
       await cluster.node(victim).skepd.restart('SIGKILL')
       await awaitDone(id)
       await eventually('the clean-up', async () => !(await on(podman, 'volume ls')).includes('skep-move'))
-      assert.equal(await treeOf(podman, name), await describeFiles(path))
+      await assertMoved()
       await eventually('all nodes', async () => (await on(manager, 'node ls')).match(/Ready/g)?.length === 3)
     })
   }

@@ -7,7 +7,7 @@ const changedFields: Readonly<Record<string, readonly RegExp[]>> = {
   '/swarm': [],
   '/nodes': [/^ManagerStatus\.Leader$/, /^Description\.Engine\.Plugins$/],
   // Docker leaves this copy of the spec empty if the service has no port and no virtual IP.
-  '/services': [/^Endpoint\.Spec\.Mode$/, /^Spec\.Labels\.skep\.data$/],
+  '/services': [/^Endpoint\.Spec\.Mode$/],
   '/tasks': [/^Status\.(Timestamp|ContainerStatus|PortStatus)$/, /^Volumes$/, /\.IPAMOptions\.Driver\.Name$/],
   '/networks?filters={"scope":["swarm"]}': [/^Created$/, /^Containers$/],
   '/secrets': [],

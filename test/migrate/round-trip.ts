@@ -46,7 +46,9 @@ export async function assertSwitch(lab: MigrationLab): Promise<void> {
   const [before, started] = [await objects(), await starts()]
   assert.match(await lab.migrate('--yes'), /Skep runs the swarm/)
   await lab.assertIntact('Skep')
-  assertSameFields(await objects(), before)
+  // Only this service has a bind mount with files.
+  const idleId = (await lab.run('docker service inspect -f {{.ID}} idle')).trim()
+  assertSameFields(await objects(), [...before, `/services ${idleId} Spec.Labels.skep.data = "/data"`])
   assert.equal(await starts(), started + 2)
   assert.match(await lab.run('docker ps'), / plain\n/)
   assert.match(await lab.migrate(''), /Skep runs the swarm/)

@@ -3,10 +3,12 @@ import type { Cluster } from './cluster.js'
 import { databaseName, volumeName, type Invariants } from './invariants.js'
 import { pause } from './world.js'
 
-/** What can happen to the database's data while it is scaled to 0. `Invariants` notices if it then starts anyway. */
+/** What can happen to the database's data while it is scaled to 0. `Invariants` notices a start on the wrong data. */
 
 /** Long enough for a task to start if nothing holds it back. */
 const temptationMs = 15_000
+/** Long enough for a node to look for other writers, and to report them. */
+const reportMs = 15_000
 
 /** Harms the data, and returns the function with which the user repairs it. */
 type Accident = (cluster: Cluster, invariants: Invariants) => Promise<() => Promise<void>>
@@ -23,6 +25,23 @@ const accidents: Readonly<Record<string, Accident>> = {
       for (const [at, { engine }] of cluster.machines.entries())
         if (engine.volumes.get(volumeName) === oldCopies[at]) engine.volumes.forget(volumeName)
     })
+  },
+
+  async 'second writers'(cluster, invariants) {
+    const { engine } = homeOf(cluster, invariants)
+    await engine.images.pull('app:1', { delayMs: 0 })
+    const Mounts = [{ Type: 'volume', Source: volumeName, Target: '/data' }]
+    const container = engine.create('compose-db-1', () => ({ Image: 'app:1', HostConfig: { Mounts } }))
+    await container.start()
+    const isReported = () => cluster.problems().some(({ kind }) => kind === 'second-writer')
+    return async () => {
+      const isDatabase = ({ spec, state }: typeof container) =>
+        spec.name.startsWith(databaseName) && state === 'running'
+      assert.ok(engine.containers().some(isDatabase), 'another writer delays a restart')
+      assert.ok(await cluster.until(reportMs, isReported), 'the status hides the other writer')
+      await container.stop(0)
+      assert.ok(await cluster.until(reportMs, () => !isReported()), 'the status reports a stopped writer')
+    }
   },
 }
 

@@ -13,6 +13,7 @@ const events = [
   'starts of the database',
   'planned stops',
   'pruned volumes',
+  'second writers',
   'discoveries',
   'measured tasks',
   'repeated deployments',

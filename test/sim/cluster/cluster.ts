@@ -1,5 +1,7 @@
+import assert from 'node:assert/strict'
 import { formatUnlockKey } from '../../../src/ca/index.js'
 import type { Manager } from '../../../src/manager/manager.js'
+import type { Problem } from '../../../src/manager/problems/problem.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { errorText, SwarmError } from '../../../src/model/errors.js'
 import type { Build } from './builds.js'
@@ -45,6 +47,20 @@ export class Cluster {
   /** During a partition, this may be a leader that the others have replaced. */
   get leader(): Machine | undefined {
     return this.machines.find(({ manager }) => manager?.isLeading)
+  }
+
+  /** Returns the open problems in the leader's status. */
+  problems(): readonly Problem[] {
+    const { leader } = this
+    const manager = leader?.manager
+    assert.ok(leader && manager, 'no leader')
+    return leader.build.findProblems({
+      view: manager.view,
+      nowMs: manager.clock.nowMs(),
+      unixMs: leader.env?.nowMs() ?? 0,
+      hasLeader: true,
+      managerStatus: (node) => manager.managerStatus(node),
+    }).open
   }
 
   /** Sets all wall clocks forward, as after a long outage. */

@@ -90,18 +90,11 @@ export class Honesty {
     const { nowMs } = world.clock
     const before = this.#hiddenSinceMs
     this.#hiddenSinceMs = new Map()
-    const manager = leader?.manager
-    if (leader === undefined || manager === undefined) return
-    const { view, clock } = manager
+    const view = leader?.manager?.view
+    if (view === undefined) return
     const harms = [...this.#deadHosts(), ...view.services.list().flatMap((one) => this.#harmsOf(one))]
     if (harms.length === 0) return
-    const { open } = leader.build.findProblems({
-      view,
-      nowMs: clock.nowMs(),
-      unixMs: leader.env?.nowMs() ?? 0,
-      hasLeader: true,
-      managerStatus: (node) => manager.managerStatus(node),
-    })
+    const open = this.#cluster.problems()
     for (const { text, service } of harms) {
       // `skep status SERVICE` makes the same promise as `skep status`, so another service's problem is no excuse.
       if (

@@ -83,7 +83,7 @@ export class Invariants {
     })
   }
 
-  /** The data rule: a task starts only on the data that its slot last wrote, and nobody else writes there. */
+  /** The data rule: a task starts only on the data that its slot last wrote, and no other task writes there. */
   #dataFault({ name, engine }: Machine, container: string): string | undefined {
     const volume = engine.volumes.get(volumeName)
     this.#dataHost ??= name
@@ -91,8 +91,8 @@ export class Invariants {
     if (this.#dataHost !== name) return `its data is on ${this.#dataHost}`
     if (this.#data !== volume) return 'its volume was created again'
     if (this.#oldCopies.includes(volume)) return 'that volume is an old copy'
-    // The backup job shares the volume on purpose.
-    const isServer = (other: string) => !other.startsWith(backupName)
+    // The backup job shares the volume on purpose, and a container outside the swarm delays no restart.
+    const isServer = (other: string) => other.startsWith(databaseName)
     const writer = engine
       .containers()
       .find(

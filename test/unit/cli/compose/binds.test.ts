@@ -540,6 +540,38 @@ test('the volumes of an image are scratch with several replicas, unless a label 
   )
 })
 
+/** Returns the warnings for a service whose image has `VOLUME /a`. */
+async function volumeWarnings(more: ServiceSpec, before?: ServiceSpec): Promise<readonly string[]> {
+  const Mounts = [{ Type: 'volume', Source: 'named', Target: '/named' }]
+  const spec = { Name: 'db', TaskTemplate: { ContainerSpec: { Image: 'a', Mounts } } }
+  const { warnings } = await keepVolumes({ ...spec, ...more }, new Map([['a', { paths: ['/a/'] }]]), {
+    spec: before && withKeptVolumes({ ...spec, ...before }, ['/a']),
+    anonymous: [],
+    leaveData: [],
+    isUnchanged: () => Promise.resolve(false),
+  })
+  return warnings
+}
+
+test('the plan warns if further replicas turn the data in a VOLUME into scratch', async () => {
+  const several = { Mode: { Replicated: { Replicas: 2 } } }
+  assert.deepEqual(await volumeWarnings(several, {}), [
+    'db: with several replicas, /a becomes scratch. To keep it as data, add skep.data=/a to deploy.labels',
+  ])
+  assert.deepEqual(await volumeWarnings(several), [])
+  assert.deepEqual(await volumeWarnings(several, several), [])
+  for (const label of ['skep.data', 'skep.scratch'])
+    assert.deepEqual(await volumeWarnings({ ...several, Labels: { [label]: '/a' } }, {}), [])
+})
+
+test('the plan warns of a path in skep.scratch at which nothing is mounted', async () => {
+  const warningsFor = (paths: string) => volumeWarnings({ Labels: { 'skep.scratch': paths } })
+  assert.deepEqual(await warningsFor('/a,/named,/typo'), [
+    'db: skep.scratch names /typo, but the service mounts nothing there',
+  ])
+  assert.deepEqual(await warningsFor('all'), [])
+})
+
 test("the plan says that this machine's files are not used if the data is on another node", async () => {
   const before = await place(['./absent:/a'])
   const note = async (situation: Situation) => {
