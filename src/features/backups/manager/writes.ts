@@ -34,6 +34,7 @@ import {
   serviceOfReplica,
 } from '../../../manager/data/copies.js'
 import { activeMoveOf, mustNotBeMoving } from '../../../manager/data/moves.js'
+import { cutOffNodeIds } from '../../../manager/policy/broken-networks.js'
 import type { ControlContext } from '../../../manager/control/context.js'
 import type { Control } from '../../../manager/control/interface.js'
 import { findNode } from '../../../manager/control/lookup.js'
@@ -185,7 +186,8 @@ function residentOn(view: View, replica: string, names: readonly string[], node:
 
 /**
  * Chooses where data is restored. It prefers, in this order: its own node, the node with the replica's other data or
- * with a folder above or below it, a node with the old host name, and the node with the least data.
+ * with a folder above or below it, a node with the old host name, and the node with the least data. The last two must have
+ * room and a working network, because the scheduler avoids the other nodes.
  */
 function chooseNode(
   view: View,
@@ -205,11 +207,14 @@ function chooseNode(
   const isNested = (copy: LocalVolume) =>
     used !== undefined && copy.source !== used.source && overlaps(copy, used)
   const load = ({ id }: Node) => current.filter(({ nodeId }) => nodeId === id).length
+  const cutOff = cutOffNodeIds(view.nodes.unsorted())
+  const healthy = fitting.filter(({ id, diskPressure }) => diskPressure === undefined && !cutOff.includes(id))
   const node =
     fitting.find(({ id }) => view.localVolumes.by('replica', replica).some(({ nodeId }) => nodeId === id)) ??
     fitting.find(({ id }) => current.some((copy) => copy.nodeId === id && isNested(copy))) ??
-    fitting.find((one) => hostnameOf(one) === used?.hostname) ??
-    fitting.toSorted((a, b) => load(a) - load(b))[0]
+    healthy.find((one) => hostnameOf(one) === used?.hostname) ??
+    healthy.toSorted((a, b) => load(a) - load(b))[0] ??
+    fitting[0]
   if (node !== undefined) return node
   throw wrongState(
     `no active node meets the constraints of ${replica} and is free of its siblings' data: add or label a node`,

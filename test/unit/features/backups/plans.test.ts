@@ -144,6 +144,24 @@ test("a restore neither splits a replica's data nor replaces that of another", a
   assert.equal((await restore(['data', 'wal'])).id, move.id)
 })
 
+test('a restore of lost data avoids a node that is short of room or cut off', async () => {
+  const lost = (...peers: readonly string[]) => ({
+    dataPath: { addr: '', faults: peers.map((peerId) => ({ peerId, text: '' })) },
+  })
+  for (const faults of [
+    { a: { diskPressure: { level: 'full', path: '/', resource: 'bytes', total: 1 } } },
+    { a: lost('b', 'c'), b: lost('a') },
+  ] as const) {
+    const { store, create, place, restore } = await setUp()
+    await create('shop_db', ['data'])
+    await place('shop_db.1', 'removed', ['data'])
+    await store.update((tx) => {
+      for (const [id, fault] of Object.entries(faults)) tx.update('nodes', id, fault)
+    })
+    assert.equal((await restore(['data'])).to.hostname, 'b')
+  }
+})
+
 test('a restore under another name replaces no files', async () => {
   const { create, place, restore } = await setUp()
   await create('shop_db', ['data'])
