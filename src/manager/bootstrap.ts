@@ -4,7 +4,7 @@ import { managerAddressPatch } from '../model/node-address.js'
 import { predefinedNetworkLabel, type Cluster, type NodeCertificate } from '../model/objects.js'
 import type { NodeSpec } from '../model/spec/index.js'
 import { doubtVolumes } from './policy/cluster-volumes.js'
-import { doubtLocalData } from './data/copies.js'
+import { doubtLocalData } from './data/locate.js'
 import type { Store, Tx } from '../store/store.js'
 
 /** The initial state that the first leader writes to a new cluster. */

@@ -144,12 +144,6 @@ export function serviceOfReplica(view: View, replica: string): Service | undefin
   return view.services.by('name', serviceNameIn(replica).toLowerCase())[0]
 }
 
-/** Marks all local data of a swarm that was restored from a backup. Its hosts may be new, and empty. */
-export function doubtLocalData(tx: Tx): void {
-  for (const { id, users } of tx.localVolumes.list())
-    if (users.length > 0) tx.update('localVolumes', id, { isUnconfirmed: true })
-}
-
 /** Keeps the stamps that a task's node has reported, if they are newer than the recorded ones. */
 export function recordStamps(tx: Tx, task: Task): void {
   if (task.nodeId === undefined) return

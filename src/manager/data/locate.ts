@@ -1,9 +1,22 @@
 import { faultOf, stampOf } from '../../model/data-check.js'
 import { hostnameOf, type LocalVolume, type Stamp } from '../../model/objects.js'
-import type { View } from '../../store/schema.js'
+import { hasEnded } from '../../model/volume-move.js'
+import type { Tx, View } from '../../store/store.js'
 import { copyOn, serviceOfReplica } from './copies.js'
 import { copiesNeededBy } from './homes.js'
+import { abandonMove } from './moves.js'
 import { mayAnswer, type Answer } from './search.js'
+
+/**
+ * Marks all local data of a swarm that was restored from a backup. Its hosts may be new, and empty. Cancels the moves
+ * and restores that have not begun to install their files, because these would replace what was written since.
+ */
+export function doubtLocalData(tx: Tx): void {
+  for (const move of tx.volumeMoves.list())
+    if (!hasEnded(move) && move.state !== 'installing') abandonMove(tx, move)
+  for (const { id, users } of tx.localVolumes.list())
+    if (users.length > 0) tx.update('localVolumes', id, { isUnconfirmed: true })
+}
 
 /** The result of `locate`. */
 export type Whereabouts =

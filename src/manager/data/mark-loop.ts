@@ -1,21 +1,27 @@
+import { isCurrent } from '../../model/local-volumes.js'
 import type { LocalVolume } from '../../model/objects.js'
+import type { View } from '../../store/schema.js'
 import type { MarkOld } from '../../wire/calls/inspect-data.js'
 import type { LoopFactory } from '../loop/loop.js'
+import { copiesOf } from './copies.js'
 
-const needsMark = ({ oldSinceMs, isMarkedOld, hold }: LocalVolume) =>
-  oldSinceMs !== undefined && isMarkedOld !== true && hold === undefined
+/** Until a restored swarm has found its data, a copy that it calls old may be the newest one. */
+function needsMark(view: View, copy: LocalVolume): boolean {
+  if (isCurrent(copy) || copy.isMarkedOld === true || copy.hold !== undefined) return false
+  return !copiesOf(view, copy).some(({ isUnconfirmed }) => isUnconfirmed)
+}
 
 /** Has the nodes write into the stamp of each old copy that it is old, because a restored swarm may lack the record. */
 export function dataMarkLoop(mark: MarkOld): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
     const copies = newQueue()
-    const addAll = () => copies.addAll(view.localVolumes.unsorted().filter(needsMark))
+    const add = (some: readonly LocalVolume[]) => copies.addAll(some.filter((copy) => needsMark(view, copy)))
 
     async function markCopy(id: string): Promise<void> {
       const copy = view.localVolumes.get(id)
       const node = view.nodes.get(copy?.nodeId)
-      if (copy?.oldSinceMs === undefined || !needsMark(copy) || node?.status.state !== 'ready') return
+      if (copy?.oldSinceMs === undefined || !needsMark(view, copy) || node?.status.state !== 'ready') return
       await mark(node, copy, Math.floor(copy.oldSinceMs)).catch((error: unknown) => {
         env.log.warn({ node: node.id, volume: copy.source, err: error }, 'could not mark an old copy')
         throw error
@@ -26,12 +32,14 @@ export function dataMarkLoop(mark: MarkOld): LoopFactory {
       })
     }
 
-    addAll()
+    add(view.localVolumes.unsorted())
     return {
       name: 'old data',
-      onChange({ table, id, before, after }) {
-        if (table === 'localVolumes' && after !== undefined && needsMark(after)) copies.add(id)
-        if (table === 'nodes' && before?.status.state !== 'ready' && after?.status.state === 'ready') addAll()
+      onChange({ table, before, after }) {
+        if (table === 'localVolumes' && before?.isUnconfirmed) add(copiesOf(view, before))
+        else if (table === 'localVolumes' && after !== undefined) add([after])
+        if (table === 'nodes' && before?.status.state !== 'ready' && after?.status.state === 'ready')
+          add(view.localVolumes.unsorted())
       },
       tick() {
         for (const id of copies.take()) copies.run(id, () => markCopy(id))

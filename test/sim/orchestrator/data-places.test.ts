@@ -1,8 +1,11 @@
 // How the record of the data follows the user's word and the disks.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { createMove } from '../../../src/manager/control/volume-moves.js'
 import { noteRemoval, recordHomes } from '../../../src/manager/data/choices.js'
-import { doubtLocalData, ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
+import { ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
+import { doubtLocalData } from '../../../src/manager/data/locate.js'
+import { holdVolumes } from '../../../src/manager/data/moves.js'
 import type { DataFacts } from '../../../src/model/data-check.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { composed, data, database, on, specOf, World, type Options } from './data-world.js'
@@ -105,6 +108,48 @@ for (const [history, [atHome, atOther, outcome]] of Object.entries(restores)) {
     else assert.match(world.reason(db), outcome)
   })
 }
+
+test('a restored swarm marks no copy as old before it has found the data', async () => {
+  const { world, db, home, other, stamp } = await stamped()
+  await world.scale(db, 0)
+  // After the backup, the user has chosen the old copy, whose node was down until then.
+  world.disks.set(`${home} data`, { ...files, stamp: { ...stamp, ...retired } })
+  world.disks.set(`${other} data`, { ...files, stamp: { ...stamp, atMs: 200, nodeId: other } })
+  world.muteNodes.add(other)
+  await world.write((tx) => {
+    retireCopy(tx, ensureCopy(tx, data, other))
+    doubtLocalData(tx)
+  })
+  await world.run(100)
+  world.muteNodes.clear()
+  await world.scale(db, 1)
+  assert.equal(world.where(db), other)
+})
+
+test('a restored swarm marks an old copy once it has found the data', async () => {
+  const { world, other, stamp } = await stamped()
+  world.disks.set(`${other} data`, { ...files, stamp: { ...stamp, atMs: 50 } })
+  await world.settled(
+    world.write((tx) => {
+      retireCopy(tx, ensureCopy(tx, data, other))
+      doubtLocalData(tx)
+    }),
+  )
+  assert.ok(world.disks.get(`${other} data`)?.stamp?.retiredAtMs)
+})
+
+test('a restored swarm does not repeat a move that has ended after the backup', async () => {
+  const { world, db, home, other, stamp } = await stamped()
+  const end = (nodeId: string) => ({ nodeId, hostname: nodeId })
+  const move = { id: 'move', volumes: ['data'], from: end(home), to: end(other), replace: true }
+  await world.settled(
+    world.write((tx) => holdVolumes(tx, tx.volumeMoves.get(createMove(tx, move).id) ?? assert.fail())),
+  )
+  world.disks.set(`${home} data`, { ...files, stamp: { ...stamp, ...retired } })
+  world.disks.set(`${other} data`, { ...files, stamp: { ...stamp, atMs: 200, nodeId: other } })
+  await world.settled(world.write(doubtLocalData))
+  assert.deepEqual([world.store.view.volumeMoves.get('move')?.state, world.where(db)], ['cancelled', other])
+})
 
 test('a restored swarm takes no empty folder for data that never got a stamp', async () => {
   const { world, db, home } = await database()
