@@ -1,6 +1,7 @@
 import { BlockList, isIP } from 'node:net'
 import { clusterError } from './errors.js'
 import type { Node } from './objects.js'
+import type { TaskSpec } from './spec/index.js'
 
 /** A parsed placement constraint, such as `node.role == manager`. */
 export interface Constraint {
@@ -35,14 +36,12 @@ export function parseConstraints(expressions: readonly string[]): readonly Const
   })
 }
 
-/** Parses stored constraints. Returns undefined instead of throwing, because old stores may hold invalid ones. */
-export function tryParseConstraints(
-  expressions: readonly string[] | undefined,
-): readonly Constraint[] | undefined {
+/** Parses stored constraints. An old store may hold an invalid one, and then none counts, as in Docker. */
+export function constraintsIn(placement: TaskSpec['Placement']): readonly Constraint[] {
   try {
-    return parseConstraints(expressions ?? [])
+    return parseConstraints(placement?.Constraints ?? [])
   } catch {
-    return undefined
+    return []
   }
 }
 

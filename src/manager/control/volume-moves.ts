@@ -1,5 +1,5 @@
 import { newId } from '../../env/id.js'
-import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
 import {
   localMountsIn,
@@ -226,7 +226,7 @@ function obstacleOf({ spec }: Service, volume: VolumeName, target: Node): string
   )
   if (scratch !== undefined) return `its label skep.scratch covers ${scratch.target}`
   const unmet = spec.TaskTemplate?.Placement?.Constraints?.find(
-    (constraint) => !nodeMatches(tryParseConstraints([constraint]) ?? [], target),
+    (constraint) => !nodeMatches(constraintsIn({ Constraints: [constraint] }), target),
   )
   return unmet && `${hostnameOf(target)} does not meet its constraint ${unmet}. Remove the constraint first`
 }

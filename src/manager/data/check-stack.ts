@@ -4,7 +4,7 @@ import type { DataHome } from '../../model/service-data.js'
 import { copiesNeededBy, isNewTo, twinsOf, wantsOneCopy } from './homes.js'
 import { askNodes, findingOf, type Answer } from './search.js'
 import { ambiguousText, twinText } from './texts.js'
-import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { mayHaveData, mismatchText, writerText } from '../../model/data-check.js'
 import { wrongState } from '../../model/errors.js'
 import {
@@ -110,8 +110,7 @@ function judgeKnown(
 function judgeUnknown(view: View, volume: VolumeName, uses: readonly Use[], all: readonly Answer[]): Verdict {
   const oneCopy = uses.filter(({ spec }) => wantsOneCopy(spec))
   const suits = ({ spec, homeId }: Use, node: Node) =>
-    (homeId ?? node.id) === node.id &&
-    nodeMatches(tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? [], node)
+    (homeId ?? node.id) === node.id && nodeMatches(constraintsIn(spec.TaskTemplate?.Placement), node)
   const answers = all.filter(
     ({ node }) => uses.some((use) => suits(use, node)) && oneCopy.every((use) => suits(use, node)),
   )

@@ -1,4 +1,4 @@
-import { nodeMatches, tryParseConstraints, type Constraint } from '../../model/constraint.js'
+import { constraintsIn, nodeMatches, type Constraint } from '../../model/constraint.js'
 import {
   isCurrent,
   localMountsOf,
@@ -142,7 +142,7 @@ function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: Choice
     const { volume, key } = home
     const nodes = requiredCopies(home).map(({ nodeId }) => nodeId)
     // A task that has no copy to go to is a twin's successor only if its constraints allow the twin's node.
-    const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
+    const constraints = constraintsIn(task.spec.Placement)
     const isInReach = ({ nodeId }: Task) => {
       const node = view.nodes.get(nodeId)
       return nodes.length > 0

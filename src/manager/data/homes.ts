@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { nodeMatches, tryParseConstraints, type Constraint } from '../../model/constraint.js'
+import { constraintsIn, nodeMatches, type Constraint } from '../../model/constraint.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import {
   isChosen,
@@ -129,8 +129,7 @@ export function twinsOf(view: View, spec: ServiceSpec, volume: VolumeName): read
  * the same service under a new name.
  */
 export function orphanedCopies(view: View, task: Task, volume: VolumeName): readonly LocalVolume[] {
-  const isRemoved = (replica: string) =>
-    view.services.countBy('name', serviceNameIn(replica).toLowerCase()) === 0
+  const isRemoved = (replica: string) => serviceOfReplica(view, replica) === undefined
   return sameSlotFirst(task, copiesOf(view, volume)).filter(
     (copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.stamp?.hasFiles !== false,
   )
@@ -214,9 +213,7 @@ export function volumeGroupOf(view: View, task: Task): VolumeGroup {
     }
   }
   if (members.size < 2) return { keys: [], constraints: [] }
-  const constraints = [...members].flatMap(
-    ({ spec }) => tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? [],
-  )
+  const constraints = [...members].flatMap(({ spec }) => constraintsIn(spec.TaskTemplate?.Placement))
   return { keys: [...keys], constraints }
 }
 
@@ -250,7 +247,7 @@ function sharesByDefault(view: View, task: Task, mount: LocalMount): boolean {
  */
 function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   const node = view.nodes.get(copy.nodeId)
-  const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
+  const constraints = constraintsIn(task.spec.Placement)
   if (node !== undefined && !nodeMatches(constraints, node)) return false
   const replicas = [...copy.users, ...tasksUsing(view, copy, copy.nodeId).map(replicaName)]
   const hasData =

@@ -1,4 +1,4 @@
-import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { volumeKey } from '../../model/local-volumes.js'
 import type { LocalVolume, Node } from '../../model/objects.js'
 import type { Tx, View } from '../../store/store.js'
@@ -61,10 +61,7 @@ function isInDoubt(view: View, { isUnconfirmed, users, nodeId, hold }: LocalVolu
 /** Only the nodes that meet the constraints count. Another node could otherwise claim or contest any data. */
 function mayHave(view: View, { nodeId, users }: LocalVolume, node: Node): boolean {
   const suits = (replica: string) =>
-    nodeMatches(
-      tryParseConstraints(serviceOfReplica(view, replica)?.spec.TaskTemplate?.Placement?.Constraints) ?? [],
-      node,
-    )
+    nodeMatches(constraintsIn(serviceOfReplica(view, replica)?.spec.TaskTemplate?.Placement), node)
   return node.id === nodeId || (node.witness !== true && users.every(suits))
 }
 

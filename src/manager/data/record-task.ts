@@ -25,6 +25,7 @@ import {
   inUse,
   recordStamps,
   retireCopy,
+  serviceOfReplica,
   shows,
   withoutMounts,
 } from './copies.js'
@@ -162,9 +163,7 @@ export function releaseScratch(tx: Tx, service: Service): void {
  * `maxRemovedReplicas` slots of removed services.
  */
 function trimmed(view: View, replicas: readonly string[]): readonly string[] {
-  const removed = replicas.filter(
-    (replica) => view.services.countBy('name', serviceNameIn(replica).toLowerCase()) === 0,
-  )
+  const removed = replicas.filter((replica) => serviceOfReplica(view, replica) === undefined)
   const surplus = new Set(removed.slice(0, -maxRemovedReplicas))
   return replicas.filter((replica) => !surplus.has(replica))
 }

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { inTime } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import type { WorkQueue } from '../../env/work-queue.js'
-import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { mayHaveData, stampOf } from '../../model/data-check.js'
 import { hasLocalMounts, isCurrent, volumeKey, type VolumeName } from '../../model/local-volumes.js'
 import type { Task } from '../../model/objects.js'
@@ -115,7 +115,7 @@ class SearchLoop implements Loop {
 function questionsOf(view: View, task: Task): readonly Question[] {
   const unknown = task.nodeId === undefined ? homesOf(view, task).filter((home) => home.isUnknown) : []
   if (unknown.length === 0) return []
-  const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
+  const constraints = constraintsIn(task.spec.Placement)
   const nodes = view.nodes.list().filter((node) => node.witness !== true && nodeMatches(constraints, node))
   return unknown.map(({ volume }) => ({ volume, nodes }))
 }

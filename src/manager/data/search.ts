@@ -1,7 +1,7 @@
 import { inTurns } from '../../env/in-turns.js'
 import { mayHaveData, type DataFacts } from '../../model/data-check.js'
 import { isChosen, isCurrent, volumeKey, type VolumeName } from '../../model/local-volumes.js'
-import { type Node } from '../../model/objects.js'
+import type { Node } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import { copiesOf, isOn } from './copies.js'

@@ -1,5 +1,5 @@
 import { memoize } from '../../env/memoize.js'
-import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { labelsReplaceTasks } from '../../model/labels/index.js'
 import type { Node, Service, Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/platform.js'
@@ -57,10 +57,10 @@ const sameButPlacement = memoize((old: TaskSpec, current: TaskSpec) =>
 /** Whether the node meets the new placement of a task that it has. */
 function mayStay(before: TaskSpec, { Placement: placement }: TaskSpec, node: Node | undefined): boolean {
   if (node === undefined) return false
-  const { Constraints, Platforms = [] } = placement ?? {}
+  const { Platforms = [] } = placement ?? {}
   const hasNewPlatforms = Platforms.length > 0 && !sameValue(Platforms, before.Placement?.Platforms)
   if (hasNewPlatforms && !hasPlatform(node, Platforms)) return false
-  return nodeMatches(tryParseConstraints(Constraints) ?? [], node)
+  return nodeMatches(constraintsIn(placement), node)
 }
 
 /** Compares the mode and ports of two endpoint specs, after filling in their defaults. */

@@ -1,4 +1,4 @@
-import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { isOnDataPath } from '../../model/data-path.js'
 import { isLostNode } from '../../model/node-absence.js'
 import type { Node, Service } from '../../model/objects.js'
@@ -18,7 +18,7 @@ export function belongsOn(service: Service, node: Node | undefined): boolean {
 }
 
 export function meetsConstraints({ spec }: Service, node: Node): boolean {
-  return nodeMatches(tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? [], node)
+  return nodeMatches(constraintsIn(spec.TaskTemplate?.Placement), node)
 }
 
 /** Whether the node is being drained and is not down, so its tasks can be moved gradually. */

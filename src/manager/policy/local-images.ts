@@ -1,4 +1,4 @@
-import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { localDigestOf, localDigestOfTask, type FoundImage } from '../../model/local-images.js'
 import { hostnameOf, type LocalImage, type Node, type Service, type Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/platform.js'
@@ -71,7 +71,7 @@ export function awaitedImage(view: View, { id, spec, updateStatus }: Service): A
   const isLost = holdersOf(view, image).every(({ status }) => status.state === 'down')
   const config = updateStatus?.state.startsWith('rollback') === true ? spec.RollbackConfig : spec.UpdateConfig
   if (config?.Order === 'start-first' && !isLost) return undefined
-  const constraints = tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? []
+  const constraints = constraintsIn(spec.TaskTemplate?.Placement)
   const staysEligible = (node: Node) =>
     node.spec.Availability === 'active' &&
     hasPlatform(node, [image.platform]) &&

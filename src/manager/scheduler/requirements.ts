@@ -1,6 +1,6 @@
 import { memoize } from '../../env/memoize.js'
 import { featuresOfLabels, type Feature } from '../../model/cluster-version.js'
-import { nodeMatches, tryParseConstraints, type Constraint } from '../../model/constraint.js'
+import { constraintsIn, nodeMatches, type Constraint } from '../../model/constraint.js'
 import { localDigestOfTask } from '../../model/local-images.js'
 import { hasLocalMounts } from '../../model/local-volumes.js'
 import { acceptsTasks } from '../../model/node-absence.js'
@@ -98,8 +98,7 @@ export function ordersByShare(strategy: Strategy | undefined): boolean {
 export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
   const { Resources, Placement } = task.spec
   const reservations = Resources?.Reservations
-  // Like Docker's scheduler, ignores all constraints if one of them is malformed.
-  const constraints = tryParseConstraints(Placement?.Constraints) ?? []
+  const constraints = constraintsIn(Placement)
   return {
     nanoCpus: reservations?.NanoCPUs ?? 0,
     memoryBytes: reservations?.MemoryBytes ?? 0,

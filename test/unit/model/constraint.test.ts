@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import {
   nodeMatches,
   parseConstraints,
-  tryParseConstraints,
+  constraintsIn,
   type ConstrainedNode,
 } from '../../../src/model/constraint.js'
 
@@ -95,7 +95,7 @@ test('11.3 malformed expressions are refused', () => {
       code: 'Unknown',
       message: `rpc error: code = Unknown desc = ${text}`,
     })
-    assert.equal(tryParseConstraints([expression]), undefined)
+    assert.deepEqual(constraintsIn({ Constraints: ['node.id==a', expression] }), [])
   }
-  assert.deepEqual(tryParseConstraints(undefined), [])
+  assert.deepEqual(constraintsIn(undefined), [])
 })

@@ -1,7 +1,7 @@
 import { newId } from '../../../env/id.js'
 import { snapshotPath } from '../../../model/backups.js'
 import { existingCluster } from '../../../model/cluster-of.js'
-import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
+import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
 import { badRequest, SwarmError, wrongState } from '../../../model/errors.js'
 import {
   isBelow,
@@ -197,8 +197,7 @@ function chooseNode(
 ): Node {
   const own = view.nodes.get(used?.nodeId)
   if (own !== undefined && own.status.state !== 'down') return own
-  const constraints =
-    tryParseConstraints(serviceOfReplica(view, replica)?.spec?.TaskTemplate?.Placement?.Constraints) ?? []
+  const constraints = constraintsIn(serviceOfReplica(view, replica)?.spec?.TaskTemplate?.Placement)
   const fitting = view.nodes
     .list()
     .filter((node) => node.status.state === 'ready' && node.spec.Availability === 'active')

@@ -1,4 +1,4 @@
-import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
+import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import type { GenericResource } from '../../../model/spec/index.js'
 import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
@@ -35,7 +35,7 @@ function inOrderOfKeeping(a: Task, b: Task): number {
 function constraintsHold(node: Node, task: Task, serviceOf: (id: string) => Service | undefined): boolean {
   const service = task.serviceId === undefined ? undefined : serviceOf(task.serviceId)
   return [service?.spec.TaskTemplate ?? task.spec, task.spec].some(({ Placement }) =>
-    nodeMatches(tryParseConstraints(Placement?.Constraints) ?? [], node),
+    nodeMatches(constraintsIn(Placement), node),
   )
 }
 

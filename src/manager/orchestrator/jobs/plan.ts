@@ -1,4 +1,4 @@
-import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
+import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
 import { acceptsTasks } from '../../../model/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { modeOf } from '../../../model/service-mode.js'
@@ -144,7 +144,7 @@ function replacementOf({ shutdown, replacement }: SlotOutcome, place: Place): re
 
 function planGlobalJob(view: JobView, tasks: readonly Task[], jobIteration: number): ModePlan {
   const { service, nodes, nodeOf } = view
-  const constraints = tryParseConstraints(service.spec.TaskTemplate?.Placement?.Constraints) ?? []
+  const constraints = constraintsIn(service.spec.TaskTemplate?.Placement)
   const byNode = groupByNode(tasks)
   const outcomes: SlotOutcome[] = []
   const replacements: JobReplacement[] = []
