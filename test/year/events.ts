@@ -427,6 +427,11 @@ async function whileScaledTo0(
 ): Promise<void> {
   await lab.ok(`docker service scale --detach ${service.name}=0`)
   await lab.untilStopped(service)
+  // The node stamps the folder once more before it reports the end. tar would take that for a change of the files.
+  await lab.until(`the end of the task of ${service.name}`, async () => {
+    const states = await lab.manager.docker.ok(`service ps --format {{.CurrentState}} ${service.name}`)
+    return !states.includes('Running')
+  })
   await action()
   await lab.ok(`docker service scale --detach ${service.name}=1`)
 }

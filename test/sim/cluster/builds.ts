@@ -15,7 +15,7 @@ export type Build = typeof program & { readonly clusterVersion: number }
 export type Patch = readonly [file: string, text: string | RegExp, replacement: string]
 
 /** The engine outlives an upgrade, so all builds share it, and the classes that cross to it. */
-const shared = /\/src\/(env\/|ca\/|worker\/engine\/|model\/errors\.js)/
+const shared = /\/src\/(env\/|ca\/|client\/|worker\/engine\/|model\/errors\.js)/
 
 /** Bundles and loads the node's code. A build that lacks the invented feature does not know its tables. */
 export async function loadBuild(clusterVersion: number, patches: readonly Patch[]): Promise<Build> {
