@@ -1,6 +1,9 @@
 import { effect } from '@preact/signals'
 import { render } from 'preact'
+import { argv } from '../../src/model/shell.js'
+import { get } from './api/http.js'
 import { connection, connect, refreshStatus, swarm } from './api/live.js'
+import { useLoaded } from './api/use.js'
 import attentionIcon from './icons/attention.svg'
 import calmIcon from './icons/skep.svg'
 import { listenToKeys, Help } from './keys.js'
@@ -107,13 +110,16 @@ function Waiting() {
 
 /** The page that is shown when the node is not a manager. */
 function Refused({ reason }: { readonly reason: string }) {
+  const { data } = useLoaded(reason, () =>
+    get<{ readonly Swarm: { readonly LocalNodeState: string } }>('/info'),
+  )
   return (
     <main class="refused">
       <img src={calmIcon} alt="" width="64" height="64" />
       <h1>There is no swarm to show here</h1>
       <p>{reason}</p>
       <p>This page continues by itself as soon as the node is a manager.</p>
-      {reason.includes('docker swarm init') && <Command text="docker swarm init" />}
+      {data?.Swarm.LocalNodeState === 'inactive' && <Command words={argv('docker swarm init')} />}
     </main>
   )
 }

@@ -1,5 +1,6 @@
 import { volumeKey, type VolumeName } from './local-volumes.js'
 import type { ExpectedData, Stamp } from './objects.js'
+import { argv, inline } from './shell.js'
 import { formatTime } from './time.js'
 
 /**
@@ -42,12 +43,12 @@ export function mismatchText(
 ): string | undefined {
   if (!facts.isLocal) return undefined
   const subject = `${volumeKey(volume)} on ${hostname}`
-  const use = `'skep volume use ${volume.source} ${hostname}'`
+  const use = inline(argv('skep volume use', volume.source, hostname))
   if (expected.oldSinceMs !== undefined && mayHaveData(facts))
     return `${subject} is an old copy from ${secondOf(expected.oldSinceMs)}: run ${use} to start on it, or move its files away to start empty`
   const fault = faultOf(facts, expected.stamp)
   if (fault === undefined) return undefined
-  const forget = `'skep volume forget ${volume.source} --node ${hostname}'`
+  const forget = inline(argv('skep volume forget', volume.source, { '--node': hostname }))
   return `${subject} ${fault}: put the right data back, or run ${use} to accept what is there, or ${forget} to start without the data`
 }
 
@@ -68,7 +69,7 @@ export function faultOf(facts: DataFacts, stamp: Stamp | undefined): string | un
 
 /** Explains that a container outside the swarm writes to a task's data, with the way out. */
 export function writerText(volume: VolumeName, hostname: string, container: string): string {
-  return `container ${container} writes to ${volumeKey(volume)} on ${hostname}: stop it there with 'docker stop ${container}', and remove it so that no reboot starts it again`
+  return `container ${container} writes to ${volumeKey(volume)} on ${hostname}: stop it there with ${inline(argv('docker stop', container))}, and remove it so that no reboot starts it again`
 }
 
 /** Formats Unix ms without the fraction of the second. */

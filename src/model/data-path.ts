@@ -23,6 +23,8 @@ export interface DataPathDescription {
   readonly simulated?: true
   /** Warnings for operators, one sentence each, such as a published port that another program uses. */
   readonly warnings?: readonly string[]
+  /** The published ports that another program has on some or all addresses, such as `80/tcp`. */
+  readonly takenPorts?: readonly string[]
   /** The parts of the node's data plane that are broken now. Absent if there are none. */
   readonly faults?: readonly DataPathFault[]
 }

@@ -53,8 +53,16 @@ export function withDeclared(spec: ServiceSpec, kind: MountKind, targets: readon
   return targets.length === 0 ? spec : { ...spec, Labels: { ...spec.Labels, [name]: [...all].join() } }
 }
 
-/** Returns the label that frees a service from these mounts, such as `skep.scratch=/cache`. */
-export function scratchLabel(spec: ServiceSpec, mounts: readonly Pick<LocalMount, 'target'>[]): string {
+/**
+ * Returns the label that frees a service from these mounts, such as `skep.scratch=/cache`. Undefined if there are none,
+ * or if the label cannot name one of them: `/a,/b` would declare two other mounts scratch.
+ */
+export function scratchLabel(
+  spec: ServiceSpec,
+  mounts: readonly Pick<LocalMount, 'target'>[],
+): string | undefined {
   const targets = mounts.map(({ target }) => target)
-  return `skep.scratch=${withDeclared(spec, 'scratch', targets).Labels?.['skep.scratch']}`
+  const freed = withDeclared(spec, 'scratch', targets)
+  const works = targets.length > 0 && targets.every((target) => isDeclaredScratch(freed, target))
+  return works ? `skep.scratch=${freed.Labels?.['skep.scratch']}` : undefined
 }

@@ -208,6 +208,8 @@ export interface TaskStatus {
   readonly timestampMs: number
   readonly message: string
   readonly err?: string
+  /** Set if `err` comes from the data rule. Only the scheduler writes it. Not in the API. */
+  readonly dataWait?: DataWait
   readonly container?: ContainerStatus
   /** Host-mode ports, with the numbers that the engine assigned. */
   readonly ports?: readonly PortConfig[]
@@ -243,6 +245,41 @@ export interface TaskStatus {
   readonly appliedAtMs?: number
   readonly appliedBy?: string
 }
+
+/** Names one node's copy of a volume or path. */
+export type Copy = Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'>
+
+/** Why the data rule gives a task no node. `manager/data/waits.ts` puts it into words, and knows the ways out. */
+export type DataWait =
+  /** A move, a restore or a backup has the data. */
+  | { readonly kind: 'held'; readonly hold: NonNullable<LocalVolume['hold']> }
+  /** Another task shares a volume, and has yet to confirm where that is. */
+  | { readonly kind: 'unrecorded'; readonly taskName: string }
+  /** These nodes may have the volume, but did not answer. */
+  | {
+      readonly kind: 'unsearched'
+      readonly volume: Pick<Copy, 'type' | 'source'>
+      readonly hostnames: readonly string[]
+    }
+  /** These nodes have files that no task has used yet. */
+  | {
+      readonly kind: 'ambiguous'
+      readonly volume: Pick<Copy, 'type' | 'source'>
+      readonly hostnames: readonly string[]
+    }
+  /** Another service runs the same program on the volume. */
+  | { readonly kind: 'twin'; readonly volume: Pick<Copy, 'type' | 'source'>; readonly serviceName: string }
+  /** A restored swarm has not found the copy's files, or has found newer ones on another node. */
+  | { readonly kind: 'unconfirmed'; readonly copy: Copy; readonly newerOn?: MoveEnd }
+  /** The task needs two copies on different nodes. `oldSinceMs` is set if `stays` is beside an old copy of `moves`. */
+  | { readonly kind: 'apart'; readonly stays: Copy; readonly moves: Copy; readonly oldSinceMs?: number }
+  /** The copy's node is down or removed. A ready node with its hostname may be the same host, but only the user knows. */
+  | { readonly kind: 'down' | 'removed'; readonly copy: Copy; readonly namesakeId?: string }
+  | { readonly kind: 'disconnected' | 'drained' | 'paused'; readonly copy: Copy }
+  /** The scheduler's filters reject the copy's node. Their `objections` are only for display. */
+  | { readonly kind: 'unfit'; readonly copy: Copy; readonly objections: readonly string[] }
+  /** Another task on the copy's node must stop first. */
+  | { readonly kind: 'occupied'; readonly copy: Copy; readonly taskName: string }
 
 export interface PortFault {
   /** Follows the task's name, such as `listens on 127.0.0.1:3000 only`. */
@@ -429,8 +466,8 @@ export interface LocalVolume extends Meta {
   readonly formerUsers?: readonly string[]
   /** Set after a restore of the swarm, until the nodes show where the newest files are. Meanwhile, their tasks wait. */
   readonly isUnconfirmed?: true
-  /** For an unconfirmed copy: the hostname of a node with other, newer files under this name. A user must choose. */
-  readonly newerOn?: string
+  /** For an unconfirmed copy: a node with other, newer files under this name. A user must choose. */
+  readonly newerOn?: MoveEnd
   /** The newest stamp that the node has reported. Absent if the data may never have existed. */
   readonly stamp?: Stamp
   /**
@@ -491,6 +528,8 @@ export interface VolumeMove extends Meta {
   readonly copiedBytes: number
   /** Why the move failed, or why its current step is being retried. */
   readonly error?: string
+  /** Set if the move failed because the target has files in one of the volumes, and `replace` is false. */
+  readonly needsReplace?: true
   /**
    * IDs of temporary `LocalVolume` records. They exist only so that their `hold` field can stop tasks from using the
    * volumes during the move.

@@ -17,6 +17,11 @@ export function printable(text: string, replacement = ''): string {
   return text.replace(unprintable, replacement)
 }
 
+/** Like `printable`, but computes the replacement of each run. */
+export function replaceUnprintable(text: string, replacementOf: (run: string) => string): string {
+  return text.replace(unprintable, replacementOf)
+}
+
 /** Removes the unprintable characters, except line breaks and tabs. */
 export function printableLines(text: string): string {
   return text.replace(unprintableButLayout, '')

@@ -1,6 +1,7 @@
 import { posix } from 'node:path'
 import { localMountsIn, targetOf } from './local-volumes.js'
 import { isDeclaredScratch } from './mount-kinds.js'
+import { commandLine } from './shell.js'
 import type { Mount, ServiceSpec } from './spec/index.js'
 
 /**
@@ -75,6 +76,5 @@ export function mountName({ Name = '' }: ServiceSpec, target: string): string {
 
 /** Returns the flags with which the user gives up the data of these mounts. @param names from `mountName`. */
 export function leaveDataFlags(names: readonly string[]): string {
-  const quoted = (name: string) => (/^[\w/:.-]+$/.test(name) ? name : JSON.stringify(name))
-  return names.map((name) => `--leave-data ${quoted(name)}`).join(' ')
+  return commandLine(names.flatMap((name) => ['--leave-data', name]))
 }

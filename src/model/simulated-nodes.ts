@@ -1,12 +1,13 @@
 import { clusterOf } from './cluster-of.js'
 import type { Cluster, Node } from './objects.js'
+import { argv } from './shell.js'
 
 /**
  * The swarm label that lets simulated and real nodes share a swarm. The default is `refuse`, because a simulated node
  * reports tasks as running that do not exist.
  */
 const simulatedNodesLabel = 'skep.simulated-nodes'
-export const allowSimulatedCommand = `skep label ${simulatedNodesLabel}=allow`
+export const allowSimulatedCommand = argv('skep label', `${simulatedNodesLabel}=allow`)
 
 export const allowsSimulatedNodes = (view: { readonly clusters: { list(): readonly Cluster[] } }): boolean =>
   clusterOf(view)?.spec.Labels?.[simulatedNodesLabel] === 'allow'

@@ -15,6 +15,7 @@ import {
 import { isDeclaredScratch } from '../model/mount-kinds.js'
 import { acceptsTasks } from '../model/node-absence.js'
 import { hostnameOf, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
+import { argv, inline } from '../model/shell.js'
 import { isActiveTask, isAssigned, isLive, runsAsDesired } from '../model/task-predicates.js'
 import { TaskState } from '../model/task-state.js'
 import { copyOn, hostnameOfCopy, serviceOfReplica, tasksUsing } from '../manager/data/copies.js'
@@ -78,7 +79,7 @@ export class DrainPlanner {
   async #planMove(copy: LocalVolume): Promise<Move | string> {
     const view = this.#view
     if (copy.type === 'bind' || isTemplate(copy)) {
-      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run 'skep volume use ${copy.source} NODE --from ${hostnameOf(this.#node)}', and scale it up again`
+      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run ${inline(argv('skep volume use', copy.source, 'NODE', { '--from': hostnameOf(this.#node) }))}, and scale it up again`
     }
     const running = activeMoveOf(view, copy.source)
     if (running?.from.nodeId === this.#node.id)
@@ -205,10 +206,15 @@ export class DrainPlanner {
     const [emptiest] = others.toSorted((a, b) => a.activeTasks - b.activeTasks)
     // Another node may fit once the task has released its cluster volume.
     const outcome = isHeld && task.volumes === undefined ? 'stay' : 'wait'
-    if (emptiest === undefined) return forecast(outcome, (!isHeld && data) || 'no other node can run it')
+    if (emptiest === undefined)
+      return isHeld || data === ''
+        ? forecast(outcome, 'no other node can run it')
+        : { ...forecast(outcome, data), leavesData: true }
     this.#assumed.push(placedOn(task, emptiest.nodeId))
     const hostnames = others.map(({ hostname }) => hostname)
-    return forecast(data === '' ? 'move' : 'move without its data', data, hostnames)
+    return data === ''
+      ? forecast('move', '', hostnames)
+      : { ...forecast('move without its data', data, hostnames), leavesData: true }
   }
 
   /** Describes the task's successor, if the drain has begun: what keeps it from running, and which node has it. */

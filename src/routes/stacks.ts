@@ -30,6 +30,7 @@ import { stackOperations as operations, type StackBody } from './schema/stacks.j
 import { specChanges } from './services/spec-changes.js'
 import { reachWarning } from './networks/reach.js'
 import { printable } from '../model/printable.js'
+import { argv, inline } from '../model/shell.js'
 
 const LoginsSchema = Type.Record(Type.String(), Type.Object({}))
 const loginsShape = new Shape(LoginsSchema)
@@ -280,7 +281,7 @@ async function checkNewNetworks(
     if (taken.includes(name)) {
       throw new SwarmError(
         'AlreadyExists',
-        `network with name ${name} already exists on this host: remove it with 'docker compose down' or 'docker network rm ${name}', or choose another name`,
+        `network with name ${name} already exists on this host: remove it with 'docker compose down' or ${inline(argv('docker network rm', name))}, or choose another name`,
       )
     }
     if (await isNetworkPlugin(engine, driver)) plugins.push(driver)

@@ -31,6 +31,7 @@ export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
     publicKeys: PublicKeysSchema,
     simulated: FlagSchema,
     warnings: Type.Optional(Type.Array(Lines(maxDataPathTextLength), { maxItems: maxDataPathWarnings })),
+    takenPorts: Type.Optional(Type.Array(Type.String({ maxLength: 16 }), { maxItems: maxDataPathWarnings })),
     faults: Type.Optional(
       Type.Array(Type.Object({ text: Lines(maxDataPathTextLength), peerId: Type.Optional(Id) }), {
         maxItems: maxDataPathWarnings,

@@ -42,7 +42,7 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
   const isFine = (name: string) =>
     eventually(`${name} to have no problem`, async () => (assert.deepEqual(await problemsOf(name), []), true))
   const follow = ({ advice }: Problem, at = 0) =>
-    ok(advice[at]?.command ?? assert.fail(JSON.stringify(advice)))
+    ok(advice[at]?.command?.join(' ') ?? assert.fail(JSON.stringify(advice)))
   const containersOn = async (node: number, service: string) =>
     (await cluster.node(node).docker.ok(`ps -q --filter name=${service}.`)).split('\n').filter(Boolean)
   const runsOn = (node: number, service: string) =>
@@ -100,7 +100,7 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
   test('an acknowledgement on one manager counts on the other', async () => {
     await create('big', '--reserve-cpu 1000')
     const pending = await finds('big', /no suitable node/)
-    assert.match((await run(pending.advice[0]?.command ?? '')).stdout, /insufficient resources/)
+    assert.match((await run(pending.advice[0]?.command?.join(' ') ?? '')).stdout, /insufficient resources/)
     const { code, stdout } = await run('skep status big')
     assert.equal(code, 1)
     await ok(/skep status --acknowledge \w+/.exec(stdout)?.[0] ?? '')

@@ -220,7 +220,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
         await eventually('the task', isUp)
         return on(node, `exec ${await task()} ls /d`)
       }
-      const follow = ({ command = '' }: Advice = { text: '' }) => volume(command.replace('skep volume ', ''))
+      const follow = ({ command = [] }: Advice = { text: '' }) => volume(command.slice(2).join(' '))
       const flags = `--name ${data} --constraint node.hostname==${name} --mount src=${data},dst=/d`
       await filesAfter(on(manager, `service create -d --no-resolve-image --stop-signal KILL ${flags} whoami`))
       await on(node, `exec ${await task()} touch /d/old`)

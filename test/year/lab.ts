@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defaultResticImage } from '../../src/model/backups.js'
+import type { Argv } from '../../src/model/shell.js'
 import { importAppImage } from '../lib/app-images.js'
 import { Bucket, importRestic } from '../lib/bucket.js'
 import type { CliResult } from '../lib/docker-cli.js'
@@ -23,7 +24,7 @@ export interface Status {
   readonly converged: boolean
   readonly problems: readonly {
     readonly text: string
-    readonly advice: readonly { readonly text: string; readonly command?: string }[]
+    readonly advice: readonly { readonly text: string; readonly command?: Argv }[]
   }[]
 }
 

@@ -1,5 +1,6 @@
 // What must hold after each event, and the administrator who follows the advice of `skep status` until it does.
 import assert from 'node:assert/strict'
+import { commandLine } from '../../src/model/shell.js'
 import { skep } from '../lib/skep-cli.js'
 import type { Lab, Status } from './lab.js'
 import type { Server } from './server.js'
@@ -130,7 +131,11 @@ class Administrator {
   }
 
   /** The first advice. If the event has destroyed the data, the advice that accepts what is left of it. */
-  #cureOf({ advice }: Problem): Cure | undefined {
+  #cureOf(problem: Problem): Cure | undefined {
+    const advice = problem.advice.map(({ text, command }) => ({
+      text,
+      command: command && commandLine(command),
+    }))
     const { services, servers } = this.#lab
     for (const lost of services.filter(({ ledger }) => ledger.loss !== undefined)) {
       const word = `skep volume ${lost.ledger.loss?.kept === 0 ? 'forget' : 'use'} ${lost.source} `

@@ -1,8 +1,9 @@
+import { argv, inline } from '../../../src/model/shell.js'
 import { hostname, nodeName, nodes, tasksByNode } from '../api/derived.js'
 import { call, get } from '../api/http.js'
 import { swarm } from '../api/live.js'
 import type { DrainedTask, DrainPlan, Node } from '../api/types.js'
-import { count, quoted } from '../model/format.js'
+import { count } from '../model/format.js'
 import { group } from '../model/group.js'
 import { isActive } from '../model/slots.js'
 import type { Action, Preview } from '../parts/dialog.js'
@@ -28,7 +29,7 @@ export function setAvailability(node: Node, availability: Availability): Action 
     title: `${verb} ${name}`,
     verb,
     preview: () => previewAvailability(node, availability),
-    command: () => `docker node update --availability ${availability} ${quoted(name)}`,
+    command: () => argv('docker node update', { '--availability': availability }, name),
     run: () => update(node.ID, () => ({ Availability: availability })),
     done: `${name} ${done}`,
   }
@@ -50,13 +51,13 @@ async function previewAvailability(node: Node, availability: Availability): Prom
   }
   const { tasks } = await get<DrainPlan>(`/skep/v1/nodes/${node.ID}/drain-plan`)
   const isHarmless = ({ outcome }: DrainedTask) => outcome === 'move' || outcome === 'stop'
-  const hasData = tasks.some((task) => !isHarmless(task) && /^(volume|path) /.test(task.reason))
+  const leavesData = tasks.some((task) => task.leavesData)
   return {
     changes,
     notes: [
       ...(tasks.length === 0 ? ['No task runs here.'] : fateTexts(tasks.filter(isHarmless))),
-      ...(hasData
-        ? [`To move the volumes too, run \`skep drain --move-data ${quoted(hostname(node))}\`.`]
+      ...(leavesData
+        ? [`To move the volumes too, run ${inline(argv('skep drain --move-data', hostname(node)))}.`]
         : []),
       ...(node.ManagerStatus === undefined ? [] : ['The node stays a manager.']),
     ],
@@ -101,7 +102,7 @@ export function setLabel(node: Node, label: string, value: string): Action {
       notes: ['Services whose constraints use this label may start or stop tasks on this node.'],
     }),
     command: ({ label: key = '', value: after = '' }) =>
-      `docker node update --label-add ${quoted(`${key}=${after}`)} ${quoted(name)}`,
+      argv('docker node update', { '--label-add': `${key}=${after}` }, name),
     run: ({ label: key = '', value: after = '' }) =>
       update(node.ID, (spec) => ({ Labels: { ...spec.Labels, [key]: after } })),
     done: `${name} has the label.`,
@@ -119,7 +120,7 @@ export function setRole(node: Node, role: 'worker' | 'manager'): Action {
       changes: [{ path: 'Role', before: node.Spec.Role, after: role }],
       ...quorumAfter(role === 'manager' ? 1 : -1),
     }),
-    command: () => `docker node ${verb.toLowerCase()} ${quoted(name)}`,
+    command: () => argv(`docker node ${verb.toLowerCase()}`, name),
     run: () => update(node.ID, () => ({ Role: role })),
     done: `${name} becomes a ${role}.`,
   }
@@ -150,7 +151,7 @@ export function removeNode(node: Node, whenDone: () => void): Action {
             ...(isUp && { refusal: 'The node is up. Run `docker swarm leave` there first.' }),
           }
         : { refusal: 'The node is a manager. Demote it first.' },
-    command: () => `docker node rm ${quoted(name)}`,
+    command: () => argv('docker node rm', name),
     run: async () => {
       await call('DELETE', `/nodes/${node.ID}`)
       whenDone()
@@ -194,7 +195,7 @@ export const rebalance: Action = {
       ],
     }
   },
-  command: () => 'skep rebalance',
+  command: () => argv('skep rebalance'),
   run: () => call('POST', '/skep/v1/rebalance'),
   done: 'Tasks are moving.',
 }

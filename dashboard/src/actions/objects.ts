@@ -1,5 +1,5 @@
+import { argv } from '../../../src/model/shell.js'
 import { call } from '../api/http.js'
-import { quoted } from '../model/format.js'
 import type { Action } from '../parts/dialog.js'
 
 /** Removes a secret, config, network or volume. */
@@ -17,7 +17,7 @@ export function removeObject(
       users.length === 0
         ? { notes: ['No service uses it.'] }
         : { refusal: `It is in use by ${users.join(', ')}.` },
-    command: () => `docker ${kind} rm ${quoted(name)}`,
+    command: () => argv(`docker ${kind} rm`, name),
     run: async () => {
       await call('DELETE', `/${kind}s/${encodeURIComponent(id)}`)
       whenDone()

@@ -1,10 +1,11 @@
+import { argv } from '../../../src/model/shell.js'
 import { specChanges } from '../../../src/routes/services/spec-changes.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { serviceName } from '../api/derived.js'
 import { call, get } from '../api/http.js'
 import { refreshStatus } from '../api/live.js'
 import type { Revision, Service } from '../api/types.js'
-import { count, quoted } from '../model/format.js'
+import { count } from '../model/format.js'
 import type { Action } from '../parts/dialog.js'
 
 /** Reads the service again before updating it, so that changes made while the dialog was open are kept. */
@@ -46,7 +47,7 @@ export function scale(service: Service): Action {
       ...spec,
       Mode: { Replicated: { Replicas: Number(replicas) } },
     })),
-    command: ({ replicas = '' }) => `docker service scale ${quoted(name)}=${replicas}`,
+    command: ({ replicas = '' }) => argv('docker service scale', `${name}=${replicas}`),
     done: `${name} is being scaled.`,
   }
 }
@@ -58,7 +59,7 @@ export function changeImage(service: Service): Action {
     fields: [{ name: 'image', label: 'Image', value: service.Spec.TaskTemplate?.ContainerSpec?.Image ?? '' }],
     verb: 'Update',
     ...updating(service, (spec, { image = '' }) => withContainer(spec, { Image: image })),
-    command: ({ image = '' }) => `docker service update --image ${quoted(image)} ${quoted(name)}`,
+    command: ({ image = '' }) => argv('docker service update', { '--image': image }, name),
     done: `${name} is being updated.`,
   }
 }
@@ -93,7 +94,7 @@ export function reserve(service: Service, nanoCpus: number, memoryBytes: number)
       },
     })),
     command: ({ cpus = '', memory = '' }) =>
-      `docker service update --reserve-cpu ${cpus} --reserve-memory ${memory}m ${quoted(name)}`,
+      argv('docker service update', { '--reserve-cpu': cpus, '--reserve-memory': `${memory}m` }, name),
     done: `${name} is being updated.`,
   }
 }
@@ -123,7 +124,7 @@ export function restart(service: Service, tasks: number): Action {
           : 'Each old task stops before the new one starts.',
       ],
     }),
-    command: () => `docker service update --force ${quoted(name)}`,
+    command: () => argv('docker service update --force', name),
     run: () =>
       update(service.ID, (spec) => ({
         ...spec,
@@ -139,7 +140,7 @@ export function rollBack(service: Service, { revision, spec }: Revision): Action
     title: `Go back to revision ${revision} of ${name}`,
     verb: 'Roll back',
     preview: () => ({ changes: specChanges(service.Spec, spec) }),
-    command: () => `skep history ${quoted(name)} --rollback ${revision}`,
+    command: () => argv('skep history', name, { '--rollback': String(revision) }),
     run: async () => {
       await call('POST', `/skep/v1/services/${service.ID}/rollback?revision=${revision}`)
       refreshStatus()
@@ -159,7 +160,7 @@ export function removeService(service: Service, tasks: number, whenDone: () => v
       notes: [`${count(tasks, 'task')} will be stopped. Its history will be deleted, too. Volumes stay.`],
       ...(typed !== name && { refusal: `Type ${name} to confirm.` }),
     }),
-    command: () => `docker service rm ${quoted(name)}`,
+    command: () => argv('docker service rm', name),
     run: async () => {
       await call('DELETE', `/services/${service.ID}`)
       whenDone()

@@ -38,10 +38,3 @@ export function value(of: unknown): string {
   if (of === undefined) return '–'
   return typeof of === 'string' ? of : JSON.stringify(of)
 }
-
-/** Returns a task's error without the `task: ` prefix that agents add. */
-export const errorOf = (err = ''): string => err.replace(/^task: /, '')
-
-/** Quotes a word for a shell, if needed. */
-export const quoted = (word: string): string =>
-  /^[\w./:@=%+,-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`

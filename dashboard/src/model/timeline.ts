@@ -1,5 +1,5 @@
 import type { Revision, SwarmEvent } from '../api/types.js'
-import { errorOf, shortImage } from './format.js'
+import { shortImage } from './format.js'
 import type { Mark } from './marks.js'
 import { hasFailed } from './slots.js'
 
@@ -60,7 +60,7 @@ export function momentOf({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
       if (!hasFailed(state)) return undefined
       const text = `A task of ${service} ${state}`
       return {
-        ...made('fail', text, errorOf(attributes['error']), `/ui/services/${serviceId}`),
+        ...made('fail', text, attributes['error'] ?? '', `/ui/services/${serviceId}`),
         isFailure: true,
       }
     }

@@ -13,12 +13,13 @@ function statusOf({
   schedule,
   lost,
   problem,
+  hasFailed,
   activity,
   lastSuccessAt,
 }: BackupState): readonly [Mark, string] {
   if (schedule === '') return ['wait', 'no backup']
   if (lost.length > 0) return ['fail', 'lost with its node']
-  if (problem !== '') return ['fail', problem.startsWith('failed') ? 'failed' : 'overdue']
+  if (problem !== '') return ['fail', hasFailed ? 'failed' : 'overdue']
   if (activity !== 'idle') return ['busy', activity]
   return lastSuccessAt === undefined ? ['off', 'scheduled'] : ['ok', 'ok']
 }
@@ -45,7 +46,7 @@ const columns: readonly Column<BackupState>[] = [
       return <State mark={mark}>{text}</State>
     },
   },
-  { title: 'Reason', cell: ({ problem }) => problem.slice(problem.indexOf(':') + 1) },
+  { title: 'Reason', cell: ({ problem }) => problem },
 ]
 
 /** Backups are not in the watch, so the page reads them again with its clock, and when the status changes. */

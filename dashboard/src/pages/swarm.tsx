@@ -1,4 +1,5 @@
 import { useState } from 'preact/hooks'
+import { argv } from '../../../src/model/shell.js'
 import { rebalance } from '../actions/nodes.js'
 import { hostname, nodes } from '../api/derived.js'
 import { get } from '../api/http.js'
@@ -97,13 +98,13 @@ function Join({ address }: { readonly address: string }) {
     )
   if (error !== undefined) return <p class="error">{error}</p>
   if (data === undefined) return null
-  const command = (token: string) => `docker swarm join --token ${token} ${address}`
+  const command = (token: string) => argv('docker swarm join', { '--token': token }, address)
   return (
     <>
       <h3>As a worker</h3>
-      <Command text={command(data.JoinTokens.Worker)} />
+      <Command words={command(data.JoinTokens.Worker)} />
       <h3>As a manager</h3>
-      <Command text={command(data.JoinTokens.Manager)} />
+      <Command words={command(data.JoinTokens.Manager)} />
     </>
   )
 }

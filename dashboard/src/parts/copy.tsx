@@ -1,9 +1,11 @@
 import { useState } from 'preact/hooks'
+import { commandLine, type Argv } from '../../../src/model/shell.js'
 
 const shownMs = 1500
 
 /** Shows an equivalent terminal command, with a button to copy it. */
-export function Command({ text, label = 'Copy' }: { readonly text: string; readonly label?: string }) {
+export function Command({ words, label = 'Copy' }: { readonly words: Argv; readonly label?: string }) {
+  const text = commandLine(words)
   const [isCopied, setCopied] = useState(false)
   const copy = async () => {
     await navigator.clipboard.writeText(text)

@@ -1,5 +1,6 @@
 import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
+import type { Argv } from '../../../src/model/shell.js'
 import type { SpecChange } from '../api/types.js'
 import { Changes } from './changes.js'
 import { Command } from './copy.js'
@@ -14,7 +15,7 @@ export interface Action {
   readonly isDangerous?: boolean
   readonly preview: (values: Values) => Preview | Promise<Preview>
   /** Returns the equivalent terminal command. */
-  readonly command: (values: Values) => string
+  readonly command: (values: Values) => Argv
   readonly run: (values: Values) => Promise<unknown>
   /** The notice that is shown once the daemon has accepted the action. */
   readonly done: string
@@ -113,7 +114,7 @@ function ActionDialog({ action }: { readonly action: Action }) {
         <div class="preview" aria-live="polite">
           {preview === undefined ? <p class="quiet">Preparing the preview…</p> : <Outcome {...preview} />}
         </div>
-        <Command text={action.command(values)} />
+        <Command words={action.command(values)} />
         {error !== '' && (
           <p class="error" role="alert">
             {error}

@@ -1,6 +1,7 @@
 import { signal } from '@preact/signals'
 import type { ComponentType } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { argv, type Argv } from '../../../src/model/shell.js'
 import { tables } from '../api/live.js'
 import { nodeName } from '../api/derived.js'
 import type { Task } from '../api/types.js'
@@ -9,7 +10,7 @@ import { Command } from './copy.js'
 import { Logs } from './logs.js'
 
 type Content =
-  | { readonly kind: 'logs'; readonly target: string; readonly name: string; readonly command: string }
+  | { readonly kind: 'logs'; readonly target: string; readonly name: string; readonly command: Argv }
   | { readonly kind: 'terminal'; readonly containerId: string; readonly name: string }
 
 const content = signal<Content | undefined>(undefined)
@@ -21,7 +22,7 @@ export function showLogs(of: { readonly service: string } | { readonly task: Tas
       kind: 'logs',
       target: `services/${of.service}`,
       name,
-      command: `docker service logs --follow ${name}`,
+      command: argv('docker service logs --follow', name),
     }
     return
   }
@@ -30,7 +31,7 @@ export function showLogs(of: { readonly service: string } | { readonly task: Tas
     kind: 'logs',
     target: `tasks/${ID}`,
     name: taskTitle(of.task),
-    command: `docker service logs --follow ${ID}`,
+    command: argv('docker service logs --follow', ID),
   }
 }
 
@@ -54,7 +55,7 @@ export function Drawer() {
   if (shown === undefined) return null
   const close = () => (content.value = undefined)
   const command =
-    shown.kind === 'logs' ? shown.command : `docker exec -it ${shown.containerId.slice(0, 12)} sh`
+    shown.kind === 'logs' ? shown.command : argv('docker exec -it', shown.containerId.slice(0, 12), 'sh')
   return (
     <section
       ref={box}
@@ -70,7 +71,7 @@ export function Drawer() {
         <h2>
           {shown.kind === 'logs' ? 'Logs' : 'Terminal'} · {shown.name}
         </h2>
-        <Command text={command} />
+        <Command words={command} />
         <button type="button" onClick={close}>
           Close
         </button>

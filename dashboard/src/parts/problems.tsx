@@ -1,4 +1,5 @@
 import type { ComponentChildren } from 'preact'
+import { argv } from '../../../src/model/shell.js'
 import { now, troubled } from '../api/derived.js'
 import { call } from '../api/http.js'
 import { refreshStatus, swarm } from '../api/live.js'
@@ -51,7 +52,7 @@ function Item({ problem, children }: { readonly problem: Problem; readonly child
           advice.map(({ text, command }) => (
             <div key={text}>
               {text}
-              {command !== undefined && <Command text={command} />}
+              {command !== undefined && <Command words={command} />}
             </div>
           ))
         ) : (
@@ -112,7 +113,7 @@ function acknowledge({ id, text }: Problem): Action {
     title: 'Acknowledge a problem',
     verb: 'Acknowledge',
     preview: () => ({ notes: [text, 'This repairs nothing. If the problem occurs again, it counts again.'] }),
-    command: () => `skep status --acknowledge ${id}`,
+    command: () => argv('skep status', { '--acknowledge': id }),
     run: async () => {
       await call('POST', `/skep/v1/problems/${id}/acknowledge`)
       refreshStatus(0)

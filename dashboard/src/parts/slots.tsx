@@ -1,7 +1,7 @@
 import { nodeName, now } from '../api/derived.js'
 import type { Task } from '../api/types.js'
 import { usageOfTask } from '../api/usage.js'
-import { ago, errorOf } from '../model/format.js'
+import { ago } from '../model/format.js'
 import { markOfTask } from '../model/marks.js'
 import { isActive, lastFailureOf, slotName, type Slot } from '../model/slots.js'
 import { mayAct } from './dialog.js'
@@ -53,7 +53,7 @@ export function Slots({ name, slots }: { readonly name: string; readonly slots: 
 
 function failureText(slot: Slot): string {
   const failed = lastFailureOf(slot)
-  return failed === undefined ? '' : ` again, after ${errorOf(failed.Status.Err)}`
+  return failed === undefined ? '' : ` again, after ${failed.Status.Err ?? ''}`
 }
 
 const NodeLink = ({ id }: { readonly id: string | undefined }) =>
@@ -64,7 +64,7 @@ export function TaskState({ task }: { readonly task: Task }) {
   return (
     <span title={`${ago(Timestamp, now.value)}${Err === '' ? '' : `: ${Err}`}`}>
       <State mark={markOfTask(task)}>{state}</State>
-      {Err !== '' && <span class="err"> {errorOf(Err)}</span>}
+      {Err !== '' && <span class="err"> {Err}</span>}
     </span>
   )
 }

@@ -172,16 +172,15 @@ function Death({ service, task }: { readonly service: Service; readonly task: Ta
   const { Err = '', ContainerStatus } = task.Status
   const hasRun = !neverStarted(task.Status.State, Err)
   const hadContainer = hasRun && ContainerStatus !== undefined && ContainerStatus.ContainerID !== ''
-  const isImage = task.Status.State === 'rejected' && /image|pull/i.test(Err)
   return (
     <>
       <p>
         The last attempt {hasRun ? 'ran' : 'could not start'} on{' '}
         <a href={`/ui/nodes/${task.NodeID ?? ''}`}>{nodeName(task.NodeID)}</a>
         {hadContainer && ` and ended with exit code ${ContainerStatus.ExitCode}`}.
-        {Err.includes('out of memory') && ' The kernel killed it, because it ran out of memory.'}
+        {Err !== '' && ` Its error: ${Err}`}
       </p>
-      {isImage && mayAct && (
+      {task.Status.State === 'rejected' && mayAct && (
         <button type="button" onClick={() => ask(changeImage(service))}>
           Change the image
         </button>

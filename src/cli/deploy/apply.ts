@@ -5,6 +5,7 @@ import { call } from '../api/call.js'
 import type { Stack } from '../compose/stack/stack.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { errorText } from '../../model/errors.js'
+import { argv, inline } from '../../model/shell.js'
 import { DaemonError, tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import type { ShippedPaths } from '../change-text.js'
 import { follow } from './follow.js'
@@ -93,7 +94,7 @@ export async function applyStack(
     changes = await commit({ plan: makePlan, apply }, plan, timeout)
     if (changes === undefined) {
       console.error(
-        `stack ${name} has changed, but is not as planned; 'skep history ${name}' shows what happened`,
+        `stack ${name} has changed, but is not as planned; ${inline(argv('skep history', name))} shows what happened`,
       )
       return exitCodes.failed
     }

@@ -5,6 +5,7 @@ import { ComposeError } from '../compose/positions.js'
 import type { Project } from '../compose/project.js'
 import { volumesShape } from '../../client/responses.js'
 import { isPlainVolume } from '../../model/local-volumes.js'
+import { argv, inline } from '../../model/shell.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import { withMarkedLineBreaks } from '../../client/daemon-client.js'
@@ -70,7 +71,7 @@ export async function checkExistingVolumes(
 }
 
 function fixHint(name: string): string {
-  return `To apply the file's settings, give it a new \`name\`, or delete it with 'docker volume rm ${name}' on each node that has it`
+  return `To apply the file's settings, give it a new \`name\`, or delete it with ${inline(argv('docker volume rm', name))} on each node that has it`
 }
 
 /**
@@ -129,7 +130,7 @@ async function findCopies(api: Api, managerId: string) {
     (await unlessEngineFails(api.json('GET', '/volumes'))) ?? {},
   )
   const copies = volumes
-    .filter(({ status }) => !/missing|node removed/.test(status))
+    .filter(({ absence }) => absence !== 'missing' && absence !== 'node removed')
     .map(({ name, hostname, nodeId, driver, sizeBytes }) => {
       const own = nodeId === managerId ? Volumes?.find(({ Name }) => Name === name) : undefined
       // Nodes report a size only for plain local volumes, so a volume that has a size must be one.

@@ -1,4 +1,5 @@
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
+import { argv, inline } from '../../model/shell.js'
 import type { SwarmState } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
 import type { Output } from '../output.js'
@@ -81,7 +82,7 @@ export async function follow(
   } while (!timeout.isOver)
   for (const { serviceName, reason } of status.services)
     if (reason !== '') warn(`! ${serviceName}: ${reason}`)
-  warn(`${name} has not converged in time; see 'skep status ${name}'`)
+  warn(`${name} has not converged in time; see ${inline(argv('skep status', name))}`)
   return 'late'
 }
 

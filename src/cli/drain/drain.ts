@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { argv, inline } from '../../model/shell.js'
 import type { DrainPlan } from '../../routes/schema/drain.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
@@ -96,7 +97,7 @@ export class Drain {
     this.#report(plan)
     if (hasData(plan)) {
       return this.#fail(
-        `${name} still has data of ${replicasText(plan)}, so this command did not drain it. Fix that, and run it again. To leave the data there, run 'skep drain ${name}'.`,
+        `${name} still has data of ${replicasText(plan)}, so this command did not drain it. Fix that, and run it again. To leave the data there, run ${inline(argv('skep drain', name))}.`,
       )
     }
     const { Version, Spec } = await this.#node(nodeId)

@@ -1,4 +1,5 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
+import { argv, inline } from '../../model/shell.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
 import { listTasks } from '../deploy/log-tail.js'
@@ -39,5 +40,5 @@ export async function findContainer(
   // The name leads to the task's own node, whereas a hostile worker could report the ID of any container.
   if (task !== undefined) return `${name}.${task.Slot ?? task.NodeID}.${task.ID}`
   const which = `${index === undefined ? '' : ` ${index}`}${node === undefined ? '' : ` on ${node}`}`
-  throw new Error(`${name} has no running replica${which}: see 'docker service ps ${name}'`)
+  throw new Error(`${name} has no running replica${which}: see ${inline(argv('docker service ps', name))}`)
 }

@@ -1,4 +1,5 @@
-import type { Problem, Warning } from '../../manager/problems/problem.js'
+import type { Advice, Problem, Warning } from '../../manager/problems/problem.js'
+import { argv, commandLine } from '../../model/shell.js'
 import type { CronState } from '../../routes/schema/cron.js'
 import type { SwarmState } from '../../routes/schema/types.js'
 import { changeTexts, timeText } from '../change-text.js'
@@ -51,21 +52,15 @@ export const warningLine = ({ text }: Warning): string => `warning: ${text}`
 /** Formats each problem as a blank line, its text, and its ways out with their commands. */
 export function problemLines(problems: readonly Problem[]): readonly string[] {
   return problems.flatMap(({ id, kind, text, advice }) => {
-    const accept = { text: 'Or accept it.', command: `skep status --acknowledge ${id}` }
+    const accept = { text: 'Or accept it.', command: argv('skep status', { '--acknowledge': id }) }
     // An acknowledgement is a write, which needs a leader.
     const ways = kind === 'no-leader' ? advice : [...advice, accept]
     return ['', `! ${text}`, ...ways.flatMap(adviceLines)]
   })
 }
 
-export function adviceLines({
-  text,
-  command,
-}: {
-  readonly text: string
-  readonly command?: string
-}): string[] {
-  return command === undefined || text.includes(command) ? [`  ${text}`] : [`  ${text}`, `      ${command}`]
+export function adviceLines({ text, command }: Advice): string[] {
+  return [`  ${text}`, ...(command === undefined ? [] : [`      ${commandLine(command)}`])]
 }
 
 const verbs: Readonly<Record<string, string>> = {

@@ -4,6 +4,7 @@ import { createCsr, generateKey, privateKeyPem } from '../../ca/index.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { groupBy } from '../../env/group-by.js'
 import { userRoles } from '../../model/access.js'
+import { argv, commandLine } from '../../model/shell.js'
 import { durationMs } from '../../model/labels/parsers.js'
 import type { CredentialResponse } from '../../routes/schema/access.js'
 import { call } from '../api/call.js'
@@ -54,8 +55,13 @@ The role view reads state and logs. deploy also changes its stacks, and runs com
     const failure = await probe(credential)
     if (failure !== undefined) console.error(`! This machine cannot reach ${added.host}: ${failure}`)
     const usage = isContextFile(output)
-      ? `docker context import prod ${output}`
-      : `export DOCKER_HOST=${added.host} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=${output}`
+      ? commandLine(argv('docker context import prod', output))
+      : commandLine([
+          'export',
+          `DOCKER_HOST=${added.host}`,
+          'DOCKER_TLS_VERIFY=1',
+          `DOCKER_CERT_PATH=${output}`,
+        ])
     console.log(
       format === 'json'
         ? JSON.stringify({ ...added.user, host: added.host, existing: added.existing })

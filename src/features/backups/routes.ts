@@ -26,6 +26,7 @@ import { badRequest, SwarmError } from '../../model/errors.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import { parseVolumeName } from '../../model/local-volumes.js'
 import type { BackupTarget, LocalVolume } from '../../model/objects.js'
+import { argv, inline } from '../../model/shell.js'
 import type { Spec } from '../../model/spec/index.js'
 import { formatTime, parseTime } from '../../model/time.js'
 import type { View } from '../../store/schema.js'
@@ -152,7 +153,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
       if (found === undefined)
         throw new SwarmError(
           'NotFound',
-          `no backup${at && ` until ${at}`} has ${names.join(' and ')}: see 'skep backup ls ${names[0]}'`,
+          `no backup${at && ` until ${at}`} has ${names.join(' and ')}: see ${inline(argv('skep backup ls', ...names.slice(0, 1)))}`,
         )
       const bytes = found.pathCount === names.length ? found.bytes : 0
       const snapshot = { repository, generation: found.generation, id: found.id, atMs: found.timeMs, bytes }
@@ -205,6 +206,7 @@ function backupStates({ view, clock }: ManagerReader): readonly BackupState[] {
       doneBytes: run?.doneBytes ?? 0,
       totalBytes: run?.totalBytes ?? 0,
       problem: backupFault(job, clock.nowMs()) ?? '',
+      ...(job?.failure && { hasFailed: true }),
       ...(last && { lastSuccessAt: formatTime(last.atMs) }),
       ...(last && plan?.kind !== 'check' && { sizeBytes: last.bytes }),
       ...(last?.stoppedMs !== undefined && { stoppedMs: last.stoppedMs }),

@@ -1,6 +1,7 @@
 import { confinedLabel, isNamedAfter, refusalError, type ApiCaller } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Task, User } from '../../model/objects.js'
+import { argv, inline } from '../../model/shell.js'
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
 import { formatTime } from '../../model/time.js'
@@ -96,6 +97,6 @@ export function mustAllowExec(user: User, view: View, task: Task): void {
     user.stacks.some((stack) => isNamedAfter(stack, Source)),
   )
   if (hasVolume !== true || labels[confinedLabel] !== undefined) return
-  const text = `an administrator started this task, so no node has checked its volumes. Replace it with 'docker service update --force ${name}'`
+  const text = `an administrator started this task, so no node has checked its volumes. Replace it with ${inline(argv('docker service update --force', name))}`
   throw refusalError(user.id, { kind: 'service', name, field: 'TaskTemplate.ContainerSpec.Mounts', text })
 }

@@ -1,6 +1,7 @@
 import { memoize } from '../../env/memoize.js'
 import { grantsOfKind, isNamedAfter, type GrantKind } from '../../model/access.js'
 import { formatDuration, parseDuration } from '../../model/duration.js'
+import { argv, inline } from '../../model/shell.js'
 import { stackOf } from '../../model/stack.js'
 import { hasOnlyPlaceholders } from '../../model/template.js'
 import { byteText } from '../../model/units.js'
@@ -175,7 +176,7 @@ export function granted({ view, stack }: StackScope, kind: GrantKind): readonly 
 }
 
 export function howToGrant({ stack }: StackScope, kind: GrantKind, value: string | number): string {
-  return `An administrator can allow it with 'skep grant ${stack} ${kind}=${value}'`
+  return `An administrator can allow it with ${inline(argv('skep grant', stack, `${kind}=${value}`))}`
 }
 
 /** Allows a value that `skep grant` has opened to the stack. */

@@ -13,15 +13,15 @@ import { withNewKey } from '../../model/backups.js'
 import { existingCluster } from '../../model/cluster-of.js'
 import { badRequest, wrongState } from '../../model/errors.js'
 import { hasReached, type RotationStep } from '../../model/key-rotation.js'
-import { hostnameOf, type Cluster, type RootCa } from '../../model/objects.js'
-import { shell } from '../../model/shell.js'
+import type { Cluster, RootCa } from '../../model/objects.js'
+import { argv, inline } from '../../model/shell.js'
 import type { Patch } from '../../store/action.js'
 import type { Tx, View } from '../../store/store.js'
 import { acmeSettingsOf } from '../../features/https/manager/plan.js'
 import { heldKeys, nextStep } from '../keys/inventory.js'
 import { rootObstacle, stateHolders } from '../keys/own-keys.js'
-import { nodeArgument } from '../problems/problem.js'
 import { writeBackupTarget } from '../../features/backups/manager/writes.js'
+import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { accessCaOf } from './users.js'
@@ -73,9 +73,9 @@ function start(env: Env, tx: Tx, backupKey: string | undefined): void {
   rekeyedTarget(tx, backupKey)
   const absent = stateHolders(tx).find(({ status }) => status.state === 'down')
   if (absent !== undefined) {
-    const name = nodeArgument(tx, absent.id, hostnameOf(absent))
+    const name = nodeArgument(tx, absent)
     throw wrongState(
-      `manager ${name} is down, and would get the new keys when it returns: start it, or run '${shell`docker node demote ${name} && docker node rm --force ${name}`}'`,
+      `manager ${name} is down, and would get the new keys when it returns: start it, or run ${inline(argv('docker node demote', name))} and ${inline(argv('docker node rm --force', name))}`,
     )
   }
   const keyPem = rootObstacle(cluster) === undefined ? rootCa.keyPem : undefined

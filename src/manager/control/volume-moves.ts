@@ -21,6 +21,7 @@ import {
   type VolumeMove,
 } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
+import { argv, inline } from '../../model/shell.js'
 import { hasEnded, volumeNamePattern } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, serviceOfReplica, tasksUsing } from '../data/copies.js'
@@ -133,7 +134,7 @@ function nodeOfOnlyCopy(view: View, name: string): Node {
   const node = view.nodes.get(nodeId)
   if (node !== undefined) return node
   throw wrongState(
-    `volume ${name} is on ${hostname}, which has left the swarm: if another node has the data, run 'skep volume use ${name} NODE'`,
+    `volume ${name} is on ${hostname}, which has left the swarm: if another node has the data, run ${inline(argv('skep volume use', name, 'NODE'))}`,
   )
 }
 
@@ -151,7 +152,7 @@ export function checkTarget(target: Node): void {
   if (isActive(target)) return
   const name = hostnameOf(target)
   throw wrongState(
-    `node ${name} takes no tasks: run \`docker node update --availability active ${name}\` first`,
+    `node ${name} takes no tasks: run ${inline(argv('docker node update --availability active', name))} first`,
   )
 }
 
@@ -165,7 +166,7 @@ function withCompanions(view: View, name: string, source: Node, target: Node): r
         if (copy.nodeId !== source.id || !mayMount(view, replica, copy)) continue
         if (copy.type === 'bind' || isTemplate(copy)) {
           throw wrongState(
-            `${replica} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and run 'skep volume use ${copy.source} ${hostnameOf(target)} --from ${copy.hostname}'`,
+            `${replica} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and run ${inline(argv('skep volume use', copy.source, hostnameOf(target), { '--from': copy.hostname }))}`,
           )
         }
         names.add(copy.source)
@@ -196,7 +197,7 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
   )
   if (resident === undefined) return
   throw wrongState(
-    `${resident} has its own data in volume ${name} on ${hostnameOf(target)}: choose another node. If that data is no longer needed, run 'skep volume forget ${name} --node ${hostnameOf(target)}'`,
+    `${resident} has its own data in volume ${name} on ${hostnameOf(target)}: choose another node. If that data is no longer needed, run ${inline(argv('skep volume forget', name, { '--node': hostnameOf(target) }))}`,
   )
 }
 

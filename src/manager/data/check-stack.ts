@@ -3,7 +3,7 @@ import { dataMountsIn, scratchLabel } from '../../model/mount-kinds.js'
 import type { DataHome } from '../../model/service-data.js'
 import { copiesNeededBy, isNewTo, twinsOf, wantsOneCopy } from './homes.js'
 import { askNodes, findingOf, type Answer } from './search.js'
-import { ambiguousText, twinText } from './texts.js'
+import { waitText } from './waits.js'
 import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { mayHaveData, mismatchText, writerText } from '../../model/data-check.js'
 import { wrongState } from '../../model/errors.js'
@@ -101,7 +101,9 @@ function judgeKnown(
     .flatMap((use) =>
       twinsOf(view, use.spec, volume)
         .filter(({ id }) => view.tasks.by('service', id).some(isDesired))
-        .map((twin) => orScratch(twinText(volume, twin), use)),
+        .map((twin) =>
+          orScratch(waitText(view, { kind: 'twin', volume, serviceName: twin.spec.Name ?? '' }), use),
+        ),
     )
   return { refusals: [...writers(uses, answers), ...mismatches, ...twins], notes: [] }
 }
@@ -135,7 +137,7 @@ function judgeUnknown(view: View, volume: VolumeName, uses: readonly Use[], all:
   return {
     refusals: [
       ...writers(uses, answers),
-      ...(isAmbiguous ? [orScratch(ambiguousText(volume, hostnames), mustKnow)] : []),
+      ...(isAmbiguous ? [orScratch(waitText(view, { kind: 'ambiguous', volume, hostnames }), mustKnow)] : []),
     ],
     notes: [
       ...note(hostnames, 'already exists', isPlaced ? '' : ': its services start there'),
@@ -155,5 +157,8 @@ function writers(uses: readonly Use[], answers: readonly Answer[]): readonly str
 }
 
 function orScratch(refusal: string, { spec, mount }: Use): string {
-  return `${refusal}. If these files are not data, add ${scratchLabel(spec, [mount])} to the deploy.labels of ${spec.Name}`
+  const label = scratchLabel(spec, [mount])
+  return label === undefined
+    ? refusal
+    : `${refusal}. If these files are not data, add ${label} to the deploy.labels of ${spec.Name}`
 }

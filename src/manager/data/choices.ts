@@ -17,6 +17,7 @@ import {
 import { isData } from '../../model/mount-kinds.js'
 import type { LocalVolume, MoveEnd, Service, Stamp, Task } from '../../model/objects.js'
 import type { DataHome } from '../../model/service-data.js'
+import { argv, inline } from '../../model/shell.js'
 import { isDesired, isRunning } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import type { Tx } from '../../store/transaction.js'
@@ -68,7 +69,7 @@ export function useCopy(
   const wasEmpty = known?.isFound !== true && known?.stamp?.hasFiles === false
   if (stamp.hasFiles === false && !wasEmpty && sources.some((copy) => copy.stamp?.hasFiles !== false)) {
     throw wrongState(
-      `${volumeKey(volume)} on ${target.hostname} is empty: copy the data there first, or run 'skep volume forget ${name}' to start without it`,
+      `${volumeKey(volume)} on ${target.hostname} is empty: copy the data there first, or run ${inline(argv('skep volume forget', name))} to start without it`,
     )
   }
   const others = sources.filter(({ id }) => id !== target.id)

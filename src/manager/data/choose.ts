@@ -3,15 +3,23 @@ import {
   isCurrent,
   localMountsOf,
   readsPath,
-  serviceNameIn,
   replicaName,
+  serviceNameIn,
   volumeKey,
+  type VolumeName,
 } from '../../model/local-volumes.js'
-import { taskName, type LocalVolume, type Task } from '../../model/objects.js'
+import {
+  hostnameOf,
+  taskName,
+  type Copy,
+  type DataWait,
+  type LocalVolume,
+  type Task,
+} from '../../model/objects.js'
 import { isGlobal } from '../../model/service-mode.js'
 import { isDesired, isStopping, mayRun, newestTask } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { copiesOf, copyOn, holdOn, hostnameOfCopy, takesTasks } from './copies.js'
+import { copiesOf, copyOn, holdOn, hostnameOfCopy, readyNamesake, takesTasks } from './copies.js'
 import type { View } from '../../store/schema.js'
 import { dataMountsOf, declaringSpec, hasStarted, isUnrecorded } from './mounts.js'
 import { predecessorOf } from '../policy/successors.js'
@@ -19,7 +27,6 @@ import {
   copiesNeededBy,
   homesOf,
   isNewTo,
-  locationText,
   missingOn,
   orphanedCopies,
   requiredCopies,
@@ -28,7 +35,6 @@ import {
   type Home,
 } from './homes.js'
 import { mayAnswer } from './search.js'
-import { ambiguousText, apartText, twinText, unconfirmedText, unsearchedText, unusableText } from './texts.js'
 
 // `chooseByData` picks a task's node, and `expectedDataOn` says what that node must find. See DESIGN.md.
 
@@ -37,7 +43,7 @@ export type Choice =
   /** `isTaken`: the slot's running task must stop there before this one starts (see `Task.insteadOf`). */
   | { readonly kind: 'node'; readonly nodeId: string; readonly isTaken?: boolean }
   /** Without a reason, the task waits only for a moment, and its status stays as it is. */
-  | { readonly kind: 'wait'; readonly reason?: string }
+  | { readonly kind: 'wait'; readonly reason?: DataWait }
   /**
    * The task can run on any node. It prefers one that meets the constraints of the services that share its volumes,
    * and that is not among `avoided`. Among equals, it takes `lastNodeId`, which has its scratch files.
@@ -62,14 +68,14 @@ export interface ChoiceContext {
   readonly fitsWithout: (nodeId: string, others: readonly Task[]) => boolean
 }
 
-const wait = (reason: string): Choice => ({ kind: 'wait', reason })
+const wait = (reason: DataWait): Choice => ({ kind: 'wait', reason })
 
 /** Decides where a pending task with local mounts goes. */
 export function chooseByData(task: Task, context: ChoiceContext): Choice {
   const { view, placed } = context
   if (task.nodeId !== undefined) {
     const hold = holdOn(view, task, task.nodeId)
-    return hold === undefined ? { kind: 'node', nodeId: task.nodeId } : wait(hold)
+    return hold === undefined ? { kind: 'node', nodeId: task.nodeId } : wait({ kind: 'held', hold })
   }
   const homes = homesOf(view, task)
   // A hold also concerns scratch, because a move or a backup of another service's data must have no writer.
@@ -77,7 +83,7 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
     const own = homes.find(({ volume }) => volume.index === mount.index)?.own
     return own === undefined ? holdsOf(view, volumeKey(mount)) : (own.hold ?? [])
   })
-  if (hold !== undefined) return wait(hold)
+  if (hold !== undefined) return wait({ kind: 'held', hold })
   if (homes.length === 0)
     return nearScratch(task, { kind: 'anywhere', constraints: [], avoided: new Set() }, context)
 
@@ -131,8 +137,13 @@ function awaitSearch(view: View, task: Task, homes: readonly Home[]): Choice | u
   if (task.unsearchedNodes === undefined) return { kind: 'wait' }
   // The search cannot change the node of a task that already has data.
   if (homes.some(({ own }) => own !== undefined)) return undefined
-  const silent = task.unsearchedNodes.flatMap((id) => view.nodes.get(id) ?? []).filter(mayAnswer)
-  return silent.length === 0 ? undefined : wait(unsearchedText(unknown.volume, silent))
+  const hostnames = task.unsearchedNodes
+    .flatMap((id) => view.nodes.get(id) ?? [])
+    .filter(mayAnswer)
+    .map(hostnameOf)
+  return hostnames.length === 0
+    ? undefined
+    : wait({ kind: 'unsearched', volume: volumeName(unknown.volume), hostnames })
 }
 
 /** Holds a first start while a twin of the service (see `twinsOf`) writes to the data that the task would get. */
@@ -152,7 +163,8 @@ function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: Choice
     const twin = twinsOf(view, spec, volume).find(({ id }) =>
       placed(key).some((other) => other.serviceId === id && mayRun(other) && isInReach(other)),
     )
-    if (twin !== undefined) return wait(twinText(volume, twin))
+    if (twin !== undefined)
+      return wait({ kind: 'twin', volume: volumeName(volume), serviceName: twin.spec.Name ?? '' })
   }
   return undefined
 }
@@ -165,18 +177,54 @@ function chooseCopy(task: Task, homes: readonly Home[], context: ChoiceContext):
   const [first] = [...complete, ...copies]
   if (first === undefined) return undefined
   const doubted = copies.find(({ isUnconfirmed }) => isUnconfirmed)
-  if (doubted !== undefined) return wait(unconfirmedText(view, doubted))
+  if (doubted !== undefined) {
+    const { newerOn } = doubted
+    return wait({ kind: 'unconfirmed', copy: copyName(view, doubted), ...(newerOn && { newerOn }) })
+  }
   const [apart] = missingOn(homes, first.nodeId)
-  if (apart !== undefined) return wait(apartText(view, first, apart))
+  if (apart !== undefined) return wait(whyApart(first, apart, context))
   const hostnames = new Map(complete.map((copy) => [copy.nodeId, hostnameOfCopy(view, copy)]))
   const spec = view.services.get(task.serviceId)?.spec ?? {}
   if (complete.every(({ isFound }) => isFound) && hostnames.size > copiesNeededBy(spec))
-    return wait(ambiguousText(first, [...hostnames.values()]))
-  return (
-    firstUsable(task, complete, context) ??
-    wait(unusableText(view, first, () => context.objections(first.nodeId)))
-  )
+    return wait({ kind: 'ambiguous', volume: volumeName(first), hostnames: [...hostnames.values()] })
+  return firstUsable(task, complete, context) ?? wait(whyUnusable(first, context))
 }
+
+function whyApart(a: LocalVolume, b: LocalVolume, context: ChoiceContext): DataWait {
+  const { view } = context
+  const gone = [a, b].find(({ nodeId }) => (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down')
+  if (gone !== undefined) return whyUnusable(gone, context)
+  // Skep can move only named volumes. Among equals, the copy that the user has just chosen stays.
+  const keepsB = a.type === b.type ? b.version > a.version : b.type === 'bind'
+  const [stays, moves] = keepsB ? [b, a] : [a, b]
+  const oldSinceMs = copyOn(view, moves, stays.nodeId)?.oldSinceMs
+  return {
+    kind: 'apart',
+    stays: copyName(view, stays),
+    moves: copyName(view, moves),
+    ...(oldSinceMs !== undefined && { oldSinceMs }),
+  }
+}
+
+function whyUnusable(record: LocalVolume, { view, objections }: ChoiceContext): DataWait {
+  const copy = copyName(view, record)
+  const node = view.nodes.get(copy.nodeId)
+  if (node === undefined || node.status.state === 'down') {
+    const namesake = readyNamesake(view, copy)
+    return { kind: node ? 'down' : 'removed', copy, ...(namesake && { namesakeId: namesake.id }) }
+  }
+  const { Availability = 'active' } = node.spec
+  if (Availability === 'active') return { kind: 'unfit', copy, objections: objections(node.id) }
+  return { kind: Availability === 'drain' ? 'drained' : 'paused', copy }
+}
+
+// A task stores its reason to wait, so that must not contain whole records.
+const volumeName = ({ type, source }: VolumeName): VolumeName => ({ type, source })
+const copyName = (view: View, copy: LocalVolume): Copy => ({
+  ...volumeName(copy),
+  nodeId: copy.nodeId,
+  hostname: hostnameOfCopy(view, copy),
+})
 
 /**
  * Chooses a node for a task that has no usable volume data yet. If several services share a volume, the first task to
@@ -214,10 +262,7 @@ function chooseOrphaned(task: Task, homes: readonly Home[], context: ChoiceConte
   // If the task has named volumes, they alone decide whether it waits.
   const type = homes.some(({ volume }) => volume.type === 'volume') ? 'volume' : 'bind'
   const needed = copies.find((copy) => copy.type === type)
-  return (
-    firstUsable(task, copies, context) ??
-    (needed && wait(unusableText(view, needed, () => context.objections(needed.nodeId))))
-  )
+  return firstUsable(task, copies, context) ?? (needed && wait(whyUnusable(needed, context)))
 }
 
 /** Returns the nodes on which other tasks of the same service use a volume. */
@@ -261,7 +306,7 @@ function holdsOf(view: View, key: string): readonly string[] {
  */
 function awaitRecords(view: View, tasks: readonly Task[]): Choice | undefined {
   const other = tasks.find((task) => isUnrecorded(view, task))
-  return other && wait(`shares a volume with ${taskName(other)}, which has not started yet`)
+  return other && wait({ kind: 'unrecorded', taskName: taskName(other) })
 }
 
 /** Picks the first node that has a copy of the volume and can run the task, now or soon. */
@@ -278,11 +323,10 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   const { nodeId } = copy
   const node = view.nodes.get(nodeId)
   if (node === undefined || (node.spec.Availability ?? 'active') !== 'active') return undefined
-  const location = locationText(view, copy)
   if (node.status.state === 'down') return undefined
-  if (node.status.state !== 'ready') return wait(`${location}, which has not reconnected yet`)
+  if (node.status.state !== 'ready') return wait({ kind: 'disconnected', copy: copyName(view, copy) })
   const hold = holdOn(view, task, nodeId)
-  if (hold !== undefined) return wait(hold)
+  if (hold !== undefined) return wait({ kind: 'held', hold })
 
   const present = (key: string) => placed(key).filter((other) => other.nodeId === nodeId && mayRun(other))
   // Also wait for tasks of removed services that use the volume: this may be the same service under a new name.
@@ -290,7 +334,8 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
     ({ serviceId }) => view.services.get(serviceId) === undefined,
   )
   const predecessors = [...present(replicaName(task)), ...removed]
-  const waitFor = (other: Task) => wait(`${location}, where ${taskName(other)} must stop first`)
+  const waitFor = (other: Task) =>
+    wait({ kind: 'occupied', copy: copyName(view, copy), taskName: taskName(other) })
   // Only a start-first update lets a task of the service overlap with its successor.
   const writer = predecessors.find((other) => other.serviceId !== task.serviceId || !isDesired(other))
   const running = predecessorOf(view, task)

@@ -13,6 +13,7 @@ import {
 import { acceptsTasks } from '../../model/node-absence.js'
 import {
   hostnameOf,
+  type Copy,
   type LocalVolume,
   type Node,
   type RecordedMount,
@@ -135,8 +136,13 @@ export function copyUsedBy(view: View, replica: string, key: string): LocalVolum
 }
 
 /** Returns the host name of the node that has a copy, or its last known name if the node was removed. */
-export function hostnameOfCopy(view: View, { nodeId, hostname }: LocalVolume): string {
+export function hostnameOfCopy(view: View, { nodeId, hostname }: Copy): string {
   return view.nodes.get(nodeId)?.description?.Hostname || hostname
+}
+
+/** Finds a ready node with the hostname of the copy's node. A host that joins again is a new node with its old name. */
+export function readyNamesake(view: View, { hostname }: Copy): Node | undefined {
+  return view.nodes.by('name', hostname.toLowerCase()).find(({ status }) => status.state === 'ready')
 }
 
 /** Returns the service of a replica such as `db.1`, unless it was removed. */

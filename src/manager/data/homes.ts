@@ -17,7 +17,7 @@ import {
   type VolumeName,
 } from '../../model/local-volumes.js'
 import { commonVolumeKeys, dataMountsIn } from '../../model/mount-kinds.js'
-import type { LocalVolume, Service, Task } from '../../model/objects.js'
+import type { Copy, LocalVolume, Service, Task } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
 import { isJob } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -184,7 +184,7 @@ export function missingOn(homes: readonly Home[], nodeId: string): readonly Loca
 }
 
 /** Describes where a copy is, such as `volume db_data is on node-2`. */
-export function locationText(view: View, copy: LocalVolume): string {
+export function locationText(view: View, copy: Copy): string {
   return `${volumeKey(copy)} is on ${hostnameOfCopy(view, copy)}`
 }
 

@@ -76,8 +76,8 @@ function record(tx: Tx, id: string, answers: readonly Answer[], isPatient: boole
     else switchTo(tx, [copy], ensureCopy(tx, copy, result.nodeId), result.stamp)
     return true
   }
-  const newerOn = result.kind === 'contested' ? result.hostname : undefined
-  if (newerOn !== copy.newerOn) tx.update('localVolumes', id, { newerOn })
+  const newerOn = result.kind === 'contested' ? result.node : undefined
+  if (newerOn?.nodeId !== copy.newerOn?.nodeId) tx.update('localVolumes', id, { newerOn })
   // Nobody waits for the data of a removed service.
   return copy.isUnconfirmed !== true || !copy.users.some((replica) => serviceOfReplica(tx, replica))
 }

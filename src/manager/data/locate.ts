@@ -1,5 +1,5 @@
 import { faultOf, stampOf } from '../../model/data-check.js'
-import { hostnameOf, type LocalVolume, type Stamp } from '../../model/objects.js'
+import { hostnameOf, type LocalVolume, type MoveEnd, type Stamp } from '../../model/objects.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copyOn, serviceOfReplica } from './copies.js'
@@ -23,7 +23,7 @@ export type Whereabouts =
   /** The newest files are on this node. */
   | { readonly kind: 'found'; readonly nodeId: string; readonly stamp: Stamp }
   /** The recorded folder may still be the right one, but this host has used another one of that name since. */
-  | { readonly kind: 'contested'; readonly hostname: string }
+  | { readonly kind: 'contested'; readonly node: MoveEnd }
   | { readonly kind: 'missing' }
   /** A node that may have newer files has not answered yet. */
   | { readonly kind: 'unanswered' }
@@ -66,7 +66,8 @@ export function locate(
   // A restore or an empty start has replaced a retired folder, unless the same folder is in use elsewhere too.
   const heir = rival === undefined ? same[0] : isRetired && same.length === 0 ? rival : undefined
   if (heir !== undefined) return { kind: 'found', nodeId: heir.node.id, stamp: heir.stamp }
-  if (rival !== undefined) return { kind: 'contested', hostname: hostnameOf(rival.node) }
+  if (rival !== undefined)
+    return { kind: 'contested', node: { nodeId: rival.node.id, hostname: hostnameOf(rival.node) } }
   return isIntact ? { kind: 'found', nodeId: copy.nodeId, stamp: recorded } : { kind: 'missing' }
 }
 

@@ -2,6 +2,7 @@ import type { Env } from '../../env/env.js'
 import { SwarmError, wrongState } from '../../model/errors.js'
 import { isWithin, parseVolumeName, volumeKey } from '../../model/local-volumes.js'
 import type { Task, VolumeMove } from '../../model/objects.js'
+import { argv, inline } from '../../model/shell.js'
 import { isActiveTask, isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
@@ -29,7 +30,7 @@ export function mustNotBeMoving(view: View, name: string): void {
   if (move !== undefined) {
     throw new SwarmError(
       'AlreadyExists',
-      `volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or run \`skep volume move ${name} --cancel\``,
+      `volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or run ${inline(argv('skep volume move', name, { '--cancel': true }))}`,
     )
   }
   const [hold] = copiesOf(view, parseVolumeName(name)).flatMap((copy) => copy.hold ?? [])

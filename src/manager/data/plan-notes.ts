@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { isChosen, isTemplate, isWithin, volumeKey, type LocalMount } from '../../model/local-volumes.js'
 import { commonVolumeKeys, dataMountsIn, scratchLabel } from '../../model/mount-kinds.js'
 import type { DataHome } from '../../model/service-data.js'
@@ -6,6 +7,19 @@ import { copiesOf, hostnameOfCopy, serviceOfReplica } from './copies.js'
 import { copiesNeededBy, wantsOneCopy } from './homes.js'
 import { isNonLocal } from './mounts.js'
 import type { View } from '../../store/store.js'
+
+/** A fact about the data of the service `name`. */
+type Note = { readonly name: string | undefined } & (
+  | {
+      readonly kind: 'tie'
+      readonly targets: readonly string[]
+      readonly hostnames: readonly string[]
+      readonly isPerReplica: boolean
+      readonly label: string | undefined
+    }
+  | { readonly kind: 'overlap'; readonly target: string }
+  | { readonly kind: 'loose'; readonly path: string; readonly writer: string | undefined }
+)
 
 /**
  * Returns notes for a deployment plan that say which mounts tie each service to a node, and how to free it. Leaves out
@@ -18,14 +32,29 @@ export function volumeNotes(
 ): readonly string[] {
   const deployed = services.flatMap(({ Name = '' }) => serviceOfReplica(view, Name)?.spec ?? [])
   const known = allNotes(view, deployed, homes)
-  return allNotes(view, services, homes).filter((note) => !known.includes(note))
+  return allNotes(view, services, homes)
+    .filter((note) => !known.some((other) => isDeepStrictEqual(note, other)))
+    .map(noteText)
 }
 
-function allNotes(
-  view: View,
-  services: readonly ServiceSpec[],
-  homes: readonly DataHome[],
-): readonly string[] {
+function noteText(note: Note): string {
+  const { name } = note
+  if (note.kind === 'overlap')
+    return `${name}: it updates start-first, so its old and new task write to ${note.target} at the same time`
+  if (note.kind === 'loose')
+    return `path ${note.path}: ${name} may run on another node than ${note.writer}, and then sees other files. Use a named volume, or constrain both to one node`
+  const { targets, hostnames, isPerReplica, label } = note
+  const tie =
+    hostnames.length > 1
+      ? `each replica to its own files, which differ between ${hostnames.join(', ')}`
+      : isPerReplica
+        ? 'each replica to its node'
+        : `it to ${hostnames[0] ?? 'one node'}`
+  const wayOut = label === undefined ? '' : `. If it is scratch, add ${label} to deploy.labels`
+  return `${name}: the data in ${targets.join(', ')} ties ${tie}${wayOut}`
+}
+
+function allNotes(view: View, services: readonly ServiceSpec[], homes: readonly DataHome[]): readonly Note[] {
   const loose = services.filter(({ Name }) => !homes.some(({ serviceName }) => serviceName === Name))
   return services.flatMap((spec) => {
     const mounts = dataMountsIn(spec).filter((mount) => !isNonLocal(view, volumeKey(mount)))
@@ -34,10 +63,7 @@ function allNotes(
     const overlapping = spec.UpdateConfig?.Order === 'start-first' ? written : []
     return [
       tieNote(view, spec, mounts),
-      ...overlapping.map(
-        ({ target }) =>
-          `${spec.Name}: it updates start-first, so its old and new task write to ${target} at the same time`,
-      ),
+      ...overlapping.map(({ target }): Note => ({ kind: 'overlap', name: spec.Name, target })),
       ...written.flatMap(({ type, source }) =>
         type === 'bind' && wantsOneCopy(spec) ? looseMountNotes(spec, source, loose) : [],
       ),
@@ -45,18 +71,18 @@ function allNotes(
   })
 }
 
-function tieNote(view: View, spec: ServiceSpec, mounts: readonly LocalMount[]): string {
+function tieNote(view: View, spec: ServiceSpec, mounts: readonly LocalMount[]): Note {
   const shared = wantsOneCopy(spec) ? mounts.filter((mount) => !isTemplate(mount)) : []
   const copies = shared.flatMap((mount) => copiesOf(view, mount).filter(isChosen))
   const hostnames = [...new Set(copies.map((copy) => hostnameOfCopy(view, copy)))].sort()
-  const tie =
-    hostnames.length > 1
-      ? `each replica to its own files, which differ between ${hostnames.join(', ')}`
-      : shared.length === 0 && copiesNeededBy({ Mode: spec.Mode ?? {} }) > 1
-        ? 'each replica to its node'
-        : `it to ${hostnames[0] ?? 'one node'}`
-  const targets = mounts.map(({ target }) => target).join(', ')
-  return `${spec.Name}: the data in ${targets} ties ${tie}. If it is scratch, add ${scratchLabel(spec, mounts)} to deploy.labels`
+  return {
+    kind: 'tie',
+    name: spec.Name,
+    targets: mounts.map(({ target }) => target),
+    hostnames,
+    isPerReplica: shared.length === 0 && copiesNeededBy({ Mode: spec.Mode ?? {} }) > 1,
+    label: scratchLabel(spec, mounts),
+  }
 }
 
 /**
@@ -67,7 +93,7 @@ function looseMountNotes(
   writer: ServiceSpec,
   path: string,
   services: readonly ServiceSpec[],
-): readonly string[] {
+): readonly Note[] {
   const keys = commonVolumeKeys(writer)
   const isApart = (spec: ServiceSpec) =>
     spec.Mode?.Global === undefined &&
@@ -79,10 +105,7 @@ function looseMountNotes(
     (isWithin(Source, path) || (ReadOnly === true && Source !== '/' && isWithin(path, Source)))
   return services
     .filter((spec) => isApart(spec) && spec.TaskTemplate?.ContainerSpec?.Mounts?.some(seesFiles) === true)
-    .map(
-      ({ Name }) =>
-        `path ${path}: ${Name} may run on another node than ${writer.Name}, and then sees other files. Use a named volume, or constrain both to one node`,
-    )
+    .map(({ Name }) => ({ kind: 'loose', name: Name, path, writer: writer.Name }))
 }
 
 /** Returns the constraints that pin a service to one node, with spaces removed. */

@@ -1,7 +1,7 @@
 import { normalizePem, parseCertificate } from '../../ca/index.js'
 import { swarmJobId } from '../../model/backups.js'
 import { hostnameOf, type Cluster, type Node, type User } from '../../model/objects.js'
-import { shell } from '../../model/shell.js'
+import { argv, inline } from '../../model/shell.js'
 import { formatTime } from '../../model/time.js'
 import type { View } from '../../store/schema.js'
 import {
@@ -12,7 +12,8 @@ import {
 } from '../../features/https/manager/plan.js'
 import { backupPlans, isRebuilding } from '../../features/backups/manager/plans.js'
 import { hasServingProxy, laggingProxies } from '../../features/https/manager/proxy-state.js'
-import { nodeArgument, type Advice } from '../problems/problem.js'
+import { nodeArgument } from '../policy/node-argument.js'
+import type { Advice } from '../problems/problem.js'
 import { sorted, type KeyFinder } from './key-state.js'
 
 /** The keys that Skep has made, and can replace. */
@@ -49,8 +50,8 @@ export const rootCa: KeyFinder = ({ view, cluster }) => {
     .filter(({ description }) => normalizePem(description?.TLSInfo?.TrustRoot ?? '') !== wanted)
   const down = behind
     .filter(({ status }) => status.state === 'down')
-    .map((node) => nodeArgument(view, node.id, hostnameOf(node)))
-    .map((name) => `node ${name} is down: start it, or run '${shell`docker node rm --force ${name}`}'`)
+    .map((node) => nodeArgument(view, node))
+    .map((name) => `node ${name} is down: start it, or run ${inline(argv('docker node rm --force', name))}`)
   const others =
     behind.length === 0 ? [] : [`${sorted(behind.map(hostnameOf)).join(', ')} must switch to the new root`]
   return { step: 'root', waitsFor: down.length > 0 ? down : others }
@@ -58,7 +59,7 @@ export const rootCa: KeyFinder = ({ view, cluster }) => {
 
 export const joinTokens: KeyFinder = () => ({
   step: 'root',
-  advice: [{ text: 'Remove each node that you have not added yourself.', command: 'docker node ls' }],
+  advice: [{ text: 'Remove each node that you have not added yourself.', command: argv('docker node ls') }],
 })
 
 export const unlockKey: KeyFinder = ({ cluster }) =>
@@ -69,7 +70,7 @@ export const unlockKey: KeyFinder = ({ cluster }) =>
         advice: [
           {
             text: 'Store the new unlock key. A manager cannot restart without it.',
-            command: 'docker swarm unlock-key',
+            command: argv('docker swarm unlock-key'),
           },
         ],
       }
@@ -83,11 +84,13 @@ export const usersCa: KeyFinder = ({ view, cluster: { accessCa, keyRotation } })
   const users = view.users.list()
   const renewal = ({ id, role, stacks }: User): Advice => ({
     text: `If you know the user ${id}, give it a new credential.`,
-    command: [
-      shell`skep user add ${id} --replace --role ${role}`,
-      ...stacks.map((stack) => shell`--stack ${stack}`),
-      shell`--output ${id}.dockercontext`,
-    ].join(' '),
+    command: argv(
+      'skep user add',
+      id,
+      { '--replace': true, '--role': role },
+      ...stacks.map((stack) => ({ '--stack': stack })),
+      { '--output': `${id}.dockercontext` },
+    ),
   })
   return (
     accessCa && {
@@ -164,7 +167,7 @@ export const backupKey: KeyFinder = ({ view, cluster: { backupTarget: target } }
   const unsaved = plans.filter(({ id, kind }) => kind === 'data' && !view.backups.get(id)?.last)
   const saveAgain = {
     text: `Save ${sorted(unsaved.map(({ id }) => id)).join(', ')} with the new key, or wait for the schedule.`,
-    command: 'skep backup now',
+    command: argv('skep backup now'),
   }
   return {
     step: 'backups',

@@ -3,7 +3,7 @@ import { groupBy } from '../../env/group-by.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import type { Service } from '../../model/objects.js'
 import { Shape } from '../../model/shape.js'
-import { shell } from '../../model/shell.js'
+import { argv, inline } from '../../model/shell.js'
 import { tlsSecretOf } from '../../model/sites.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/schema.js'
@@ -87,8 +87,7 @@ export const bucketCredentials: KeyFinder = ({ cluster: { backupTarget: target }
         names: [target.url],
         advice: [
           {
-            text: 'Create new credentials for the backup target, set them, and then delete the old ones. Until then, a thief can delete all backups.',
-            command: shell`skep backup target ${target.url} --credentials FILE --key-file KEY`,
+            text: `Create new credentials for the backup target, set them with ${inline(argv('skep backup target', target.url, { '--credentials': 'FILE', '--key-file': 'KEY' }))}, and then delete the old ones. Until then, a thief can delete all backups.`,
           },
         ],
       }
@@ -98,8 +97,7 @@ export const webhook: KeyFinder = ({ cluster: { notify } }) =>
     names: [new URL(notify.url).host],
     advice: [
       {
-        text: `Delete the webhook at ${new URL(notify.url).host}, and set a new one.`,
-        command: 'skep label skep.notify=URL',
+        text: `Delete the webhook at ${new URL(notify.url).host}, and set a new one with 'skep label skep.notify=URL'.`,
       },
     ],
   }

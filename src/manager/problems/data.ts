@@ -10,15 +10,9 @@ import {
   volumeKey,
 } from '../../model/local-volumes.js'
 import { scratchLabel } from '../../model/mount-kinds.js'
-import {
-  hostnameOf,
-  type LocalVolume,
-  type Service,
-  type Task,
-  type VolumeMove,
-} from '../../model/objects.js'
+import { hostnameOf, type Copy, type Service, type Task, type VolumeMove } from '../../model/objects.js'
 import { mountAt } from '../../model/service-data.js'
-import { shell } from '../../model/shell.js'
+import { argv, commandLine, inline } from '../../model/shell.js'
 import { stackOf } from '../../model/stack.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
@@ -27,11 +21,11 @@ import { dataMountsOf, declaringSpec, mayMount } from '../data/mounts.js'
 import { droppedMounts } from '../data/services.js'
 import { backupsOf } from '../../features/backups/manager/plans.js'
 import { doubtAbout } from '../policy/cluster-volumes.js'
-import { copiesOf, hostnameOfCopy, serviceOfReplica } from '../data/copies.js'
+import { nodeArgument } from '../policy/node-argument.js'
+import { copiesOf, hostnameOfCopy, readyNamesake, serviceOfReplica } from '../data/copies.js'
+import { describeWait, wayText } from '../data/waits.js'
 import type { View } from '../../store/schema.js'
-import { nodeArgument, problemId, type Advice, type Problem, type Warning } from './problem.js'
-
-type Copy = Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'>
+import { problemId, type Advice, type Problem, type Warning } from './problem.js'
 
 /** Finds the data that a service has lost by an update of its mounts, for example because a volume was renamed. */
 export function droppedDataProblems(view: View): readonly Problem[] {
@@ -56,9 +50,9 @@ export function droppedDataProblems(view: View): readonly Problem[] {
           advice: [
             {
               text: 'Mount it as before.',
-              ...(hadIt && { command: shell`docker service rollback --detach ${name}` }),
+              ...(hadIt && { command: argv('docker service rollback --detach', name) }),
             },
-            forget(view, { ...copy, hostname }),
+            forget(view, copy),
           ],
           services: [name],
         }
@@ -91,12 +85,12 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
       return []
     const hostname = hostnameOfCopy(view, copy)
     const fate = node === undefined ? 'was removed from the swarm' : 'is down'
-    const keep = node === undefined ? rejoin(view, copy) : { text: `Bring ${hostname} back.` }
+    const keep = node === undefined ? rejoin(view, copy) : { text: `Bring ${nodeArgument(view, copy)} back.` }
     return {
       id: problemId('unreachable', name, copy.id, node?.status.sinceMs),
       kind: 'data-unreachable',
       text: `${name} has its data in ${volumeKey(copy)} on ${hostname}, which ${fate}`,
-      advice: [keep, ...restoreBackup(view, copy), forget(view, { ...copy, hostname })],
+      advice: [keep, ...restoreBackup(view, copy), forget(view, copy)],
       services: [name],
     }
   })
@@ -119,27 +113,38 @@ export function secondWriterProblems(view: View, { id, spec }: Service): readonl
   })
 }
 
+/** Returns the ways out if the task has no node because of its data. */
+export function dataWaitAdvice(view: View, { status: { dataWait } }: Task): readonly Advice[] {
+  const [, ...ways] = dataWait === undefined ? [] : describeWait(view, dataWait)
+  const sentence = (clause: string) => `${clause.charAt(0).toUpperCase()}${clause.slice(1)}.`
+  return ways.map((way) =>
+    way.command === undefined || way.needsNode === true
+      ? { text: sentence(wayText(way)) }
+      : { text: sentence(way.goal), command: way.command },
+  )
+}
+
 /** Returns the ways out if the task's node objects to its data. */
 export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
   const copy = faultyCopy(view, task)
   if (copy === undefined) return []
-  const { source, nodeId, hostname } = copy
+  const node = nodeArgument(view, copy)
   const { index, writer } = task.status.dataFault ?? {}
   if (writer !== undefined) {
     return [
       {
-        text: `Run 'docker stop ${writer}' on ${hostname}. Remove that container, so that no reboot starts it again.`,
+        text: `Run ${inline(argv('docker stop', writer))} on ${node}. Remove that container, so that no reboot starts it again.`,
       },
     ]
   }
   const use = {
-    text: `Accept the files that ${hostname} has now, for example after you have restored a backup.`,
-    command: shell`skep volume use ${source} ${nodeArgument(view, nodeId, hostname)}`,
+    text: `Accept the files that ${node} has now, for example after you have restored a backup.`,
+    command: argv('skep volume use', copy.source, node),
   }
   if (task.expectedData?.some((expected) => expected.index === index && expected.stamp === undefined))
-    return [use, { text: `To start empty, move these files away on ${hostname}.` }]
+    return [use, { text: `To start empty, move these files away on ${node}.` }]
   return [
-    { text: `Put the right data back on ${hostname}. The task then starts by itself.` },
+    { text: `Put the right data back on ${node}. The task then starts by itself.` },
     ...restoreBackup(view, copy),
     use,
     forget(view, copy),
@@ -156,8 +161,8 @@ export function scratchAdvice(view: View, task: Task): readonly Advice[] {
         : home.volume.index === dataFault.index,
     )
     .map(({ volume }) => volume)
-  if (mounts.length === 0) return []
   const label = scratchLabel(declaringSpec(view, task), mounts)
+  if (label === undefined) return []
   const sharers = new Set(
     mounts
       .flatMap((mount) => view.services.by('localVolume', volumeKey(mount)))
@@ -166,8 +171,8 @@ export function scratchAdvice(view: View, task: Task): readonly Advice[] {
   const names = Array.from(sharers, ({ spec }) => spec.Name).join(', ')
   return [
     {
-      text: `If the files in ${mounts.map(({ target }) => target).join(', ')} are scratch, say so.${names && ` It then no longer shares them with ${names}.`} In a Compose file, add this label to deploy.labels.`,
-      command: shell`docker service update --detach --label-add ${label} ${task.serviceAnnotations.name}`,
+      text: `If the files in ${mounts.map(({ target }) => commandLine([target])).join(', ')} are scratch, say so.${names && ` It then no longer shares them with ${names}.`} In a Compose file, add this label to deploy.labels.`,
+      command: argv('docker service update --detach', { '--label-add': label }, task.serviceAnnotations.name),
     },
   ]
 }
@@ -180,27 +185,26 @@ function faultyCopy(view: View, task: Task): Copy | undefined {
   return node && mount && { ...mount, nodeId: node.id, hostname: hostnameOf(node) }
 }
 
-/** The way back to the data of a removed node. A host that joins again is a new node with the old hostname. */
-function rejoin(view: View, { source, hostname }: Copy): Advice {
-  const namesake = view.nodes
-    .by('name', hostname.toLowerCase())
-    .find(({ status }) => status.state === 'ready')
-  if (namesake === undefined) return { text: `Join the host ${hostname} to the swarm again.` }
+/** The way back to the data of a removed node. */
+function rejoin(view: View, copy: Copy): Advice {
+  const namesake = readyNamesake(view, copy)
+  if (namesake === undefined) return { text: `Join the host ${nodeArgument(view, copy)} to the swarm again.` }
+  const node = nodeArgument(view, namesake)
   return {
-    text: `If the new node ${hostname} is the same host, use the data there.`,
-    command: shell`skep volume use ${source} ${nodeArgument(view, namesake.id, hostname)}`,
+    text: `If the new node ${node} is the same host, use the data there.`,
+    command: argv('skep volume use', copy.source, node),
   }
 }
 
 function restoreBackup(view: View, { source }: Copy): readonly Advice[] {
   if (backupsOf(view, source).length === 0) return []
-  return [{ text: 'Restore its last backup.', command: shell`skep volume restore ${source}` }]
+  return [{ text: 'Restore its last backup.', command: argv('skep volume restore', source) }]
 }
 
-function forget(view: View, { source, nodeId, hostname }: Copy): Advice {
+function forget(view: View, copy: Copy): Advice {
   return {
     text: 'If you do not need that data, let Skep forget it. This deletes no files.',
-    command: shell`skep volume forget ${source} --node ${nodeArgument(view, nodeId, hostname)}`,
+    command: argv('skep volume forget', copy.source, { '--node': nodeArgument(view, copy) }),
   }
 }
 
@@ -236,28 +240,28 @@ export function moveProblems(view: View): readonly Problem[] {
       const advice = isStuck
         ? {
             text: 'Remove the cause, or cancel the restore.',
-            command: shell`skep volume move ${name} --cancel`,
+            command: argv('skep volume move', name, { '--cancel': true }),
           }
         : { text: 'Nothing was replaced. Remove the cause, and restore it again.' }
       return { ...base, text: `the restore of ${name} on ${to.hostname} ${outcome}`, advice: [advice] }
     }
-    const [source, target] = [from, to].map(({ nodeId, hostname }) => nodeArgument(view, nodeId, hostname))
-    const again = shell`skep volume move ${name} ${target ?? ''} --from ${source ?? ''}`
+    const source = nodeArgument(view, from)
+    const options = { '--from': source, '--replace': replace || move.needsReplace }
     return {
       ...base,
       text: `the move of volume ${name} from ${from.hostname} to ${to.hostname} ${outcome}`,
       advice: isStuck
         ? [
             {
-              text: `Cancel the move. The data stays on ${from.hostname}.`,
-              command: shell`skep volume move ${name} --cancel`,
+              text: `Cancel the move. The data stays on ${source}.`,
+              command: argv('skep volume move', name, { '--cancel': true }),
             },
             { text: 'Remove the cause. The move then continues by itself.' },
           ]
         : [
             {
-              text: `The data is still on ${from.hostname}. Remove the cause, and try again.`,
-              command: replace || error?.includes('add --replace') ? `${again} --replace` : again,
+              text: `The data is still on ${source}. Remove the cause, and try again.`,
+              command: argv('skep volume move', name, nodeArgument(view, to), options),
             },
           ],
     }
@@ -290,14 +294,14 @@ export function doubtedVolumeProblems(view: View): readonly Problem[] {
         ? [
             {
               text: 'Switch off the old manager and all nodes that joined after the backup. Then activate the volume.',
-              command: shell`docker volume update --availability active ${Name}`,
+              command: argv('docker volume update --availability active', Name),
             },
           ]
         : [
             { text: 'Start the node, or repair its plugin. Skep retries by itself.' },
             {
               text: 'If the node will not return, switch it off and remove it.',
-              command: shell`docker node rm --force ${nodeArgument(view, failed.nodeId, failed.hostname)}`,
+              command: argv('docker node rm --force', nodeArgument(view, failed)),
             },
           ]
     const id = problemId('cluster-volume', volume.id, 'confirm', failed?.nodeId)

@@ -1,4 +1,5 @@
 import { clusterOf } from '../../model/cluster-of.js'
+import { argv } from '../../model/shell.js'
 import type { View } from '../../store/schema.js'
 import { problemId, type Problem } from './problem.js'
 
@@ -10,7 +11,9 @@ export function keyProblems(view: View): readonly Problem[] {
       id: problemId('key-rotation', rotation.startedAtMs),
       kind: 'key-rotation',
       text: 'the rotation of the keys has not finished, so some old keys may still work',
-      advice: [{ text: 'Continue it, unless the command is still running.', command: 'skep keys rotate' }],
+      advice: [
+        { text: 'Continue it, unless the command is still running.', command: argv('skep keys rotate') },
+      ],
       services: [],
     },
   ]

@@ -2,7 +2,7 @@ import { faultSearchMs, isOnDataPath } from '../../model/data-path.js'
 import { pressureText, type DiskPressure } from '../../model/disk.js'
 import { joinedNetworks } from '../../model/joined-networks.js'
 import { hostnameOf, type Node } from '../../model/objects.js'
-import { shell } from '../../model/shell.js'
+import { argv } from '../../model/shell.js'
 import {
   allowSimulatedCommand,
   allowsSimulatedNodes,
@@ -13,7 +13,8 @@ import { isProxy } from '../../model/sites.js'
 import { isActiveTask } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import { isCutOff, suspectsOf } from '../policy/broken-networks.js'
-import { nodeArgument, problemId, type Advice, type Problem, type ProblemFacts } from './problem.js'
+import { nodeArgument } from '../policy/node-argument.js'
+import { problemId, type Advice, type Problem, type ProblemFacts } from './problem.js'
 
 export const noLeader: Problem = {
   id: problemId('no-leader'),
@@ -38,14 +39,15 @@ export function nodeProblems(facts: ProblemFacts): readonly Problem[] {
       return diskProblem(facts, node, diskPressure, hasPaused)
     if (state !== 'down' && !isUnreachable) return []
     const name = hostnameOf(node)
+    const host = nodeArgument(facts.view, node)
     const problem = { id: problemId('node', node.id, state, sinceMs), services: [] }
     if (state === 'down') {
-      const advice = [{ text: `Start ${name}, its engine and its skepd.` }, ...removal(facts, node)]
+      const advice = [{ text: `Start ${host}, its engine and its skepd.` }, ...removal(facts, node)]
       return { ...problem, kind: 'node-down', text: `node ${name} is down`, advice }
     }
     const advice = [
-      { text: `Run 'skep doctor' on ${name}, and do what it says.` },
-      { text: `If ${name} was restored from a snapshot, demote it, and then promote it again.` },
+      { text: `Run 'skep doctor' on ${host}, and do what it says.` },
+      { text: `If ${host} was restored from a snapshot, demote it, and then promote it again.` },
     ]
     return { ...problem, kind: 'manager-unreachable', text: `manager ${name} is unreachable`, advice }
   })
@@ -62,7 +64,7 @@ export function simulatedNodeProblems(view: View): readonly Problem[] {
       kind: 'node-simulated',
       text: `node ${hostnameOf(node)} only simulates its tasks, but other nodes are real`,
       advice: [
-        { text: `Start skepd on ${hostnameOf(node)} with a container engine.` },
+        { text: `Start skepd on ${nodeArgument(view, node)} with a container engine.` },
         { text: 'If you want simulated nodes in this swarm, allow them.', command: allowSimulatedCommand },
       ],
       services: [],
@@ -105,7 +107,9 @@ export function networkProblems(facts: ProblemFacts): readonly Problem[] {
       topic: problemId('network', node.id),
       kind: 'network-broken',
       text: `the network ${place} is broken: ${first.replaceAll('\n', ' ')}${more}${effect}`,
-      advice: [{ text: 'Examine the nodes, and do what the result says.', command: 'skep doctor --all' }],
+      advice: [
+        { text: 'Examine the nodes, and do what the result says.', command: argv('skep doctor --all') },
+      ],
       // If no node has a data path, the networks work as they always have, within each node.
       services: lacksDataPath && !nodes.some(isOnDataPath) ? [] : harmedServices(facts, node),
     }
@@ -147,9 +151,10 @@ function diskProblem(
   hasPaused: boolean,
 ): Problem {
   const name = hostnameOf(node)
+  const host = nodeArgument(view, node)
   const prune = {
     text: 'See what takes the room, and what Skep can remove.',
-    command: shell`skep prune --dry-run --node ${nodeArgument(view, node.id, name)}`,
+    command: argv('skep prune --dry-run', { '--node': host }),
   }
   const effect = hasPaused ? `manager ${name} has stopped voting` : `node ${name} gets no new tasks`
   return {
@@ -159,23 +164,23 @@ function diskProblem(
     text: `${effect}, because ${pressureText(pressure)}`,
     advice: [
       ...(node.witness === true ? [] : [prune]),
-      { text: `Enlarge the disk, or delete files on ${name}. The node recovers by itself.` },
+      { text: `Enlarge the disk, or delete files on ${host}. The node recovers by itself.` },
     ],
     services: [],
   }
 }
 
 function removal({ view }: ProblemFacts, node: Node): readonly Advice[] {
-  const name = nodeArgument(view, node.id, hostnameOf(node))
+  const name = nodeArgument(view, node)
   const isManager = ({ spec, witness }: Node) => spec.Role === 'manager' && witness !== true
   if (!isManager(node))
-    return [{ text: 'If it will not return, remove it.', command: shell`docker node rm ${name}` }]
+    return [{ text: 'If it will not return, remove it.', command: argv('docker node rm', name) }]
   // The last manager cannot be demoted. It is down while its engine is stopped.
   if (view.nodes.unsorted().filter(isManager).length === 1) return []
   return [
     {
       text: 'If it will not return, demote it before you remove it.',
-      command: shell`docker node demote ${name}`,
+      command: argv('docker node demote', name),
     },
   ]
 }

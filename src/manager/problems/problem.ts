@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Node } from '../../model/objects.js'
+import type { Argv } from '../../model/shell.js'
 import type { View } from '../../store/schema.js'
 
 /** The kinds of problems, in the order in which the status lists them. `docs/status.md` describes each. */
@@ -30,10 +31,10 @@ export const problemKinds = [
 ] as const
 
 export interface Advice {
-  /** One sentence. */
+  /** One sentence. It names nodes by `nodeArgument`, and quotes paths, so that nobody can add words to it. */
   readonly text: string
-  /** A shell command for a manager. Absent if no command can do it. */
-  readonly command?: string
+  /** A complete command for a manager. One with a placeholder, or for another host, is part of `text` instead. */
+  readonly command?: Argv
 }
 
 /** Something that needs a person's attention. */
@@ -73,13 +74,4 @@ export interface ProblemFacts {
 /** Returns a problem's ID. @param occurrence the values that change if the problem goes away and returns. */
 export function problemId(...occurrence: readonly (string | number | undefined)[]): string {
   return createHash('sha256').update(JSON.stringify(occurrence)).digest('hex').slice(0, 10)
-}
-
-/**
- * Returns how a command names a node: by its hostname, or by its ID if another node has that hostname or the hostname
- * could pass for an option. A worker chooses its own hostname.
- */
-export function nodeArgument(view: View, nodeId: string, hostname: string): string {
-  const isTaken = view.nodes.by('name', hostname.toLowerCase()).some(({ id }) => id !== nodeId)
-  return isTaken || !/^\w[\w.-]*$/.test(hostname) ? nodeId : hostname
 }

@@ -8,13 +8,14 @@ import {
   versionInTag,
   type ImageProgram,
 } from '../../model/programs.js'
+import { argv, inline, type Argv } from '../../model/shell.js'
 import { isProxy, proxyName } from '../../model/sites.js'
 import { isRunning } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import type { Warning } from './problem.js'
 
 const { traefik, restic } = programs
-const updateCommand = 'skep host upgrade --images'
+const updateCommand = argv('skep host upgrade --images')
 
 /** Finds a proxy whose tasks run a Traefik with known vulnerabilities. A node's report counts more than the tag. */
 export function proxyWarnings(
@@ -26,9 +27,9 @@ export function proxyWarnings(
     const image = spec.ContainerSpec?.Image ?? ''
     const version = status.container?.proxyVersion ?? versionInTag(traefik, image)
     if (version === undefined || !isUnsafe(traefik, version)) continue
-    const option = `--image ${followedImage(traefik, image)}`
-    const ofOwn = isFollowed(traefik, image) ? updateCommand : `skep http on ${option}`
-    const command = name === proxyName ? ofOwn : `docker service update ${option} ${name}`
+    const option = { '--image': followedImage(traefik, image) }
+    const ofOwn = isFollowed(traefik, image) ? updateCommand : argv('skep http on', option)
+    const command = name === proxyName ? ofOwn : argv('docker service update', option, name)
     return [{ text: `${name} runs ${unsafeText(traefik, version, command)}`, services: [name] }]
   }
   return []
@@ -41,9 +42,9 @@ export function resticWarnings(view: View): readonly Warning[] {
   if (version === undefined || !isUnsafe(restic, version)) return []
   const command = isFollowed(restic, image)
     ? updateCommand
-    : `skep backup target --image ${followedImage(restic, image)} …`
+    : argv('skep backup target', { '--image': followedImage(restic, image) }, '...')
   return [{ text: `backups run ${unsafeText(restic, version, command)}`, services: [] }]
 }
 
-const unsafeText = ({ name, oldestSafe }: ImageProgram, version: string, command: string) =>
-  `${name} ${version}, which lacks the security fixes of ${oldestSafe}: run '${command}'`
+const unsafeText = ({ name, oldestSafe }: ImageProgram, version: string, command: Argv) =>
+  `${name} ${version}, which lacks the security fixes of ${oldestSafe}: run ${inline(command)}`

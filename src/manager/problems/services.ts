@@ -2,9 +2,9 @@ import { groupBy } from '../../env/group-by.js'
 import { formatDuration, second } from '../../model/duration.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isJob } from '../../model/service-mode.js'
-import { shell } from '../../model/shell.js'
+import { argv } from '../../model/shell.js'
 import { neverStarted } from '../../model/start-failure.js'
-import { hasCompleted, hasPlacementError, isActiveTask } from '../../model/task-predicates.js'
+import { hasCompleted, isActiveTask } from '../../model/task-predicates.js'
 import { taskStateName } from '../../model/task-state.js'
 import { formatTime } from '../../model/time.js'
 import { counted } from '../../model/units.js'
@@ -18,7 +18,13 @@ import {
   type ServiceState,
   type SlotState,
 } from '../orchestrator/index.js'
-import { dataFaultAdvice, scratchAdvice, secondWriterProblems, unreachableDataProblems } from './data.js'
+import {
+  dataFaultAdvice,
+  dataWaitAdvice,
+  scratchAdvice,
+  secondWriterProblems,
+  unreachableDataProblems,
+} from './data.js'
 import { missingImage } from '../../features/images/manager/problems.js'
 import { problemId, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
 
@@ -61,14 +67,11 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
   const { id, spec, specVersion, cron } = service
   const { Name: name = '' } = spec
   const { state, reason, running } = current
-  // Only the scheduler's reasons become advice. A worker writes the other errors, and must not recommend commands.
   const waysOut = facts.view.tasks
     .by('service', id)
     .filter(isActiveTask)
     .map((task) => {
-      const advice = hasPlacementError(task)
-        ? adviceIn(task.status.err ?? '')
-        : dataFaultAdvice(facts.view, task)
+      const advice = [...dataWaitAdvice(facts.view, task), ...dataFaultAdvice(facts.view, task)]
       return advice.length === 0 ? advice : [...advice, ...scratchAdvice(facts.view, task)]
     })
     .find((advice) => advice.length > 0)
@@ -76,35 +79,15 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
   const isRecovering = (slot: SlotState) => !isJob(spec) && slot.state === 'recovering'
   // A crash loop is one problem, whether or not its task runs at the moment.
   const steady = running - slots.filter(isRecovering).length
+  const firstWayOut = JSON.stringify(waysOut?.[0])
   return {
-    id: problemId('service', id, specVersion, state, steady, cron?.lastRun?.iteration, waysOut?.[0]?.text),
+    id: problemId('service', id, specVersion, state, steady, cron?.lastRun?.iteration, firstWayOut),
     topic: problemId('service', id, Number(state === 'updating')),
     kind: 'service',
     text: `service ${name} ${state === 'exited' ? 'has' : 'is'} ${state}: ${reason}`,
     advice: waysOut ?? usualAdvice(facts, service, current, slots),
     services: [name],
   }
-}
-
-const quotedCommand = /'((?:skep|docker) [\w@%+=:,./ -]+)'/g
-
-/**
- * Extracts the ways out from a reason of the form `CAUSE: do this, or run 'COMMAND'`, in their order. Returns none if
- * the reason names no command.
- */
-function adviceIn(reason: string): readonly Advice[] {
-  const firstAt = reason.search(quotedCommand)
-  if (firstAt === -1) return []
-  const cause = reason.lastIndexOf(': ', firstAt)
-  return reason
-    .slice(cause === -1 ? 0 : cause + 2)
-    .split(/[,;] or /)
-    .map((clause) => {
-      const command = [...clause.matchAll(quotedCommand)].map(([, words]) => words).join(' && ')
-      // The user must fill in a placeholder, so such a command cannot run as it is.
-      const isComplete = command !== '' && !/ NODE\b/.test(command)
-      return { text: `${clause.charAt(0).toUpperCase()}${clause.slice(1)}.`, ...(isComplete && { command }) }
-    })
 }
 
 function usualAdvice(
@@ -120,24 +103,24 @@ function usualAdvice(
   )
   const history = {
     text: 'See what the update changed, and deploy a correction.',
-    command: shell`skep history ${name}`,
+    command: argv('skep history', name),
   }
   switch (state.state) {
     case 'pending':
       if (awaitsRun(service)) return [{ text: 'Correct its constraints, or add a node that meets them.' }]
-      return [{ text: 'See what it waits for.', command: shell`skep explain ${name}` }]
+      return [{ text: 'See what it waits for.', command: argv('skep explain', name) }]
     case 'rolled-back':
       return [history]
     case 'paused':
-      return [history, { text: 'Undo the update.', command: shell`docker service rollback ${name}` }]
+      return [history, { text: 'Undo the update.', command: argv('docker service rollback', name) }]
     case 'updating':
       return [{ text: 'Wait until it is done.' }]
     default:
       if (service.cron !== undefined)
-        return [{ text: 'Run it again.', command: shell`skep run ${name}` }, ...causes]
+        return [{ text: 'Run it again.', command: argv('skep run', name) }, ...causes]
       if (stabilityOf(view, service, state, nowMs) !== 'given-up') return causes
       return [
-        { text: 'Start it again.', command: shell`docker service update --detach --force ${name}` },
+        { text: 'Start it again.', command: argv('docker service update --detach --force', name) },
         ...causes,
       ]
   }
@@ -147,9 +130,9 @@ function usualAdvice(
 function causeAdvice(name: string, ended: readonly Task[]): readonly Advice[] {
   const errors = {
     text: 'Its container never started, so it has no logs. Correct what the errors of its tasks name.',
-    command: shell`docker service ps --no-trunc ${name}`,
+    command: argv('docker service ps --no-trunc', name),
   }
-  const logs = { text: 'Read its logs.', command: shell`docker service logs --tail 50 ${name}` }
+  const logs = { text: 'Read its logs.', command: argv('docker service logs --tail 50', name) }
   const job = {
     text: 'If it is meant to end, remove it, and deploy it with `deploy: { mode: replicated-job }`.',
   }
@@ -168,7 +151,7 @@ function skippedRun({ id, spec, cron }: Service): readonly Problem[] {
   if (cron.run?.iteration === afterIteration) {
     const text = `${skipped}, and run ${afterIteration} is still in progress since ${formatTime(cron.run.startedAtMs)}`
     const advice = [
-      { text: 'If that run hangs, replace it with a new one.', command: shell`skep run --replace ${name}` },
+      { text: 'If that run hangs, replace it with a new one.', command: argv('skep run --replace', name) },
       { text: 'To stop such runs automatically, set the label skep.cron.timeout.' },
     ]
     return [{ ...problem, kind: 'cron-hung', text, advice }]
@@ -177,7 +160,7 @@ function skippedRun({ id, spec, cron }: Service): readonly Problem[] {
     cause === 'overlap' ? `run ${afterIteration} took too long` : 'its catch-up window had passed'
   const advice =
     cron.run === undefined
-      ? { text: 'Run it now.', command: shell`skep run ${name}` }
+      ? { text: 'Run it now.', command: argv('skep run', name) }
       : { text: `Wait for run ${cron.run.iteration}.` }
   return [{ ...problem, kind: 'cron-skipped', text: `${skipped}, because ${because}`, advice: [advice] }]
 }

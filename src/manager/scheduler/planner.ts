@@ -1,5 +1,6 @@
+import { isDeepStrictEqual } from 'node:util'
 import { hasLocalMounts } from '../../model/local-volumes.js'
-import type { Node, Task, TaskVolume } from '../../model/objects.js'
+import type { DataWait, Node, Task, TaskVolume } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
 import { awaitsScheduling, isActiveTask, isDesired, mayRun } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -13,6 +14,7 @@ import { fitsWithout, nodeInsteadOf } from './fits-instead.js'
 import { claimGenerics } from './generic-resources.js'
 import { GroupPlan, type TaskPlacement } from './group-plan.js'
 import { chooseByData } from '../data/choose.js'
+import { waitText } from '../data/waits.js'
 import { DataTasks } from './data-tasks.js'
 import { NodeClasses } from './node-class.js'
 import { NodeSet } from './node-set.js'
@@ -36,12 +38,25 @@ export type Decision =
     }
   /** The task that this one was placed instead of has ended, so this one may start, with these cluster volumes. */
   | { readonly kind: 'release'; readonly taskId: string; readonly volumes: readonly TaskVolume[] }
-  /** The task cannot be placed. Write `reason` to its status as the error. */
-  | { readonly kind: 'explain'; readonly taskId: string; readonly reason: string }
+  /** The task cannot be placed. Write `reason` to its status as the error, beside the value that it words. */
+  | {
+      readonly kind: 'explain'
+      readonly taskId: string
+      readonly reason: string
+      readonly dataWait?: DataWait
+    }
   /** The task was told to stop before it was assigned. */
   | { readonly kind: 'shut down'; readonly taskId: string }
 
 export type Assignment = Extract<Decision, { readonly kind: 'assign' }>
+
+/** Whether a task's status already has what an `explain` decision would write. */
+export function isExplained(
+  { status }: Task,
+  { reason, dataWait }: Extract<Decision, { readonly kind: 'explain' }>,
+): boolean {
+  return status.err === reason && isDeepStrictEqual(status.dataWait, dataWait)
+}
 
 /** A task whose node is already chosen, and that waits for the scheduler to confirm that it fits. */
 interface Preassigned {
@@ -317,8 +332,7 @@ export class Planner {
       const task = this.#dataTasks.next(this.nodes.improvements)
       if (task === undefined) break
       const decision = this.#decideByData(task, nowMs)
-      if (decision === undefined || (decision.kind === 'explain' && decision.reason === task.status.err))
-        continue
+      if (decision === undefined || (decision.kind === 'explain' && isExplained(task, decision))) continue
       decisions.push(decision)
       if (decision.kind === 'assign') this.#dataTasks.assume(task, decision.nodeId)
       // Dequeue the task for now. It is queued again when the caller has stored the decision and calls `setTask`.
@@ -344,7 +358,7 @@ export class Planner {
     if (choice.kind === 'wait')
       return choice.reason === undefined
         ? undefined
-        : { kind: 'explain', taskId: task.id, reason: choice.reason }
+        : { kind: 'explain', taskId: task.id, reason: waitText(view, choice.reason), dataWait: choice.reason }
     if (choice.kind === 'node') {
       const instead =
         choice.isTaken === true ? this.#placeInstead(task, requirements, choice.nodeId) : undefined

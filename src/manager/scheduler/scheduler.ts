@@ -15,7 +15,7 @@ import type { Change, Store, Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { expectedDataOn } from '../data/choose.js'
-import { Planner, type Assignment, type Decision } from './planner.js'
+import { Planner, isExplained, type Assignment, type Decision } from './planner.js'
 
 /**
  * Assigns each pending task to a node, or records why no node fits. See DESIGN.md.
@@ -198,15 +198,18 @@ function applyDecision(tx: Tx, decision: Decision): void {
     case 'release':
       release(tx, task, decision.volumes)
       break
-    case 'explain':
-      if (task.status.err !== decision.reason)
-        tx.update('tasks', task.id, {
-          status: { ...task.status, timestampMs: tx.nowMs, err: decision.reason },
-        })
+    case 'explain': {
+      if (isExplained(task, decision)) return
+      const { dataWait: _, ...status } = task.status
+      const { reason: err, dataWait } = decision
+      tx.update('tasks', task.id, {
+        status: { ...status, timestampMs: tx.nowMs, err, ...(dataWait && { dataWait }) },
+      })
       break
+    }
     case 'shut down': {
       if (task.desiredState !== TaskState.Shutdown) return
-      const { err: _, ...status } = task.status
+      const { err: _err, dataWait: _wait, ...status } = task.status
       tx.update('tasks', task.id, {
         status: { ...status, state: TaskState.Shutdown, timestampMs: tx.nowMs },
       })

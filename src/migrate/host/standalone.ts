@@ -2,6 +2,7 @@
 import Type, { type Static } from 'typebox'
 import { sleep, type Env } from '../../env/env.js'
 import { Shape } from '../../model/shape.js'
+import { argv, inline } from '../../model/shell.js'
 import type { Spec } from '../../model/spec/index.js'
 import { stringMap } from '../../model/spec/schema.js'
 import { chosenSettings, endpointRequestOf } from '../../node/attachments/requests.js'
@@ -240,9 +241,14 @@ export async function checkStandalone(
   if (inspected === undefined) return [`container ${name} was removed`]
   const { Status, ExitCode } = inspected.State
   if (Status !== 'running')
-    return [`container ${name} started, but has exited with code ${ExitCode}: see "docker logs ${name}"`]
+    return [
+      `container ${name} started, but has exited with code ${ExitCode}: see ${inline(argv('docker logs', name))}`,
+    ]
   const connected = endpointsOf(inspected).filter(({ endpoint }) => endpoint.EndpointID)
   return Object.keys(networks)
     .filter((network) => !connected.some((one) => one.network === network))
-    .map((network) => `container ${name} lacks a network: run "docker network connect ${network} ${name}"`)
+    .map(
+      (network) =>
+        `container ${name} lacks a network: run ${inline(argv('docker network connect', network, name))}`,
+    )
 }

@@ -1,6 +1,7 @@
 // Docker deletes the tasks of a service that is scaled to zero, so only the hosts' disks show where its data is.
 import { localMountsIn, isTemplate, volumeKey, type VolumeName } from '../../model/local-volumes.js'
 import { dataMountsIn } from '../../model/mount-kinds.js'
+import { argv, inline } from '../../model/shell.js'
 import type { Inventories } from '../protocol.js'
 import { hostnameOf, type SwarmObjects } from '../swarm-objects.js'
 import { declaredSpec } from './declared-data.js'
@@ -44,6 +45,6 @@ export function idleDataTexts(objects: SwarmObjects, inventories: Inventories): 
     const found = `${service} runs no task, and its ${volumeKey(volume)} is on ${names.sort().join(', ')}`
     return names.length === 1
       ? `${found}. Its first replica will start there`
-      : `${found}. Nothing shows which copy is right. Before you scale it up, run "skep volume use ${volume.source} NODE"`
+      : `${found}. Nothing shows which copy is right. Before you scale it up, run ${inline(argv('skep volume use', volume.source, 'NODE'))}`
   })
 }

@@ -5,6 +5,7 @@ import { secondOf, stampOf } from '../../model/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import { parseVolumeName, replicaName, volumeKey, type VolumeName } from '../../model/local-volumes.js'
 import { hostnameOf, type Node, type Stamp } from '../../model/objects.js'
+import { argv, inline } from '../../model/shell.js'
 import { TaskState } from '../../model/task-state.js'
 import { volumeNamePattern } from '../../model/volume-move.js'
 import { copiesOf } from '../../manager/data/copies.js'
@@ -109,7 +110,7 @@ async function stampOn(inspect: InspectData, node: Node, volume: VolumeName): Pr
   if (facts.exists) return stampOf(facts)
   throw new SwarmError(
     'NotFound',
-    `there is no ${subject}: put the data there first, or run 'skep volume forget ${volume.source}' to start without it`,
+    `there is no ${subject}: put the data there first, or run ${inline(argv('skep volume forget', volume.source))} to start without it`,
   )
 }
 

@@ -50,7 +50,8 @@ export async function listVolumes(access: RequestAccess, view: View): Promise<No
     const isNoise = copy.isFound === true || (!isCurrent(copy) && copy.hold === undefined)
     if (isNoise && (copy.type === 'volume' || report === undefined)) return []
     const use = useOf(view, copy, nodeId)
-    const status = [use.status, absenceOf(copy, report)].filter((text) => text !== '').join('; ')
+    const absence = absenceOf(copy, report)
+    const status = [use.status, absence].filter(Boolean).join('; ')
     return [
       {
         name,
@@ -59,6 +60,7 @@ export async function listVolumes(access: RequestAccess, view: View): Promise<No
         nodeId,
         hostname,
         ...use,
+        ...(absence && { absence }),
         status,
       },
     ]
@@ -105,14 +107,14 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   return { users, removedUsers, recorded, status }
 }
 
-/** Explains why a volume recorded in the store is missing from its node's report. Returns '' if that is expected. */
-function absenceOf(copy: LocalVolume, report: NodeReport | undefined): string {
+/** Explains why a volume recorded in the store is missing from its node's report. Undefined if that is expected. */
+function absenceOf(copy: LocalVolume, report: NodeReport | undefined): Row['absence'] {
   if (report === undefined) return 'node removed'
   if (report.warning !== undefined) return 'node unreachable'
   return copy.type === 'bind' ||
     isTemplate(copy) ||
     copy.hold !== undefined ||
     (copy.users.length === 0 && !copy.stamp)
-    ? ''
+    ? undefined
     : 'missing'
 }

@@ -1,5 +1,5 @@
 import { backupSteps } from '../../model/objects.js'
-import { example, int64, list, struct, text, texts, type Spec } from '../../model/spec/schema.js'
+import { example, flag, int64, list, struct, text, texts, type Spec } from '../../model/spec/schema.js'
 import { VolumeMoveSchema } from './local-volumes.js'
 import { flagArgument, operation } from './operation.js'
 import { BackupManifestSchema, restoreAddresses } from './recovery.js'
@@ -57,6 +57,7 @@ const BackupStateSchema = responseStruct(
     doneBytes: int64('Progress of a step that copies.'),
     totalBytes: int64('The goal of `doneBytes`, or 0.'),
     problem: text('Says that the backup has failed or is overdue, and why. Otherwise empty.'),
+    hasFailed: optional(flag('Present from a failure until the next success.')),
     lastSuccessAt: optional(time('End of the last success.')),
     sizeBytes: optional(int64('Size of the files at the last success.')),
     stoppedMs: optional(int64('How long the last success kept the replica down.')),

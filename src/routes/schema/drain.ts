@@ -2,7 +2,7 @@ import { Type } from 'typebox'
 import { example, flag, list, text, type Spec } from '../../model/spec/schema.js'
 import { nodeId } from './objects.js'
 import { flagArgument, idParams, operation } from './operation.js'
-import { oneOf, responseStruct } from './response.js'
+import { oneOf, optional, responseStruct } from './response.js'
 
 const names = (description: string) => list(Type.String(), description)
 const users = names('Slots whose data this is, such as `db.1`.')
@@ -18,6 +18,9 @@ const DrainedTaskSchema = responseStruct(
     reason: example(
       'volume db_data is on node-2',
       text('Why it waits, stays or stops, or which data it leaves.'),
+    ),
+    leavesData: optional(
+      flag('Present if the task waits or moves while its data stays. `reason` names that data.'),
     ),
     hostnames: names('The nodes that it can move to.'),
   },

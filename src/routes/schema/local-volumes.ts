@@ -21,6 +21,12 @@ const NodeVolumeSchema = responseStruct(
     removedUsers: names('Those of `users` whose service no longer exists.'),
     containers: names('Standalone containers that mount it, running or not.'),
     recorded: flag('The scheduler knows this copy, and sends tasks to it.'),
+    absence: optional(
+      oneOf(
+        ['missing', 'node removed', 'node unreachable'] as const,
+        'Why the node has not reported a copy that the swarm has on record.',
+      ),
+    ),
     status: example('moving to node-2', text('Anything unusual about this copy. Otherwise empty.')),
   },
   'One node’s copy of a volume.',

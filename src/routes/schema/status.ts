@@ -106,7 +106,12 @@ export const AdviceSchema = responseStruct(
   'ProblemAdvice',
   {
     text: text('What to do, in one sentence.'),
-    command: optional(text('The shell command that does it, on a manager. Absent if no command can.')),
+    command: optional(
+      list(
+        text('The program, or an argument.'),
+        'The command that does it, on a manager. Run it as it is, and without a shell. Absent if no command can.',
+      ),
+    ),
   },
   'A way out of a problem.',
 )

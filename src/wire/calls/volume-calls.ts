@@ -81,7 +81,8 @@ export const volumeCalls = {
       /** Absent for a restore. */
       userMapping: Type.Optional(Type.String()),
     }),
-    reply: Nothing,
+    /** True if the volume has files there, and `replace` is false. */
+    reply: Type.Object({ needsReplace: Type.Boolean() }),
     limits: { ...moveLimits, timeoutMs: 60_000 },
   }),
   send: defineNodeCall({

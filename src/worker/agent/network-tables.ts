@@ -208,10 +208,11 @@ function changedRows<T extends { readonly id: string }>(
 
 /** Truncates the texts and lists in this node's data path description to the sizes that managers accept. */
 export function boundedDescription(description: DataPathDescription): DataPathDescription {
-  const { problem, warnings, faults } = description
+  const { problem, warnings, takenPorts, faults } = description
   return {
     ...description,
     ...(problem !== undefined && { problem: problem.slice(0, maxDataPathTextLength) }),
+    ...(takenPorts !== undefined && { takenPorts: takenPorts.slice(0, maxDataPathWarnings) }),
     ...(faults !== undefined && {
       faults: faults
         .slice(0, maxDataPathWarnings)

@@ -152,12 +152,14 @@ export class KernelDataPath implements DataPath {
 
   get description(): DataPathDescription {
     const { publicKeys } = this.#tunnel
+    const { takenPorts } = this.#ports
     const warnings = [...this.#ports.warnings, ...(this.#dns?.warnings ?? [])]
     return {
       addr: this.#addr,
       ...(this.#hasIpv6Mesh && { ipv6: true }),
       ...(publicKeys !== undefined && { publicKeys }),
       ...(warnings.length > 0 && { warnings }),
+      ...(takenPorts.length > 0 && { takenPorts }),
     }
   }
 

@@ -84,7 +84,7 @@ function volumeProblems({ leader }: Cluster): string {
   const facts = { view: manager.view, nowMs: 0, unixMs: 0, hasLeader: true, managerStatus: () => undefined }
   return findProblems(facts)
     .open.filter(({ kind }) => kind === 'cluster-volume')
-    .flatMap(({ text, advice }) => [text, ...advice.map(({ command }) => command)])
+    .flatMap(({ text, advice }) => [text, ...advice.map(({ command }) => command?.join(' '))])
     .join('\n')
 }
 

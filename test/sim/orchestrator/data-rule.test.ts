@@ -167,7 +167,7 @@ test('a task waits while two nodes have files, until the user names one or remov
     const db = await world.deploy('db')
     assert.match(
       world.reason(db),
-      /^volume data has files on node001, node003, .*'skep volume use data NODE'$/,
+      /^volume data has files on node001, node003, .*'skep volume use data NODE' to choose them$/,
     )
     await cure(world)
     assert.equal(world.where(db), 'node003')
@@ -251,7 +251,7 @@ test('an update that swaps a volume is a problem, and both ways out work', async
         .open.map(({ text, advice }) =>
           [
             text.replace(/, and its data is on .*/, ''),
-            ...advice.flatMap(({ command }) => command ?? []),
+            ...advice.flatMap(({ command }) => command?.join(' ') ?? []),
           ].join('; '),
         )
     await world.settled(world.updateService(db, () => specOf('db', { sources: ['renamed'], task: on(home) })))
@@ -431,7 +431,7 @@ test('a run of a cron job that its node holds back is a problem, and forget give
     })
   })
   const { open } = world.problems()
-  assert.equal(open[0]?.advice.at(-2)?.command, `skep volume forget data --node ${nodeId}`)
+  assert.equal(open[0]?.advice.at(-2)?.command?.join(' '), `skep volume forget data --node ${nodeId}`)
   world.silent.clear()
   await forget(world, 'data', nodeId)
   assert.equal(world.tasks(id).filter(isRunning).length, 1)

@@ -163,7 +163,7 @@ test('a task reports that its volumes are on two different nodes', async () => {
   const both = await world.deploy('both', { sources: ['a', 'b'], Labels: required })
   assert.equal(
     world.reason(both),
-    "volume a is on node001, but volume b is on node002: run 'skep volume move b node001'",
+    "volume a is on node001, but volume b is on node002: run 'skep volume move b node001' to move the data",
   )
 })
 
@@ -225,7 +225,7 @@ test('a task reports how to keep its data after its node has rejoined', async ()
   const again = home === 'node001' ? 'node002' : 'node001'
   await world.setNodeState(home, 'down')
   await world.settled(world.updateNode(again, { description: { Hostname: home } }))
-  assert.match(world.reason(db), new RegExp(`same host, run 'skep volume use data ${again}'$`))
+  assert.match(world.reason(db), new RegExp(`run 'skep volume use data ${again}' to .* same host$`))
   await world.command((control) => control.useVolume({ name: 'data', nodeId: again, stamp: { atMs: 1 } }))
   assert.equal(world.where(db), again)
 })

@@ -31,7 +31,7 @@ const noManagers = () => undefined
 
 /** Returns each problem as its kind, followed by the commands of its advice. */
 const outline = (problems: readonly Problem[]) =>
-  problems.map(({ kind, advice }) => [kind, ...advice.map(({ command }) => command)])
+  problems.map(({ kind, advice }) => [kind, ...advice.map(({ command }) => command?.join(' '))])
 
 /** Returns the open problems of a swarm with the nodes `a` and `b`, after `write`. */
 async function problemsAfter(write: (tx: Tx) => unknown, more: Partial<ProblemFacts> = {}) {
@@ -106,7 +106,7 @@ test('the advice names logs only if a container has run, and a job if it exits w
         status: { ...status, state: TaskState.Ready },
       })
     })
-    return problem?.advice.map(({ text, command }) => command ?? text)
+    return problem?.advice.map(({ text, command }) => command?.join(' ') ?? text)
   }
   const [errors, logs] = ['docker service ps --no-trunc db', 'docker service logs --tail 50 db']
   assert.deepEqual(await adviceAfter(TaskState.Rejected, 'No such image: db:1'), [errors])
@@ -232,11 +232,11 @@ test('a closed published port is a problem if the task listens elsewhere, and ot
 })
 
 test('a command names a node by its ID if its hostname is ambiguous or dangerous', async () => {
-  for (const Hostname of ['a', '--force', '$(reboot)']) {
+  for (const Hostname of ['a', 'id-a', '--force', '$(reboot)']) {
     const problems = await problemsAfter((tx) =>
       tx.update('nodes', 'id-b', { status: down, description: { Hostname } }),
     )
-    assert.equal(problems[0]?.advice[1]?.command, 'docker node rm id-b')
+    assert.deepEqual(problems[0]?.advice[1]?.command, ['docker', 'node', 'rm', 'id-b'])
   }
 })
 
@@ -255,11 +255,11 @@ test('data on a lost node is a problem while its service has no replicas', async
   ])
 })
 
-test("the scheduler's ways out become advice in their order, and a worker's do not", async () => {
+test("a task's reason to wait gives the advice, and its error never does", async () => {
   const err =
     "volume data is on b, which is down: bring the node back, or run 'skep volume forget data' to go on"
-  const adviceFor = async (state: TaskState) => {
-    const status = { state, timestampMs: 0, message: '', err }
+  const adviceFor = async (fields: Partial<Task['status']>) => {
+    const status = { state: TaskState.Pending, timestampMs: 0, message: '', err, ...fields }
     const problems = await problemsAfter((tx) => {
       addDatabase(tx, 1)
       const { TaskTemplate: spec = {} } = tx.services.get('db')?.spec ?? {}
@@ -267,18 +267,20 @@ test("the scheduler's ways out become advice in their order, and a worker's do n
     })
     return problems[0]?.advice
   }
-  assert.deepEqual(await adviceFor(TaskState.Pending), [
+  const copy = { type: 'volume', source: 'data', nodeId: 'id-b', hostname: 'b' } as const
+  assert.deepEqual(await adviceFor({ dataWait: { kind: 'down', copy } }), [
     { text: 'Bring the node back.' },
-    { text: "Run 'skep volume forget data' to go on.", command: 'skep volume forget data' },
+    { text: 'Start without the data.', command: ['skep', 'volume', 'forget', 'data'] },
     {
       text: 'If the files in /d are scratch, say so. In a Compose file, add this label to deploy.labels.',
-      command: 'docker service update --detach --label-add skep.scratch=/d db',
+      command: 'docker service update --detach --label-add skep.scratch=/d db'.split(' '),
     },
   ])
-  assert.deepEqual(
-    (await adviceFor(TaskState.Preparing))?.map(({ command }) => command),
-    ['skep explain db'],
-  )
+  for (const state of [TaskState.Pending, TaskState.Preparing])
+    assert.deepEqual(
+      (await adviceFor({ state }))?.map(({ command }) => command),
+      [['skep', 'explain', 'db']],
+    )
 })
 
 test('an image is missing if no live node has it, even without replicas', async () => {
@@ -376,6 +378,10 @@ test('a move is a problem while it is stuck, and after it has failed until the n
   assert.deepEqual(await of({ state: 'done' }, failed), [
     ['move-failed', 'skep volume move data b --from a --replace'],
   ])
+  const again = 'skep volume move data b --from a'
+  const refused = { state: 'failed', replace: false, error: 'add --replace' } as const
+  assert.deepEqual(await of(refused), [['move-failed', again]])
+  assert.deepEqual(await of({ ...refused, needsReplace: true }), [['move-failed', `${again} --replace`]])
   assert.deepEqual(await of(failed, { state: 'done' }), [])
   assert.equal((await of(failed, { state: 'done', volumes: ['other'] })).length, 1)
 })

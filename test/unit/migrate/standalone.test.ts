@@ -160,7 +160,7 @@ describe('standalone containers', () => {
     const [saved = assert.fail()] = await survey()
     assert.deepEqual(await checkStandalone(engine, saved), [])
     container.Networks.set('front', { EndpointID: '' })
-    assert.match((await checkStandalone(engine, saved)).join(), /"docker network connect front app"/)
+    assert.match((await checkStandalone(engine, saved)).join(), /'docker network connect front app'/)
     container.State = 'exited'
     assert.match((await checkStandalone(engine, saved)).join(), /exited with code 3/)
   })

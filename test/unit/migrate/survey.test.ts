@@ -206,7 +206,7 @@ Obstacles:
       texts[0] ?? '',
       /^idle runs no task, and its volume archive is on host-w1\. Its first replica/,
     )
-    assert.match(texts[1] ?? '', /is on host-m1, host-w1\. Nothing shows .*"skep volume use archive NODE"$/)
+    assert.match(texts[1] ?? '', /is on host-m1, host-w1\. Nothing shows .*'skep volume use archive NODE'$/)
   })
 
   it('of an undo names a previous spec that is lost, and containers that Docker cannot connect', () => {

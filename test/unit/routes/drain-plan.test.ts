@@ -61,7 +61,8 @@ async function setUp() {
       const plan = await new DrainPlanner(env, store.view, node, new AbortController().signal).plan(movesData)
       return {
         tasks: plan.tasks.map(
-          ({ taskName, outcome, reason }) => `${taskName.split('.')[0]}: ${outcome}: ${reason}`,
+          ({ taskName, outcome, reason, leavesData }) =>
+            `${taskName.split('.')[0]}: ${outcome}: ${reason}${leavesData ? ', which stays' : ''}`,
         ),
         moves: plan.moves.map(
           ({ volumes, targets }) =>
@@ -84,8 +85,8 @@ test('a plain drain names each task that waits, stops or leaves its data', async
     tasks: [
       'agent: stop: its service is global, volume state is on a',
       'cache: move: ',
-      'db: wait: volume data is on a',
-      'site: move without its data: path /srv/site is on a',
+      'db: wait: volume data is on a, which stays',
+      'site: move without its data: path /srv/site is on a, which stays',
       'web1: move: ',
       'web2: move: ',
       'web3: stay: no other node can run it',

@@ -1,5 +1,6 @@
 import { isWithin } from '../../../model/local-volumes.js'
 import { leaveDataFlags, mountName, type ServiceData, type StoredData } from '../../../model/service-data.js'
+import { argv, inline } from '../../../model/shell.js'
 import { isPlaced, isBlank, isWritable, mountsOf, overlap, type ProjectBind } from './binds.js'
 import type { BindFacts, NamedNode } from './facts.js'
 
@@ -127,7 +128,7 @@ async function takesOwnFiles(
     const there = `${nodePath} on ${homes.map((home) => home.hostname).join(', ') || 'its node'}`
     const switches =
       source === nodePath
-        ? `run 'skep volume use ${data[0]?.source} ${hostname}' first`
+        ? `run ${inline(argv('skep volume use', data[0]?.source ?? source, hostname))} first`
         : `add ${leaveDataFlags(mounts)}`
     throw refusal(
       `${name} has files here, but the data of ${data[0]?.writer.spec.Name} is in ${there}. To keep that data, move ${source} on ${hostname} out of the way, or deploy from a machine that is not a node. To use the files here instead, ${switches}`,

@@ -1,7 +1,7 @@
 import { backupLabel } from '../../../model/backups.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { serviceNameIn } from '../../../model/local-volumes.js'
-import { shell } from '../../../model/shell.js'
+import { argv } from '../../../model/shell.js'
 import { isRunning } from '../../../model/task-predicates.js'
 import type { View } from '../../../store/schema.js'
 import {
@@ -32,7 +32,7 @@ function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
     kind: 'no-backup',
     text: `the swarm was restored, and all backups are paused until ${plan.id} has ${name} again`,
     advice: [
-      { text: 'Restore all data that was lost with its node.', command: 'skep volume restore --lost' },
+      { text: 'Restore all data that was lost with its node.', command: argv('skep volume restore --lost') },
       { text: "If a node still has the files, start it, or name it with 'skep volume use'." },
     ],
     services: [serviceNameIn(plan.id)],
@@ -44,9 +44,9 @@ function faultOfJob(view: View, { id, kind, repository }: BackupPlan, nowMs: num
   const fault = backupFault(job, nowMs)
   if (fault === undefined) return []
   const [subject, command] = {
-    data: [`backup of ${id}`, shell`skep backup now ${serviceNameIn(id)}`] as const,
-    swarm: ['backup of the swarm', 'skep backup now'] as const,
-    check: [`check of the repository ${repository}`, 'skep backup now --check'] as const,
+    data: [`backup of ${id}`, argv('skep backup now', serviceNameIn(id))] as const,
+    swarm: ['backup of the swarm', argv('skep backup now')] as const,
+    check: [`check of the repository ${repository}`, argv('skep backup now --check')] as const,
   }[kind]
   return [
     {
@@ -72,7 +72,7 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
     const [text, advice] = hasLabel
       ? [
           `${replica} has had no backup since the target was set`,
-          { text: 'Make one, or wait for its schedule.', command: shell`skep backup now ${name}` },
+          { text: 'Make one, or wait for its schedule.', command: argv('skep backup now', name) },
         ]
       : [
           `${replica} had backups, but has lost the label ${backupLabel}`,
@@ -101,7 +101,7 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
         ]
       : ['the swarm has no backup target', "Set one with 'skep backup target'."]
     return {
-      id: problemId('no-backup', id, reason),
+      id: problemId('no-backup', id, Number(hasTarget)),
       kind: 'no-backup',
       text: `${Name} has the label ${backupLabel}, but ${reason}`,
       advice: [{ text: advice }],

@@ -1,5 +1,6 @@
+import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { hostnameOf, type HostCertificate, type Service } from '../../../model/objects.js'
-import { shell } from '../../../model/shell.js'
+import { argv, inline } from '../../../model/shell.js'
 import {
   isSamePlace,
   isSite,
@@ -154,26 +155,24 @@ export function siteProblems(
 }
 
 function adviceFor(cause: (typeof siteFailures)[number], host: string, service: string): readonly Advice[] {
-  const useSecret = shell`docker service update --label-add skep.http.tls=secret:NAME ${service}`
+  const useSecret = inline(argv('docker service update --label-add skep.http.tls=secret:NAME', service))
   const advice = {
-    'no-proxy': [{ text: 'Start the proxy, or see why it does not start.', command: 'skep http on' }],
+    'no-proxy': [{ text: 'Start the proxy, or see why it does not start.', command: argv('skep http on') }],
     port: portAdvice('the label skep.http'),
-    secret: [
-      { text: 'Create a secret with a new certificate and its key, and name it.', command: useSecret },
-    ],
+    secret: [{ text: `Create a secret with a new certificate and its key, and run ${useSecret}.` }],
     dns: [
       {
         text: `Point all DNS records of ${host} to nodes of this swarm, and open their port 80. Skep keeps checking.`,
       },
       {
         text: 'If only the managers cannot reach that address, order without the check.',
-        command: 'skep label skep.http.check=off',
+        command: argv('skep label skep.http.check=off'),
       },
     ],
     unreachable: [{ text: 'Let the managers reach the certificate authority. Skep keeps trying.' }],
     refused: [
       { text: 'Remove the reason that the certificate authority gives. Skep tries again.' },
-      { text: 'Or bring your own certificate in a secret.', command: useSecret },
+      { text: `Or put your own certificate in a secret, and run ${useSecret}.` },
     ],
   }
   return advice[cause]
@@ -188,10 +187,10 @@ export function proxyProblems(view: View): readonly Problem[] {
       kind: 'not-listening',
       text: `the proxy on ${hostnameOf(view.nodes.get(nodeId) ?? { id: nodeId })} does not load its routes and certificates`,
       advice: [
-        { text: 'Read its log.', command: shell`docker service logs ${name}` },
+        { text: 'Read its log.', command: argv('docker service logs', name) },
         {
           text: 'Remove the cause, and replace the proxies.',
-          command: shell`docker service update --force ${name}`,
+          command: argv('docker service update --force', name),
         },
       ],
       services: [name],
@@ -203,16 +202,16 @@ export function proxyProblems(view: View): readonly Problem[] {
 function portProblems(view: View): readonly Problem[] {
   return view.services.by('http', 'proxy').flatMap(({ id, spec, endpoint }) => {
     const ports = (endpoint?.ports ?? []).map(
-      ({ PublishedPort, Protocol = 'tcp' }) => ` ${PublishedPort}/${Protocol}`,
+      ({ PublishedPort, Protocol = 'tcp' }) => `${PublishedPort}/${Protocol}`,
     )
     return view.nodes.unsorted().flatMap((node): Problem | readonly [] => {
-      const warning = node.dataPath?.warnings?.find((text) => ports.some((port) => text.includes(port)))
-      if (warning === undefined || node.status.state !== 'ready') return []
+      const taken = ports.filter((port) => node.dataPath?.takenPorts?.includes(port))
+      if (taken.length === 0 || node.status.state !== 'ready') return []
       return {
         id: problemId('proxy-port', id, node.id),
         kind: 'proxy-port',
-        text: `node ${hostnameOf(node)} does not serve the sites: ${warning.replaceAll('\n', ' ')}`,
-        advice: [{ text: `Stop the program or container that has the port on ${hostnameOf(node)}.` }],
+        text: `node ${hostnameOf(node)} does not serve the sites: another program has the port ${taken.join(' and ')}`,
+        advice: [{ text: `Stop the program or container that has the port on ${nodeArgument(view, node)}.` }],
         services: [spec.Name ?? ''],
       }
     })

@@ -1,9 +1,10 @@
 import { localDigestOf, minHolders } from '../../../model/local-images.js'
 import { hostnameOf, type LocalImage, type Node, type Service } from '../../../model/objects.js'
-import { shell } from '../../../model/shell.js'
+import { argv, commandLine } from '../../../model/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { copyText, holdersOf, isDrained, storesImages } from '../../../manager/policy/local-images.js'
+import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import type { View } from '../../../store/schema.js'
 import { problemId, type Problem, type Warning } from '../../../manager/problems/problem.js'
 
@@ -16,21 +17,24 @@ export function missingImage(view: View, { id, spec }: Service): readonly Proble
   const { Name: name = '' } = spec
   const image = imageNameOf(spec)
   const stack = stackOf({ spec })
-  const down = holders.map(hostnameOf).sort().join(' or ')
+  const down = holders
+    .map((node) => nodeArgument(view, node))
+    .sort()
+    .join(' or ')
   const load = {
-    text: `Build or load ${image} on a manager, and update the service there.`,
-    command: shell`docker service update --detach --image ${image} ${name}`,
+    text: `Build or load ${commandLine([image])} on a manager, and update the service there.`,
+    command: argv('docker service update --detach', { '--image': image }, name),
   }
   const [manager] = (view.localImages.get(digest)?.cachedOn ?? [])
     .flatMap((nodeId) => view.nodes.get(nodeId) ?? [])
     .filter((node) => node.role === 'manager' && isLive(node))
   const takeBack = (from: Node) => ({
-    text: `Or update the service on ${hostnameOf(from)}, whose engine still has the image.`,
-    command: shell`docker service update --detach ${name}`,
+    text: `Or update the service on ${nodeArgument(view, from)}, whose engine still has the image.`,
+    command: argv('docker service update --detach', name),
   })
   const deploy = (to: string) => ({
     text: "Deploy again from the project's folder, which builds the image.",
-    command: shell`skep deploy ${to}`,
+    command: argv('skep deploy', to),
   })
   return [
     {

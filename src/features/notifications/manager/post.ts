@@ -3,8 +3,9 @@ import type { Env } from '../../../env/env.js'
 import type { Web } from '../../../env/web.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import type { Cluster } from '../../../model/objects.js'
-import type { Problem } from '../../../manager/problems/problem.js'
+import type { Advice, Problem } from '../../../manager/problems/problem.js'
 import { printable } from '../../../model/printable.js'
+import { commandLine } from '../../../model/shell.js'
 
 /** A problem is announced after it has lasted this long. It must also be gone this long, so that none flaps. */
 export const lastsMs = 60_000
@@ -64,17 +65,26 @@ export async function postNotification(
   return origin
 }
 
+/** Drops a command that the escaping would change, because it would then name another path. */
+function withIntactCommand({ text, command }: Advice): Advice {
+  return command?.every((word) => forChat(word) === word) === true ? { text, command } : { text }
+}
+
 function printableProblem(problem: Problem): unknown {
-  return JSON.parse(JSON.stringify(problem), (_key, value: unknown) =>
-    typeof value === 'string' ? printable(value, ' ') : value,
+  return JSON.parse(
+    JSON.stringify({ ...problem, advice: problem.advice.map(withIntactCommand) }),
+    (_key, value: unknown) => (typeof value === 'string' ? printable(value, ' ') : value),
   )
 }
 
 function textOf(swarmId: string, { remark, begun, ended }: Notification): string {
   const lines = [
-    ...begun.map(({ text, advice: [first] }) =>
-      [`Problem: ${text}.`, first?.text, first?.command].filter((part) => part !== undefined).join(' '),
-    ),
+    ...begun.map(({ text, advice }) => {
+      const [first] = advice.map(withIntactCommand)
+      return [`Problem: ${text}.`, first?.text, first?.command && commandLine(first.command)]
+        .filter(Boolean)
+        .join(' ')
+    }),
     ...ended.map(({ text }) => `Ended: ${text}`),
   ]
   return [
@@ -84,10 +94,12 @@ function textOf(swarmId: string, { remark, begun, ended }: Notification): string
       ? [`There are ${lines.length - maxLines} more changes. See 'skep status'.`]
       : []),
   ]
-    .map((line) =>
-      printable(line, ' ')
-        .replaceAll(/\s+/g, ' ')
-        .replaceAll(/[&<>@\]]/g, (char) => escapes[char] ?? char),
-    )
+    .map(forChat)
     .join('\n')
+}
+
+function forChat(text: string): string {
+  return printable(text, ' ')
+    .replaceAll(/\s+/g, ' ')
+    .replaceAll(/[&<>@\]]/g, (char) => escapes[char] ?? char)
 }

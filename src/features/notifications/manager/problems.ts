@@ -1,4 +1,5 @@
 import { clusterOf } from '../../../model/cluster-of.js'
+import { argv } from '../../../model/shell.js'
 import type { View } from '../../../store/schema.js'
 import { problemId, type Problem } from '../../../manager/problems/problem.js'
 
@@ -11,7 +12,10 @@ export function notifyProblems(view: View): readonly Problem[] {
       kind: 'notify-failed',
       text: `nobody has heard of the latest problems: ${error}`,
       advice: [
-        { text: 'Repair the receiver, and try it. Skep repeats the message.', command: 'skep notify test' },
+        {
+          text: 'Repair the receiver, and try it. Skep repeats the message.',
+          command: argv('skep notify test'),
+        },
         { text: "Or set another URL with 'skep label skep.notify=URL'." },
       ],
       services: [],

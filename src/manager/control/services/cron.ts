@@ -1,6 +1,7 @@
 import { cronLabel, cronRulesOf } from '../../../model/cron.js'
 import { clusterError } from '../../../model/errors.js'
 import type { Service } from '../../../model/objects.js'
+import { argv, inline } from '../../../model/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { timetableOf } from '../../../model/timetable.js'
 import { startRun } from '../../policy/cron-runs.js'
@@ -52,7 +53,7 @@ export function runJob(
     if (cron.run !== undefined && !replace && cronRulesOf(spec.Labels)?.overlap === 'skip') {
       throw clusterError(
         'AlreadyExists',
-        `run ${cron.run.iteration} of ${spec.Name} is still in progress; wait for it, or stop it with 'skep run --replace ${spec.Name}'`,
+        `run ${cron.run.iteration} of ${spec.Name} is still in progress; wait for it, or stop it with ${inline(argv('skep run --replace', spec.Name ?? ''))}`,
       )
     }
     return { iteration: startRun(tx, service, cron) }

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { isNamedAfter } from '../../../model/access.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
+import { argv, inline } from '../../../model/shell.js'
 import { tlsSecretOf } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../../model/stack.js'
@@ -155,7 +156,7 @@ function checkVolumes(view: View, stack: string, services: readonly ServiceSpec[
     if (own.length === 0 || own.some((volume) => isDeepStrictEqual(volume.settings, settings))) continue
     // The options may hold a password, so the text does not show them.
     throw wrongState(
-      `volume ${name} cannot get another driver or other driver_opts: give it a new \`name\`. Or remove its services, and then run 'docker volume rm ${name}' on each node that has it`,
+      `volume ${name} cannot get another driver or other driver_opts: give it a new \`name\`. Or remove its services, and then run ${inline(argv('docker volume rm', name))} on each node that has it`,
     )
   }
 }

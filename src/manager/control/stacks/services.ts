@@ -6,6 +6,7 @@ import { isSameTag, parseImageReference } from '../../../model/image-reference.j
 import { usesLocalImage } from '../../../model/local-images.js'
 import type { Service } from '../../../model/objects.js'
 import { isJob, modeOf } from '../../../model/service-mode.js'
+import { argv, inline } from '../../../model/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { currentRevision } from '../../policy/revisions.js'
@@ -80,7 +81,7 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
   validateServiceSpec(spec)
   if (existing !== undefined && modeOf(spec) !== modeOf(existing.spec)) {
     throw badRequest(
-      `its mode cannot change from ${modeOf(existing.spec)} to ${modeOf(spec)}: run 'docker service rm ${spec.Name}', and deploy again`,
+      `its mode cannot change from ${modeOf(existing.spec)} to ${modeOf(spec)}: run ${inline(argv('docker service rm', spec.Name ?? ''))}, and deploy again`,
     )
   }
   return { name: spec.Name ?? '', existing, spec }

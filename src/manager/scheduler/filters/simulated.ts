@@ -1,3 +1,4 @@
+import { inline } from '../../../model/shell.js'
 import { allowSimulatedCommand, isSimulatedNode } from '../../../model/simulated-nodes.js'
 import type { Filter } from './filter.js'
 
@@ -9,5 +10,5 @@ export const simulated: Filter = {
   passes: (state) => !state.hasRealNodes || !isSimulatedNode(state.node),
   key: () => true,
   summary: (nodes) => `the engine is simulated on ${nodes}`,
-  explain: () => [`is simulated, but other nodes are real: to use it, run "${allowSimulatedCommand}"`],
+  explain: () => [`is simulated, but other nodes are real: to use it, run ${inline(allowSimulatedCommand)}`],
 }

@@ -98,23 +98,31 @@ export class MoveStep {
 
   /** Checks for problems that would make the move fail, before any task is stopped. */
   async #check(): Promise<void> {
-    const { id: moveId, volumes, from, to, replace } = this.#move
-    const { checkSource, checkTarget } = volumeCalls
+    const { id: moveId, volumes, from, replace } = this.#move
     let size = { bytes: 0, inodes: 0 }
     const checks: ArgsOf<'checkTarget'>[] = []
     for (const name of volumes) {
       await this.#checkUsersFit(name)
       await this.#checkPaths(name)
-      const facts = await this.#call(from, checkSource, { name })
+      const facts = await this.#call(from, volumeCalls.checkSource, { name })
       size = { bytes: size.bytes + facts.size.bytes, inodes: size.inodes + facts.size.inodes }
       const args = { ...facts, moveId, name, replace, size }
-      await this.#call(to, checkTarget, args)
+      await this.#checkTarget(args)
       checks.push(args)
     }
     await this.#prepareSuccessors()
     // The images have taken room and time.
-    for (const args of checks) await this.#call(to, checkTarget, args)
+    for (const args of checks) await this.#checkTarget(args)
     await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', moveId, { totalBytes: size.bytes })))
+  }
+
+  async #checkTarget(args: ArgsOf<'checkTarget'>): Promise<void> {
+    const { id, to } = this.#move
+    if (!(await this.#call(to, volumeCalls.checkTarget, args)).needsReplace) return
+    await this.#write((tx) => tx.update('volumeMoves', id, { needsReplace: true }))
+    throw wrongState(
+      `${to.hostname}: volume ${args.name} already exists and has files: add --replace, which keeps them under another name. To restore with --as, choose a new name`,
+    )
   }
 
   async #checkRestore({ snapshot, sources }: VolumeRestore): Promise<void> {
@@ -122,7 +130,7 @@ export class MoveStep {
     const size = { bytes: snapshot.bytes, inodes: 0 }
     for (const { name, labels } of sources) {
       if (from.nodeId !== to.nodeId) await this.#checkUsersFit(name)
-      await this.#call(to, volumeCalls.checkTarget, { moveId, name, labels, replace, size })
+      await this.#checkTarget({ moveId, name, labels, replace, size })
     }
     await this.#prepareSuccessors()
     await this.#write((tx) =>
@@ -152,7 +160,7 @@ export class MoveStep {
     // The checks before the copy may be hours old.
     for (const { name, labels } of sources) {
       const size = { bytes: 0, inodes: 0 }
-      await this.#call(to, volumeCalls.checkTarget, { moveId, name, labels, replace, size })
+      await this.#checkTarget({ moveId, name, labels, replace, size })
     }
     await this.#prepareSuccessors()
     await this.#write((tx) =>

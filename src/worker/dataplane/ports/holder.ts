@@ -158,6 +158,13 @@ export class PortHolder {
     })
   }
 
+  /** The ports that `warnings` is about, such as `80/tcp`. */
+  get takenPorts(): readonly string[] {
+    return [...this.#holdings.values()]
+      .filter(({ usurped, problems }) => usurped.length + problems.size > 0)
+      .map(({ claim }) => portOf(claim))
+  }
+
   close(): void {
     for (const { sockets } of this.#holdings.values()) {
       for (const socket of sockets.values()) socket.close()

@@ -1,3 +1,4 @@
+import { argv, inline } from '../../../model/shell.js'
 import { gatewayNetworkName } from '../../dataplane/gateway.js'
 import type { PortState } from '../facts.js'
 import { fail, ok, warn, type Verdict } from '../finding.js'
@@ -47,7 +48,7 @@ export const networkChecks = [
             `network ${network} (${subnet}) overlaps with ${route} on ${device}, so its containers cannot reach addresses there`,
             network === gatewayNetworkName
               ? 'Give it a free subnet, as docs/networks.md describes'
-              : `Create the network again with a free subnet: \`docker network create --driver overlay --subnet SUBNET ${network}\``,
+              : `Create the network again with a free subnet: ${inline(argv('docker network create --driver overlay --subnet SUBNET', network))}`,
           ),
         ),
   ),

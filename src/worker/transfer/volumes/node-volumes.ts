@@ -6,6 +6,7 @@ import { inTime, withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { isPlainVolume } from '../../../model/local-volumes.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
+import { argv, inline } from '../../../model/shell.js'
 import { byteText } from '../../../model/units.js'
 import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
 import { stagingPath, VolumesAndPaths } from './restored-paths.js'
@@ -115,14 +116,14 @@ export class NodeVolumes {
   }
 
   /** Checks that a volume can be moved to this node, and creates the staging volume with the source's labels. */
-  async #checkTarget(args: ArgsOf<'checkTarget'>): Promise<null> {
+  async #checkTarget(args: ArgsOf<'checkTarget'>): Promise<{ needsReplace: boolean }> {
     const mapping = await this.#volumes.userMapping()
     if (args.userMapping !== undefined && (mapping !== args.userMapping || mapping === 'rootless')) {
       throw wrongState(
         `the files would get wrong owners (user mapping of the source: ${args.userMapping}; of the target: ${mapping})`,
       )
     }
-    await this.#volumeToReplace(args)
+    if ((await this.#withFiles(args.name)) !== undefined && !args.replace) return { needsReplace: true }
     await this.#mustBeUnused(args.name, { exceptByTasks: true })
     const staging = await this.#volumes.ensure(stagingName(args), args.labels)
     const [{ bytes, inodes }, room] = [args.size, this.#files.room(staging.Mountpoint)]
@@ -132,7 +133,7 @@ export class NodeVolumes {
       throw wrongState(
         `the move needs ${inodes} inodes, but the disk has room for ${room.inodes}: remove files there`,
       )
-    return null
+    return { needsReplace: false }
   }
 
   async #send(name: string, signal: AbortSignal): Promise<Readable> {
@@ -154,7 +155,9 @@ export class NodeVolumes {
     if (state === 'incomplete') throw wrongState(`volume ${staging.Name} has no verified copy`)
     if (state === 'verified') {
       await this.#mustBeUnused(args.name)
-      const old = await this.#volumeToReplace(args)
+      const old = await this.#withFiles(args.name)
+      if (old !== undefined && !args.replace)
+        throw wrongState(`volume ${args.name} got files during the copy`)
       if ((await this.#volumes.find(args.name)) === undefined)
         await this.#files.noteCreation(staging.Mountpoint)
       const { Mountpoint } = await this.#volumes.ensure(args.name, staging.Labels)
@@ -211,7 +214,9 @@ export class NodeVolumes {
   async #source(name: string): Promise<EngineVolume> {
     const volume = await this.#findPlain(name)
     if (volume === undefined)
-      throw wrongState(`no such volume: ${name}. If you removed it, run \`skep volume forget ${name}\``)
+      throw wrongState(
+        `no such volume: ${name}. If you removed it, run ${inline(argv('skep volume forget', name))}`,
+      )
     return volume
   }
 
@@ -229,17 +234,10 @@ export class NodeVolumes {
     )
   }
 
-  /**
-   * Returns the local volume that the move would overwrite, or undefined if it is missing or empty. Throws if the
-   * volume has files and `replace` is not set.
-   */
-  async #volumeToReplace({ name, replace }: ArgsOf<'install'>): Promise<EngineVolume | undefined> {
+  /** Returns the local volume that the move would overwrite, or undefined if it is missing or empty. */
+  async #withFiles(name: string): Promise<EngineVolume | undefined> {
     const volume = await this.#findPlain(name)
-    if (volume === undefined || (await this.#files.isEmpty(volume.Mountpoint))) return undefined
-    if (replace) return volume
-    throw wrongState(
-      `volume ${name} already exists and has files: add --replace, which keeps them under another name. To restore with --as, choose a new name`,
-    )
+    return volume === undefined || (await this.#files.isEmpty(volume.Mountpoint)) ? undefined : volume
   }
 
   async #mustBeUnused(name: string, { exceptByTasks = false } = {}): Promise<void> {

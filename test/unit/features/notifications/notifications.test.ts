@@ -58,3 +58,26 @@ test('a notification has no control characters, in its text or in its problems',
   )
   assert.deepEqual([strings[0]?.split('\n')[1], strings.includes('a b')], ['Problem: a b.', true])
 })
+
+test('a notification quotes a command, and leaves out one that its escapes would change', async () => {
+  const env = new SimulatedEnv()
+  const begun = ['/my data', '/my\ndata'].map((path) => ({
+    ...noLeader,
+    text: 'lost',
+    advice: [{ text: 'Forget it.', command: ['skep', 'volume', 'forget', path] }],
+  }))
+  let sent: { text: string; begun: typeof begun } | undefined
+  const request: Web['request'] = ({ body = '' }) => {
+    sent = JSON.parse(body) as typeof sent
+    return Promise.resolve({ status: 204, headers: {}, body: '' })
+  }
+  await postNotification(env, { ...env.web, request }, cluster, { id: '1', begun, ended: [] })
+  assert.deepEqual(sent?.text.split('\n').slice(1), [
+    "Problem: lost. Forget it. skep volume forget '/my data'",
+    'Problem: lost. Forget it.',
+  ])
+  assert.deepEqual(
+    sent?.begun.map(({ advice }) => advice),
+    [begun[0]?.advice, [{ text: 'Forget it.' }]],
+  )
+})

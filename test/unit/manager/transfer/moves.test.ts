@@ -447,6 +447,9 @@ test('a move fails before any stop if its target is drained or gets files during
   assert.match((await lab.move()).error ?? '', /availability is drain/)
   await setAvailability('active')
   lab.b.rehearse = () => lab.b.write('data', 'other')
-  const { error, totalBytes } = await lab.move()
-  assert.deepEqual([/already exists and has files/.test(error ?? ''), totalBytes], [true, 0])
+  const { error, needsReplace, totalBytes } = await lab.move()
+  assert.deepEqual(
+    [/already exists and has files/.test(error ?? ''), needsReplace, totalBytes],
+    [true, true, 0],
+  )
 })

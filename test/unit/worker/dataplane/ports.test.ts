@@ -114,11 +114,12 @@ test('a port that another program has on one address is reserved on the others, 
   for (const address of ['0.0.0.0', '10.0.0.2']) taken.set(address, 'EADDRINUSE')
   assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.1', '10.0.0.3'] })
   assert.deepEqual(holder.warnings, ['Port 80/tcp is not published at 10.0.0.2: another program has it.'])
+  assert.deepEqual(holder.takenPorts, ['80/tcp'])
   assert.equal(holder.problem(http), undefined)
   taken.clear()
   addresses.shift()
   assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.3', '10.0.0.2'] })
-  assert.deepEqual([bound(), holder.warnings], [['10.0.0.3 80', '10.0.0.2 80'], []])
+  assert.deepEqual([bound(), holder.warnings, holder.takenPorts], [['10.0.0.3 80', '10.0.0.2 80'], [], []])
 })
 
 test('a program that binds a published port while skepd restarts does not get its clients', async (t) => {

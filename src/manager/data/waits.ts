@@ -1,0 +1,155 @@
+// Puts a `DataWait` into words. A task's error and the advice of `skep status` both come from `describeWait`.
+import { secondOf } from '../../model/data-check.js'
+import { volumeKey } from '../../model/local-volumes.js'
+import type { Copy, DataWait } from '../../model/objects.js'
+import { argv, inline, type Argv } from '../../model/shell.js'
+import type { View } from '../../store/schema.js'
+import { nodeArgument } from '../policy/node-argument.js'
+import { serviceOfReplica } from './copies.js'
+import { locationText } from './homes.js'
+
+export interface WayOut {
+  /** An imperative in lower case, such as `bring the node back`. */
+  readonly goal: string
+  readonly command?: Argv
+  /** Set if the user must put a node in the place of the command's `NODE`. */
+  readonly needsNode?: boolean
+}
+
+/** Returns a task's error: `volume db_data is on node-2, which is down: bring the node back, or run …`. */
+export function waitText(view: View, wait: DataWait): string {
+  const [cause, ...ways] = describeWait(view, wait)
+  return ways.length === 0 ? cause : `${cause}: ${ways.map(wayText).join(', or ')}`
+}
+
+export function wayText({ goal, command }: WayOut): string {
+  return command === undefined ? goal : `run ${inline(command)} to ${goal}`
+}
+
+/** The first way out keeps the data. There is none if the wait ends by itself. */
+export function describeWait(view: View, wait: DataWait): readonly [cause: string, ...ways: WayOut[]] {
+  const location = 'copy' in wait ? locationText(view, wait.copy) : ''
+  switch (wait.kind) {
+    case 'held':
+      return [wait.hold]
+    case 'unrecorded':
+      return [`shares a volume with ${wait.taskName}, which has not started yet`]
+    case 'unsearched':
+      return [
+        `${volumeKey(wait.volume)} may exist on ${wait.hostnames.toSorted().join(', ')}, which does not answer`,
+        { goal: 'repair the node' },
+        { goal: 'drain it if it has no such data' },
+      ]
+    case 'ambiguous':
+      return [
+        `${volumeKey(wait.volume)} has files on ${wait.hostnames.toSorted().join(', ')}, and Skep cannot know which are the right ones`,
+        {
+          goal: 'choose them',
+          command: argv('skep volume use', wait.volume.source, 'NODE'),
+          needsNode: true,
+        },
+      ]
+    case 'twin': {
+      const { serviceName, volume } = wait
+      const stop = { goal: 'stop that service', command: argv('docker service scale', `${serviceName}=0`) }
+      // A deployer's view hides the services of other stacks.
+      const ways = serviceOfReplica(view, serviceName) === undefined ? [] : [stop]
+      return [`service ${serviceName} runs the same program on ${volumeKey(volume)}`, ...ways]
+    }
+    case 'unconfirmed': {
+      const { copy, newerOn } = wait
+      return newerOn === undefined
+        ? [
+            `${volumeKey(copy)} was on ${copy.hostname} before the swarm was restored, and no node has shown it since`,
+            { goal: 'bring its node or its files back' },
+            ...withoutCopy(view, copy),
+          ]
+        : [
+            `${location}, but the restored swarm has found newer files on ${newerOn.hostname}`,
+            { goal: 'take the newer files', command: use(view, copy, nodeArgument(view, newerOn)) },
+            { goal: 'keep the older ones', command: use(view, copy, nodeArgument(view, copy)) },
+          ]
+    }
+    case 'apart': {
+      const { stays, moves, oldSinceMs } = wait
+      const cause = `${locationText(view, stays)}, but ${locationText(view, moves)}`
+      const target = nodeArgument(view, stays)
+      if (oldSinceMs === undefined) return [cause, relocate(view, moves, target)]
+      return [
+        cause,
+        { goal: `take the old copy there, from ${secondOf(oldSinceMs)}`, command: use(view, moves, target) },
+        relocate(view, moves, target, { replace: true }),
+      ]
+    }
+    case 'down':
+    case 'removed':
+      if (wait.namesakeId !== undefined)
+        return [
+          `${location}, which is gone, but another node has its name`,
+          {
+            goal: 'use the data there, if that is the same host',
+            command: use(view, wait.copy, wait.namesakeId),
+          },
+        ]
+      return wait.kind === 'down'
+        ? [`${location}, which is down`, { goal: 'bring the node back' }, ...withoutCopy(view, wait.copy)]
+        : [
+            `${location}, which was removed from the swarm`,
+            { goal: 'join that host again' },
+            ...withoutCopy(view, wait.copy),
+          ]
+    case 'disconnected':
+      return [`${location}, which has not reconnected yet`]
+    case 'drained':
+    case 'paused': {
+      const command = argv('docker node update --availability active', nodeArgument(view, wait.copy))
+      return [
+        `${location}, which is ${wait.kind}`,
+        { goal: 'use the node again', command },
+        relocate(view, wait.copy),
+      ]
+    }
+    case 'unfit':
+      return [
+        `${location}, which cannot run the task (${wait.objections.join('; ')})`,
+        { goal: 'change the service or the node' },
+        relocate(view, wait.copy),
+      ]
+    case 'occupied':
+      return [`${location}, where ${wait.taskName} must stop first`]
+    default:
+      return wait satisfies never
+  }
+}
+
+/** Skep can move only named volumes. @param target undefined lets the user choose. */
+function relocate(view: View, copy: Copy, target?: string, { replace = false } = {}): WayOut {
+  const [node, needsNode] = [target ?? 'NODE', target === undefined]
+  if (copy.type === 'bind')
+    return {
+      goal: `switch to ${node}, after you have copied the files there`,
+      command: use(view, copy, node),
+      needsNode,
+    }
+  const options = { '--from': hasOtherCopies(view, copy) && nodeArgument(view, copy), '--replace': replace }
+  return { goal: 'move the data', command: argv('skep volume move', copy.source, node, options), needsNode }
+}
+
+function use(view: View, copy: Copy, node: string): Argv {
+  return argv('skep volume use', copy.source, node, { '--from': hasOtherCopies(view, copy) && copy.nodeId })
+}
+
+function withoutCopy(view: View, copy: Copy): readonly WayOut[] {
+  const { source } = copy
+  const restore = { goal: 'restore its last backup', command: argv('skep volume restore', source) }
+  const node = hasOtherCopies(view, copy) && nodeArgument(view, copy)
+  return [
+    ...(view.backups.list().some(({ volumes }) => volumes.includes(source)) ? [restore] : []),
+    { goal: 'start without the data', command: argv('skep volume forget', source, { '--node': node }) },
+  ]
+}
+
+/** Whether replicas use several copies of the volume, so that a command must say which one it means. */
+function hasOtherCopies(view: View, copy: Copy): boolean {
+  return view.localVolumes.by('volume', volumeKey(copy)).filter(({ users }) => users.length > 0).length > 1
+}

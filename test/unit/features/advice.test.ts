@@ -1,0 +1,196 @@
+// Deployers and workers choose the names in a problem. None of them may choose the command that cures it.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { problemLines } from '../../../src/cli/status/text.js'
+import { ensureCopy } from '../../../src/manager/data/copies.js'
+import { findProblems } from '../../../src/manager/problems/index.js'
+import { problemKinds, type Problem } from '../../../src/manager/problems/problem.js'
+import type { DataWait, Node, Service, Task, TaskStatus, VolumeMove } from '../../../src/model/objects.js'
+import type { ServiceSpec } from '../../../src/model/spec/index.js'
+import { TaskState } from '../../../src/model/task-state.js'
+import type { Tx } from '../../../src/store/transaction.js'
+import { aCluster, aNode, aRecordedMount, aService, aTask, newObject } from '../../lib/builders.js'
+import { instantStore } from '../../lib/instant-store.js'
+import { commandLinesIn, hostileNames, paste } from '../../lib/paste.js'
+import { SimulatedEnv } from '../../lib/simulated-env.js'
+
+/** Writes a swarm that has every kind of problem, with `name` in each of its names, paths and errors. */
+function writeTroubles(tx: Tx, name: string): void {
+  const addNode = (id: string, fields: Partial<Node> = {}) => {
+    tx.create('nodes', newObject(aNode({ id, description: { Hostname: name + id }, ...fields })))
+    return { nodeId: id, hostname: name + id }
+  }
+  const pathOf = (id: string) => ({ type: 'bind', source: `/${name}${id}` }) as const
+  /** Adds a service. If `home` is set, it has data there. */
+  const addService = (id: string, spec: ServiceSpec, home?: string, fields: Partial<Service> = {}) => {
+    const [Name, target] = [name + id, `/${name}`]
+    const Mounts = home === undefined ? [] : [{ Type: 'bind', Source: pathOf(id).source, Target: target }]
+    const whole = {
+      Name,
+      Mode: { Replicated: { Replicas: 0 } },
+      TaskTemplate: { ContainerSpec: { Image: `${name}@sha256:1`, Mounts } },
+      ...spec,
+      Labels: { 'skep.data': 'all', 'com.docker.stack.namespace': name, ...spec.Labels },
+    }
+    tx.create('services', newObject(aService({ id, spec: whole, ...fields })))
+    if (home === undefined) return
+    const mountedBy = [{ ...aRecordedMount(Name), serviceId: id, target }]
+    tx.update('localVolumes', ensureCopy(tx, pathOf(id), home).id, { users: [`${Name}.1`], mountedBy })
+  }
+  const one = { Mode: { Replicated: { Replicas: 1 } } }
+  const addTask = (id: string, status: Partial<TaskStatus>, fields: Partial<Task> = { nodeId: 'up' }) => {
+    const { spec, specVersion } = tx.services.get(id) ?? assert.fail()
+    const task = aTask({
+      id,
+      serviceId: id,
+      slot: 1,
+      spec: spec.TaskTemplate ?? {},
+      specVersion,
+      serviceAnnotations: { name: name + id, labels: spec.Labels ?? {} },
+      status: { state: TaskState.Running, timestampMs: 0, message: name, ...status },
+      ...fields,
+    })
+    tx.create('tasks', newObject(task))
+  }
+
+  const up = addNode('up', {
+    dataPath: { addr: '10.0.0.1', faults: [{ text: name }], takenPorts: ['80/tcp'] },
+  })
+  const down = addNode('down', { status: { state: 'down', message: name, addr: '' } })
+  addNode('manager', { role: 'manager' })
+  addNode('simulated', { dataPath: { addr: '', simulated: true } })
+  addNode('full', { diskPressure: { level: 'full', path: name, resource: 'bytes', total: 1e9 } })
+  const cluster = aCluster({
+    backupTarget: { url: name, credentials: '', key: '', image: name },
+    notify: { url: 'https://chat.test', count: 0, announced: [], error: name },
+    keyRotation: { startedAtMs: 0, step: 'swarm' },
+  })
+  tx.create('clusters', newObject(cluster))
+
+  const [volume, hostnames, taskName] = [pathOf('wait'), [name], name]
+  const copy = { ...volume, ...up }
+  const waits: { readonly [Kind in DataWait['kind']]: readonly (DataWait & { kind: Kind })[] } = {
+    held: [{ kind: 'held', hold: name }],
+    unrecorded: [{ kind: 'unrecorded', taskName }],
+    unsearched: [{ kind: 'unsearched', volume, hostnames }],
+    ambiguous: [{ kind: 'ambiguous', volume, hostnames }],
+    twin: [{ kind: 'twin', volume, serviceName: `${name}idle` }],
+    unconfirmed: [
+      { kind: 'unconfirmed', copy },
+      { kind: 'unconfirmed', copy, newerOn: down },
+    ],
+    apart: [
+      { kind: 'apart', stays: copy, moves: { ...volume, ...down } },
+      { kind: 'apart', stays: copy, moves: { type: 'volume', source: name, ...down }, oldSinceMs: 0 },
+    ],
+    down: [{ kind: 'down', copy }],
+    removed: [{ kind: 'removed', copy, namesakeId: 'up' }],
+    disconnected: [{ kind: 'disconnected', copy }],
+    drained: [{ kind: 'drained', copy }],
+    paused: [{ kind: 'paused', copy }],
+    unfit: [{ kind: 'unfit', copy, objections: [name] }],
+    occupied: [{ kind: 'occupied', copy, taskName }],
+  }
+  for (const [at, dataWait] of Object.values<readonly DataWait[]>(waits).flat().entries()) {
+    addService(`wait${at}`, one, 'up')
+    addTask(`wait${at}`, { state: TaskState.Pending, err: name, dataWait }, {})
+  }
+  addService('unplaced', one)
+  addTask('unplaced', { state: TaskState.Pending, err: name }, {})
+  addService('faulty', one, 'up')
+  addTask('faulty', { state: TaskState.Preparing, err: name, dataFault: { index: 0 } })
+  addService('shared', one, 'up')
+  addTask('shared', { dataFault: { index: 0, writer: name } })
+  addService('idle', { Labels: { 'skep.backup': '@daily', 'skep.backup.mode': 'live' } }, 'down')
+  addService('dropped', { TaskTemplate: {} }, 'up')
+  addService('built', { Labels: { 'skep.image': 'local' } })
+
+  const job = { repository: name, volumes: [pathOf('idle').source], scheduledAfterMs: 0 }
+  tx.create('backups', { ...job, id: `${name}idle.1`, failure: { error: name, count: 1 } })
+  const move = { from: up, to: down, replace: false, totalBytes: 0, copiedBytes: 0, error: name }
+  for (const state of ['copying', 'failed'] satisfies VolumeMove['state'][]) {
+    const volumes = [name + state]
+    tx.create('volumeMoves', {
+      ...move,
+      id: state,
+      state,
+      volumes,
+      placeholders: [],
+      backups: [],
+      isCleanedUp: false,
+    })
+  }
+  for (const Availability of ['active', 'pause'] as const) {
+    const spec = { Name: name + Availability, Labels: {}, Driver: { Name: name, Options: {} }, Availability }
+    tx.create('volumes', {
+      id: Availability,
+      spec,
+      error: name,
+      unconfirmed: [{ nodeId: 'down', error: name }],
+    })
+  }
+
+  const cronJob = { Mode: { ReplicatedJob: {} }, Labels: { 'skep.cron': '@daily' } }
+  const cron = { handled: [], skipped: { scheduledMs: 0, cause: 'overlap', afterIteration: 1 } } as const
+  addService('skipped', cronJob, undefined, { cron })
+  addService('hung', cronJob, undefined, {
+    cron: { ...cron, run: { iteration: 1, startedAtMs: 0, startedAtClusterMs: 0 } },
+  })
+
+  const endpoint = { spec: {}, ports: [{ PublishedPort: 80 }], virtualIPs: [] }
+  addService('proxy', { ...one, Labels: { 'skep.http.proxy': 'true' } }, undefined, { endpoint })
+  addTask('proxy', { portless: true })
+  addService('site', { Labels: { 'skep.http': 'a.test:80', 'skep.http.tls': 'secret:gone' } })
+  addService('unsaved', { Labels: {} }, 'up')
+  tx.create('backups', { ...job, id: `${name}unsaved.1` })
+}
+
+async function problemsWith(name: string): Promise<readonly Problem[]> {
+  const store = instantStore(new SimulatedEnv())
+  await store.update((tx) => writeTroubles(tx, name))
+  const managerStatus = () => ({ reachability: 'unreachable' })
+  return findProblems({ view: store.view, nowMs: 0, unixMs: 0, hasLeader: false, managerStatus }).open
+}
+
+/** A name that needs no quotes. It is no plain hostname, so commands name the nodes by ID, as for a hostile name. */
+const mark = 'name+'
+
+const adviceOf = (problems: readonly Problem[]) => problems.flatMap(({ advice }) => advice)
+const sorted = (commands: readonly (readonly string[])[]) =>
+  commands.map((words) => JSON.stringify(words)).sort()
+
+test('the swarm of these tests has every kind of problem', async () => {
+  assert.deepEqual([...new Set((await problemsWith(mark)).map(({ kind }) => kind))], problemKinds)
+})
+
+for (const name of hostileNames) {
+  test(`each command keeps its arguments with the name ${JSON.stringify(name)}`, async () => {
+    const [plain, hostile] = [await problemsWith(mark), await problemsWith(name)]
+    const renamed = (command: readonly string[]) => command.map((word) => word.split(mark).join(name))
+
+    const lines = commandLinesIn(problemLines(hostile))
+    const pasted = paste(lines).filter((words) => !words.includes('--acknowledge'))
+    const intended = adviceOf(plain).flatMap(({ command }) => (command ? [renamed(command)] : []))
+    assert.deepEqual(sorted(pasted), sorted(intended))
+
+    // A command with a placeholder, or for another host, stands in the advice's sentence.
+    const inSentences = (problems: readonly Problem[], pattern: RegExp) =>
+      paste(adviceOf(problems).flatMap(({ text }) => pattern.exec(text)?.[1] ?? []))
+    const templates = inSentences(plain, /'([^']*name\+[^']*)'/).map(renamed)
+    assert.deepEqual(sorted(inSentences(hostile, /“(.*)”/)), sorted(templates))
+  })
+}
+
+test('no sentence of an advice repeats a hostname or an error', async () => {
+  const unquoted = adviceOf(await problemsWith('. Run this'))
+    .map(({ text }) => text.replaceAll(/'[^']*'/g, ''))
+    .filter((text) => text.includes('Run this'))
+  assert.deepEqual(unquoted, [])
+})
+
+test('no advice offers a label that would declare other mounts scratch', async () => {
+  const labels = async (name: string) =>
+    adviceOf(await problemsWith(name)).filter(({ command }) => command?.includes('--label-add'))
+  assert.notDeepEqual(await labels('cache'), [])
+  assert.deepEqual(await labels('cache,/data'), [])
+})
