@@ -37,7 +37,11 @@ export function digestsOf(objects: SwarmObjects): readonly ObjectDigest[] {
         canonical(NodeSpecSchema, { ...node.Spec, Availability }),
       )
     }),
-    ...services.map(({ ID, Spec }) => digest(ID, `service ${Spec.Name}`, normaliseServiceSpec(Spec))),
+    ...services.map(({ ID, Spec }) => {
+      // The migration itself adds this label, and it means nothing to Docker.
+      const { 'skep.data': _declared, ...Labels } = Spec.Labels ?? {}
+      return digest(ID, `service ${Spec.Name}`, normaliseServiceSpec({ ...Spec, Labels }))
+    }),
     ...networks.map(({ Id, Name }) => digest(Id, `network ${Name}`, '')),
     ...ofFiles('secret', secrets),
     ...ofFiles('config', configs),

@@ -128,6 +128,14 @@ describe('the only change is', () => {
     const { objects } = changed((swarm) => (swarm.node('m1').Spec.Availability = 'pause'))
     assert.deepEqual(changesSince(digests, objects), [])
   })
+
+  it('never the label with which the migration declares data', () => {
+    const { objects } = changed((swarm) => {
+      const { Spec } = swarm.service('db')
+      Spec.Labels = { ...Spec.Labels, 'skep.data': '/files' }
+    })
+    assert.deepEqual(changesSince(digests, objects), [])
+  })
 })
 
 describe('the report', () => {
