@@ -24,6 +24,7 @@ import type { ChainAndKey, orderFailures } from './sites.js'
 import type { TaskState } from './task-state.js'
 import type { MoveState } from './volume-move.js'
 import type { DiskPressure } from './disk.js'
+import type { UpdateState } from './update-state.js'
 
 /**
  * The objects of a cluster, as the store holds them.
@@ -84,14 +85,6 @@ export interface VirtualIP {
   /** The address in CIDR notation (`10.0.1.5/24`). Empty on networks without addresses, such as `host`. */
   readonly addr: string
 }
-
-export type UpdateState =
-  | 'updating'
-  | 'paused'
-  | 'completed'
-  | 'rollback_started'
-  | 'rollback_paused'
-  | 'rollback_completed'
 
 export interface UpdateStatus {
   readonly state: UpdateState

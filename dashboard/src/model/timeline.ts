@@ -2,6 +2,7 @@ import type { Revision, SwarmEvent } from '../api/types.js'
 import { shortImage } from './format.js'
 import type { Mark } from './marks.js'
 import { hasFailed } from './slots.js'
+import { updateMeaning } from '../../../src/model/update-state.js'
 
 /** One entry of the timeline. */
 export interface Moment {
@@ -79,16 +80,19 @@ const linkOf = (kind: string, id: string, action: string) =>
 
 function serviceDetail(attributes: Readonly<Record<string, string>>): string {
   const state = attributes['updatestate.new'] ?? ''
-  const update = state.startsWith('rollback') ? state.replaceAll('_', ' ') : `update ${state}`
-  // Omit the state `updating`, because the listed changes already show that an update began.
-  return [changed(attributes, ['image', 'replicas']), state === '' || state === 'updating' ? '' : update]
+  const { phase, isRollback } = updateMeaning(state)
+  const update = isRollback ? state.replaceAll('_', ' ') : `update ${state}`
+  // The listed changes already show that an update began.
+  const isShown = state !== '' && (isRollback || phase !== 'running')
+  return [changed(attributes, ['image', 'replicas']), isShown ? update : '']
     .filter((text) => text !== '')
     .join(', ')
 }
 
-function markOfUpdate({ 'updatestate.new': state = '' }: Readonly<Record<string, string>>): Mark {
-  if (state.startsWith('rollback')) return 'back'
-  return state === 'paused' ? 'pause' : 'busy'
+function markOfUpdate(attributes: Readonly<Record<string, string>>): Mark {
+  const { phase, isRollback } = updateMeaning(attributes['updatestate.new'])
+  if (isRollback) return 'back'
+  return phase === 'paused' ? 'pause' : 'busy'
 }
 
 /** Describes changed attributes, such as `image nginx:1 → nginx:2, replicas 2 → 3`. */

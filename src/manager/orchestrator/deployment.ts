@@ -5,12 +5,13 @@ import { isGlobal, isJob, modeOf } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isActiveTask, isDead, isDesired, isLive, isRunning } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
+import { isMidUpdate, isPaused, isRolledBack } from '../../model/update-state.js'
 import type { View } from '../../store/schema.js'
 import { hasDoneItsWork } from './completion.js'
 import { planReplicated } from './replicated/plan.js'
 import { replicatedView } from './replicated/view.js'
 import { fillingTasks, groupBySlot, placeOf } from './slot.js'
-import { isPaused, isUpdating, restartRules, statusTimeMs } from './spec.js'
+import { restartRules, statusTimeMs } from './spec.js'
 import { slotsOf } from './status/service-state.js'
 import { isPausedNode, needOf, type RolloutSlot } from './update/slot-update.js'
 
@@ -51,7 +52,7 @@ export function planRetry(view: View, service: Service, nowMs: number): RetryPla
   if (service.cron !== undefined) return { tasks: [], clearsFailure: false }
   const slots = slotsToKeep(view, service)
   const resumed = withoutUpdateStatus(service)
-  const { state, rollout: { slots: total = 1, idle = 0 } = {} } = service.updateStatus ?? {}
+  const { rollout: { slots: total = 1, idle = 0 } = {} } = service.updateStatus ?? {}
   const isDown = (task: Task) => !isDesired(task) && !hasDoneItsWork(view, service, task)
   // If a paused update continued while its new tasks fail, each deployment would stop one more healthy task. So it is
   // retried only if no old task is left to stop.
@@ -65,7 +66,7 @@ export function planRetry(view: View, service: Service, nowMs: number): RetryPla
     hasDoneItsWork(view, service, task)
   const clearsFailure = isPaused(service)
     ? retriesUpdate || slots.every(({ filling }) => filling.every(hasRecovered))
-    : state === 'rollback_completed'
+    : isRolledBack(service)
   const tasks = slots
     .filter(
       (slot) => slot.filling.length === 1 && !needsUpdate(view, clearsFailure ? resumed : service, slot),
@@ -81,7 +82,7 @@ export function planRetry(view: View, service: Service, nowMs: number): RetryPla
  * @param nowMs cluster time.
  */
 export function backedOffTasks(view: View, service: Service, nowMs: number): readonly Task[] {
-  if (service.cron !== undefined || isUpdating(service) || isPaused(service)) return []
+  if (service.cron !== undefined || isMidUpdate(service)) return []
   const isBackedOff = ({ notBeforeMs = 0, spec }: Task) =>
     notBeforeMs - nowMs > restartRules(spec.RestartPolicy).delayMs
   return slotsToKeep(view, service)

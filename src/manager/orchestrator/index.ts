@@ -20,7 +20,6 @@ export function createOrchestratorLoops(fitsInsteadOf: PlacementCheck): readonly
   ]
 }
 
-export { isPaused, isUpdating } from './spec.js'
 export { backedOffTasks, effectOfSpec, planRetry } from './deployment.js'
 export { isTaskDirty } from './dirty.js'
 export { isSettled, serviceState, slotStates, type ServiceState } from './status/service-state.js'

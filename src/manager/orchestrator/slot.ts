@@ -9,6 +9,7 @@ import {
   newestTask,
   runsAsDesired,
 } from '../../model/task-predicates.js'
+import { isRollback, isUpdating } from '../../model/update-state.js'
 import { canConnect, isDraining, type NodeOf } from './node.js'
 import { shouldRestart } from './restart-policy.js'
 import { updateRules, type UpdateRules } from './spec.js'
@@ -62,7 +63,7 @@ export function fillingTasks(service: Service, tasks: readonly Task[]): readonly
  */
 function isHeld(service: Service, last: Task): boolean {
   if (isMarkedForRemoval(last)) return false
-  const rollsBack = service.updateStatus?.state === 'rollback_started'
+  const rollsBack = isRollback(service) && isUpdating(service)
   if (rollsBack && last.specVersion !== service.specVersion) return false
   return endedByItself(last) && !shouldRestart(last)
 }

@@ -1,6 +1,7 @@
 import { nanosPerMs } from '../../model/duration.js'
 import { monitorPeriodMs } from '../../model/monitor-period.js'
 import type { Service, Task } from '../../model/objects.js'
+import { isRollingBack } from '../../model/update-state.js'
 import type { RestartPolicy, ServiceSpec } from '../../model/spec/index.js'
 
 /** Defaults for missing parts of a spec. Source: moby/swarmkit api/defaults/service.go. */
@@ -55,18 +56,6 @@ export function updateRules(service: Pick<Service, 'spec' | 'updateStatus'>): Up
     maxFailureRatio: config?.MaxFailureRatio ?? 0,
     order: config?.Order === 'start-first' ? 'start-first' : 'stop-first',
   }
-}
-
-export function isRollingBack({ updateStatus }: Pick<Service, 'updateStatus'>): boolean {
-  return updateStatus?.state === 'rollback_started' || updateStatus?.state === 'rollback_paused'
-}
-
-export function isPaused({ updateStatus }: Pick<Service, 'updateStatus'>): boolean {
-  return updateStatus?.state === 'paused' || updateStatus?.state === 'rollback_paused'
-}
-
-export function isUpdating({ updateStatus }: Pick<Service, 'updateStatus'>): boolean {
-  return updateStatus?.state === 'updating' || updateStatus?.state === 'rollback_started'
 }
 
 /** Returns the time of the task's status, by the leader's clock if known, otherwise by the node's. */

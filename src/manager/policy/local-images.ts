@@ -5,6 +5,7 @@ import { hasPlatform } from '../../model/platform.js'
 import { progressText } from '../../model/pull-progress.js'
 import { isDesired, runsAsDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
+import { isRollback } from '../../model/update-state.js'
 import type { Tx, View } from '../../store/store.js'
 
 /** The lists of a `LocalImage` that name the nodes that have it. */
@@ -65,11 +66,12 @@ export interface AwaitedImage {
  * Returns the nodes that get a service's new image (`skep.image=local`) ahead of a stop-first update, so that the slots
  * do not wait for their copies one after the other. The scheduler prefers these nodes for the new tasks.
  */
-export function awaitedImage(view: View, { id, spec, updateStatus }: Service): AwaitedImage | undefined {
+export function awaitedImage(view: View, service: Service): AwaitedImage | undefined {
+  const { id, spec } = service
   const image = view.localImages.get(localDigestOf(spec))
   if (image === undefined) return undefined
   const isLost = holdersOf(view, image).every(({ status }) => status.state === 'down')
-  const config = updateStatus?.state.startsWith('rollback') === true ? spec.RollbackConfig : spec.UpdateConfig
+  const config = isRollback(service) ? spec.RollbackConfig : spec.UpdateConfig
   if (config?.Order === 'start-first' && !isLost) return undefined
   const constraints = constraintsIn(spec.TaskTemplate?.Placement)
   const staysEligible = (node: Node) =>

@@ -15,6 +15,7 @@ import { mountAt } from '../../model/service-data.js'
 import { argv, commandLine, inline } from '../../model/shell.js'
 import { stackOf } from '../../model/stack.js'
 import { isRunning } from '../../model/task-predicates.js'
+import { isRollback } from '../../model/update-state.js'
 import { hasEnded } from '../../model/volume-move.js'
 import { homesOf, requiredCopies } from '../data/homes.js'
 import { dataMountsOf, declaringSpec, mayMount } from '../data/mounts.js'
@@ -34,13 +35,13 @@ export function droppedDataProblems(view: View): readonly Problem[] {
       ({ serviceName: name, slot, target, subpath }): Problem | readonly [] => {
         const service = serviceOfReplica(view, name)
         if (service === undefined) return []
-        const { previousSpec = {}, updateStatus } = service
+        const { previousSpec = {} } = service
         const hostname = hostnameOfCopy(view, copy)
         const before = mountAt(previousSpec, target)
         // After a rollback, the previous spec is the one that the user has rejected.
         const hadIt =
           before !== undefined &&
-          !updateStatus?.state.startsWith('rollback') &&
+          !isRollback(service) &&
           isSameData(dataIdOf(before, replicaOf(service, slot)), { ...copy, subpath })
         const data = `${subpath && `the folder ${subpath} of `}${volumeKey(copy)}`
         return {

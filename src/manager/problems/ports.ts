@@ -1,8 +1,9 @@
 import type { Service } from '../../model/objects.js'
 import { isSite } from '../../model/sites.js'
 import { hasDialledPorts, runsAsDesired, servesAsDesired } from '../../model/task-predicates.js'
+import { isMidUpdate } from '../../model/update-state.js'
 import type { View } from '../../store/schema.js'
-import { isPaused, isUpdating, waitingReason } from '../orchestrator/index.js'
+import { waitingReason } from '../orchestrator/index.js'
 import { problemId, type Advice, type Problem, type Warning } from './problem.js'
 
 /** @param place where the user names the port. */
@@ -21,7 +22,7 @@ export function listeningProblems(
 ): { problems: Problem[]; warnings: Warning[] } {
   const { id, spec, specVersion } = service
   const { Name: name = '' } = spec
-  const isHeld = isUpdating(service) || isPaused(service)
+  const isHeld = isMidUpdate(service)
   const tasks = view.tasks.by('service', id).filter((task) => runsAsDesired(task) && hasDialledPorts(task))
   const faulty = tasks.filter(({ status }) => status.portFault !== undefined)
   const task = faulty.find((one) => !isHeld || servesAsDesired(one))

@@ -7,6 +7,7 @@ import { errorText, hasCode, wrongState } from '../../model/errors.js'
 import { isWithin, localMountsIn, replicaName } from '../../model/local-volumes.js'
 import type { Service, Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
+import { isPaused } from '../../model/update-state.js'
 import type { Store, View } from '../../store/store.js'
 import { rehearseCall } from '../../wire/calls/rehearse-call.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
@@ -75,8 +76,8 @@ export async function prepareSuccessors(
 
 function knownObstacles(view: View, task: Task, nodeId: string): readonly string[] {
   const availability = view.nodes.get(nodeId)?.spec.Availability ?? 'active'
-  const { updateStatus, specVersion } = view.services.get(task.serviceId) ?? {}
-  const isOutdated = updateStatus?.state.endsWith('paused') === true && task.specVersion !== specVersion
+  const service = view.services.get(task.serviceId)
+  const isOutdated = service !== undefined && isPaused(service) && task.specVersion !== service.specVersion
   return [
     ...(availability === 'active' ? [] : [`its node's availability is ${availability}`]),
     ...(isOutdated ? ['it would get the spec of a failed update: fix the service, or roll it back'] : []),

@@ -5,6 +5,7 @@ import { normaliseServiceSpec } from '../../manager/control/services/normalise.j
 import { validateServiceSpec } from '../../manager/control/services/validate-spec.js'
 import { latestClusterVersion } from '../../model/cluster-version.js'
 import { errorText, withoutRpcPrefix } from '../../model/errors.js'
+import { updateMeaning } from '../../model/update-state.js'
 import { checkLabels } from '../../model/labels/index.js'
 import type { Inventory, MigrationObstacle } from '../protocol.js'
 import {
@@ -118,7 +119,7 @@ function ofService(
       if (PreviousSpec !== undefined) normaliseServiceSpec(PreviousSpec)
     }),
     ...obstacleIf(
-      ['updating', 'rollback_started'].includes(UpdateStatus?.State ?? ''),
+      updateMeaning(UpdateStatus?.State).phase === 'running',
       `Service ${name} is being updated`,
       `Wait until the update ends, or run "docker service rollback ${name}"`,
     ),

@@ -27,6 +27,7 @@ import {
   uint64,
 } from '../../model/spec/schema.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
+import { updateStates } from '../../model/update-state.js'
 
 /** Response schemas of the swarm's objects, for the OpenAPI document and for tests. */
 
@@ -92,7 +93,7 @@ export const UpdateStatusSchema = responseStruct(
   'UpdateStatus',
   {
     State: oneOf(
-      ['updating', 'paused', 'completed', 'rollback_started', 'rollback_paused', 'rollback_completed'],
+      updateStates,
       'How far the update is. `paused` and `rollback_paused` wait for a new update, because too many tasks have failed.',
     ),
     StartedAt: optional(time('Time at which the update started.')),

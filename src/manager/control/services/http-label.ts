@@ -15,6 +15,7 @@ import {
 import type { NetworkSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { isLive } from '../../../model/task-predicates.js'
+import { isMidUpdate } from '../../../model/update-state.js'
 import type { Tx, View } from '../../../store/store.js'
 import { isTaskDirty } from '../../orchestrator/dirty.js'
 import { certificateInSecret } from '../../../features/https/manager/proxy-state.js'
@@ -78,7 +79,7 @@ function siteSpecs(view: View, service: Service): readonly ServiceSpec[] {
       ? view.tasks
           .by('service', id)
           .some((task) => isLive(task) && isTaskDirty(service, task, view.nodes.get(task.nodeId)))
-      : updateStatus.completedAtMs === undefined
+      : isMidUpdate(service)
   return [
     ...(isSite(spec.Labels) ? [spec] : []),
     ...(isSite(previousSpec.Labels) && isUnfinished() ? [previousSpec] : []),

@@ -4,6 +4,7 @@ import { SwarmError, clusterError } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
+import { isMidUpdate } from '../../../model/update-state.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
 import { recordImages } from '../../policy/local-images.js'
@@ -152,13 +153,15 @@ function forceOf({ TaskTemplate: task }: ServiceSpec): number {
 }
 
 /** Whether `next` merely retries an unfinished update: it equals the current spec, ignoring `ForceUpdate`. */
-function isTriedAgain({ spec: current, previousSpec, updateStatus }: Service, next: ServiceSpec): boolean {
-  const isUnfinished = updateStatus !== undefined && updateStatus.completedAtMs === undefined
+function isTriedAgain(service: Service, next: ServiceSpec): boolean {
+  const { spec: current, previousSpec } = service
   const unforced = (spec: ServiceSpec) => ({
     ...spec,
     TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 0 },
   })
-  return previousSpec !== undefined && isUnfinished && isDeepStrictEqual(unforced(next), unforced(current))
+  return (
+    previousSpec !== undefined && isMidUpdate(service) && isDeepStrictEqual(unforced(next), unforced(current))
+  )
 }
 
 /** Swaps the current spec and the previous spec. */

@@ -1,7 +1,8 @@
 import { waitingText } from '../../../model/dependencies.js'
 import type { Service } from '../../../model/objects.js'
+import { isPaused } from '../../../model/update-state.js'
 import type { Tx } from '../../../store/store.js'
-import { backedOffTasks, isPaused, planRetry } from '../../orchestrator/index.js'
+import { backedOffTasks, planRetry } from '../../orchestrator/index.js'
 import type { StackChange } from '../interface.js'
 
 /**

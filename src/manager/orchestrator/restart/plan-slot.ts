@@ -9,10 +9,10 @@ import {
   newestTask,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
+import { isPaused } from '../../../model/update-state.js'
 import { isPrepared } from '../../policy/successors.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
 import { fillingTasks, isDrained, isLeaving, blocksSuccessor, orderOf } from '../slot.js'
-import { isPaused } from '../spec.js'
 import type { NewTaskOptions } from '../task.js'
 import { isTaskDirty } from '../dirty.js'
 import { movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'

@@ -5,12 +5,13 @@ import type { Service, Task } from '../../../model/objects.js'
 import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
 import { isActiveTask, isDesired, isRunning, isServing } from '../../../model/task-predicates.js'
 import { counted } from '../../../model/units.js'
+import { isPaused, isRolledBack, isRollingBack, isUpdating } from '../../../model/update-state.js'
 import { imageWaitText } from '../../policy/local-images.js'
 import { revisionsOf } from '../../policy/revisions.js'
 import type { View } from '../../../store/store.js'
 import { belongsOn, meetsConstraints } from '../node.js'
 import { groupByNode, groupBySlot } from '../slot.js'
-import { isPaused, isRollingBack, isUpdating, replicasOf } from '../spec.js'
+import { replicasOf } from '../spec.js'
 import { slotFacts, slotState, waitingReason, type SlotFacts, type SlotState } from './slot-state.js'
 
 /** Service states, ordered from best to worst. */
@@ -209,8 +210,8 @@ function withTrouble(text: string, trouble: string | undefined): string {
 
 function settled(view: View, service: Service, slots: readonly SlotState[]): Judgement {
   const last = revisionsOf(view, service.id).at(-1)
-  if (service.updateStatus?.state === 'rollback_completed' && last?.replacedBy === 'failure') {
-    const { stall } = service.updateStatus
+  if (isRolledBack(service) && last?.replacedBy === 'failure') {
+    const stall = service.updateStatus?.stall
     const text = `the update to revision ${last.number} failed and was rolled back`
     return { state: 'rolled-back', reason: stall === undefined ? text : `${text} ${stall}` }
   }

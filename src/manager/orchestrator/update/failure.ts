@@ -4,7 +4,8 @@ import { isDead, isLive } from '../../../model/task-predicates.js'
 import type { Patch } from '../../../store/action.js'
 import type { View } from '../../../store/schema.js'
 import { TaskState } from '../../../model/task-state.js'
-import { isRollingBack, isUpdating, updateRules } from '../spec.js'
+import { isRollingBack, isUpdating } from '../../../model/update-state.js'
+import { updateRules } from '../spec.js'
 
 /**
  * Whether an ended task counts as a failure of the current update. It does if it has the new spec and ended within the

@@ -1,8 +1,9 @@
 import { madeAtMs, type Service, type Task, type UpdateStatus } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { isLive, servesAsDesired } from '../../../model/task-predicates.js'
+import { isPaused, isRollingBack, isUpdating } from '../../../model/update-state.js'
 import { isReconnecting, placeKey, type SlotContext } from '../slot.js'
-import { isPaused, isRollingBack, isUpdating, statusTimeMs, updateRules } from '../spec.js'
+import { statusTimeMs, updateRules } from '../spec.js'
 import type { Place } from '../task.js'
 import { isInTheWay, isRefused, type FitsInsteadOf } from '../in-the-way.js'
 import {

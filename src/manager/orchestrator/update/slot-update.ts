@@ -12,10 +12,11 @@ import {
   orderOf,
   type SlotContext,
 } from '../slot.js'
-import { isPaused, isUpdating, statusTimeMs, updateRules } from '../spec.js'
+import { statusTimeMs, updateRules } from '../spec.js'
 import type { NewTaskOptions, Place } from '../task.js'
 import { isTaskDirty } from '../dirty.js'
 import { isSite } from '../../../model/sites.js'
+import { isPaused, isUpdating } from '../../../model/update-state.js'
 
 /** A slot and all its tasks. */
 export interface RolloutSlot {

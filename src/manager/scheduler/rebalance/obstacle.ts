@@ -5,6 +5,7 @@ import { placementOf } from '../../../model/placement.js'
 import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/service-spec.js'
 import { isLive, isRunning } from '../../../model/task-predicates.js'
+import { isMidUpdate } from '../../../model/update-state.js'
 import { mustComplete } from '../../policy/completion.js'
 import type { ClusterFacts } from '../cluster-facts.js'
 
@@ -37,8 +38,7 @@ export function obstacleOf(
   if (strategy === 'random') return never('is placed at random on purpose')
   const volume = keptOnNode(service.spec, tasks)
   if (volume !== undefined) return never(`keeps data on its nodes (${volume})`)
-  const state = service.updateStatus?.state ?? 'completed'
-  if (state !== 'completed' && state !== 'rollback_completed') return notNow(`is not up to date (${state})`)
+  if (isMidUpdate(service)) return notNow(`is not up to date (${service.updateStatus?.state})`)
   const live = tasks.filter(isLive)
   const running = live.filter(isRunning).length
   const replicas = Mode?.Replicated?.Replicas ?? 1
