@@ -66,10 +66,10 @@ export function mustAllowSpec<K extends SpecKind>(
 ): void {
   const { Name: name = '' } = spec
   // A name without the stack's could take the place of another object's name or short ID.
-  const objection =
-    (isNew ? below('.Name', ownName(name, scope)) : undefined) ?? below('', rules[kind](spec, scope))
-  if (objection !== undefined)
-    throw refusalError(user.id, { kind, name, field: objection.field.slice(1), text: objection.text })
+  const objection = (isNew ? below('.Name', ownName(name, scope)) : undefined) ?? rules[kind](spec, scope)
+  if (objection === undefined) return
+  const { field, reason, wayOut } = objection
+  throw refusalError(user.id, { kind, name, field: field.slice(1), text: `${reason}. ${wayOut}` })
 }
 
 /**
@@ -80,10 +80,9 @@ export function mustAllowSpec<K extends SpecKind>(
 export function mustOwnService(user: User, view: View, spec: ServiceSpec): void {
   const { Name: name = '' } = spec
   const stack = mustDeploy(user, 'service', name, stackOf({ spec }))
-  const objection = below('', serviceRule(spec, { view, stack, isStored: true }))
+  const objection = serviceRule(spec, { view, stack, isStored: true })
   if (objection === undefined) return
-  const [reason] = objection.text.split('. ')
-  const text = `an administrator has set this (${reason}), so only an administrator can change the service, or run commands in it`
+  const text = `an administrator has set this (${objection.reason}), so only an administrator can change the service, or run commands in it`
   throw refusalError(user.id, { kind: 'service', name, field: objection.field.slice(1), text })
 }
 

@@ -26,6 +26,7 @@ import {
   quantity,
   stoppingTime,
   waitingTime,
+  refuse,
   type Rule,
 } from './rule.js'
 
@@ -61,7 +62,10 @@ const ownCertificate: Rule<string> = (text, scope) => {
     ownOrGranted('secret')(value.secret, scope) ??
     (other === undefined
       ? undefined
-      : `its certificate is also for ${JSON.stringify(other)}, which is not a host of the stack. ${howToGrant(scope, 'secret', value.secret)}`)
+      : refuse(
+          `its certificate is also for ${JSON.stringify(other)}, which is not a host of the stack`,
+          howToGrant(scope, 'secret', value.secret),
+        ))
   )
 }
 
@@ -157,7 +161,7 @@ function proxyRule(key: string): Rule<string> {
     if (granted(scope, 'label').some((start) => key.startsWith(start))) return undefined
     const [, name, part] = traefikRouter.exec(key) ?? traefikService.exec(key) ?? []
     if (name === undefined && !traefikSwitch.test(key))
-      return `it configures a proxy that other stacks share. ${howToGrant(scope, 'label', key)}`
+      return refuse('it configures a proxy that other stacks share', howToGrant(scope, 'label', key))
     if (name !== undefined && !isNamedAfter(scope.stack, name)) return ownName(name, scope)
     if (part === 'rule') return traefikRule(value, scope)
     return granted(scope, 'host').length > 0 ? undefined : grantedHost('NAME', scope)

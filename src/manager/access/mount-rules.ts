@@ -14,6 +14,7 @@ import {
   only,
   placeholdersOnly,
   quantity,
+  refuse,
   type Rule,
 } from './rule.js'
 
@@ -22,7 +23,7 @@ type Part<K extends keyof Mount> = NonNullable<Mount[K]>
 /** Podman's API joins the parts of a mount with commas and colons, so a path with them could add a source. */
 export const plainPath: Rule<string> = (path) =>
   /[,:"'\\{\p{C}]|(^|\/)\.\.(\/|$)/u.test(path)
-    ? 'it has a template, "..", or one of ,:"\'\\. Choose a plain path'
+    ? refuse('it has a template, "..", or one of ,:"\'\\', 'Choose a plain path')
     : undefined
 
 export const fileMode = between(0, 2 ** 32 - 1)
@@ -32,7 +33,10 @@ const placeholders = /\{\{ *\.(Task\.(Slot|ID)|Node\.(ID|Hostname)|Service\.Name
 
 const volumeName: Rule<string> = (name, scope) => {
   if (!/^[\w.-]+$/.test(name.replace(placeholders, 'x')))
-    return 'it may only have letters, digits, _.- and placeholders such as {{.Task.Slot}}. Rename the volume'
+    return refuse(
+      'it may only have letters, digits, _.- and placeholders such as {{.Task.Slot}}',
+      'Rename the volume',
+    )
   return isNamedAfter(scope.stack, name) ? undefined : byGrant('volume')(name, scope)
 }
 
@@ -42,14 +46,14 @@ const source: Rule<Mount> = ({ Type, Source = '' }, scope) => {
   if (type === 'volume') return Source === '' ? undefined : volumeName(Source, scope)
   if (type === 'cluster') return byGrant('volume')(Source, scope)
   return type === 'image'
-    ? `it mounts the image ${Source} from the node's cache. Copy the files into the service's image`
-    : `it mounts ${Source} of the host. Use a named volume, or a read-only file of the project`
+    ? refuse(`it mounts the image ${Source} from the node's cache`, `Copy the files into the service's image`)
+    : refuse(`it mounts ${Source} of the host`, 'Use a named volume, or a read-only file of the project')
 }
 
 const tmpfsOption: Rule<readonly string[]> = (option) =>
   /^(r[ow]|(no)?exec|nosuid|nodev|noatime|(uid|gid|mode|size|nr_inodes)=\d+[kmg%]?)$/i.test(option.join('='))
     ? undefined
-    : `${option.join('=')} is not a harmless option of tmpfs. Remove it`
+    : refuse(`${option.join('=')} is not a harmless option of tmpfs`, 'Remove it')
 
 export const mountRule = all<Mount>(
   source,

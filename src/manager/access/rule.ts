@@ -28,15 +28,20 @@ export interface StackScope {
   readonly isStored?: true
 }
 
-/** Why a value is refused. `field` is the path below the value, and `text` has the reason and the way out. */
+/** Why a value is refused. */
 export interface Objection {
+  /** The path below the value, such as `.Mounts[0]`. */
   readonly field: string
-  readonly text: string
+  readonly reason: string
+  readonly wayOut: string
 }
+
+/** Objects to the judged value as a whole. */
+export const refuse = (reason: string, wayOut: string): Objection => ({ field: '', reason, wayOut })
 
 /** Judges a value. Returns undefined to allow it. */
 export interface Rule<T> {
-  (value: T, scope: StackScope): Objection | string | undefined
+  (value: T, scope: StackScope): Objection | undefined
   /** The length of the longest text that the rule accepts. Default: `most.characters`. */
   readonly maxLength?: number
 }
@@ -48,18 +53,18 @@ export const askAdministrator = 'Remove it, or have an administrator deploy this
 
 /** Refuses every value. @param reason continues "it …". */
 export function never(reason: string, wayOut = askAdministrator): Rule<unknown> {
-  return () => `it ${reason}. ${wayOut}`
+  return () => refuse(`it ${reason}`, wayOut)
 }
 
 export function only(...values: readonly string[]): Rule<string> {
   return (value) =>
     values.includes(value)
       ? undefined
-      : `it is ${value}, but may only be ${values.join(', ')}. ${askAdministrator}`
+      : refuse(`it is ${value}, but may only be ${values.join(', ')}`, askAdministrator)
 }
 
 const tooMuch = (value: string | number, bound: string) =>
-  `it is ${value}, but must be ${bound}. Change it, or have an administrator deploy this service`
+  refuse(`it is ${value}, but must be ${bound}`, 'Change it, or have an administrator deploy this service')
 
 /** Lets a rule judge a text that is longer than most, such as a script. */
 export function long(rule: Rule<string> = free, maxLength = most.longCharacters): Rule<string> {
@@ -95,7 +100,9 @@ export const stoppingTime = lasting('0s', '10m')
 export function parsed(parse: (text: string) => number | undefined, rule: Rule<number>): Rule<string> {
   return (text, scope) => {
     const value = parse(text)
-    return value === undefined ? `${JSON.stringify(text)} is malformed. Correct it` : rule(value, scope)
+    return value === undefined
+      ? refuse(`${JSON.stringify(text)} is malformed`, 'Correct it')
+      : rule(value, scope)
   }
 }
 
@@ -103,7 +110,10 @@ export function parsed(parse: (text: string) => number | undefined, rule: Rule<n
 export const placeholdersOnly: Rule<string> = (text) =>
   hasOnlyPlaceholders(text)
     ? undefined
-    : `its template has more than plain placeholders, such as {{.Task.Slot}}. Write a literal {{ as {{"{{"}}`
+    : refuse(
+        'its template has more than plain placeholders, such as {{.Task.Slot}}',
+        'Write a literal {{ as {{"{{"}}',
+      )
 
 /** For host names and volume names. The leader expands them again and again, for each task. */
 export const fewPlaceholders: Rule<string> = (text) => tooMany(text.split('{{').length - 1, 4, 'placeholders')
@@ -113,15 +123,18 @@ export const jsonBytes = memoize((spec: object) => Buffer.byteLength(JSON.string
 export const smallSpec: Rule<object> = (spec) =>
   jsonBytes(spec) <= most.specBytes
     ? undefined
-    : `it has ${byteText(jsonBytes(spec))}, but may have ${byteText(most.specBytes)}. Move large values into configs`
+    : refuse(
+        `it has ${byteText(jsonBytes(spec))}, but may have ${byteText(most.specBytes)}`,
+        'Move large values into configs',
+      )
 
-function judge<T>(rule: Rule<T>, value: T, scope: StackScope): ReturnType<Rule<T>> {
+function judge<T>(rule: Rule<T>, value: T, scope: StackScope): Objection | undefined {
   const length = typeof value === 'string' ? value.length : 0
   return tooMany(length, rule.maxLength ?? most.characters, 'characters') ?? rule(value, scope)
 }
 
-function tooMany(count: number, limit: number, noun: string): string | undefined {
-  return count <= limit ? undefined : `it has ${count} ${noun}, but may have ${limit}. Shorten it`
+function tooMany(count: number, limit: number, noun: string): Objection | undefined {
+  return count <= limit ? undefined : refuse(`it has ${count} ${noun}, but may have ${limit}`, 'Shorten it')
 }
 
 /** Judges an object. The compiler demands a rule for each field. Fields that are not set need no permission. */
@@ -169,7 +182,9 @@ export function all<T>(...rules: readonly Rule<T>[]): Rule<T> {
 export const noVerdict = never('has no verdict for deployers')
 
 export const ownName: Rule<string> = (name, { stack }) =>
-  isNamedAfter(stack, name) ? undefined : `${name} is not a name of this stack. Start it with ${stack}_`
+  isNamedAfter(stack, name)
+    ? undefined
+    : refuse(`${name} is not a name of this stack`, `Start it with ${stack}_`)
 
 export function granted({ view, stack }: StackScope, kind: GrantKind): readonly string[] {
   return grantsOfKind(view.stacks.get(stack)?.grants, kind)
@@ -184,7 +199,7 @@ export function byGrant(kind: GrantKind): Rule<string> {
   return (value, scope) =>
     granted(scope, kind).includes(value)
       ? undefined
-      : `stack ${scope.stack} has no ${kind} ${value}. ${howToGrant(scope, kind, value)}`
+      : refuse(`stack ${scope.stack} has no ${kind} ${value}`, howToGrant(scope, kind, value))
 }
 
 /** Finds an object by ID or name. */
@@ -214,9 +229,8 @@ export function ownOrGranted(kind: NamedKind): Rule<string> {
   }
 }
 
-export function below(step: string, result: ReturnType<Rule<unknown>>): Objection | undefined {
-  if (typeof result === 'string') return { field: step, text: result }
-  return result && { field: step + result.field, text: result.text }
+export function below(step: string, objection: Objection | undefined): Objection | undefined {
+  return objection && { ...objection, field: step + objection.field }
 }
 
 function firstObjection<T, R>(items: Iterable<T>, judge: (item: T) => R | undefined): R | undefined {

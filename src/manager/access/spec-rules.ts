@@ -52,6 +52,7 @@ import {
   smallSpec,
   stoppingTime,
   waitingTime,
+  refuse,
   type Rule,
   type StackScope,
 } from './rule.js'
@@ -93,12 +94,15 @@ const harmlessSysctl =
 /** Engines also resolve the start of an image's ID, which would reach every image of the node. */
 const image: Rule<string> = (name) =>
   name.startsWith('sha256:') || parseImageReference(name)?.domain === ownRegistry
-    ? "it names an image in the node's cache. Name an image of a registry, or build one with skep deploy"
+    ? refuse(
+        "it names an image in the node's cache",
+        'Name an image of a registry, or build one with skep deploy',
+      )
     : undefined
 
 /** Podman copies the variables of its own process that match a name with `*`. */
 const variableName: Rule<string> = (text) =>
-  /^[^=]*\*/.test(text) ? 'its name has a *. Remove it' : undefined
+  /^[^=]*\*/.test(text) ? refuse('its name has a *', 'Remove it') : undefined
 
 /** The engine starts a process for each health check. */
 const checkInterval = lasting('100ms', '744h')
@@ -163,7 +167,7 @@ const container = fields<ContainerSpec>({
   ),
   OomScoreAdj: (value, scope) =>
     value < 0
-      ? `it makes the kernel kill other processes first. ${askAdministrator}`
+      ? refuse('it makes the kernel kill other processes first', askAdministrator)
       : between(0, 1000)(value, scope),
 })
 
@@ -178,7 +182,7 @@ const network: Rule<string> = (ref, scope) => {
   const name = findNamed(scope.view, 'network', ref)?.spec.Name ?? ''
   const isPlain = isOverlay(scope, ref) || !isOwn(scope, 'network', ref)
   if (isPlain || granted(scope, 'network').includes(name)) return ownOrGranted('network')(ref, scope)
-  return `${name} is not an overlay network. ${howToGrant(scope, 'network', name)}`
+  return refuse(`${name} is not an overlay network`, howToGrant(scope, 'network', name))
 }
 
 const attachments = each(
@@ -262,7 +266,7 @@ const publishedPort: Rule<PortConfig> = ({ PublishedPort: port = 0, Protocol }, 
   const value = protocol === 'tcp' ? port : `${port}/${protocol}`
   return port === 0 || isGranted
     ? undefined
-    : `it publishes port ${value}. ${howToGrant(scope, 'port', value)}`
+    : refuse(`it publishes port ${value}`, howToGrant(scope, 'port', value))
 }
 
 const portNumber = between(0, 65_535)
@@ -302,8 +306,13 @@ const hostName: Rule<ServiceSpec> = (spec, scope) => {
   if (name === '' || isNamedAfter(scope.stack, name) || granted(scope, 'host').includes(name))
     return undefined
   if (!joinsNetworkOfOthers(spec, scope) && !joinsUnlistedNetwork(spec, scope)) return undefined
-  const text = `the service shares a network with other stacks, where it could pose as ${name}. Remove it, start it with ${scope.stack}_, or use a granted host name`
-  return { field: '.TaskTemplate.ContainerSpec.Hostname', text }
+  return below(
+    '.TaskTemplate.ContainerSpec.Hostname',
+    refuse(
+      `the service shares a network with other stacks, where it could pose as ${name}`,
+      `Remove it, start it with ${scope.stack}_, or use a granted host name`,
+    ),
+  )
 }
 
 /** The Compose name resolves in the networks that the spec lists. */
@@ -326,8 +335,10 @@ const builtImage: Rule<ServiceSpec> = (spec, scope) => {
         [service, ...revisionsOf(view, service.id)].some((one) => localDigestOf(one.spec) === digest),
       )
   if (isUploaded || isUsed()) return undefined
-  const text = `it is not a built image of stack ${stack}. Give the service a build, and run skep deploy`
-  return { field: '.TaskTemplate.ContainerSpec.Image', text }
+  return below(
+    '.TaskTemplate.ContainerSpec.Image',
+    refuse(`it is not a built image of stack ${stack}`, 'Give the service a build, and run skep deploy'),
+  )
 }
 
 export const serviceRule = all<ServiceSpec>(
@@ -379,7 +390,7 @@ export const networkRule = fields<NetworkSpec>({
   Name: free,
   Labels: objectLabels,
   Driver: (name) =>
-    name === 'overlay' ? undefined : `it is ${name}, but may only be overlay. ${askForNetwork}`,
+    name === 'overlay' ? undefined : refuse(`it is ${name}, but may only be overlay`, askForNetwork),
   Scope: only('swarm'),
   Internal: free,
   Attachable: free,

@@ -18,8 +18,7 @@ interface Schema {
 const scope = { view: emptyTables(), stack: 'shop', declared: new Set(['network ']) }
 
 function lacksVerdict<T>(rule: Rule<T>, spec: unknown): boolean {
-  const objection = rule(spec as T, scope)
-  return typeof objection === 'object' && objection.text === noVerdict(undefined, scope)
+  return rule(spec as T, scope)?.reason === noVerdict(undefined, scope)?.reason
 }
 
 /** Returns a value for each field of a schema, in which only that field is set. */
