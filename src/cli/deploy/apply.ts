@@ -14,6 +14,7 @@ import type { Expected } from './progress.js'
 import { registryHeaders } from './registry-headers.js'
 import { dataFailures, formerTasksOf } from './task-failures.js'
 import { hasChanges, newNotes, planText } from './text.js'
+import type { ServiceNote } from '../compose/service-note.js'
 
 /**
  * How many times to try applying a deployment plan. If the swarm is reachable but every attempt fails with a server
@@ -27,7 +28,7 @@ export const defaultTimeout = '10m'
 /** The results of preparing a stack. */
 export interface Remarks {
   /** Explanations of mounts and placement, each as `SERVICE: text`. The plan shows those that are new. */
-  readonly notes?: readonly string[]
+  readonly notes?: readonly ServiceNote[]
   /** Risks, which every plan shows while they last. */
   readonly warnings?: readonly string[]
   readonly shipped?: ShippedPaths

@@ -10,6 +10,7 @@ import { isJob } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { imageOf } from './choose-image.js'
 import type { ManagerImages } from './manager-images.js'
+import type { ServiceNote } from '../compose/service-note.js'
 
 /** If an image pull takes longer than this, the CLI prints a "Pulling ..." message. */
 const quietPullMs = 3000
@@ -88,7 +89,7 @@ export async function keepVolumes(
   isAwaited = false,
 ): Promise<{
   readonly spec: ServiceSpec
-  readonly notes: readonly string[]
+  readonly notes: readonly ServiceNote[]
   readonly warnings: readonly string[]
 }> {
   const { Name: name = '' } = spec
@@ -114,13 +115,14 @@ export async function keepVolumes(
       `${name} has anonymous volumes at ${atRisk.join(', ')}, which an update deletes. To keep the data, copy it to a named volume with 'docker cp' first, and mount that. Then, or to go on without the data, add ${flags}`,
     )
   }
-  const notes = keptTargets(kept).map((target) => {
+  const fateOf = (target: string) => {
     if (!isData(target))
-      return `${name}: ${target} is scratch. If it is data, add skep.data=${target} to deploy.labels`
+      return `${target} is scratch. If it is data, add skep.data=${target} to deploy.labels`
     return before === undefined || keptBefore.includes(target)
-      ? `${name}: each replica keeps its data in ${target} across updates`
-      : `${name}: its new tasks start without the data that is in ${target} now. Later updates keep the data there`
-  })
+      ? `each replica keeps its data in ${target} across updates`
+      : `its new tasks start without the data that is in ${target} now. Later updates keep the data there`
+  }
+  const notes = keptTargets(kept).map((target) => ({ serviceName: name, text: fateOf(target) }))
   const isMounted = (path: string) =>
     path === 'all' ||
     mountAt(kept, path) !== undefined ||

@@ -11,11 +11,12 @@ import { isPinnedToHost, pinReason, withPin } from '../../model/pins.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import { deployedDataMounts, withLocalDataLabels } from '../compose/stack/local-data.js'
+import type { ServiceNote } from '../compose/service-note.js'
 
 /** Services after a decision about their nodes, with the notes and warnings of `Remarks`. */
 interface Placed {
   readonly services: readonly ServiceSpec[]
-  readonly notes: readonly string[]
+  readonly notes: readonly ServiceNote[]
   readonly warnings: readonly string[]
 }
 
@@ -68,7 +69,10 @@ export function onOneHost(
     ),
     notes: members
       .filter(isMovable)
-      .map((spec) => `${spec.Name}: stays on the manager that first deployed it, because ${reasonOf(spec)}`),
+      .map((spec) => ({
+        serviceName: spec.Name ?? '',
+        text: `stays on the manager that first deployed it, because ${reasonOf(spec)}`,
+      })),
     warnings: members
       .filter((spec) => !isMovable(spec))
       .map(

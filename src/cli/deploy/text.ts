@@ -3,6 +3,7 @@ import type { DeployPlan, PlannedChange } from '../../routes/schema/types.js'
 import type { Unused } from '../compose/stack/adapt/index.js'
 import { changeTexts, withoutHash, type ShippedPaths } from '../change-text.js'
 import { table } from '../table.js'
+import { noteText, type ServiceNote } from '../compose/service-note.js'
 
 const signs = { create: '+', update: '~', keep: '=', remove: '-', leave: '-' } as const
 
@@ -13,16 +14,16 @@ export function hasChanges({ changes }: DeployPlan): boolean {
 
 const placingField = /\.(Mounts|Placement\.Constraints|Labels\[skep\.files\])$/
 
-/**
- * Leaves out the notes that an earlier deployment has shown: those of services that keep their mounts and constraints.
- * @param notes each as `SERVICE: text`.
- */
-export function newNotes(notes: readonly string[], changes: readonly PlannedChange[]): readonly string[] {
+/** Leaves out the notes that an earlier deployment has shown: those of services that keep their mounts and constraints. */
+export function newNotes(
+  notes: readonly ServiceNote[],
+  changes: readonly PlannedChange[],
+): readonly string[] {
   const placed = changes.filter(
     ({ kind, action, changes: fields }) =>
       kind === 'service' && (action === 'create' || fields.some(({ path }) => placingField.test(path))),
   )
-  return notes.filter((note) => placed.some(({ name }) => note.startsWith(`${name}: `)))
+  return notes.filter(({ serviceName }) => placed.some(({ name }) => name === serviceName)).map(noteText)
 }
 
 /** Formats a plan: the changes of each object, then notes and warnings. */

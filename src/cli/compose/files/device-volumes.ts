@@ -41,7 +41,7 @@ export async function locateDeviceVolumes(
       throw refusal(`the data of volume ${name} is on ${homes[0]?.hostname}: run skep deploy there`)
     for (const service of services) {
       const { Name: serviceName = '' } = service
-      const note = `${serviceName}: ${device} is on ${hostname}, so the service runs there`
+      const note = `${device} is on ${hostname}, so the service runs there`
       for (const { source, target } of dataMountsIn(service))
         if (source === name) found.push({ serviceName, target, nodeId, note })
     }

@@ -5,6 +5,7 @@ import { mountName, type DataHome } from '../../../model/service-data.js'
 import { shippedFilesLabel } from '../../../model/shipped-files.js'
 import type { SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import type { Project } from '../project.js'
+import { noteText, type ServiceNote } from '../service-note.js'
 import { archiveLimits, toArchive } from './archives.js'
 import {
   bindsOf,
@@ -32,7 +33,7 @@ export interface PlacedBinds {
   /** The path that each of these secrets carries, as the user wrote it, by the secret's name. */
   readonly paths: ReadonlyMap<string, string>
   /** One sentence for each bind mount, which explains to the user how it is handled. */
-  readonly notes: readonly string[]
+  readonly notes: readonly ServiceNote[]
   /** Like `notes`, for the mounts that may not have the files that the user expects. */
   readonly warnings: readonly string[]
   /** The mounts that were writable, and whose very files are now shipped. Replacing them loses no data. */
@@ -113,7 +114,7 @@ export async function placeBinds(
     services
       .flatMap(decisionsOf)
       .filter(({ isWarning = false }) => isWarning === areWarnings)
-      .map(({ bind, text }) => `${bind.service.Name}: ${bind.name} ${text}`)
+      .map(({ bind, text }) => ({ serviceName: bind.service.Name ?? '', text: `${bind.name} ${text}` }))
   return {
     services: services.map((service) => tied(applied(service, decisionsOf(service)), decisionsOf(service))),
     homes: [
@@ -126,8 +127,8 @@ export async function placeBinds(
       ...new Map(shipped.flatMap(({ archive }) => (archive ? [[archive.Name, archive]] : []))).values(),
     ],
     paths: new Map(shipped.map(({ archive, bind }) => [archive?.Name ?? '', bind.name])),
-    notes: [...remarks(false), ...devices.map(({ note }) => note)],
-    warnings: [...remarks(true), ...temporaryFolderWarnings(decisions)],
+    notes: [...remarks(false), ...devices.map(({ serviceName, note }) => ({ serviceName, text: note }))],
+    warnings: [...remarks(true).map(noteText), ...temporaryFolderWarnings(decisions)],
     leaveData: await shippedData(shipped, facts),
   }
 }

@@ -24,6 +24,7 @@ import { shippedFilesLabel, unpackFiles, type ShippedEntry } from '../../../../s
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackImageLabel, stackLabel } from '../../../../src/model/stack.js'
 import { projectOfText } from './stack-of.js'
+import { noteText } from '../../../../src/cli/compose/service-note.js'
 
 const access = { mode: 0o644, uid: 0, gid: 0 }
 const entry = (path: string, data: string | Buffer): ShippedEntry => ({
@@ -231,7 +232,10 @@ test('a redeployment keeps the volumes that running tasks use', async () => {
       ...more,
     })
   assert.deepEqual((await keep({ failure: 'no registry' }, { spec: kept })).spec, kept)
-  assert.match((await keep({ paths }, { spec: kept })).notes.join(), /^db: each replica keeps its data/)
+  assert.match(
+    (await keep({ paths }, { spec: kept })).notes.map(noteText).join(),
+    /^db: each replica keeps its data/,
+  )
   assert.deepEqual(await keep({ paths }, { anonymous: paths, isUnchanged: () => Promise.resolve(true) }), {
     spec,
     notes: [],
@@ -241,7 +245,10 @@ test('a redeployment keeps the volumes that running tasks use', async () => {
     await assert.rejects(keep(found, { anonymous: paths }), /an update deletes.* add --leave-data db:\/data$/)
   const first = await keep({ paths }, { anonymous: paths, leaveData: ['db:/data'] })
   assert.deepEqual(first.spec, kept)
-  assert.match(first.notes.join(), /^db: its new tasks start without the data that is in \/data now/)
+  assert.match(
+    first.notes.map(noteText).join(),
+    /^db: its new tasks start without the data that is in \/data now/,
+  )
 })
 
 test('the plan warns of data in a temporary folder of the node', async () => {
@@ -270,7 +277,7 @@ test('the plan says what happens to each bind mount', async () => {
     const placed = await place(mounts, situation)
     const subject = /^\S+ \S+ /
     return [
-      ...placed.notes.map((text) => text.replace(subject, '')),
+      ...placed.notes.map(noteText).map((text) => text.replace(subject, '')),
       ...placed.warnings.map((text) => text.replace(subject, '! ')),
     ]
   }
@@ -576,7 +583,7 @@ test("the plan says that this machine's files are not used if the data is on ano
   const before = await place(['./absent:/a'])
   const note = async (situation: Situation) => {
     const { notes, warnings } = await place(['./absent:/a'], { before, ...situation })
-    return [...notes, ...warnings]
+    return [...notes.map(noteText), ...warnings]
   }
   const stays = 'shop_s0: ./absent stays on the node that has it'
   assert.deepEqual(await note({}), [stays])
@@ -602,14 +609,14 @@ volumes: { v1: { driver_opts: { ${options} } }, v2: }`
 })
 
 test('a project in the root folder owns no absolute paths', async () => {
-  assert.deepEqual((await place(['/srv/here:/a:ro'], { directory: '/' })).notes, [
+  assert.deepEqual((await place(['/srv/here:/a:ro'], { directory: '/' })).notes.map(noteText), [
     'shop_s0: /srv/here is a path of the node that runs the task',
   ])
 })
 
 test('the plan does not warn of a read-only mount in a temporary folder', async () => {
   const { notes } = await place(['./huge:/a:ro'], { directory: '/tmp/build', onManager: true })
-  assert.deepEqual(notes, ['shop_s0: ./huge is on node-1, so the service runs there'])
+  assert.deepEqual(notes.map(noteText), ['shop_s0: ./huge is on node-1, so the service runs there'])
 })
 
 test('a kept volume has the label of its stack, and keeps its options', () => {

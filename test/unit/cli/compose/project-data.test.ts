@@ -7,6 +7,7 @@ import { toStack } from '../../../../src/cli/compose/stack/stack.js'
 import { isWithin } from '../../../../src/model/local-volumes.js'
 import { placeOf, writableMounts, type DataHome } from '../../../../src/model/service-data.js'
 import { projectOfText } from './stack-of.js'
+import { noteText } from '../../../../src/cli/compose/service-note.js'
 
 /** Where a user runs `skep deploy`: on a node, or on a laptop that talks to n1. */
 interface Place {
@@ -62,7 +63,7 @@ class World {
       others: this.others,
       leaveData,
     })
-    this.notes = [...placed.notes, ...placed.warnings]
+    this.notes = [...placed.notes.map(noteText), ...placed.warnings]
     this.leaveData = placed.leaveData
     this.#homes = placed.homes
     this.deployed = placed.services.map((spec) => {
