@@ -15,20 +15,16 @@ export class ProgramError extends Error {
   /** Undefined if the program could not start or was killed. */
   readonly exitCode: number | undefined
   readonly stderr: string
-
   /** True if the program is not installed. */
-  get isMissing(): boolean {
-    return this.exitCode === undefined && this.message.endsWith(notFound)
-  }
+  readonly isMissing: boolean
 
-  constructor(command: string, how: string, exitCode: number | undefined, stderr: string) {
+  constructor(command: string, how: string, exitCode: number | undefined, stderr: string, isMissing = false) {
     super(`${command}: ${stderr.trim() === '' ? how : stderr.trim()}`)
     this.exitCode = exitCode
     this.stderr = stderr
+    this.isMissing = isMissing
   }
 }
-
-const notFound = 'not found'
 
 /** A program that runs longer than this is killed. It may be waiting for a lock, for example. */
 const timeoutMs = 30_000
@@ -79,8 +75,8 @@ function execute(program: string, args: readonly string[], input: string): Promi
 
 function failureOf(command: string, { code, signal, message }: ExecFileException, stderr: string) {
   if (typeof code === 'number') return new ProgramError(command, `exit code ${code}`, code, stderr)
-  const how = signal ? `killed by ${signal}` : code === 'ENOENT' ? notFound : message
-  return new ProgramError(command, how, undefined, stderr)
+  if (code === 'ENOENT') return new ProgramError(command, 'not found', undefined, stderr, true)
+  return new ProgramError(command, signal ? `killed by ${signal}` : message, undefined, stderr)
 }
 
 /** Returns a program's first error as one line, joined with the faulty input that `nft` prints below it. */

@@ -176,7 +176,7 @@ const failure = (stderr: string) => new ProgramError('program', 'exit code 1', 1
 
 test('skips missing programs and kernel features', async () => {
   const outputs = {
-    'tables-save': new ProgramError('iptables-save', 'not found', undefined, ''),
+    'tables-save': new ProgramError('iptables-save', 'not found', undefined, '', true),
     xfrm: failure('Cannot open netlink socket: Protocol not supported'),
     conntrack: failure('conntrack v1.4.7 (conntrack-tools): Operation failed: invalid parameters'),
   }

@@ -19,7 +19,7 @@ import { aBridge, aDevice, ScriptedKernel } from './scripted-kernel.js'
 import { fakeRoot } from './fake-root.js'
 import { conntrackLine, ScriptedPrograms } from './scripted-programs.js'
 
-const notInstalled = new ProgramError('ip6tables', 'not found', undefined, '')
+const notInstalled = new ProgramError('ip6tables', 'not found', undefined, '', true)
 const failure = (stderr: string) => new ProgramError('program', '', 1, stderr)
 
 test('only one process holds the lock of the host, and other users can open no lock', (t) => {
