@@ -1,5 +1,5 @@
 import type { TSchema } from 'typebox'
-import { SwarmError, type ErrorCode } from '../model/errors.js'
+import { SwarmError, type ErrorCode, type ErrorDetails } from '../model/errors.js'
 import { tryParseJson } from '../model/json.js'
 import type { Shape } from '../model/shape.js'
 import type { Spec } from '../model/spec/schema.js'
@@ -21,8 +21,8 @@ const codes: Readonly<Record<number, ErrorCode>> = {
 export class DaemonError extends SwarmError {
   readonly status: number
 
-  constructor(status: number, message: string) {
-    super(codes[status] ?? 'Unknown', message)
+  constructor(status: number, message: string, details: ErrorDetails = {}) {
+    super(codes[status] ?? 'Unknown', message, { details })
     this.status = status
   }
 }

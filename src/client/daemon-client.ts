@@ -1,4 +1,5 @@
-import { withoutRpcPrefix } from '../model/errors.js'
+import { withoutRpcPrefix, editDetails, parseDetails } from '../model/errors.js'
+import { tryParseJson } from '../model/json.js'
 import { foreignLineBreak } from '../model/printable.js'
 import { DaemonError, DockerClient, refusal, type SendOptions } from './client.js'
 import { DaemonConnection } from './connection.js'
@@ -48,9 +49,11 @@ export class DaemonClient extends DockerClient {
 
   protected override errorOf(response: EngineResponse): Error {
     const { status, message } = refusal(response)
-    if (status !== 404 || message !== 'page not found')
-      return new DaemonError(status, withoutRpcPrefix(message).replaceAll('\n', errorContinuation))
-    return new Error(`the daemon at ${this.#url} is not skepd: name yours with --host or DOCKER_HOST`)
+    if (status === 404 && message === 'page not found')
+      return new Error(`the daemon at ${this.#url} is not skepd: name yours with --host or DOCKER_HOST`)
+    const { details } = (tryParseJson(response.body) ?? {}) as { readonly details?: unknown }
+    const shown = (text: string) => withoutRpcPrefix(text).replaceAll('\n', errorContinuation)
+    return new DaemonError(status, shown(message), editDetails(parseDetails(details), shown))
   }
 }
 

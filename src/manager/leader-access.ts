@@ -1,9 +1,13 @@
 import { sleep, type Env } from '../env/env.js'
-import { SwarmError, clusterError, hasCode } from '../model/errors.js'
-import { lostLeadershipText } from '../store/store.js'
+import { SwarmError, clusterError, hasCode, hasReason } from '../model/errors.js'
 
-export const noLeaderText =
+const noLeaderText =
   "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online."
+
+/** @param code Unavailable if a caller may try again, or try another manager. Docker's clients get Unknown. */
+export function noLeaderError(code: 'Unavailable' | 'Unknown', options?: ErrorOptions): SwarmError {
+  return clusterError(code, noLeaderText, { ...options, details: { reason: 'no-leader' } })
+}
 
 /** How long a request waits for a leader. Behaviour: moby daemon/cluster, swarmRequestTimeout. */
 const requestTimeoutMs = 20_000
@@ -55,7 +59,7 @@ export class LeaderAccess {
         this.onChange(false)
         const nowMs = this.#env.monotonicMs()
         if (nowMs > this.#giveUpMs) {
-          throw clusterError('Unknown', noLeaderText, { cause: error })
+          throw noLeaderError('Unknown', { cause: error })
         }
         if (nowMs >= endMs) {
           throw clusterError('DeadlineExceeded', 'context deadline exceeded', { cause: error })
@@ -99,8 +103,7 @@ const unreachedCodes: readonly string[] = ['ECONNREFUSED', 'EHOSTUNREACH', 'ENET
 /** True only if the error proves that the call never reached the leader. A timeout or a broken connection does not. */
 export function hasNotReachedLeader(error: unknown): boolean {
   if (!hasCode(error, 'Unavailable')) return false
-  if (error.message.includes(noLeaderText) || error.message.includes('more than one redirect to leader'))
-    return true
+  if (hasReason(error, 'no-leader')) return true
   const { code = '' } = (error.cause ?? {}) as NodeJS.ErrnoException
   return unreachedCodes.includes(code)
 }
@@ -110,8 +113,7 @@ export async function repeatable<T>(call: () => Promise<T>): Promise<T> {
   try {
     return await call()
   } catch (error) {
-    const texts = [noLeaderText, lostLeadershipText]
-    const isLost = error instanceof SwarmError && texts.some((text) => error.message.includes(text))
-    throw isLost ? clusterError('Unavailable', noLeaderText, { cause: error }) : error
+    const isLost = hasReason(error, 'no-leader') || hasReason(error, 'lost-leadership')
+    throw isLost ? noLeaderError('Unavailable', { cause: error }) : error
   }
 }

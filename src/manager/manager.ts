@@ -38,7 +38,7 @@ import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca/ca-server.js'
 import { bootstrap, completeRecovery, type LeaderNode, type NewCluster, type Recovery } from './bootstrap.js'
 import { forwardingControl, gatedControl, serviceSpecIn, type Forward } from './forwarding-control.js'
-import { hasNotReachedLeader, LeaderAccess, noLeaderText } from './leader-access.js'
+import { hasNotReachedLeader, LeaderAccess, noLeaderError } from './leader-access.js'
 import { readLogs, type LogReaderHost } from './log-reader.js'
 import { ManagerMembers, type MemberLog } from './members/manager-members.js'
 import { notifyLoop } from '../features/notifications/manager/notify-loop.js'
@@ -70,7 +70,7 @@ export interface LeaderRelay {
   readonly logs: (request: LogRequest, signal: AbortSignal) => AsyncIterable<LogBatch>
 }
 
-export { noLeaderText } from './leader-access.js'
+export { noLeaderError } from './leader-access.js'
 
 /** Serves reads and writes from this node's replica of the store, and runs the control loops while it is the leader. */
 export class Manager {
@@ -411,7 +411,7 @@ export class Manager {
 
   #cluster(): Cluster {
     const cluster = clusterOf(this.#store.view)
-    if (cluster === undefined) throw new SwarmError('Unknown', noLeaderText)
+    if (cluster === undefined) throw noLeaderError('Unknown')
     return cluster
   }
 

@@ -59,12 +59,7 @@ export interface Refusal {
 }
 
 export function refusalError(user: string, { kind, name, field, text }: Refusal): SwarmError {
-  return new SwarmError('PermissionDenied', `${user} may not change ${kind} ${name}: ${field}: ${text}`)
-}
-
-/** Reads the message of a `refusalError`. */
-export function parseRefusal(message: string): Refusal | undefined {
-  const [found, kind = '', name = '', field = '', text = ''] =
-    /^\S+ may not change (\w+) (\S*): (\S+): (.*)$/s.exec(message) ?? []
-  return found === undefined ? undefined : { kind, name, field, text }
+  return new SwarmError('PermissionDenied', `${user} may not change ${kind} ${name}: ${field}: ${text}`, {
+    details: { kind, name, field },
+  })
 }

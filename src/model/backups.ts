@@ -1,7 +1,7 @@
 import { createHash, createHmac } from 'node:crypto'
 import { posix } from 'node:path'
 import { badRequest, wrongState } from './errors.js'
-import { readLabel } from './labels/index.js'
+import { readLabel, badLabel } from './labels/index.js'
 import type { VolumeName } from './local-volumes.js'
 import type { BackupTarget } from './objects.js'
 import { followedImage, programs } from './programs.js'
@@ -38,11 +38,12 @@ export function backupRulesOf(labels: Readonly<Record<string, string>> = {}): Ba
   if (schedule === undefined) {
     const stray = Object.keys(labels).find((name) => name.startsWith(`${backupLabel}.`))
     if (stray === undefined) return undefined
-    throw badRequest(`label ${stray} needs a schedule, such as ${backupLabel}=@daily`)
+    throw badLabel(stray, `label ${stray} needs a schedule, such as ${backupLabel}=@daily`)
   }
   const mode = readLabel(labels, 'skep.backup.mode')
   if (mode === undefined) {
-    throw badRequest(
+    throw badLabel(
+      backupLabel,
       `label ${backupLabel} needs a mode: set skep.backup.mode=stop to stop the service while its last changes are copied, as databases need, or skep.backup.mode=live to copy files while they change`,
     )
   }

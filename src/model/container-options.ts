@@ -45,6 +45,7 @@ export function mustAllowOptions(
     throw new SwarmError(
       'PermissionDenied',
       `label ${name}=${value} is not allowed in this swarm, only ${allowed.join(', ') || 'none of its kind'}: leave it out, or change the swarm's label skep.allow ('skep label skep.allow=…')`,
+      { details: { field: `Labels[${name}]` } },
     )
   }
 }

@@ -1,5 +1,4 @@
-import { badRequest } from './errors.js'
-import { readLabel } from './labels/index.js'
+import { readLabel, badLabel } from './labels/index.js'
 
 /** The service label that makes a job run on a schedule, such as `0 3 * * *`. */
 export const cronLabel = 'skep.cron'
@@ -77,7 +76,7 @@ export function cronRulesOf(labels: Readonly<Record<string, string>> = {}): Cron
   if (schedule === undefined) {
     const stray = Object.keys(labels).find((name) => name.startsWith(`${cronLabel}.`))
     if (stray === undefined) return undefined
-    throw badRequest(`label ${stray} needs a schedule, such as ${cronLabel}="0 3 * * *"`)
+    throw badLabel(stray, `label ${stray} needs a schedule, such as ${cronLabel}="0 3 * * *"`)
   }
   return {
     schedule,

@@ -16,22 +16,70 @@ export const errorCodes = [
 ] as const
 export type ErrorCode = (typeof errorCodes)[number]
 
-/** An expected failure. `message` is the whole text that a user sees. */
+/** The failures that some caller handles in its own way, although others have the same code. */
+export const errorReasons = [
+  'no-leader',
+  'lost-leadership',
+  'managers-only',
+  'member-removed',
+  'port-in-use',
+] as const
+export type ErrorReason = (typeof errorReasons)[number]
+
+/** What code may know about an error besides its code. It travels between nodes, and to clients of Skep's routes. */
+export interface ErrorDetails {
+  readonly reason?: ErrorReason
+  /** The object that was refused, such as the `service` with the `name` `shop_db`. */
+  readonly kind?: string
+  readonly name?: string
+  /** The path of the refused field in the object's spec, such as `EndpointSpec.Ports[0]` or `Labels[skep.cron]`. */
+  readonly field?: string
+  /** The message without the object's name, for a client that names the object in its own way. */
+  readonly text?: string
+}
+
+export interface SwarmErrorOptions extends ErrorOptions {
+  readonly details?: ErrorDetails
+}
+
+/** An expected failure. `message` is the whole text that a user sees. Code decides by `code` and `details` only. */
 export class SwarmError extends Error {
   override readonly name = 'SwarmError'
   readonly code: ErrorCode
+  readonly details: ErrorDetails
 
-  constructor(code: ErrorCode, message: string, options?: ErrorOptions) {
+  constructor(code: ErrorCode, message: string, options?: SwarmErrorOptions) {
     super(message, options)
     this.code = code
+    this.details = options?.details ?? {}
   }
+}
+
+/** Applies `edit` to each text of an error's details, for example to hide names. */
+export function editDetails(
+  { reason, ...texts }: ErrorDetails,
+  edit: (text: string) => string,
+): ErrorDetails {
+  const edited = Object.entries(texts).map(([key, text]) => [key, edit(text)] as const)
+  return { ...(reason && { reason }), ...Object.fromEntries(edited) }
+}
+
+/** Reads the details that a node or a daemon has sent. Ignores what this build does not know. */
+export function parseDetails(json: unknown): ErrorDetails {
+  const sent = new Map<string, unknown>(Object.entries(json ?? {}))
+  const reason = errorReasons.find((known) => known === sent.get('reason'))
+  const texts = ['kind', 'name', 'field', 'text'].flatMap((key) => {
+    const text = sent.get(key)
+    return typeof text === 'string' ? [[key, text] as const] : []
+  })
+  return { ...(reason && { reason }), ...Object.fromEntries(texts) }
 }
 
 /**
  * Creates the error of a cluster operation. Like dockerd, it adds gRPC's prefix, which clients match on: `rpc error:
  * code = NotFound desc = service web not found`.
  */
-export function clusterError(code: ErrorCode, description: string, options?: ErrorOptions): SwarmError {
+export function clusterError(code: ErrorCode, description: string, options?: SwarmErrorOptions): SwarmError {
   return new SwarmError(code, `rpc error: code = ${code} desc = ${description}`, options)
 }
 
@@ -68,4 +116,9 @@ export function isTransient(error: unknown): error is SwarmError {
 /** Whether `error` is a `SwarmError` with this code. */
 export function hasCode(error: unknown, code: ErrorCode): error is SwarmError {
   return error instanceof SwarmError && error.code === code
+}
+
+/** Whether `error` is a `SwarmError` with this reason. */
+export function hasReason(error: unknown, reason: ErrorReason): boolean {
+  return error instanceof SwarmError && error.details.reason === reason
 }

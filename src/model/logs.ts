@@ -16,11 +16,8 @@ export function sinceNs({ sinceMs = 0 }: Pick<LogOptions, 'sinceMs'>): bigint {
   return BigInt(Math.ceil(sinceMs * 1000)) * 1000n
 }
 
-/** The ends of the `skep: node NAME…` line that a manager adds to `logs --follow` output when a node sends no logs. */
-export const absenceTexts = {
-  unreachable: ' cannot be reached; logs of its tasks follow when it is back\n',
-  removed: ' was removed from the swarm; logs of its tasks are no longer available\n',
-} as const
+/** The stream number of a manager's notices in a log, if the client has asked for `noticeStream`. Docker uses 0 to 3. */
+export const noticeStream = 4
 
 export interface LogMessage {
   readonly stream: 'stdout' | 'stderr'

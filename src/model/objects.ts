@@ -24,6 +24,8 @@ import type { ChainAndKey, orderFailures } from './sites.js'
 import type { TaskState } from './task-state.js'
 import type { MoveState } from './volume-move.js'
 import type { DiskPressure } from './disk.js'
+import type { Hold } from './hold.js'
+import type { TaskFailure } from './task-failure.js'
 import type { UpdateState } from './update-state.js'
 
 /**
@@ -98,6 +100,8 @@ export interface UpdateStatus {
   readonly rollout?: { readonly slots: number; readonly idle?: number; readonly failures: number }
   /** Set if the update timed out and was rolled back. Describes what it waited for, and how long. Not in the API. */
   readonly stall?: string
+  /** Set if the update timed out and was paused: the reason why its task waited then. Not in the API. */
+  readonly stalledBy?: string
 }
 
 export interface JobStatus {
@@ -203,6 +207,9 @@ export interface TaskStatus {
   readonly err?: string
   /** Set if `err` comes from the data rule. Only the scheduler writes it. Not in the API. */
   readonly dataWait?: DataWait
+  readonly failure?: TaskFailure
+  /** Set while the task keeps running on a drained node, until its slot has its turn to move. Not in the API. */
+  readonly waitsToLeave?: true
   readonly container?: ContainerStatus
   /** Host-mode ports, with the numbers that the engine assigned. */
   readonly ports?: readonly PortConfig[]
@@ -463,11 +470,7 @@ export interface LocalVolume extends Meta {
   readonly newerOn?: MoveEnd
   /** The newest stamp that the node has reported. Absent if the data may never have existed. */
   readonly stamp?: Stamp
-  /**
-   * If set, tasks may not use the volume on this node, and this text explains why. Running tasks are stopped, and their
-   * replacements wait and show the text to the user.
-   */
-  readonly hold?: string
+  readonly hold?: Hold
 }
 
 /** A mount through which a task has used a copy. A service has one for each subpath. */
@@ -601,8 +604,6 @@ export const backupSteps = ['preparing', 'copying', 'stopping', 'copying changes
 
 export interface BackupRun extends CopyProgress {
   readonly step: (typeof backupSteps)[number]
-  /** The IDs of the `LocalVolume` records that this run has put on hold. */
-  readonly held: readonly string[]
 }
 
 export type MoveEnd = Pick<LocalVolume, 'nodeId' | 'hostname'>

@@ -1,8 +1,8 @@
 import { Cron } from 'croner'
 import { memoize } from '../env/memoize.js'
 import { cronLabel, timezoneLabel, type CronRules } from './cron.js'
-import { badRequest } from './errors.js'
 import { lastTimeMs } from './time.js'
+import { badLabel } from './labels/index.js'
 
 /** Looks up the times at which a cron schedule fires. All times are Unix timestamps in milliseconds. */
 export interface Timetable {
@@ -42,12 +42,13 @@ export function checkTimetable(
   { schedule, timezone }: Pick<CronRules, 'schedule' | 'timezone'>,
   label = cronLabel,
 ): void {
-  const invalid = (text: string) => badRequest(`invalid label ${text}`)
+  const invalid = (name: string, value: string, text: string) =>
+    badLabel(name, `invalid label ${name}=${value}: ${text}`)
   // The croner library treats an empty time zone as the host's, and a schedule with a colon as a date. Reject both.
   if (timezone === '' || !Cron.validate('@daily', { timezone }).valid)
-    throw invalid(`${timezoneLabel}=${timezone}: want an IANA time zone, such as Europe/Berlin`)
+    throw invalid(timezoneLabel, timezone, 'want an IANA time zone, such as Europe/Berlin')
   if (schedule.includes(':') || !Cron.validate(schedule, options).valid)
-    throw invalid(`${label}=${schedule}: want minute, hour, day, month and weekday, such as "0 3 * * *"`)
+    throw invalid(label, schedule, 'want minute, hour, day, month and weekday, such as "0 3 * * *"')
   if (timetableOf({ schedule, timezone }).after(0) === lastTimeMs)
-    throw invalid(`${label}=${schedule}: this day does not exist; want a schedule such as "0 3 * * *"`)
+    throw invalid(label, schedule, 'this day does not exist; want a schedule such as "0 3 * * *"')
 }

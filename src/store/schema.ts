@@ -61,6 +61,8 @@ const indexes = {
       ({ users }: LocalVolume) => users,
       (users) => users,
     ),
+    /** Finds the copies that a backup job or a move has put on hold, by its ID. */
+    holdOwner: indexBy(({ hold }: LocalVolume) => hold?.ownerId, itself),
     /** Finds the copies that a service has mounted as data, by its name. */
     service: indexBy(
       ({ mountedBy }: LocalVolume) => mountedBy,

@@ -126,7 +126,7 @@ export class Store {
         put(this.#head, table, id, this.#committed[table].get(id))
     }
     for (const { reject } of lost.flatMap(({ waiters }) => waiters)) {
-      reject(new SwarmError('Unknown', lostLeadershipText))
+      reject(new SwarmError('Unknown', lostLeadershipText, { details: { reason: 'lost-leadership' } }))
     }
   }
 

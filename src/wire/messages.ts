@@ -4,6 +4,7 @@ import type { DiskPressure } from '../model/disk.js'
 import type { StopScope } from '../model/node-absence.js'
 import { DigestSchema } from '../model/local-images.js'
 import type { Node, TaskStatus } from '../model/objects.js'
+import { taskFailures } from '../model/task-failure.js'
 import { NodeDescriptionSchema, PortConfigSchema, type NodeDescription } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
 import { bounded, ContainerName, Id, Lines, stampFields, Time, WholeNumber } from './bounds.js'
@@ -74,6 +75,7 @@ const TaskStatusSchema = Type.Unsafe<TaskStatus>(
       Type.Object({ index: Type.Integer({ minimum: 0 }), writer: Type.Optional(ContainerName) }),
     ),
     isolated: Type.Optional(Type.Literal(true)),
+    failure: Type.Optional(Type.Enum(taskFailures)),
   }),
 )
 

@@ -27,7 +27,7 @@ export interface Behaviour {
   readonly exit?: { readonly code: number; readonly afterMs: number }
   /** The number of times that `prepare` fails temporarily before it succeeds. */
   readonly prepareFailures?: number
-  readonly prepareError?: string
+  readonly prepareError?: string | TaskError
   readonly removeFailures?: number
   readonly log?: readonly { readonly atMs: number; readonly text: string }[]
 }
@@ -170,7 +170,8 @@ class FakeController implements Controller {
     await sleep(this.#env, prepareMs, signal)
     if (this.#prepareFailures++ < prepareFailures)
       throw new TaskError('the engine is busy', { temporary: true })
-    if (prepareError !== undefined) throw new TaskError(prepareError)
+    if (prepareError !== undefined)
+      throw typeof prepareError === 'string' ? new TaskError(prepareError) : prepareError
     this.#executor.secretsSeen.set(this.#task.id, this.#secrets())
     if (this.#container !== undefined) return
     this.#executor.made.push(this.#task.id)

@@ -1,4 +1,4 @@
-import { neverStarted } from '../../../src/model/start-failure.js'
+import { neverStarted } from '../../../src/model/task-failure.js'
 import { changeImage, reserve, rollBack } from '../actions/services.js'
 import { setAvailability, setLabel } from '../actions/nodes.js'
 import { hostname, lastChange, nodeName, now } from '../api/derived.js'
@@ -169,8 +169,8 @@ function describe(
 }
 
 function Death({ service, task }: { readonly service: Service; readonly task: Task }) {
-  const { Err = '', ContainerStatus } = task.Status
-  const hasRun = !neverStarted(task.Status.State, Err)
+  const { Failure, ContainerStatus } = task.Status
+  const hasRun = !neverStarted(task.Status.State, Failure)
   const hadContainer = hasRun && ContainerStatus !== undefined && ContainerStatus.ContainerID !== ''
   return (
     <>
@@ -178,9 +178,9 @@ function Death({ service, task }: { readonly service: Service; readonly task: Ta
         The last attempt {hasRun ? 'ran' : 'could not start'} on{' '}
         <a href={`/ui/nodes/${task.NodeID ?? ''}`}>{nodeName(task.NodeID)}</a>
         {hadContainer && ` and ended with exit code ${ContainerStatus.ExitCode}`}.
-        {Err !== '' && ` Its error: ${Err}`}
+        {Failure === 'memory' && ' The kernel killed it, because it ran out of memory.'}
       </p>
-      {task.Status.State === 'rejected' && mayAct && (
+      {Failure === 'image' && mayAct && (
         <button type="button" onClick={() => ask(changeImage(service))}>
           Change the image
         </button>

@@ -1,36 +1,18 @@
 import { ComposeError } from '../compose/positions.js'
 import type { Project } from '../compose/project.js'
 import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
-import { containerOptionLabels } from '../compose/stack/labels.js'
-import { parseRefusal, type Refusal } from '../../model/access.js'
+import type { ErrorDetails } from '../../model/errors.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { DaemonError } from '../../client/daemon-client.js'
 
-/**
- * Adds the relevant Compose file position to an error in which the daemon rejects a service, or a label generated from
- * a Compose key. Returns other errors unchanged.
- */
+/** Adds the position in the Compose file to an error in which the daemon refuses an object. Returns others unchanged. */
 export function withPosition(error: unknown, { model, positions }: Project): unknown {
   if (!(error instanceof DaemonError)) return error
-  const refusal = parseRefusal(error.message)
-  const refused = refusal && pathOfRefusal(refusal, model)
-  if (refused !== undefined) return new ComposeError(error.message, refused, positions.at(refused))
-  for (const [key, service] of Object.entries(model.services)) {
-    for (const [label, value] of Object.entries(containerOptionLabels(service))) {
-      if (!error.message.includes(`label ${label}=${value}`)) continue
-      const path = ['services', key, label.replace('skep.', '').replace('-', '_')]
-      return new ComposeError(error.message, path, positions.at(path))
-    }
-  }
-  const [, name, reason = ''] = /^service (\S+): (.*)/s.exec(error.message) ?? []
-  const key = keyOfService(name, model)
-  if (key === undefined) return error
-  const isPortTaken = /^port .* is already in use/.test(reason)
-  const label = /skep\.[\w.-]+/.exec(reason)?.[0] ?? ''
-  const { labels = {}, deploy } = model.services[key] ?? {}
-  const labelPath = label in labels ? ['labels'] : label in (deploy?.labels ?? {}) ? ['deploy', 'labels'] : []
-  const path = ['services', key, ...(isPortTaken ? ['ports'] : labelPath)]
-  return new ComposeError(isPortTaken ? `${reason}; publish another port` : reason, path, positions.at(path))
+  const path = pathOfRefusal(error.details, model)
+  if (path === undefined) return error
+  const { reason, text = error.message } = error.details
+  const advice = reason === 'port-in-use' ? '; publish another port' : ''
+  return new ComposeError(text + advice, path, positions.at(path))
 }
 
 /** Returns the key under which the Compose file has the service with this name in the swarm. */
@@ -44,7 +26,7 @@ export function imageError(text: string, { Name }: ServiceSpec, { model, positio
   return new ComposeError(text, path, positions.at(path))
 }
 
-/** The Compose keys of the fields that a deployer may be refused. The first match counts. */
+/** The Compose keys of the fields that the daemon may refuse. The first match counts. */
 const keysOfFields = Object.entries({
   volumes: /\.Mounts/,
   secrets: /\.Secrets/,
@@ -69,8 +51,20 @@ const keysOfFields = Object.entries({
   'deploy.labels': /^Labels/,
 })
 
+/** The labels `skep.NAME` that stand for a Compose key of the same name. */
+const optionLabels = [
+  'container-name',
+  'devices',
+  'gpus',
+  'ipc',
+  'pid',
+  'privileged',
+  'security-opt',
+  'shm-size',
+]
+
 function pathOfRefusal(
-  { kind, name, field }: Refusal,
+  { kind, name, field = '' }: ErrorDetails,
   model: Project['model'],
 ): readonly string[] | undefined {
   if (kind !== 'service') {
@@ -80,9 +74,8 @@ function pathOfRefusal(
   }
   const key = keyOfService(name, model)
   if (key === undefined) return undefined
-  const [, option] =
-    /^Labels\[skep\.(devices|gpus|ipc|pid|privileged|security-opt|container-name)\]/.exec(field) ?? []
-  const inner = option?.replace('-', '_') ?? keysOfFields.find(([, pattern]) => pattern.test(field))?.[0]
+  const label = optionLabels.find((one) => field === `Labels[skep.${one}]`)
+  const inner = label?.replace('-', '_') ?? keysOfFields.find(([, pattern]) => pattern.test(field))?.[0]
   return ['services', key, ...(inner?.split('.') ?? [])]
 }
 

@@ -1,7 +1,7 @@
 // Judges the tasks that have ended during a deployment.
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { cronLabel } from '../../model/cron.js'
-import { neverStarted } from '../../model/start-failure.js'
+import { neverStarted } from '../../model/task-failure.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
@@ -74,7 +74,7 @@ export async function dataFailures(
       ({ ID, Status }) =>
         formerTasks?.has(ID) !== true &&
         failures.includes(Status.State) &&
-        !neverStarted(Status.State, Status.Err),
+        !neverStarted(Status.State, Status.Failure),
     )
     if (failed.length === 0) continue
     lines.push(

@@ -1,12 +1,12 @@
 import { Type } from 'typebox'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { createContext } from '../../client/endpoint.js'
+import { infoShape } from '../../client/responses.js'
 import { defaultDataPathPort } from '../../model/cluster-defaults.js'
 import { systemSkepdSocket } from '../../model/docker-socket.js'
-import { errorText } from '../../model/errors.js'
+import { errorText, hasCode } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import type { NodeSpec } from '../../model/spec/index.js'
-import { joinTimeoutText } from '../../node/membership/refusals.js'
 import { call } from '../api/call.js'
 import { examinationText, resultOf } from '../doctor/command.js'
 import { managerIpOf, planAdd, type AddInput, type AddStep } from './add-plan.js'
@@ -108,8 +108,10 @@ export class HostAdder {
       const managerAddr = others.find(({ role }) => role === 'leader')?.managerAddr
       const json = { ...addresses, RemoteAddrs: [managerAddr], JoinToken: JoinTokens.Worker }
       await host.api.send('POST', '/swarm/join', { json }).catch(async (cause: unknown) => {
-        if (errorText(cause) !== joinTimeoutText)
-          throw new Error(`cannot join at ${managerAddr}: ${errorText(cause)}`, { cause })
+        const isPending =
+          hasCode(cause, 'Unavailable') &&
+          (await host.api.read(infoShape, 'GET', '/info')).Swarm?.LocalNodeState === 'pending'
+        if (!isPending) throw new Error(`cannot join at ${managerAddr}: ${errorText(cause)}`, { cause })
         // The host would keep trying, and the next run would not recognize it.
         await host.api.send('POST', '/swarm/leave')
         throw new Error(

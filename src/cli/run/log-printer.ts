@@ -1,7 +1,7 @@
 import type { Writable } from 'node:stream'
 import { sleep, type Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import { absenceTexts } from '../../model/logs.js'
+import { noticeStream } from '../../model/logs.js'
 import { readOutput } from '../../client/multiplexed.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { escapedLine } from '../../model/printable.js'
@@ -56,15 +56,14 @@ export class LogPrinter {
   }
 
   async #print(followUntil?: AbortSignal): Promise<void> {
-    const path = `/tasks/${this.#taskId}/logs?stdout=1&stderr=1&follow=${followUntil !== undefined}`
+    const path = `/tasks/${this.#taskId}/logs?stdout=1&stderr=1&noticeStream=1&follow=${followUntil !== undefined}`
     const response = await this.#api.open('GET', path, { signal: followUntil })
     const received = new Map<number, number>()
     for await (const frames of readOutput(response)) {
       for (const { stream, data } of frames) {
         if (stream === 3) throw new Error(data.toString().trim())
-        // The manager inserts a "node cannot be reached" line, which will not be there when we fetch the log again.
-        // Print it, but leave it out of the byte count that we use to skip output that is already printed.
-        if (stream === 2 && Object.values(absenceTexts).some((text) => data.includes(text))) {
+        // A notice, such as that the node cannot be reached, is not there when the log is fetched again.
+        if (stream === noticeStream) {
           await this.#write(this.#stderr, data)
           continue
         }

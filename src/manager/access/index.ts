@@ -1,8 +1,8 @@
 import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 import { memoize } from '../../env/memoize.js'
-import { parseRefusal, type ApiCaller } from '../../model/access.js'
-import { errorText, hasCode, SwarmError } from '../../model/errors.js'
+import type { ApiCaller } from '../../model/access.js'
+import { errorText, hasCode, SwarmError, editDetails } from '../../model/errors.js'
 import type { Task, User } from '../../model/objects.js'
 import { auditText } from '../../model/audit.js'
 import { furtherRefusals, type AuditAttempt, type AuditEntry } from '../../store/audit.js'
@@ -77,7 +77,7 @@ export class AccessControl {
       } catch (error) {
         const shown =
           restriction !== undefined && error instanceof SwarmError
-            ? new SwarmError(error.code, restriction.hideOthers(args)(error.message), { cause: error })
+            ? withHiddenNames(error, restriction.hideOthers(args))
             : error
         const note = () => this.noteFailure(caller, describeWrite(view, name, args), shown)
         if (hasCode(shown, 'PermissionDenied')) await note()
@@ -131,12 +131,20 @@ export class AccessControl {
   }
 }
 
+function withHiddenNames(error: SwarmError, hide: (text: string) => string): SwarmError {
+  return new SwarmError(error.code, hide(error.message), {
+    cause: error,
+    details: editDetails(error.details, hide),
+  })
+}
+
 /** The text of an error may quote the request, so a record has only its code, or the field that was refused. */
 function resultOf(error: unknown): string {
-  const code = error instanceof SwarmError ? error.code : 'Unknown'
+  if (!(error instanceof SwarmError)) return 'failed: Unknown'
+  const { code, details } = error
   if (code === 'Unauthenticated') return 'refused: invalid credential'
   if (code !== 'PermissionDenied') return `failed: ${code}`
-  return `refused: ${parseRefusal(errorText(error))?.field ?? 'not allowed'}`
+  return `refused: ${details.field ?? 'not allowed'}`
 }
 
 const restrictionOf = memoize((user: User, whole: View): Restriction => {

@@ -121,14 +121,18 @@ function rootOf({ certPem, keyPem }: NextRoot): { readonly certPem: string; read
 
 function checkNextRoot(env: Env, certPem: string, keyPem: string | undefined): Certificate {
   const nowMs = env.nowMs()
+  const [certificate, ...others] = inSwarmkit(() => checkImportedRoot(nowMs, certPem, keyPem))
+  if (others.length > 0) throw badSpec('the desired CA certificate cannot contain multiple certificates')
+  if (certificate.notAfterMs < nowMs + leastRootExpiryMs) throw badSpec('CA certificate expires too soon')
+  return certificate
+}
+
+/** Gives the errors of `check` the prefix that they have in Docker, where swarmkit finds them. */
+function inSwarmkit<T>(check: () => T): T {
   try {
-    const [certificate, ...others] = checkImportedRoot(nowMs, certPem, keyPem)
-    if (others.length > 0) throw badSpec('the desired CA certificate cannot contain multiple certificates')
-    if (certificate.notAfterMs < nowMs + leastRootExpiryMs) throw badSpec('CA certificate expires too soon')
-    return certificate
+    return check()
   } catch (error) {
-    if (!(error instanceof SwarmError) || error.message.startsWith('rpc error')) throw error
-    throw clusterError(error.code, error.message, { cause: error })
+    throw error instanceof SwarmError ? clusterError(error.code, error.message, { cause: error }) : error
   }
 }
 

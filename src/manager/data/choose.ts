@@ -19,7 +19,7 @@ import {
 import { isGlobal } from '../../model/service-mode.js'
 import { isDesired, isStopping, mayRun, newestTask } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { copiesOf, copyOn, holdOn, hostnameOfCopy, readyNamesake, takesTasks } from './copies.js'
+import { copiesOf, copyOn, holdOn, hostnameOfCopy, readyNamesake, takesTasks, holdTextOf } from './copies.js'
 import type { View } from '../../store/schema.js'
 import { dataMountsOf, declaringSpec, hasStarted, isUnrecorded } from './mounts.js'
 import { predecessorOf } from '../policy/successors.js'
@@ -81,7 +81,7 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
   // A hold also concerns scratch, because a move or a backup of another service's data must have no writer.
   const [hold] = localMountsOf(task).flatMap((mount) => {
     const own = homes.find(({ volume }) => volume.index === mount.index)?.own
-    return own === undefined ? holdsOf(view, volumeKey(mount)) : (own.hold ?? [])
+    return own === undefined ? holdsOf(view, volumeKey(mount)) : (holdTextOf(own) ?? [])
   })
   if (hold !== undefined) return wait({ kind: 'held', hold })
   if (homes.length === 0)
@@ -297,7 +297,7 @@ function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext)
 }
 
 function holdsOf(view: View, key: string): readonly string[] {
-  return view.localVolumes.by('volume', key).flatMap(({ hold }) => hold ?? [])
+  return view.localVolumes.by('volume', key).flatMap((copy) => holdTextOf(copy) ?? [])
 }
 
 /**

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { holdText } from '../../model/hold.js'
 import {
   isChosen,
   localMountsOf,
@@ -198,9 +199,14 @@ export function shows(mount: LocalMount, copy: VolumeName): boolean {
   return volumeKey(mount) === volumeKey(copy) || (readsPath(mount) && overlaps(mount, copy))
 }
 
-/** If the task is barred from using one of its volumes on this node, returns the reason (`LocalVolume.hold`). */
+/** If a copy is on hold, returns the text for the user. */
+export function holdTextOf(copy: LocalVolume | undefined): string | undefined {
+  return copy?.hold && holdText(volumeKey(copy), copy.hold)
+}
+
+/** If one of the task's volumes is on hold on this node, returns the text for the user. */
 export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): string | undefined {
-  return localMountsOf(task).flatMap((mount) => copyOn(view, mount, nodeId)?.hold ?? [])[0]
+  return localMountsOf(task).flatMap((mount) => holdTextOf(copyOn(view, mount, nodeId)) ?? [])[0]
 }
 
 function copyId(volume: VolumeName, nodeId: string): string {

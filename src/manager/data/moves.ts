@@ -1,12 +1,14 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { SwarmError, wrongState } from '../../model/errors.js'
+import type { Hold } from '../../model/hold.js'
 import { isWithin, parseVolumeName, volumeKey } from '../../model/local-volumes.js'
 import type { Task, VolumeMove } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
 import { isActiveTask, isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
-import { copiesOf, copyOn, ensureCopy, handOver, replaceTasks, tasksUsing } from './copies.js'
+import { copiesOf, copyOn, ensureCopy, handOver, replaceTasks, tasksUsing, holdTextOf } from './copies.js'
 import { stopTask } from '../policy/stop-task.js'
 
 /** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
@@ -33,7 +35,7 @@ export function mustNotBeMoving(view: View, name: string): void {
       `volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or run ${inline(argv('skep volume move', name, { '--cancel': true }))}`,
     )
   }
-  const [hold] = copiesOf(view, parseVolumeName(name)).flatMap((copy) => copy.hold ?? [])
+  const [hold] = copiesOf(view, parseVolumeName(name)).flatMap((copy) => holdTextOf(copy) ?? [])
   if (hold !== undefined)
     throw wrongState(`${hold}: wait for that, or remove the node if it is gone for good`)
 }
@@ -56,9 +58,9 @@ export function tasksStoppedBy(view: View, { volumes, from, to }: VolumeMove): r
  * replacements wait until the hold is lifted.
  */
 export function holdVolumes(tx: Tx, { id, volumes, from, to, restore }: VolumeMove): void {
+  const hold: Hold = { kind: restore ? 'restore' : 'move', ownerId: id, target: to.hostname }
   const placeholders: string[] = []
   for (const name of volumes) {
-    const hold = `${volumeKey(parseVolumeName(name))} is being ${restore ? 'restored on' : 'moved to'} ${to.hostname}`
     for (const { nodeId } of [from, to]) {
       const isNew = copyOn(tx, parseVolumeName(name), nodeId) === undefined
       const copy = tx.update('localVolumes', ensureCopy(tx, parseVolumeName(name), nodeId).id, { hold })
@@ -118,19 +120,18 @@ export function abandonMove(tx: Tx, move: VolumeMove, error?: string): void {
 }
 
 /** Keeps tasks away from the target's volumes after an aborted move. @param obstacle why the target cannot restore them. */
-export function holdForRestore(tx: Tx, { volumes, to }: VolumeMove, obstacle?: string): void {
+export function holdForRestore(tx: Tx, { id, volumes, to }: VolumeMove, obstacle?: string): void {
+  const hold: Hold = { kind: 'undo', ownerId: id, target: to.hostname, ...(obstacle && { obstacle }) }
   for (const name of volumes) {
-    const hold = `${to.hostname} must restore volume ${name} after an unfinished move${obstacle === undefined ? '' : ` (${obstacle})`}`
     const copy = ensureCopy(tx, parseVolumeName(name), to.nodeId)
-    if (copy.hold !== hold) tx.update('localVolumes', copy.id, { hold })
+    if (!isDeepStrictEqual(copy.hold, hold)) tx.update('localVolumes', copy.id, { hold })
   }
 }
 
 /** Lifts the holds of an aborted move on one of its nodes. */
-export function releaseVolumes(tx: Tx, { volumes, placeholders }: VolumeMove, nodeId: string): void {
-  for (const volume of volumes.map(parseVolumeName)) {
-    const copy = copyOn(tx, volume, nodeId)
-    if (copy?.hold === undefined) continue
+export function releaseVolumes(tx: Tx, { id, placeholders }: VolumeMove, nodeId: string): void {
+  for (const copy of tx.localVolumes.by('holdOwner', id)) {
+    if (copy.nodeId !== nodeId) continue
     // Delete the placeholder record that this move created, unless it is now in use. Otherwise the scheduler would
     // think that the node has the volume's data.
     if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)

@@ -16,13 +16,14 @@ export function reportedStatus(
 ): TaskStatus | undefined {
   if (reported.state < task.status.state) return undefined
   const { state, timestampMs, message, err, container, ports, serving, portless, isolated } = reported
-  const { localMounts, stamps, dataFault, portFault, exposedPort } = reported
+  const { localMounts, stamps, dataFault, portFault, exposedPort, failure } = reported
   const why = err === undefined || err === '' ? task.stopReason : err
   const status: TaskStatus = {
     state,
     timestampMs,
     message,
     ...(why === undefined ? {} : { err: why }),
+    ...(failure === undefined ? {} : { failure }),
     ...(container === undefined ? {} : { container }),
     ...(ports === undefined || ports.length === 0 ? {} : { ports: ports.slice(0, mostPorts(task)) }),
     ...(localMounts === undefined ? {} : { localMounts }),

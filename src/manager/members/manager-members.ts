@@ -135,7 +135,8 @@ export class ManagerMembers implements RaftMembers {
     const addr = knownHost(args.addr, caller.remoteAddress)
     const context = encodeMemberContext({ nodeId, addr })
     const { members, removedIds } = this.#raft.status()
-    if (removedIds.includes(args.memberId)) throw clusterError('FailedPrecondition', memberRemovedText)
+    if (removedIds.includes(args.memberId))
+      throw clusterError('FailedPrecondition', memberRemovedText, { details: { reason: 'member-removed' } })
     const known = members.find(({ id }) => id === args.memberId)
     if (known !== undefined) {
       if (decodeMemberContext(known.context)?.nodeId !== nodeId) {

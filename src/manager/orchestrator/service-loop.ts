@@ -15,7 +15,7 @@ import { DirtySet } from './dirty-set.js'
 import { belongsOn, isInvalidNode, type NodeOf } from './node.js'
 import { planReplicated } from './replicated/plan.js'
 import { replicatedView } from './replicated/view.js'
-import { isDue, planSlot, waitsToLeave, type SlotView } from './restart/plan-slot.js'
+import { isDue, planSlot, type SlotView } from './restart/plan-slot.js'
 import { fillingTasks, groupByNode, groupBySlot, blocksSuccessor, parsePlaceKey, placeKey } from './slot.js'
 import { updateRules } from './spec.js'
 import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from './steps.js'
@@ -250,7 +250,7 @@ class ServiceLoop implements Loop {
     write.raise(plan.shutdownTaskIds, TaskState.Shutdown)
     write.raise(plan.promoteTaskIds, TaskState.Running)
     for (const id of plan.preparedTaskIds) tx.update('tasks', id, { notBeforeMs: tx.clusterMs })
-    write.note(plan.stayingTaskIds, 'started')
+    write.setWaitsToLeave(plan.stayingTaskIds, false)
     const create = plan.replacement ?? plan.create
     if (create !== undefined) write.create(service, place, create)
     for (const id of plan.shutdownTaskIds) this.#marks.forgetRun(id)
@@ -305,7 +305,7 @@ class ServiceLoop implements Loop {
       // the replacement may have been waiting for the old task.
       else this.#marks.markSlot(id, place)
     }
-    write.note(step.waitingTaskIds, waitsToLeave)
+    write.setWaitsToLeave(step.waitingTaskIds, true)
     if (step.updateStatus !== undefined) tx.update('services', id, { updateStatus: step.updateStatus })
     if (step.done) this.#rollouts.delete(id)
     if (step.more) this.#marks.rollouts.add(id)

@@ -1,7 +1,7 @@
 import { memoize } from '../../env/memoize.js'
 import type { Env } from '../../env/env.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import type { Service } from '../../model/objects.js'
+import type { Service, TaskStatus } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { TaskState } from '../../model/task-state.js'
 import type { Tx } from '../../store/transaction.js'
@@ -72,12 +72,17 @@ export class TaskWriter {
     }
   }
 
-  /** Sets the tasks' status message, which tells users why a task is waiting. Also used to clear that explanation. */
-  note(taskIds: readonly string[], message: string): void {
+  /** Sets or clears `TaskStatus.waitsToLeave` of running tasks, with a message for the user. */
+  setWaitsToLeave(taskIds: readonly string[], waits: boolean): void {
     for (const id of taskIds) {
       const task = this.#tx.tasks.get(id)
-      if (task === undefined || task.status.message === message) continue
-      this.#tx.update('tasks', id, { status: { ...task.status, message } })
+      if (task === undefined) continue
+      const { waitsToLeave = false, ...known } = task.status
+      if (waitsToLeave === waits) continue
+      const status: TaskStatus = waits
+        ? { ...known, waitsToLeave: true, message: 'waits to be moved off its node, which is being drained' }
+        : { ...known, message: 'started' }
+      this.#tx.update('tasks', id, { status })
       this.changes++
       this.#bytes += updateBytes
     }

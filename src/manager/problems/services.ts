@@ -3,7 +3,7 @@ import { formatDuration, second } from '../../model/duration.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isJob } from '../../model/service-mode.js'
 import { argv } from '../../model/shell.js'
-import { neverStarted } from '../../model/start-failure.js'
+import { neverStarted } from '../../model/task-failure.js'
 import { hasCompleted, isActiveTask } from '../../model/task-predicates.js'
 import { taskStateName } from '../../model/task-state.js'
 import { formatTime } from '../../model/time.js'
@@ -136,7 +136,7 @@ function causeAdvice(name: string, ended: readonly Task[]): readonly Advice[] {
   const job = {
     text: 'If it is meant to end, remove it, and deploy it with `deploy: { mode: replicated-job }`.',
   }
-  const unstarted = ended.filter(({ status }) => neverStarted(taskStateName(status.state), status.err))
+  const unstarted = ended.filter(({ status }) => neverStarted(taskStateName(status.state), status.failure))
   if (unstarted.length > 0 && unstarted.length === ended.length) return [errors]
   return ended.some(hasCompleted) ? [logs, job] : [logs]
 }

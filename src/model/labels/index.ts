@@ -1,4 +1,4 @@
-import { badRequest } from '../errors.js'
+import { SwarmError } from '../errors.js'
 import type { LabelParser } from './parsers.js'
 import { labelTable, type LabelDefinition, type LabelName, type LabelScope } from './table.js'
 
@@ -39,9 +39,15 @@ export function checkLabels(scope: LabelScope, labels: Labels): void {
   for (const [name, text] of Object.entries(labels ?? {})) {
     if (!name.startsWith('skep.')) continue
     const definition = labelDefinitions.get(name)
-    if (definition?.of.includes(scope) === true) parse(name, definition, text)
-    else throw badRequest(refusalOf(name, scope, definition?.of[0]))
+    if (definition?.of.includes(scope) === true) parse(name, definition, text, scope)
+    else throw badLabel(name, refusalOf(name, scope, definition?.of[0]), scope)
   }
+}
+
+/** Creates the error for a label that an object cannot have, or not with this value. */
+export function badLabel(name: string, message: string, scope?: LabelScope): SwarmError {
+  const field = `${scope === 'container' ? 'TaskTemplate.ContainerSpec.' : ''}Labels[${name}]`
+  return new SwarmError('InvalidArgument', message, { details: { field } })
 }
 
 const taskLabels = labelNamesOf('service').filter(
@@ -53,10 +59,10 @@ export function labelsReplaceTasks(before: Labels, after: Labels): boolean {
   return before !== after && taskLabels.some((name) => before?.[name] !== after?.[name])
 }
 
-function parse(name: string, { value }: LabelDefinition, text: string): unknown {
+function parse(name: string, { value }: LabelDefinition, text: string, scope?: LabelScope): unknown {
   const parsed = value.parse(text)
   if (parsed !== undefined) return parsed
-  throw badRequest(`invalid label ${name}=${text}: want ${value.expected}`)
+  throw badLabel(name, `invalid label ${name}=${text}: want ${value.expected}`, scope)
 }
 
 const owners = { swarm: 'the swarm', service: 'services', container: 'containers' } as const

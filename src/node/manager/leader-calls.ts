@@ -2,14 +2,14 @@ import type { ConnectionOptions } from 'node:tls'
 import type { TSchema } from 'typebox'
 import { nodeTlsOptions, type KeyReadWriter } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
-import { SwarmError, clusterError, errorText, hasCode } from '../../model/errors.js'
+import { SwarmError, clusterError, hasCode, hasReason } from '../../model/errors.js'
 import type { LogBatch, LogRequest } from '../../model/logs.js'
 import type { Spec } from '../../model/spec/index.js'
-import { noLeaderText, type LeaderRelay } from '../../manager/manager.js'
+import { noLeaderError, type LeaderRelay } from '../../manager/manager.js'
 import type { MemberContext } from '../../raft/index.js'
 import { logsCall } from '../../wire/calls/manager-calls.js'
 import { decodeLogFrame, encodeLogStarts, webSocketConnection, type Connection } from '../../wire/index.js'
-import { CallClient, managersOnlyText, type Call, type Callee, type Origin } from '../../wire/rpc/index.js'
+import { CallClient, type Call, type Callee, type Origin } from '../../wire/rpc/index.js'
 import { defaultClusterPort, parseHostPort, type HostPort } from '../cluster-port/addresses.js'
 import { managerPeer } from '../cluster-port/connect.js'
 import { openSocket } from '../cluster-port/open-socket.js'
@@ -51,7 +51,7 @@ export class LeaderCalls implements LeaderRelay {
       return await this.#callee().call(call, request, origin && { origin })
     } catch (error) {
       // If this node was just demoted, the leader may reject the call before we have heard of the demotion.
-      const isDemoted = origin === undefined && errorText(error).includes(managersOnlyText)
+      const isDemoted = origin === undefined && hasReason(error, 'managers-only')
       throw isDemoted
         ? new SwarmError('Unavailable', noManagerText('active', 'worker'), { cause: error })
         : error
@@ -97,7 +97,7 @@ export class LeaderCalls implements LeaderRelay {
   #leader(): { readonly nodeId: string; readonly address: HostPort; readonly tls: ConnectionOptions } {
     const leader = this.#leaderOf()
     const address = leader && parseHostPort(leader.addr, defaultClusterPort)
-    if (leader === undefined || !address?.host) throw clusterError('Unavailable', noLeaderText)
+    if (leader === undefined || !address?.host) throw noLeaderError('Unavailable')
     const { nodeId } = leader
     return { nodeId, address, tls: nodeTlsOptions(this.#keys.credentials, nodeId) }
   }

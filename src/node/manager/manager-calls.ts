@@ -4,7 +4,7 @@ import type { IoEnv } from '../../env/io.js'
 import type { TimeShare } from '../../env/time-shares.js'
 import { taskAssignment } from '../../manager/dispatcher/assignment-set.js'
 import { applyForwarded } from '../../manager/forwarding-control.js'
-import { noLeaderText, repeatable } from '../../manager/leader-access.js'
+import { noLeaderError, repeatable } from '../../manager/leader-access.js'
 import type { Manager } from '../../manager/manager.js'
 import { serveBlob } from '../../features/images/manager/serve-blob.js'
 import { clusterError } from '../../model/errors.js'
@@ -86,14 +86,14 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly 
     onLeader(reachabilityCall, (_request, { members }) => members.reachabilities()),
     handleStream(logsCall, async ({ starts, ...request }, { signal }) => {
       const manager = running()
-      if (manager === undefined) throw clusterError('Unavailable', noLeaderText)
+      if (manager === undefined) throw noLeaderError('Unavailable')
       const batches = manager.dispatcher.logs({ ...request, starts: decodeLogStarts(starts) }, signal)
       const share = request.user === undefined ? undefined : manager.shares.time.of(request.user)
       return { reply: null, output: logFrames(batches, share) }
     }),
     handleStream(fetchBlobCall, async (request, { caller, signal }) => {
       const manager = running()
-      if (manager === undefined) throw clusterError('Unavailable', noLeaderText)
+      if (manager === undefined) throw noLeaderError('Unavailable')
       // The leader has allowed this call only a moment ago.
       await manager.readBarrier()
       const nodeIds = { own: identity.nodeId, caller: nodeOf(caller).nodeId }
@@ -140,7 +140,9 @@ function leaderOnly({ running, leader }: ManagerCallOptions): OnLeader {
       if (here?.isLeading === true) return run(request, here, caller)
       const { identity, remoteAddress, isForwarded } = caller
       if (isForwarded)
-        throw clusterError('Unavailable', `more than one redirect to leader from: ${remoteAddress}`)
+        throw clusterError('Unavailable', `more than one redirect to leader from: ${remoteAddress}`, {
+          details: { reason: 'no-leader' },
+        })
       return leader.call(call, request, { ...(identity && { identity }), remoteAddress })
     })
 }

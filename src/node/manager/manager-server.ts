@@ -2,9 +2,8 @@ import type { KeyReadWriter, NodeIdentity } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
 import type { Control } from '../../manager/control/interface.js'
 import { dataPathAddress, type HostProbe } from '../../manager/dispatcher/index.js'
-import { Manager, noLeaderText } from '../../manager/manager.js'
+import { Manager, noLeaderError } from '../../manager/manager.js'
 import { isOnDataPath } from '../../model/data-path.js'
-import { clusterError } from '../../model/errors.js'
 import type { Recovery } from '../../manager/bootstrap.js'
 import { hostnameOf, type Cluster } from '../../model/objects.js'
 import type { Store, View } from '../../store/store.js'
@@ -203,7 +202,7 @@ function newManager(
     images,
     events: replica.events,
     forward: async (write) => {
-      if (replica.leader === undefined) throw clusterError('Unknown', noLeaderText)
+      if (replica.leader === undefined) throw noLeaderError('Unknown')
       return (await leader.call(writeCall, write)).result
     },
     leader,

@@ -1,8 +1,7 @@
 import { backoffMs } from '../../env/backoff.js'
 import { sleep, type Env } from '../../env/env.js'
 import { latestClusterVersion } from '../../model/cluster-version.js'
-import { errorText, isTransient, hasCode } from '../../model/errors.js'
-import { memberRemovedText } from '../../raft/transport/connection.js'
+import { errorText, isTransient, hasCode, hasReason } from '../../model/errors.js'
 import { joinRaftCall, leaveRaftCall } from '../../wire/calls/manager-calls.js'
 import type { Callee } from '../../wire/rpc/index.js'
 
@@ -36,9 +35,8 @@ export async function joinRaft(
     try {
       return await managers.call(joinRaftCall, { memberId, addr, clusterVersion: latestClusterVersion })
     } catch (error) {
-      const text = errorText(error)
-      if (text.includes(memberRemovedText)) return 'removed'
-      env.log.info({ err: text }, 'this manager is not a member of raft yet; retrying')
+      if (hasReason(error, 'member-removed')) return 'removed'
+      env.log.info({ err: errorText(error) }, 'this manager is not a member of raft yet; retrying')
     }
     await sleep(env, backoffMs(backoff, failures), signal).catch(() => undefined)
   }

@@ -4,9 +4,9 @@ import { DatabaseError, type Database, type Sealer } from '../../env/db/index.js
 import type { IoEnv } from '../../env/io.js'
 import { reserveShares } from '../../env/reserve.js'
 import type { EventLog } from '../../manager/events/event-log.js'
-import { noLeaderText } from '../../manager/manager.js'
+import { noLeaderError } from '../../manager/manager.js'
 import { isFull } from '../../model/disk.js'
-import { clusterError, SwarmError } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
 import {
   NotLeaderError,
   RaftDriver,
@@ -169,7 +169,7 @@ async function openParts(
   const log: { raft?: RaftDriver } = {}
   const store = new Store(env, {
     propose: (data) => {
-      if (log.raft === undefined) throw new SwarmError('Unavailable', noLeaderText)
+      if (log.raft === undefined) throw noLeaderError('Unavailable')
       return propose(log.raft, data)
     },
   })
@@ -235,7 +235,7 @@ function propose(raft: RaftDriver, data: Uint8Array): number {
   try {
     return raft.propose(data)
   } catch (error) {
-    if (error instanceof NotLeaderError) throw clusterError('Unknown', noLeaderText, { cause: error })
+    if (error instanceof NotLeaderError) throw noLeaderError('Unknown', { cause: error })
     throw error
   }
 }

@@ -70,6 +70,7 @@ function toTaskStatus({ status, nodeId }: Task): object {
     State: taskStateName(status.state),
     ...unlessEmpty('Message', status.message),
     ...unlessEmpty('Err', status.err),
+    ...unlessEmpty('Failure', status.failure),
     ...(container !== undefined && {
       ContainerStatus: {
         ContainerID: container.containerId,

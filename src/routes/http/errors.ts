@@ -1,6 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
-import { SwarmError, errorText, type ErrorCode } from '../../model/errors.js'
+import { SwarmError, errorText, type ErrorCode, type ErrorDetails } from '../../model/errors.js'
 import { DaemonError } from '../../client/client.js'
 import { mediaTypeFault } from '../decode/body.js'
 import { BodyTooLargeError } from './body.js'
@@ -50,7 +50,13 @@ export function sendError(env: Env, error: unknown, request: FastifyRequest, rep
   }
   // Do not append a charset. Clients compare the header with `application/json` exactly before they parse the error.
   reply.raw.setHeader('Content-Type', 'application/json')
-  reply.send(Buffer.from(`${JSON.stringify({ message: text })}\n`))
+  reply.send(Buffer.from(`${JSON.stringify({ message: text, details: detailsOf(error, request) })}\n`))
+}
+
+/** Only Skep's own routes show details. The errors of Docker's routes are exactly Docker's. */
+function detailsOf(error: unknown, { routeOptions }: FastifyRequest): ErrorDetails | undefined {
+  if (!(error instanceof SwarmError) || routeOptions.url?.startsWith('/skep/') !== true) return undefined
+  return Object.keys(error.details).length > 0 ? error.details : undefined
 }
 
 function readableText(error: unknown, request: FastifyRequest): string {

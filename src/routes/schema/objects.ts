@@ -27,6 +27,7 @@ import {
   uint64,
 } from '../../model/spec/schema.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
+import { taskFailures } from '../../model/task-failure.js'
 import { updateStates } from '../../model/update-state.js'
 
 /** Response schemas of the swarm's objects, for the OpenAPI document and for tests. */
@@ -188,6 +189,12 @@ export const TaskStatusSchema = responseStruct(
       example(
         'no suitable node (insufficient resources on 3 nodes)',
         text('Why the task failed or cannot start.'),
+      ),
+    ),
+    Failure: optional(
+      oneOf(
+        taskFailures,
+        'Only in Skep. Set if the node could not get the `image`, if the engine could not `start` the process, or if the container ran out of `memory`.',
       ),
     ),
     ContainerStatus: optional(ContainerStatusSchema),

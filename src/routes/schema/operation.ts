@@ -1,7 +1,8 @@
 import type { FastifySchema } from 'fastify'
 import { Type, type TSchema } from 'typebox'
+import { errorReasons } from '../../model/errors.js'
 import { text } from '../../model/spec/schema.js'
-import { responseStruct } from './response.js'
+import { responseStruct, oneOf, optional } from './response.js'
 
 /** The tags that group operations in the OpenAPI document. */
 export type Tag =
@@ -49,9 +50,24 @@ export type ResponseSpec =
       readonly itemSchema?: TSchema
     }
 
+const ErrorDetailsSchema = responseStruct(
+  'ErrorDetails',
+  {
+    reason: optional(oneOf(errorReasons, 'Tells this failure from others with the same status.')),
+    kind: optional(text('The kind of the object that was refused, such as `service`.')),
+    name: optional(text('The name of that object.')),
+    field: optional(text("The path of the refused field in the object's spec, such as `Labels[skep.cron]`.")),
+    text: optional(text("The message without the object's name.")),
+  },
+  'The facts of an error for programs, which should not parse its message. Only routes below `/skep` send them.',
+)
+
 export const ErrorResponseSchema = responseStruct(
   'ErrorResponse',
-  { message: text('What went wrong and, where possible, how to solve it.') },
+  {
+    message: text('What went wrong and, where possible, how to solve it.'),
+    details: optional(ErrorDetailsSchema),
+  },
   'The body of every error.',
 )
 

@@ -46,6 +46,9 @@ export const logArguments = {
     default: '0',
   }),
   timestamps: flagArgument('Adds the time to each message.'),
+  noticeStream: flagArgument(
+    'Only in Skep. Sends the notice that a node is absent as stream 4, instead of as stderr of its task.',
+  ),
   tail: Type.String({
     description: 'Number of messages of each task, counted from the end of its log, or `all`.',
     default: 'all',

@@ -27,7 +27,8 @@ export class LogEncoder {
     this.#format = format
   }
 
-  encode(messages: readonly TaskLogMessage[]): Buffer {
+  /** @param stream the number for all frames, instead of that of stdout or stderr. */
+  encode(messages: readonly TaskLogMessage[], stream?: number): Buffer {
     const prefixes = messages.map((message) => this.#prefix(message))
     const headBytes = this.#format.framed ? frameHeadBytes : 0
     const bytes = messages.reduce(
@@ -39,7 +40,7 @@ export class LogEncoder {
     for (const [index, { source, data }] of messages.entries()) {
       const prefix = prefixes[index] ?? ''
       if (headBytes > 0)
-        writeHead(encoded, at, source.stream === 'stdout' ? 1 : 2, prefix.length + data.length)
+        writeHead(encoded, at, stream ?? (source.stream === 'stdout' ? 1 : 2), prefix.length + data.length)
       at += headBytes
       at += encoded.write(prefix, at, 'latin1')
       at += data.copy(encoded, at)
@@ -82,7 +83,7 @@ export class LogEncoder {
 }
 
 /** Writes the 8-byte frame header: the stream number, three zero bytes, and the payload length. */
-function writeHead(buffer: Buffer, at: number, stream: 1 | 2 | 3, length: number): void {
+function writeHead(buffer: Buffer, at: number, stream: number, length: number): void {
   buffer.writeUInt32BE(stream * 0x1000000, at)
   buffer.writeUInt32BE(length, at + 4)
 }

@@ -3,7 +3,7 @@ import type { Env } from '../../env/env.js'
 import { isOlderThan } from '../../model/api-version.js'
 import { badRequest, errorText, SwarmError } from '../../model/errors.js'
 import {
-  absenceTexts,
+  noticeStream,
   type LogOptions,
   type LogSelector,
   type TaskLogMessage,
@@ -63,8 +63,13 @@ export async function streamLogs(
       await time?.turn()
       if (stream.signal.aborted) break
       // Report unavailable nodes on stderr, but not in a raw TTY stream, where it would look like the task's output.
-      const notices = framed && stderr ? absent.map((place) => absenceNotice(env, manager.view, place)) : []
-      await stream.write(encoder.encode([...notices, ...messages]))
+      if (framed && stderr && absent.length > 0) {
+        const notices = absent.map((place) => absenceNotice(env, manager.view, place))
+        await stream.write(
+          encoder.encode(notices, lenientBoolean(query, 'noticeStream') ? noticeStream : undefined),
+        )
+      }
+      await stream.write(encoder.encode(messages))
     }
   } catch (error) {
     if (!stream.signal.aborted) {
@@ -83,12 +88,14 @@ export async function streamLogs(
 function absenceNotice(env: Env, view: View, place: TaskLocation): TaskLogMessage {
   const node = view.nodes.get(place.nodeId)
   const name = node?.description?.Hostname ?? place.nodeId
+  const absence =
+    node === undefined
+      ? 'was removed from the swarm; logs of its tasks are no longer available'
+      : 'cannot be reached; logs of its tasks follow when it is back'
   return {
     source: { ...place, stream: 'stderr', attrs: {} },
     timestampNs: BigInt(env.nowMs()) * 1_000_000n,
-    data: Buffer.from(
-      `skep: node ${name}${node === undefined ? absenceTexts.removed : absenceTexts.unreachable}`,
-    ),
+    data: Buffer.from(`skep: node ${name} ${absence}\n`),
   }
 }
 

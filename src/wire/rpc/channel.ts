@@ -39,7 +39,7 @@ export const callEnded = new Error('the call has ended')
 
 const headerBytes = 5
 const defaultChunkBytes = 256 * kilobytes
-const maxFailureBytes = 64 * kilobytes
+export const maxFailureBytes = 64 * kilobytes
 /** A channel yields to the event loop after this many reads, so that a flood of tiny frames cannot block it. */
 const readsPerTurn = 64
 

@@ -15,12 +15,4 @@ export {
   type CalleeOf,
   type CallPeer,
 } from './client.js'
-export {
-  CallServer,
-  handle,
-  handleStream,
-  managersOnlyText,
-  type CallContext,
-  type Handler,
-  type Sender,
-} from './server.js'
+export { CallServer, handle, handleStream, type CallContext, type Handler, type Sender } from './server.js'

@@ -1,5 +1,5 @@
 import { Type, type TSchema } from 'typebox'
-import { errorCodes, SwarmError } from '../../model/errors.js'
+import { errorCodes, SwarmError, parseDetails } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/index.js'
 import { plain } from '../bounds.js'
@@ -10,13 +10,27 @@ export const failureShape = new Shape(
   Type.Object({
     code: Type.String(),
     message: Type.String(),
+    /** See `ErrorDetails`. */
+    details: Type.Optional(
+      Type.Partial(
+        Type.Object({
+          reason: Type.String(),
+          kind: Type.String(),
+          name: Type.String(),
+          field: Type.String(),
+          text: Type.String(),
+        }),
+      ),
+    ),
     /** Set if the server closes the connection, so that the caller does not use it again. */
     isLast: Type.Optional(Type.Literal(true)),
   }),
 )
 
-export function errorOfFailure({ code, message }: Spec<typeof failureShape.schema>): SwarmError {
-  return new SwarmError(errorCodes.find((known) => known === code) ?? 'Unknown', message)
+export function errorOfFailure({ code, message, details }: Spec<typeof failureShape.schema>): SwarmError {
+  return new SwarmError(errorCodes.find((known) => known === code) ?? 'Unknown', message, {
+    details: parseDetails(details),
+  })
 }
 
 /**

@@ -6,7 +6,7 @@ import { clusterError, errorText, SwarmError } from '../../model/errors.js'
 import type { Spec } from '../../model/spec/index.js'
 import { cutText } from '../bounds.js'
 import { headShape, kilobytes, type Call, type Caller, type Origin } from './call.js'
-import { CallChannel, callEnded, FrameType, jsonFrame, type CallFrame } from './channel.js'
+import { CallChannel, callEnded, FrameType, jsonFrame, maxFailureBytes, type CallFrame } from './channel.js'
 import { parseMessage } from './message.js'
 import { Slots } from './slots.js'
 
@@ -57,8 +57,6 @@ export interface Sender {
   /** Charges a reply to the sender's rate limit. */
   charge?(replyBytes: number): void
 }
-
-export const managersOnlyText = 'Permission denied: only managers may do that'
 
 const maxHeadBytes = kilobytes
 /**
@@ -158,13 +156,19 @@ export class CallServer {
     const isExpected = error instanceof SwarmError
     if (!isExpected) this.#env.log.error({ err: error }, 'a call from another node failed')
     const isShown = isExpected || caller?.identity?.role === 'manager'
-    return jsonFrame(FrameType.Failure, {
+    const failure = {
       code: isExpected ? error.code : 'Internal',
       message: isShown
         ? cutText(errorText(error), maxErrorBytes)
         : 'the manager could not do this; its log says why',
       ...(isLast && { isLast }),
+    }
+    const detailed = jsonFrame(FrameType.Failure, {
+      ...failure,
+      ...(isExpected && { details: error.details }),
     })
+    // The details may quote a long name of the request.
+    return detailed.payload.length <= maxFailureBytes ? detailed : jsonFrame(FrameType.Failure, failure)
   }
 
   /** Gives the caller time to read the last frames and to hang up. */
@@ -199,10 +203,11 @@ async function readRequest(
 
 function requireAllowed({ callers }: Call, { identity }: Caller): void {
   if (callers === 'anyone' || (identity !== undefined && callers.includes(identity.role))) return
-  const text = callers.includes('worker')
-    ? 'Permission denied: only nodes of the swarm may do that'
-    : managersOnlyText
-  throw clusterError('PermissionDenied', text)
+  if (callers.includes('worker'))
+    throw clusterError('PermissionDenied', 'Permission denied: only nodes of the swarm may do that')
+  throw clusterError('PermissionDenied', 'Permission denied: only managers may do that', {
+    details: { reason: 'managers-only' },
+  })
 }
 
 function interrupted(cause: unknown): SwarmError {

@@ -355,12 +355,13 @@ export class TaskManager {
 
   async #fail(error: unknown): Promise<void> {
     const known = this.#status.state < TaskState.Starting ? undefined : await this.#container()
-    const exitCode = error instanceof TaskError ? error.exitCode : undefined
+    const { exitCode, failure } = error instanceof TaskError ? error : {}
     const container = known === undefined || exitCode === undefined ? known : { ...known, exitCode }
     this.#record({
       state: failedState(this.#status.state),
       message: this.#status.message,
       err: errorText(error),
+      ...(failure && { failure }),
       ...(await this.#data?.finish(this.#status)),
       ...(container === undefined ? {} : { container }),
     })

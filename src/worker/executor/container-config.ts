@@ -27,7 +27,8 @@ export interface FileMount {
 export function containerSpecOf(task: Pick<AssignedTask, 'spec' | 'migrated'>): ContainerSpec {
   const spec = task.spec.ContainerSpec
   if (spec === undefined) throw new TaskError('dockerexec: unsupported runtime: only containers can run here')
-  if (spec.Image === undefined || spec.Image === '') throw new TaskError(imageRequiredText)
+  if (spec.Image === undefined || spec.Image === '')
+    throw new TaskError(imageRequiredText, { failure: 'image' })
   const { volumes = [] } = task.migrated ?? {}
   return volumes.length === 0 ? spec : { ...spec, Mounts: withNamedVolumes(spec.Mounts ?? [], volumes) }
 }

@@ -1,6 +1,7 @@
 import type { AssignedTask } from '../../model/assigned-task.js'
 import type { LogMessage, LogOptions } from '../../model/logs.js'
 import type { ContainerStatus, PortFault, Service } from '../../model/objects.js'
+import type { TaskFailure } from '../../model/task-failure.js'
 import type { NodeDescription, PortConfig } from '../../model/spec/index.js'
 import type { ContainerCreateBody, HostConfig } from '../engine/types.js'
 import type { EngineDisk } from './engine-disk.js'
@@ -184,11 +185,21 @@ export class TaskError extends Error {
   readonly temporary: boolean
   /** The container's exit code, if it has exited. */
   readonly exitCode: number | undefined
+  readonly failure: TaskFailure | undefined
 
-  constructor(message: string, options: { temporary?: boolean; exitCode?: number; cause?: unknown } = {}) {
+  constructor(
+    message: string,
+    options: {
+      temporary?: boolean
+      exitCode?: number
+      failure?: TaskFailure | undefined
+      cause?: unknown
+    } = {},
+  ) {
     super(message, { cause: options.cause })
     this.temporary = options.temporary ?? false
     this.exitCode = options.exitCode
+    this.failure = options.failure
   }
 }
 

@@ -1,21 +1,24 @@
 import { errorText } from '../../model/errors.js'
 import { protectStartLabel } from '../../model/protected-start.js'
-import { startFailedText } from '../../model/start-failure.js'
 import { byteText } from '../../model/units.js'
 import { TaskError } from './interface.js'
 import { printable } from '../../model/printable.js'
+import type { TaskFailure } from '../../model/task-failure.js'
 
 /**
  * These messages match Docker's, because users search for them. Source: moby
  * daemon/cluster/executor/container/errors.go.
  */
-export const unhealthyText = 'dockerexec: unhealthy container'
-export const destroyedText = 'dockerexec: container destroyed'
+const unhealthyText = 'dockerexec: unhealthy container'
+const destroyedText = 'dockerexec: container destroyed'
+const startFailedText = 'starting container failed'
 export const imageRequiredText = 'dockerexec: image required'
 
-/** Describes an OOM kill, for which Docker reports only the exit code. @param limitBytes 0 means no limit. */
-export function outOfMemoryText(limitBytes = 0): string {
-  return `out of memory (${limitBytes > 0 ? `limit ${byteText(limitBytes)}` : 'no limit: the node ran out'})`
+/** The task's container no longer exists. */
+export class DestroyedError extends TaskError {
+  constructor() {
+    super(destroyedText)
+  }
 }
 
 const longestCheckOutput = 200
@@ -31,16 +34,27 @@ export function lastCheckText(output: string | null | undefined): string {
 
 export const interruptedText = 'the container was stopped together with its engine or its host'
 
-/**
- * Returns the error for a container's exit, or undefined if it succeeded. A container that was stopped for being
- * unhealthy counts as failed even if it exits with 0. Docker differs: it marks the task as complete, so the
- * `on-failure` restart policy does not replace it.
- * @param cause the reason for the exit, if known, such as `dockerexec: unhealthy container`.
- */
-export function exitError(exitCode: number, cause = ''): TaskError | undefined {
-  if (exitCode === 0) return cause.startsWith(unhealthyText) ? new TaskError(cause, { exitCode }) : undefined
+/** Returns the error for a container's exit, or undefined if it succeeded. @param cause the reason, if known. */
+export function exitError(exitCode: number, cause = '', failure?: TaskFailure): TaskError | undefined {
+  if (exitCode === 0) return undefined
   const text = `task: non-zero exit (${exitCode})`
-  return new TaskError(cause === '' ? text : `${text}: ${cause}`, { exitCode })
+  return new TaskError(cause === '' ? text : `${text}: ${cause}`, { exitCode, failure })
+}
+
+/** Like `exitError`, for an OOM kill. Docker reports only the exit code. @param limitBytes 0 means no limit. */
+export function outOfMemoryError(exitCode: number, limitBytes = 0): TaskError | undefined {
+  const limit = limitBytes > 0 ? `limit ${byteText(limitBytes)}` : 'no limit: the node ran out'
+  return exitError(exitCode, `out of memory (${limit})`, 'memory')
+}
+
+/**
+ * A container that was stopped for being unhealthy counts as failed even if it exits with 0. Docker differs: it marks
+ * the task as complete, so the `on-failure` restart policy does not replace it.
+ * @param lastCheck from `lastCheckText`.
+ */
+export function unhealthyError(exitCode: number, lastCheck = ''): TaskError {
+  const cause = unhealthyText + lastCheck
+  return exitError(exitCode, cause) ?? new TaskError(cause, { exitCode })
 }
 
 /** Tells the user why a task with a protected start is still starting. The agent then repeats the step. */
@@ -54,13 +68,13 @@ export function notHealthyYet(lastCheck = ''): TaskError {
 }
 
 export function startError(text: string, options: { cause?: unknown; temporary?: boolean } = {}): TaskError {
-  return new TaskError(`${startFailedText}: ${text}`, options)
+  return new TaskError(`${startFailedText}: ${text}`, { ...options, failure: 'start' })
 }
 
 /** @param reason why the pull failed. We add it to the task's error, whereas Docker only logs it. */
 export function noSuchImage(image: string, reason?: string, cause?: unknown): TaskError {
   const text = `No such image: ${image}`
-  return new TaskError(reason === undefined ? text : `${text} (${reason})`, { cause })
+  return new TaskError(reason === undefined ? text : `${text} (${reason})`, { cause, failure: 'image' })
 }
 
 /** Runs a function, and turns anything that it throws into a `TaskError`. */

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { maxRemovedReplicas, maxUnusedRecords } from '../../../src/manager/data/record-task.js'
+import type { Hold } from '../../../src/model/hold.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { seededRandom } from '../../lib/simulated-env.js'
@@ -241,14 +242,14 @@ test('the suggested move names its source if the volume has several copies', asy
 test('a hold stops all users of a copy until it ends', async () => {
   const { world, db, home } = await database()
   const global = await world.deploy('agent', { Mode: { Global: {} } })
-  const setHold = (hold: string | undefined) =>
+  const setHold = (hold: Hold | undefined) =>
     world.settled(
       world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { hold })),
     )
-  await setHold('is being moved')
+  await setHold({ kind: 'move', ownerId: 'm', target: 'bert' })
   assert.deepEqual(
     [world.where(db), world.reason(db), world.running(global).length],
-    ['', 'is being moved', 2],
+    ['', 'volume data is being moved to bert', 2],
   )
   await setHold(undefined)
   assert.deepEqual([world.where(db), world.running(global).length], [home, 3])

@@ -5,7 +5,7 @@ import { checkExternals } from '../../../src/cli/deploy/externals.js'
 import { servicesWithFoundData } from '../../../src/cli/compose/files/found-data.js'
 import { onOneHost, withoutDataPins } from '../../../src/cli/deploy/one-host.js'
 import { checkPrune, withPosition } from '../../../src/cli/deploy/refusals.js'
-import { errorText } from '../../../src/model/errors.js'
+import type { ErrorDetails, SwarmError } from '../../../src/model/errors.js'
 import { checkLabels } from '../../../src/model/labels/index.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { projectOfText, stackOfText } from './compose/stack-of.js'
@@ -153,27 +153,36 @@ volumes: { xx: { external: true, name: ${name} } }`),
   await assert.rejects(check('cluster', 'gone'), /'docker volume create --driver PLUGIN --type mount gone'/)
 })
 
+/** Returns the error with which the daemon refuses a service of a stack. */
+function refusalOf(name: string, text: string, details: ErrorDetails = {}): DaemonError {
+  return new DaemonError(400, `service ${name}: ${text}`, { ...details, kind: 'service', name, text })
+}
+
 test('a refused label is reported with the line of its key', () => {
   const project = projectOfText('services:\n  a: { image: a }\n  b:\n    image: a\n    privileged: true')
-  const refusal = new DaemonError(403, 'label skep.privileged=true is not allowed in this swarm')
+  const refusal = refusalOf('shop_b', 'label skep.privileged=true is not allowed in this swarm', {
+    field: 'Labels[skep.privileged]',
+  })
   assert.match(
     String(withPosition(refusal, project)),
     /compose.yaml:5: services.b.privileged: label skep.privileged/,
   )
-  const other = new DaemonError(500, 'no leader')
+  const other = new DaemonError(500, 'service shop_a: label skep.privileged=true')
   assert.equal(withPosition(other, project), other)
 })
 
 test('a refused service is reported with its line', () => {
   const project = projectOfText('services:\n  a: { image: a }\n  b.c:\n    image: a\n    ports: ["80:80"]')
-  const refusal = (name: string, text: string) =>
-    String(withPosition(new DaemonError(400, `service ${name}: ${text}`), project))
+  const refusal = (...args: Parameters<typeof refusalOf>) => String(withPosition(refusalOf(...args), project))
   assert.match(
     refusal('shop_a', 'invalid memory value 1'),
     /compose.yaml:2: services.a: invalid memory value 1$/,
   )
   assert.match(
-    refusal('shop_b-c', "port '80' is already in use by service 'x'"),
+    refusal('shop_b-c', "port '80' is already in use by service 'x'", {
+      reason: 'port-in-use',
+      field: 'EndpointSpec.Ports',
+    }),
     /compose.yaml:5: services.b.c.ports: port '80' .* publish another port$/,
   )
 })
@@ -182,9 +191,9 @@ test('a misplaced label is reported with its line, and with the key that it belo
   const project = projectOfText('services:\n  a:\n    image: a\n    labels: [skep.cron=@daily]')
   assert.throws(
     () => checkLabels('container', { 'skep.cron': '@daily' }),
-    (error) =>
+    ({ message, details }: SwarmError) =>
       /compose.yaml:4: services.a.labels: skep.cron is a label of services: move it to deploy.labels/.test(
-        String(withPosition(new DaemonError(400, `service shop_a: ${errorText(error)}`), project)),
+        String(withPosition(refusalOf('shop_a', message, details), project)),
       ),
   )
 })

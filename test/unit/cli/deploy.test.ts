@@ -152,12 +152,12 @@ test("a deployment that fails or runs out of time first names the cause, and not
 test('a task whose container never started casts no doubt on its data', async () => {
   const Mounts = [{ Type: 'volume', Source: 'data', Target: '/data' }]
   const services = [{ Name: web.name, TaskTemplate: { ContainerSpec: { Mounts } } }]
-  const reportAfter = (Err: string) => {
-    const json = () => Promise.resolve(replyTo('GET /tasks', [{ Status: { State: 'failed', Err } }]))
+  const reportAfter = (failure: { Failure?: 'start' }) => {
+    const json = () => Promise.resolve(replyTo('GET /tasks', [{ Status: { State: 'failed', ...failure } }]))
     return dataFailures({ json, open: () => Promise.reject(new Error('no log')) }, services, [web])
   }
-  assert.match((await reportAfter('task: non-zero exit (1)')).join(), /Check that data/)
-  assert.deepEqual(await reportAfter('starting container failed: port is already allocated'), [])
+  assert.match((await reportAfter({})).join(), /Check that data/)
+  assert.deepEqual(await reportAfter({ Failure: 'start' }), [])
 })
 
 test('a service that runs again after failures is not shown as failing', () => {
@@ -379,6 +379,6 @@ test('a note is shown only if its service is new, or gets other mounts or constr
     updated('ships', 'ContainerSpec.Labels[skep.files]'),
     updated('pinned', 'Placement.Constraints'),
   ]
-  const notes = changes.map(({ name }) => `${name}: note`)
+  const notes = changes.map(({ name }) => ({ serviceName: name, text: 'note' }))
   assert.deepEqual(newNotes(notes, changes), ['new: note', 'mounts: note', 'ships: note', 'pinned: note'])
 })

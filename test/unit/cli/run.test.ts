@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { PassThrough, Readable } from 'node:stream'
 import { test } from 'node:test'
 import { LogPrinter } from '../../../src/cli/run/log-printer.js'
-import { absenceTexts } from '../../../src/model/logs.js'
+import { noticeStream } from '../../../src/model/logs.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 
 function frame(stream: number, text: string): Buffer {
@@ -47,8 +47,13 @@ test('a closed stdout does not end the log on stderr', async () => {
 })
 
 test('the notice of an absent node does not hide the end of the log', async () => {
-  const notice = `skep: node a${absenceTexts.unreachable}`
-  assert.deepEqual(await printed('multiplexed', [frame(2, notice)], [frame(2, 'x')]), ['', `${notice}x`])
+  const notice = 'skep: node a cannot be reached; logs of its tasks follow when it is back\n'
+  assert.deepEqual(await printed('multiplexed', [frame(noticeStream, notice)], [frame(2, 'x')]), [
+    '',
+    `${notice}x`,
+  ])
+  // A container that prints the same words has written output, which is printed once.
+  assert.deepEqual(await printed('multiplexed', [frame(2, notice)], [frame(2, notice)]), ['', notice])
 })
 
 test('the log is followed again after the manager has restarted', async () => {

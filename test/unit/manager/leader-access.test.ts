@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { hasNotReachedLeader, LeaderAccess, noLeaderText } from '../../../src/manager/leader-access.js'
+import { hasNotReachedLeader, LeaderAccess, noLeaderError } from '../../../src/manager/leader-access.js'
 import { clusterError, SwarmError } from '../../../src/model/errors.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 
-const passing = clusterError('Unavailable', noLeaderText)
+const passing = noLeaderError('Unavailable')
 
 async function advance(env: SimulatedEnv, totalMs: number): Promise<void> {
   for (let at = 0; at < totalMs; at += 25) {
@@ -37,7 +37,7 @@ test('requests fail at once after five seconds without a leader', async () => {
   }
   await assert.rejects(access.persist(attempt, hasNotReachedLeader), {
     code: 'Unknown',
-    message: `rpc error: code = Unknown desc = ${noLeaderText}`,
+    message: /^rpc error: code = Unknown desc = The swarm does not have a leader\./,
   })
   assert.equal(attempts, 1)
 })
@@ -82,5 +82,7 @@ test('a request that the leader may have executed is not retried', () => {
   assert.ok(hasNotReachedLeader(new SwarmError('Unavailable', 'x', cause('ECONNREFUSED'))))
   assert.ok(!hasNotReachedLeader(new SwarmError('Unavailable', 'x', cause('ECONNRESET'))))
   assert.ok(!hasNotReachedLeader(clusterError('DeadlineExceeded', 'context deadline exceeded')))
-  assert.ok(!hasNotReachedLeader(clusterError('Unknown', noLeaderText)))
+  assert.ok(!hasNotReachedLeader(noLeaderError('Unknown')))
+  // The leader's error may quote a worker, or a name that a user has chosen.
+  assert.ok(!hasNotReachedLeader(new SwarmError('Unavailable', `node-2: ${passing.message}`)))
 })

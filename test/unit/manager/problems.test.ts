@@ -18,7 +18,8 @@ import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
 import type { Tx } from '../../../src/store/transaction.js'
-import { exitError, startError } from '../../../src/worker/executor/task-errors.js'
+import type { TaskError } from '../../../src/worker/executor/interface.js'
+import { exitError, startError, noSuchImage } from '../../../src/worker/executor/task-errors.js'
 import { aCluster, aNode, aService, aTask, newObject, aRecordedMount } from '../../lib/builders.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
@@ -88,7 +89,7 @@ test('a node that is down or a manager that is unreachable is a problem, and a r
 })
 
 test('the advice names logs only if a container has run, and a job if it exits with 0', async () => {
-  const adviceAfter = async (state: TaskState, err?: string) => {
+  const adviceAfter = async (state: TaskState, error?: TaskError) => {
     const task = { serviceId: 'db', slot: 1, nodeId: 'id-a' }
     const [problem] = await problemsAfter((tx) => {
       addDatabase(tx, 1)
@@ -99,7 +100,16 @@ test('the advice names logs only if a container has run, and a job if it exits w
           newObject(aTask({ ...task, spec: spec.TaskTemplate ?? {}, specVersion, ...fields })),
         )
       const status = { timestampMs: 0, message: '' }
-      add({ id: 'old', desiredState: TaskState.Shutdown, status: { ...status, state, ...(err && { err }) } })
+      add({
+        id: 'old',
+        desiredState: TaskState.Shutdown,
+        status: {
+          ...status,
+          state,
+          ...(error && { err: error.message }),
+          ...(error?.failure && { failure: error.failure }),
+        },
+      })
       add({
         id: 'new',
         restart: { attempts: 2, quickFailures: 2 },
@@ -109,9 +119,9 @@ test('the advice names logs only if a container has run, and a job if it exits w
     return problem?.advice.map(({ text, command }) => command?.join(' ') ?? text)
   }
   const [errors, logs] = ['docker service ps --no-trunc db', 'docker service logs --tail 50 db']
-  assert.deepEqual(await adviceAfter(TaskState.Rejected, 'No such image: db:1'), [errors])
-  assert.deepEqual(await adviceAfter(TaskState.Failed, startError('no such file').message), [errors])
-  assert.deepEqual(await adviceAfter(TaskState.Failed, exitError(1)?.message), [logs])
+  assert.deepEqual(await adviceAfter(TaskState.Rejected, noSuchImage('db:1')), [errors])
+  assert.deepEqual(await adviceAfter(TaskState.Failed, startError('no such file')), [errors])
+  assert.deepEqual(await adviceAfter(TaskState.Failed, exitError(1)), [logs])
   assert.match((await adviceAfter(TaskState.Complete))?.join() ?? '', /^docker service logs .*replicated-job/)
 })
 

@@ -30,7 +30,7 @@ import { pause } from '../../sim/cluster/world.js'
 import { ManagerMembers } from '../../../src/manager/members/manager-members.js'
 import { ManagerClient } from '../../../src/node/membership/manager-client.js'
 import { NotLeaderError, RaftDriver } from '../../../src/raft/index.js'
-import { memberRemovedText, PeerTransport } from '../../../src/raft/transport/index.js'
+import { PeerTransport } from '../../../src/raft/transport/index.js'
 import { ObjectPersistence } from '../../../src/store/persistence.js'
 import { ManagerRole } from '../../../src/node/roles/manager.js'
 import { ClusterServer } from '../../../src/node/cluster-port/cluster-server.js'
@@ -997,7 +997,7 @@ history('a manager whose member ID the leader refuses joins with a new one', asy
   const worker = await swarm.join('worker')
   const join = mock.method(ManagerMembers.prototype, 'join')
   join.mock.mockImplementationOnce(() =>
-    Promise.reject(clusterError('FailedPrecondition', memberRemovedText)),
+    Promise.reject(clusterError('FailedPrecondition', 'gone', { details: { reason: 'member-removed' } })),
   )
   await swarm.operator.updateNode(idOf(worker), { Role: 'manager' })
   await swarm.until(() => first.manager?.members.has(idOf(worker)) === true)

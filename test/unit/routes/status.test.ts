@@ -8,6 +8,7 @@ import { ensureCopy } from '../../../src/manager/data/copies.js'
 import type { SwarmState } from '../../../src/routes/schema/types.js'
 import { aCluster, aNode, aService, aTask, aRecordedMount } from '../../lib/builders.js'
 import { testApp, type TestApp } from './fake-backend.js'
+import { noLeaderError } from '../../../src/manager/leader-access.js'
 
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
 const down: Node['status'] = { state: 'down', message: '', addr: '' }
@@ -150,6 +151,18 @@ test("without a leader, the status reports that and shows this manager's last kn
     '1 problem · the swarm has no leader, and accepts no changes · 2 of 2 services converged',
   )
   assert.equal(services.length, 2)
+})
+
+test("only Skep's own routes show the details of an error", async (t) => {
+  const tested = await swarm(t, aNode({ id: 'b' }).status)
+  const error = noLeaderError('Unknown')
+  tested.swarm.refusal = error
+  const bodyOf = async (path: string) => (await tested.app.inject(path)).json<unknown>()
+  assert.deepEqual(await bodyOf('/v1.41/services'), { message: error.message })
+  assert.deepEqual(await bodyOf('/skep/v1/users'), {
+    message: error.message,
+    details: { reason: 'no-leader' },
+  })
 })
 
 test('a node that is not a manager rejects status requests', async (t) => {

@@ -149,6 +149,8 @@ describe('logs', () => {
     const [, notice = ''] = /^\0*(\S+ skep: [^\n]*\n)/.exec(response.body.slice(8)) ?? []
     assert.equal(notice, `${detailsOfPlace} ${text}`, 'the CLI wants details with each line')
     assert.equal(response.rawPayload[0], 2)
+    const { rawPayload: marked } = await app.inject(`${logPath}?stdout=1&stderr=1&follow=1&noticeStream=1`)
+    assert.deepEqual([marked[0], marked[8 + text.length]], [4, 1])
     assert.equal((await app.inject(`${logPath}?stdout=1&follow=1`)).body.slice(8), 'out-line\n')
     const terminal = await logApp(t, true)
     terminal.swarm.logMessages = swarm.logMessages

@@ -181,7 +181,12 @@ test('a refusal is not sent if the write behind it is lost', async () => {
   log.held = true
   const all = [1, 2].map(() => store.update((tx) => void tx.create('services', service('s'))))
   store.leadershipLost()
-  for (const write of all) await assert.rejects(write, { code: 'Unknown', message: lostLeadershipText })
+  for (const write of all)
+    await assert.rejects(write, {
+      code: 'Unknown',
+      message: lostLeadershipText,
+      details: { reason: 'lost-leadership' },
+    })
 })
 
 test('any number of transactions can wait for one write', async () => {

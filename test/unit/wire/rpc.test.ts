@@ -181,6 +181,19 @@ test('a server closes a connection that sends no call, or half of one', async ()
   await ended
 })
 
+test("a caller gets the details of a manager's error if they fit, but never those of a worker's", async () => {
+  const detailsOf = (name: string) => ({ reason: 'port-in-use', name }) as const
+  const refusing = (name: string) => [
+    handle(echo, () => Promise.reject(new SwarmError('NotFound', 'no', { details: detailsOf(name) }))),
+  ]
+  const ask = (name: string, role: NodeRole = 'manager') =>
+    connect(refusing(name), { role, refused: (error) => error }).callee.call(echo, '')
+  await assert.rejects(ask('web'), { code: 'NotFound', details: detailsOf('web') })
+  await assert.rejects(ask('x'.repeat(100_000)), { code: 'NotFound', details: {} })
+  await assert.rejects(ask('web', 'worker'), { details: { reason: 'managers-only' } })
+  await assert.rejects(connect(refusing('web')).callee.call(echo, ''), { details: {} })
+})
+
 test('only a manager reads the text of an unexpected error', async () => {
   const open = looseCall('open')
   const handlers = [handle(open, () => Promise.reject(new Error('a secret')))]

@@ -1,7 +1,7 @@
 import { createReadStream, existsSync, statSync, writeFileSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { pipeline } from 'node:stream/promises'
-import { errorText } from '../../../model/errors.js'
+import { errorText, hasReason } from '../../../model/errors.js'
 import { readBackup, type BackupManifest } from '../../../node/backup/format.js'
 import type { DaemonClient } from '../../../client/daemon-client.js'
 import { newKey, readKeyFile } from './target.js'
@@ -44,7 +44,7 @@ async function requestBackup(daemon: DaemonClient, unlockKey: string, stale: boo
   try {
     return await daemon.open('POST', '/skep/v1/backup', { json: { unlockKey, stale } })
   } catch (error) {
-    if (!errorText(error).includes('does not have a leader')) throw error
+    if (!hasReason(error, 'no-leader')) throw error
     throw new Error(`${errorText(error)} To back up what this manager has, use --stale.`, { cause: error })
   }
 }

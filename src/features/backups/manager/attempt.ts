@@ -41,10 +41,8 @@ export interface AttemptResult {
 
 /** Lets the tasks start again that a job has stopped. */
 export function releaseHolds(tx: Tx, jobId: string): void {
-  const run = tx.backups.get(jobId)?.run
-  if (run === undefined || run.held.length === 0) return
-  for (const id of run.held) tx.update('localVolumes', id, { hold: undefined })
-  tx.update('backups', jobId, { run: { ...run, held: [] } })
+  for (const { id } of tx.localVolumes.by('holdOwner', jobId))
+    tx.update('localVolumes', id, { hold: undefined })
 }
 
 /** One attempt of a backup job. It does not survive the leader: the next one releases its holds, and starts again. */
@@ -139,7 +137,7 @@ export class BackupAttempt {
       'the service was stopped for skep.backup.max-stop',
       async (signal) => {
         this.hasStopped = true
-        await this.#update({ step: 'stopping', held: held.map(({ id }) => id) }, (tx) => hold(tx, held))
+        await this.#update({ step: 'stopping' }, (tx) => hold(tx, plan.id, held))
         while (this.#tasksOn(held).length > 0) await sleep(env, pollMs, signal)
         return this.#saveCopies(plan, signal, firstAtMs)
       },
@@ -268,10 +266,10 @@ export class BackupAttempt {
   }
 }
 
-function hold(tx: Tx, copies: readonly LocalVolume[]): void {
+function hold(tx: Tx, jobId: string, copies: readonly LocalVolume[]): void {
   for (const copy of copies) {
     if (tx.localVolumes.get(copy.id)?.hold !== undefined || activeMoveOf(tx, copy.source) !== undefined)
       throw new Error(`${volumeKey(copy)} is being moved or restored`)
-    tx.update('localVolumes', copy.id, { hold: `${volumeKey(copy)} is being backed up` })
+    tx.update('localVolumes', copy.id, { hold: { kind: 'backup', ownerId: jobId } })
   }
 }

@@ -142,7 +142,7 @@ class BackupLoop implements Loop {
         signal.throwIfAborted()
         change(tx)
       })
-    const run = { step: 'preparing', doneBytes: 0, totalBytes: 0, held: [] } as const
+    const run = { step: 'preparing', doneBytes: 0, totalBytes: 0 } as const
     await write((tx) => tx.update('backups', id, { isRequested: undefined, run }))
     const attempt = new BackupAttempt(this.#context, plan, this.#nodeOf(plan), target, signal)
     let result: AttemptResult

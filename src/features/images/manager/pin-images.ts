@@ -1,5 +1,5 @@
 import { confinedLabel } from '../../../model/access.js'
-import { badRequest, SwarmError } from '../../../model/errors.js'
+import { SwarmError } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/image-reference.js'
 import {
   imageSourceLabel,
@@ -121,8 +121,10 @@ async function find(
   }
   const node = view.nodes.get(nodeId)
   const host = node === undefined ? 'this manager' : hostnameOf(node)
-  throw badRequest(
+  throw new SwarmError(
+    'InvalidArgument',
     `service ${service} has the label ${imageSourceLabel}=local, but ${host} has no image ${name}: build or load the image on ${host}, or remove the label to pull it from a registry`,
+    { details: { kind: 'service', name: service, field: 'TaskTemplate.ContainerSpec.Image' } },
   )
 }
 

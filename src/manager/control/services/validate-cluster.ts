@@ -77,7 +77,9 @@ function portKey({ PublishedPort: number, Protocol: protocol }: PortConfig): str
 }
 
 function portConflict(service: Service, port: PortConfig, as: string) {
-  return badSpec(
+  return clusterError(
+    'InvalidArgument',
     `port '${port.PublishedPort}' is already in use by service '${service.spec.Name}' (${service.id}) as ${as}`,
+    { details: { reason: 'port-in-use', field: 'EndpointSpec.Ports' } },
   )
 }

@@ -1,4 +1,4 @@
-import { wrongState } from '../../../model/errors.js'
+import { SwarmError } from '../../../model/errors.js'
 import { localDigestOf } from '../../../model/local-images.js'
 import { hostnameOf } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
@@ -17,7 +17,9 @@ export function checkImageExists(view: View, spec: ServiceSpec, current?: Servic
   if (nodes.some(({ status }) => status.state !== 'down')) return
   const down = nodes.map(hostnameOf).sort().join(' or ')
   const reason = down ? `only nodes that are down have: bring ${down} back, or` : 'no node has any longer:'
-  throw wrongState(
+  throw new SwarmError(
+    'FailedPrecondition',
     `service ${spec.Name} needs the image ${spec.TaskTemplate?.ContainerSpec?.Image}, which ${reason} build or load that version on a manager, and deploy it from there`,
+    { details: { kind: 'service', name: spec.Name ?? '', field: 'TaskTemplate.ContainerSpec.Image' } },
   )
 }

@@ -1,12 +1,12 @@
 import { backupLabel, backupRulesOf } from '../../../model/backups.js'
 import { checkDiscovery } from '../../../model/discovery.js'
 import { cronLabel, cronRulesOf } from '../../../model/cron.js'
-import { badRequest, badSpec } from '../../../model/errors.js'
+import { badSpec } from '../../../model/errors.js'
 import { dataMountsIn } from '../../../model/mount-kinds.js'
 import { checkServiceOrNetworkName } from '../../../model/names.js'
 import { mountAt } from '../../../model/service-data.js'
 import { isGlobal, isJob } from '../../../model/service-mode.js'
-import { checkLabels, readValidLabel } from '../../../model/labels/index.js'
+import { checkLabels, readValidLabel, badLabel } from '../../../model/labels/index.js'
 import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
 import { checkTimetable } from '../../../model/timetable.js'
 import { validateTaskSpec } from './validate-task.js'
@@ -48,7 +48,8 @@ export function checkDeclaredData(spec: ServiceSpec, before?: ServiceSpec): void
   const known = ['all', ...(readValidLabel(before?.Labels, 'skep.data') ?? [])]
   for (const path of readValidLabel(spec.Labels, 'skep.data') ?? []) {
     if (known.includes(path) || mountAt(spec, path)?.Source) continue
-    throw badRequest(
+    throw badLabel(
+      'skep.data',
       `label skep.data names ${path}, but the service has no named volume or bind mount there: write the mount's path in the container`,
     )
   }
@@ -59,7 +60,8 @@ function validateBackup(spec: ServiceSpec): void {
   if (rules === undefined) return
   checkTimetable({ schedule: rules.schedule, timezone: 'UTC' }, backupLabel)
   if (isGlobal(spec) || (spec.Labels?.['skep.scratch'] === 'all' && dataMountsIn(spec).length === 0))
-    throw badRequest(
+    throw badLabel(
+      backupLabel,
       `label ${backupLabel} needs a service that follows its data: it must not be global, or have skep.scratch=all`,
     )
 }
@@ -69,7 +71,7 @@ function validateCron(spec: ServiceSpec): void {
   if (rules === undefined) return
   checkTimetable(rules)
   if (!isJob(spec))
-    throw badRequest(`label ${cronLabel} needs a job: set the mode replicated-job or global-job`)
+    throw badLabel(cronLabel, `label ${cronLabel} needs a job: set the mode replicated-job or global-job`)
 }
 
 /** Rejects negative replica and job counts. The HTTP API rules them out, but other callers can pass any number. */

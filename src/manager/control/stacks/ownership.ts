@@ -27,5 +27,6 @@ export function nameConflict(
   return new SwarmError(
     'AlreadyExists',
     `${kind} ${name} already exists and ${whose}: choose another name, or ${wayOut}`,
+    { details: { kind, name } },
   )
 }

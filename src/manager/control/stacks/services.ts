@@ -38,7 +38,7 @@ export function applyServices(
   { name: stack, stack: { dependencies }, registryAuths = {} }: Parameters<Control['deployStack']>[0],
   specs: readonly ServiceSpec[],
 ): readonly StackChange[] {
-  const planned = specs.map((sent) => naming(sent.Name, () => planService(tx, stack, sent)))
+  const planned = specs.map((sent) => naming(sent.Name ?? '', () => planService(tx, stack, sent)))
   checkDependencies(tx, planned, dependencies)
   const renewed = renewedServices(tx, planned, dependencies)
   const changes = planned.map((service) => {
@@ -60,13 +60,14 @@ export function applyServices(
   })
 }
 
-/** Runs `action` and prefixes its errors with the service name, which Docker's error texts omit. */
-function naming<T>(name: string | undefined, action: () => T): T {
+/** Runs `action` and adds the service's name to its errors, because Docker's error texts omit it. */
+function naming<T>(name: string, action: () => T): T {
   try {
     return action()
   } catch (error) {
-    if (!(error instanceof SwarmError) || error.message.startsWith(`service ${name} `)) throw error
-    throw new SwarmError(error.code, `service ${name}: ${error.message}`, { cause: error })
+    if (!(error instanceof SwarmError) || error.details.name !== undefined) throw error
+    const details = { ...error.details, kind: 'service', name, text: error.message }
+    throw new SwarmError(error.code, `service ${name}: ${error.message}`, { cause: error, details })
   }
 }
 

@@ -130,11 +130,8 @@ function isSettled(task: Task, view: SlotView): boolean {
   return !isLeaving(task, view.nodeOf) && !isDirtyTask(task, view)
 }
 
-/** Status message of a task that keeps running on a draining node while it waits for its turn to move. */
-export const waitsToLeave = 'waits to be moved off its node, which is being drained'
-
 function isStaying(task: Task, { nodeOf }: SlotView): boolean {
-  return task.status.message === waitsToLeave && !isDead(task) && !isLeaving(task, nodeOf)
+  return task.status.waitsToLeave === true && !isDead(task) && !isLeaving(task, nodeOf)
 }
 
 /** Whether `old` must stop before its successor starts. Even with start-first, it must if it is in the way. */

@@ -138,13 +138,9 @@ function judge(
   const exited = slots.find(({ state }) => state === 'exited')
   const holdups = slots.flatMap(({ holdup }) => holdup ?? [])
   if (isPaused(service)) {
-    return {
-      state: 'paused',
-      reason: withTrouble(
-        service.updateStatus?.message ?? '',
-        (failing ?? exited)?.reason ?? holdups[0]?.text,
-      ),
-    }
+    const { message = '', stalledBy } = service.updateStatus ?? {}
+    const now = (failing ?? exited)?.reason ?? holdups[0]?.text
+    return { state: 'paused', reason: withTrouble(message, now === stalledBy ? undefined : now) }
   }
   const trouble =
     failing?.reason ??
@@ -205,7 +201,7 @@ function underWay(progress: string, trouble: string | undefined): Judgement {
 }
 
 function withTrouble(text: string, trouble: string | undefined): string {
-  return trouble === undefined || text.includes(trouble) ? text : `${text}; ${trouble}`
+  return trouble === undefined ? text : `${text}; ${trouble}`
 }
 
 function settled(view: View, service: Service, slots: readonly SlotState[]): Judgement {

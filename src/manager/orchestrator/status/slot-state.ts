@@ -150,8 +150,10 @@ export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>)
   const place = node === undefined ? '' : ` on ${hostnameOf(node)}`
   if (task.status.portFault !== undefined) return `${nameOf(task)}${place} ${task.status.portFault.text}`
   if (task.status.serving === false) return `${nameOf(task)} accepts no connections${place}`
-  const progress = state === TaskState.Preparing && message.startsWith('pulling') ? ` (${message})` : ''
-  return `${nameOf(task)} is ${taskStateName(state)}${place}${progress}`
+  const stateName = taskStateName(state)
+  // The message repeats the state, unless the node reports its progress with the image.
+  const progress = state === TaskState.Preparing && message && message !== stateName ? ` (${message})` : ''
+  return `${nameOf(task)} is ${stateName}${place}${progress}`
 }
 
 /** Describes how a task ended, such as `web.1 failed on node-2: task: non-zero exit (1)`. */

@@ -41,7 +41,7 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
     })
     return tx.clusterMs
   }
-  const patch = stopUpdate(tx, service, service.updateStatus, stall, { stall })
+  const patch = stopUpdate(tx, service, { ...service.updateStatus, stalledBy: cause }, stall, { stall })
   if (patch.spec !== undefined) keepRevision(tx, service, 'failure')
   tx.update('services', serviceId, patch)
   return Infinity

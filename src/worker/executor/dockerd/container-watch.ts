@@ -3,11 +3,11 @@ import type { ContainerInspect } from '../../../client/responses.js'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { TaskError } from '../interface.js'
-import { exitError } from '../task-errors.js'
+import { exitError, DestroyedError } from '../task-errors.js'
 import type { EngineApi } from '../../engine/api.js'
 import type { ContainerEvents, ContainerListener } from './container-events.js'
 import { hasEnded, isInBetween } from './container-states.js'
-import { isDestroyed, isUnavailable } from './engine-errors.js'
+import { isUnavailable } from './engine-errors.js'
 import type { HealthRunner } from './health-runner.js'
 
 /** How often to inspect the container without an event, in case an event was lost. */
@@ -93,7 +93,7 @@ export class ContainerWatch {
           }
         } catch (error) {
           // The container was removed before we could inspect it. Report the exit code from its `die` event.
-          if (isDestroyed(error) && diedWith !== undefined) throw exitError(diedWith) ?? error
+          if (error instanceof DestroyedError && diedWith !== undefined) throw exitError(diedWith) ?? error
           if (signal.aborted || error instanceof TaskError) throw error
           if (!isUnavailable(error)) throw new TaskError(errorText(error), { cause: error })
           waitMs = engineRetryMs

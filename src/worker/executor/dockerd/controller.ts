@@ -24,15 +24,15 @@ import {
 import { TaskError, type AssignedTask, type Controller, type Dependencies } from '../interface.js'
 import { planFiles, type PlannedFile } from '../secret-files.js'
 import {
-  destroyedText,
   exitError,
   interruptedText,
   lastCheckText,
   noSuchImage,
   notHealthyYet,
-  outOfMemoryText,
   startError,
-  unhealthyText,
+  DestroyedError,
+  outOfMemoryError,
+  unhealthyError,
 } from '../task-errors.js'
 import type { SocketMounts } from '../socket-mounts/index.js'
 import type { EngineApi } from '../../engine/api.js'
@@ -40,7 +40,7 @@ import type { Attacher } from './attacher.js'
 import type { ContainerEvents } from './container-events.js'
 import { hasEnded, hasHealthCheck, isCreated, isHealthStarting, isUnhealthy } from './container-states.js'
 import { ContainerWatch } from './container-watch.js'
-import { isDestroyed, isNotFound, isUnavailable, isUnreadable } from './engine-errors.js'
+import { isNotFound, isUnavailable, isUnreadable } from './engine-errors.js'
 import type { FileStore } from './file-store.js'
 import type { HealthRunner } from './health-runner.js'
 import type { ImageCache } from './image-cache.js'
@@ -427,9 +427,10 @@ export class DockerController implements Controller {
     }
     this.#outcome = ended
     const { ExitCode, Error: text } = ended.State
-    const isOutOfMemory = await wasOomKilled(this.#host.env, ended)
-    const cause = isOutOfMemory ? outOfMemoryText(this.#task.spec.Resources?.Limits?.MemoryBytes) : text
-    const error = exitError(ExitCode, unhealthy ? unhealthyText + lastCheckOf(container) : cause)
+    if (unhealthy) throw unhealthyError(ExitCode, lastCheckOf(container))
+    const error = (await wasOomKilled(this.#host.env, ended))
+      ? outOfMemoryError(ExitCode, this.#task.spec.Resources?.Limits?.MemoryBytes)
+      : exitError(ExitCode, text)
     if (error !== undefined) throw error
     if (await this.#engineStep(signal, () => wasInterrupted(this.#host, ended, this.#watch.sawEnd, signal)))
       throw new TaskError(interruptedText, { exitCode: 0 })
@@ -535,7 +536,8 @@ export class DockerController implements Controller {
         sinceMs,
       })
     } catch (error) {
-      if (signal.aborted || isNotFound(error) || isDestroyed(error) || isUnreadable(error)) return
+      if (signal.aborted || isNotFound(error) || error instanceof DestroyedError || isUnreadable(error))
+        return
       throw error
     }
   }
@@ -568,7 +570,7 @@ export class DockerController implements Controller {
 
   async #mustInspect(signal: AbortSignal): Promise<ContainerInspect> {
     const container = await this.#inspect(signal)
-    if (container === undefined) throw new TaskError(destroyedText)
+    if (container === undefined) throw new DestroyedError()
     return container
   }
 

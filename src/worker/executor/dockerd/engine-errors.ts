@@ -1,6 +1,4 @@
 import { hasCode, SwarmError } from '../../../model/errors.js'
-import { TaskError } from '../interface.js'
-import { destroyedText } from '../task-errors.js'
 
 /**
  * True if the error means that the container does not exist. Also checks the message, because Podman returns 500 if a
@@ -13,6 +11,3 @@ export const isUnavailable = (error: unknown): boolean => hasCode(error, 'Unavai
 export const isUnreadable = (error: unknown): boolean =>
   error instanceof SwarmError &&
   (error.code === 'Unimplemented' || error.message.includes('container is not logging output'))
-
-export const isDestroyed = (error: unknown): boolean =>
-  error instanceof TaskError && error.message === destroyedText

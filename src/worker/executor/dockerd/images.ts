@@ -82,6 +82,7 @@ export class Images {
           if (signal.aborted) throw cause
           throw new TaskError(`${failure.message}; a copy from another node failed: ${errorText(cause)}`, {
             cause,
+            failure: 'image',
           })
         },
       )

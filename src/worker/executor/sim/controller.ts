@@ -18,15 +18,16 @@ import {
   stopTimeoutSeconds,
   taskIdLabel,
 } from '../container-config.js'
-import { TaskError, type AssignedTask, type Controller, type Dependencies } from '../interface.js'
+import type { AssignedTask, Controller, Dependencies } from '../interface.js'
 import { planFiles } from '../secret-files.js'
 import {
   asTaskError,
-  destroyedText,
   exitError,
   notHealthyYet,
   startError,
-  unhealthyText,
+  DestroyedError,
+  unhealthyError,
+  noSuchImage,
 } from '../task-errors.js'
 import { joinNetworks, leaveNetworks } from './networks.js'
 
@@ -59,7 +60,7 @@ export class SimController implements Controller {
     // Called only for its errors: a missing secret or a bad template must fail the task, as with a real engine.
     planFiles(task, this.#dependencies)
     const { pull } = { ...defaultSimBehaviour, ...asTaskError(() => parseSimLabels(spec.Labels ?? {})) }
-    if (pull === 'fail') throw new TaskError(`No such image: ${image}`)
+    if (pull === 'fail') throw noSuchImage(image)
     const { env, images } = this.#world
     if (usesLocalImage(task.serviceAnnotations.labels))
       await awaitCopy(env, () => images.find(image) !== undefined, signal)
@@ -117,8 +118,8 @@ export class SimController implements Controller {
   async #reportEnd(container: SimContainer, signal: AbortSignal): Promise<void> {
     const unhealthy = container.state === 'running' && container.health === 'unhealthy'
     if (unhealthy) await this.shutdown(signal)
-    if (container.state === 'removed') throw new TaskError(destroyedText)
-    const error = exitError(container.exitCode, unhealthy ? unhealthyText : '')
+    if (container.state === 'removed') throw new DestroyedError()
+    const error = unhealthy ? unhealthyError(container.exitCode) : exitError(container.exitCode)
     if (error !== undefined) throw error
   }
 
@@ -183,7 +184,7 @@ export class SimController implements Controller {
 
   #mustFind(): SimContainer {
     const container = this.#find()
-    if (container === undefined) throw new TaskError(destroyedText)
+    if (container === undefined) throw new DestroyedError()
     return container
   }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { mustAllowSpec, type SpecKind } from '../../../../src/manager/access/admission.js'
 import { guardedControl } from '../../../../src/manager/access/index.js'
-import { parseRefusal, type Refusal } from '../../../../src/model/access.js'
+import { type Refusal } from '../../../../src/model/access.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import type { User } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
@@ -77,7 +77,11 @@ export function refusalOf(check: () => unknown): Refusal | undefined {
     return undefined
   } catch (error) {
     if (!(error instanceof SwarmError) || error.code !== 'PermissionDenied') throw error
-    return parseRefusal(error.message) ?? assert.fail(error.message)
+    const { kind = '', name = '', field = assert.fail(error.message) } = error.details
+    const [, text = assert.fail(error.message)] = error.message.split(
+      ` may not change ${kind} ${name}: ${field}: `,
+    )
+    return { kind, name, field, text }
   }
 }
 

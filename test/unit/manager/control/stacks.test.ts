@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { StackPlan, StackSpec } from '../../../../src/manager/control/interface.js'
 import { stackHistory } from '../../../../src/manager/control/stack-history.js'
 import type { Dependency } from '../../../../src/model/dependencies.js'
+import type { SwarmError } from '../../../../src/model/errors.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { aNode, aTask } from '../orchestrator/builders.js'
@@ -475,8 +476,17 @@ test('ports are checked in the final state of the stack', async () => {
       ),
     })
   await fixture.deploy(publishing({ old: 80 }))
-  await assert.rejects(fixture.deploy(publishing({ web: 80 })), {
-    message: /^service shop_web: .* port '80' is already in use by service 'shop_old'/,
+  await assert.rejects(fixture.deploy(publishing({ web: 80 })), ({ message, details }: SwarmError) => {
+    const { text, ...facts } = details
+    assert.match(message, /^service shop_web: .* port '80' is already in use by service 'shop_old'/)
+    assert.equal(message, `service shop_web: ${text}`)
+    assert.deepEqual(facts, {
+      reason: 'port-in-use',
+      kind: 'service',
+      name: 'shop_web',
+      field: 'EndpointSpec.Ports',
+    })
+    return true
   })
   await fixture.deploy(publishing({ web: 80, api: 81 }), { prune: true })
   await assert.rejects(fixture.deploy(publishing({ web: 81, api: 81 })), { code: 'InvalidArgument' })

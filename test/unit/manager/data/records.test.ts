@@ -188,6 +188,16 @@ test('a move holds the volume on both nodes, and then gives its users to the tar
   assert.equal(activeMoveOf(store.view, 'data'), undefined)
 })
 
+test('a move lifts only its own holds', async () => {
+  const { store, move, records } = await aMove({ a: {} })
+  const hold = { kind: 'backup', ownerId: 'db.1' } as const
+  await store.update((tx) => {
+    tx.update('localVolumes', ensureCopy(tx, data, 'a').id, { hold })
+    abandonMove(tx, move())
+  })
+  assert.deepEqual(records(), { a: [[], hold] })
+})
+
 test('an abandoned move releases the volume, and deletes the unused records that it has created', async () => {
   const failed = await aMove({ a: {} })
   assert.deepEqual(failed.move().placeholders, [copyOn(failed.store.view, data, 'b')?.id])

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { noLeaderText, repeatable } from '../../../../src/manager/leader-access.js'
+import { repeatable, noLeaderError } from '../../../../src/manager/leader-access.js'
 import { ManagerMembers } from '../../../../src/manager/members/manager-members.js'
 import { resign } from '../../../../src/manager/members/resign.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
@@ -75,8 +75,8 @@ test('the last manager cannot become a worker', async (t) => {
 })
 
 test('a request to a leader that lost leadership can be repeated', async () => {
-  const lost = new SwarmError('Unknown', 'raft: failed to process the request: node lost leader status')
-  for (const error of [lost, clusterError('Unknown', noLeaderText)])
+  const lost = new SwarmError('Unknown', 'lost', { details: { reason: 'lost-leadership' } })
+  for (const error of [lost, noLeaderError('Unknown')])
     await assert.rejects(
       repeatable(() => Promise.reject(error)),
       { code: 'Unavailable' },

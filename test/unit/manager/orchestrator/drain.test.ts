@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { waitsToLeave } from '../../../../src/manager/orchestrator/restart/plan-slot.js'
 import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
@@ -68,7 +67,7 @@ test('3.8 a task that waits to be moved reports that until the drain is cancelle
   const { h, id, a, on } = await drainable(3, { Parallelism: 1, Order: 'start-first' })
   await h.setAvailability(a, 'drain')
   await h.run(100)
-  const waiting = () => on(a).filter(({ status }) => status.message === waitsToLeave)
+  const waiting = () => on(a).filter(({ status }) => status.waitsToLeave)
   assert.equal(waiting().length, 2)
   await h.setAvailability(a, 'active')
   await h.until('as before', () => h.live(id).length === 3)

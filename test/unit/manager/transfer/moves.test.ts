@@ -248,7 +248,11 @@ test('a volume that is not restored yet cannot be forgotten or moved, and the un
     b.remove(b.names().find((volume) => volume.startsWith('skep-move')) ?? '')
     await control.cancelVolumeMove({ ref: id })
   }
-  await when(() => store.view.localVolumes.list().some(({ hold }) => hold?.includes('it has new ones')))
+  await when(() =>
+    store.view.localVolumes
+      .list()
+      .some(({ hold }) => hold?.kind === 'undo' && hold.obstacle?.includes('it has new ones')),
+  )
   const obstacle = /b must restore volume data after an unfinished move .*data-before-/
   await assert.rejects(control.forgetVolume({ name: 'data', node: 'b' }), obstacle)
   await assert.rejects(start(), obstacle)

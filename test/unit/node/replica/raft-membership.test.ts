@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clusterError } from '../../../../src/model/errors.js'
 import { joinRaft, leaveRaft } from '../../../../src/node/replica/raft-membership.js'
-import { memberRemovedText } from '../../../../src/raft/transport/connection.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { managersReplying } from '../../../lib/calls.js'
 
@@ -53,7 +52,11 @@ test('leaving Raft fails after 12 s, if the managers refuse, or if there is no l
 test('a manager asks to join Raft, with backoff, until it is a member, is removed, or stops', async () => {
   const cases = [
     { last: () => Promise.resolve({ addr: 'seen' }), outcome: { addr: 'seen' } },
-    { last: () => Promise.reject(new Error(memberRemovedText)), outcome: 'removed' },
+    {
+      last: () =>
+        Promise.reject(clusterError('FailedPrecondition', 'gone', { details: { reason: 'member-removed' } })),
+      outcome: 'removed',
+    },
     { last: passing, outcome: 'stopped' },
     { last: passing, isMember: true, outcome: { addr: 'own' } },
   ]

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { ListeningWatch } from '../../../../src/worker/agent/listening.js'
 import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
 import { TaskError, type AssignedTask, type Controller } from '../../../../src/worker/executor/interface.js'
+import { noSuchImage } from '../../../../src/worker/executor/task-errors.js'
 import type { PortFault, TaskStatus } from '../../../../src/model/objects.js'
 import { TaskState, taskStateName } from '../../../../src/model/task-state.js'
 import { aTask } from '../../../lib/builders.js'
@@ -136,6 +137,13 @@ test('an exit code other than 0 fails the task', async () => {
   assert.equal(last?.state, TaskState.Failed)
   assert.equal(last?.err, 'task: non-zero exit (3)')
   assert.equal(last?.container?.exitCode, 3)
+  await manager.close()
+})
+
+test("a task's status has the cause of its failure", async () => {
+  const { env, manager, reports } = setup({ prepareError: noSuchImage('busybox') })
+  await runFor(env, 100)
+  assert.equal(reports.at(-1)?.failure, 'image')
   await manager.close()
 })
 

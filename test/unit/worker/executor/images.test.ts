@@ -50,7 +50,8 @@ const ensure = (api: FakeApi, options: ImagesOptions = {}, name = image, signal 
     { ...aTask({ Image: name }), registryAuth: 'of the service' },
     signal,
   )
-const fails = (attempt: Promise<unknown>, text: string) => assert.rejects(attempt, new TaskError(text))
+const fails = (attempt: Promise<unknown>, text: string) =>
+  assert.rejects(attempt, new TaskError(text, { failure: 'image' }))
 
 describe('pinned images after a failed pull', () => {
   const pinned = `${image}@sha256:${'0'.repeat(64)}`

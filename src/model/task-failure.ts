@@ -1,0 +1,14 @@
+/**
+ * The causes of a task's failure on which advice depends: its node could not get the `image`, the engine could not
+ * `start` the container's process, or the kernel killed the container for lack of `memory`.
+ */
+export const taskFailures = ['image', 'start', 'memory'] as const
+export type TaskFailure = (typeof taskFailures)[number]
+
+/**
+ * Whether a task ended before its container's process ran, so that it has no logs and has touched no data.
+ * @param state as the API names it.
+ */
+export function neverStarted(state: string, failure: TaskFailure | undefined): boolean {
+  return state === 'rejected' || failure === 'start'
+}
