@@ -249,10 +249,15 @@ export interface TaskStatus {
 /** Names one node's copy of a volume or path. */
 export type Copy = Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'>
 
+export interface HeldVolume {
+  readonly volume: Pick<LocalVolume, 'type' | 'source'>
+  readonly hold: Hold
+}
+
 /** Why the data rule gives a task no node. `manager/data/waits.ts` puts it into words, and knows the ways out. */
 export type DataWait =
   /** A move, a restore or a backup has the data. */
-  | { readonly kind: 'held'; readonly hold: NonNullable<LocalVolume['hold']> }
+  | ({ readonly kind: 'held' } & HeldVolume)
   /** Another task shares a volume, and has yet to confirm where that is. */
   | { readonly kind: 'unrecorded'; readonly taskName: string }
   /** These nodes may have the volume, but did not answer. */

@@ -15,6 +15,7 @@ const nodesAtOnce = 32
 interface Target {
   readonly nodeId: string
   readonly hostname: string
+  /** Its errors name the node. */
   readonly prune: (dryRun: boolean) => Promise<PruneReport>
 }
 
@@ -26,10 +27,7 @@ export function pruneNodesRoute(app: FastifyInstance, { backend: { swarm, daemon
     await swarm.resumeForRemoval?.()
     const { disk } = swarm
     const { nodeId } = swarm.status()
-    const own =
-      disk && nodeId !== undefined
-        ? { nodeId, hostname: daemon.hostname, prune: disk.prune.bind(disk) }
-        : undefined
+    const own = disk && nodeId !== undefined ? local(disk, nodeId, daemon.hostname) : undefined
     const isOwn = node === '' ? swarm.localManager() === undefined : [nodeId, daemon.hostname].includes(node)
     if (own !== undefined && isOwn) return sendJson(reply, await pruneAll([own], dryRun))
     const { view } = await swarm.manager()
@@ -38,6 +36,11 @@ export function pruneNodesRoute(app: FastifyInstance, { backend: { swarm, daemon
     const targets = nodes.map((one) => (one.id === own?.nodeId ? own : remote(swarm, one)))
     return sendJson(reply, await pruneAll(targets, dryRun))
   })
+}
+
+function local(disk: Pick<Target, 'prune'>, nodeId: string, hostname: string): Target {
+  const fail = (cause: unknown) => Promise.reject(new Error(`${hostname}: ${errorText(cause)}`, { cause }))
+  return { nodeId, hostname, prune: (dryRun) => disk.prune(dryRun).catch(fail) }
 }
 
 function remote(swarm: SwarmBackend, { id, description, status }: Node): Target {
@@ -57,12 +60,14 @@ async function pruneAll(targets: readonly Target[], dryRun: boolean): Promise<Pr
   const sorted = targets.toSorted((a, b) => collator.compare(a.hostname, b.hostname))
   const results = await Promise.all(
     inTurns(sorted, nodesAtOnce, async ({ prune, ...node }) => {
-      const named = (text: string) => (text.startsWith(node.hostname) ? text : `${node.hostname}: ${text}`)
       try {
         const { warnings, ...report } = await prune(dryRun)
-        return { nodes: [{ ...report, ...node }], errors: warnings.map(named) }
+        return {
+          nodes: [{ ...report, ...node }],
+          errors: warnings.map((text) => `${node.hostname}: ${text}`),
+        }
       } catch (error) {
-        return { nodes: [], errors: [named(errorText(error))] }
+        return { nodes: [], errors: [errorText(error)] }
       }
     }),
   )

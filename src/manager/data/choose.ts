@@ -19,7 +19,7 @@ import {
 import { isGlobal } from '../../model/service-mode.js'
 import { isDesired, isStopping, mayRun, newestTask } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { copiesOf, copyOn, holdOn, hostnameOfCopy, readyNamesake, takesTasks, holdTextOf } from './copies.js'
+import { copiesOf, copyOn, holdOn, hostnameOfCopy, readyNamesake, takesTasks, firstHold } from './copies.js'
 import type { View } from '../../store/schema.js'
 import { dataMountsOf, declaringSpec, hasStarted, isUnrecorded } from './mounts.js'
 import { predecessorOf } from '../policy/successors.js'
@@ -74,16 +74,18 @@ const wait = (reason: DataWait): Choice => ({ kind: 'wait', reason })
 export function chooseByData(task: Task, context: ChoiceContext): Choice {
   const { view, placed } = context
   if (task.nodeId !== undefined) {
-    const hold = holdOn(view, task, task.nodeId)
-    return hold === undefined ? { kind: 'node', nodeId: task.nodeId } : wait({ kind: 'held', hold })
+    const held = holdOn(view, task, task.nodeId)
+    return held === undefined ? { kind: 'node', nodeId: task.nodeId } : wait({ kind: 'held', ...held })
   }
   const homes = homesOf(view, task)
   // A hold also concerns scratch, because a move or a backup of another service's data must have no writer.
-  const [hold] = localMountsOf(task).flatMap((mount) => {
-    const own = homes.find(({ volume }) => volume.index === mount.index)?.own
-    return own === undefined ? holdsOf(view, volumeKey(mount)) : (holdTextOf(own) ?? [])
-  })
-  if (hold !== undefined) return wait({ kind: 'held', hold })
+  const held = firstHold(
+    localMountsOf(task).flatMap((mount) => {
+      const own = homes.find(({ volume }) => volume.index === mount.index)?.own
+      return own ?? copiesOf(view, mount)
+    }),
+  )
+  if (held !== undefined) return wait({ kind: 'held', ...held })
   if (homes.length === 0)
     return nearScratch(task, { kind: 'anywhere', constraints: [], avoided: new Set() }, context)
 
@@ -296,10 +298,6 @@ function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext)
     .map(({ id }) => id)
 }
 
-function holdsOf(view: View, key: string): readonly string[] {
-  return view.localVolumes.by('volume', key).flatMap((copy) => holdTextOf(copy) ?? [])
-}
-
 /**
  * Returns `wait` if any of `tasks`, which share a volume with the task being scheduled, has yet to confirm where that
  * volume is. Being assigned is not enough: the node may still reject the task, or find that the volume is not local.
@@ -325,8 +323,8 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   if (node === undefined || (node.spec.Availability ?? 'active') !== 'active') return undefined
   if (node.status.state === 'down') return undefined
   if (node.status.state !== 'ready') return wait({ kind: 'disconnected', copy: copyName(view, copy) })
-  const hold = holdOn(view, task, nodeId)
-  if (hold !== undefined) return wait({ kind: 'held', hold })
+  const held = holdOn(view, task, nodeId)
+  if (held !== undefined) return wait({ kind: 'held', ...held })
 
   const present = (key: string) => placed(key).filter((other) => other.nodeId === nodeId && mayRun(other))
   // Also wait for tasks of removed services that use the volume: this may be the same service under a new name.

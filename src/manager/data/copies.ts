@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto'
-import { holdText } from '../../model/hold.js'
 import {
   isChosen,
   localMountsOf,
@@ -21,6 +20,7 @@ import {
   type Service,
   type Stamp,
   type Task,
+  type HeldVolume,
 } from '../../model/objects.js'
 import { isDesired, mayRun } from '../../model/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
@@ -199,14 +199,14 @@ export function shows(mount: LocalMount, copy: VolumeName): boolean {
   return volumeKey(mount) === volumeKey(copy) || (readsPath(mount) && overlaps(mount, copy))
 }
 
-/** If a copy is on hold, returns the text for the user. */
-export function holdTextOf(copy: LocalVolume | undefined): string | undefined {
-  return copy?.hold && holdText(volumeKey(copy), copy.hold)
+/** Returns the first hold among these copies. */
+export function firstHold(copies: readonly LocalVolume[]): HeldVolume | undefined {
+  return copies.flatMap(({ type, source, hold }) => (hold ? { volume: { type, source }, hold } : []))[0]
 }
 
-/** If one of the task's volumes is on hold on this node, returns the text for the user. */
-export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): string | undefined {
-  return localMountsOf(task).flatMap((mount) => holdTextOf(copyOn(view, mount, nodeId)) ?? [])[0]
+/** Returns a hold that keeps the task away from one of its volumes on this node. */
+export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): HeldVolume | undefined {
+  return firstHold(localMountsOf(task).flatMap((mount) => copyOn(view, mount, nodeId) ?? []))
 }
 
 function copyId(volume: VolumeName, nodeId: string): string {

@@ -1,14 +1,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { SwarmError, wrongState } from '../../model/errors.js'
-import type { Hold } from '../../model/hold.js'
+import { holdText, type Hold } from '../../model/hold.js'
 import { isWithin, parseVolumeName, volumeKey } from '../../model/local-volumes.js'
 import type { Task, VolumeMove } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
 import { isActiveTask, isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
-import { copiesOf, copyOn, ensureCopy, handOver, replaceTasks, tasksUsing, holdTextOf } from './copies.js'
+import { copiesOf, copyOn, ensureCopy, handOver, replaceTasks, tasksUsing, firstHold } from './copies.js'
 import { stopTask } from '../policy/stop-task.js'
 
 /** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
@@ -35,9 +35,11 @@ export function mustNotBeMoving(view: View, name: string): void {
       `volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or run ${inline(argv('skep volume move', name, { '--cancel': true }))}`,
     )
   }
-  const [hold] = copiesOf(view, parseVolumeName(name)).flatMap((copy) => holdTextOf(copy) ?? [])
-  if (hold !== undefined)
-    throw wrongState(`${hold}: wait for that, or remove the node if it is gone for good`)
+  const held = firstHold(copiesOf(view, parseVolumeName(name)))
+  if (held !== undefined)
+    throw wrongState(
+      `${holdText(volumeKey(held.volume), held.hold)}: wait for that, or remove the node if it is gone for good`,
+    )
 }
 
 /** Lists the running tasks that a move or restore must stop. Their successors start on its target. */

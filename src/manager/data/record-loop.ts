@@ -1,5 +1,6 @@
 import type { WorkQueue } from '../../env/work-queue.js'
-import { localMountsOf, hasLocalMounts } from '../../model/local-volumes.js'
+import { holdText } from '../../model/hold.js'
+import { localMountsOf, hasLocalMounts, volumeKey } from '../../model/local-volumes.js'
 import { isLostNode } from '../../model/node-absence.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isDesired, mayRun } from '../../model/task-predicates.js'
@@ -120,8 +121,9 @@ class LocalDataLoop implements Loop {
 
 function stopIfHeld(tx: Tx, task: Task): void {
   if (!mayRun(task) || !isDesired(task) || task.nodeId === undefined) return
-  const hold = holdOn(tx, task, task.nodeId)
-  if (hold !== undefined) stopTask(tx, task.id, 'volume enforcer', hold)
+  const held = holdOn(tx, task, task.nodeId)
+  if (held !== undefined)
+    stopTask(tx, task.id, 'volume enforcer', holdText(volumeKey(held.volume), held.hold))
 }
 
 export const localDataLoop: LoopFactory = (context) => new LocalDataLoop(context)

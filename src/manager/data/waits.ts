@@ -1,5 +1,6 @@
 // Puts a `DataWait` into words. A task's error and the advice of `skep status` both come from `describeWait`.
 import { secondOf } from '../../model/data-check.js'
+import { holdText } from '../../model/hold.js'
 import { volumeKey } from '../../model/local-volumes.js'
 import type { Copy, DataWait } from '../../model/objects.js'
 import { argv, inline, type Argv } from '../../model/shell.js'
@@ -31,7 +32,7 @@ export function describeWait(view: View, wait: DataWait): readonly [cause: strin
   const location = 'copy' in wait ? locationText(view, wait.copy) : ''
   switch (wait.kind) {
     case 'held':
-      return [wait.hold]
+      return [holdText(volumeKey(wait.volume), wait.hold)]
     case 'unrecorded':
       return [`shares a volume with ${wait.taskName}, which has not started yet`]
     case 'unsearched':

@@ -1,6 +1,7 @@
 import type { MeasuredDisk } from '../../model/disk.js'
 import type { EngineInfo } from '../../client/responses.js'
 import type { PathProbeResult } from './packets/probe.js'
+import type { HostEngine } from '../engine/interface.js'
 
 /** The measurements of this node that the doctor's diagnostic checks evaluate. Each field is measured independently. */
 export interface Facts {
@@ -37,6 +38,7 @@ export interface Facts {
 }
 
 export interface EngineState {
+  readonly kind: HostEngine['kind']
   /** The engine's name, version and address, such as `Docker 28.2.2 at unix:///var/run/docker.sock`. */
   readonly description: string
   /** The engine's address, such as `unix:///var/run/docker.sock`. Empty if the engine is simulated. */

@@ -70,7 +70,7 @@ function writeTroubles(tx: Tx, name: string): void {
   const [volume, hostnames, taskName] = [pathOf('wait'), [name], name]
   const copy = { ...volume, ...up }
   const waits: { readonly [Kind in DataWait['kind']]: readonly (DataWait & { kind: Kind })[] } = {
-    held: [{ kind: 'held', hold: name }],
+    held: [{ kind: 'held', volume, hold: { kind: 'undo', ownerId: 'm', target: name, obstacle: name } }],
     unrecorded: [{ kind: 'unrecorded', taskName }],
     unsearched: [{ kind: 'unsearched', volume, hostnames }],
     ambiguous: [{ kind: 'ambiguous', volume, hostnames }],

@@ -158,6 +158,6 @@ function statusText(backup: BackupState): string {
 }
 
 function activityText({ activity, doneBytes, totalBytes }: BackupState): string {
-  const isCopying = activity.startsWith('copying') && totalBytes > 0
+  const isCopying = (activity === 'copying' || activity === 'copying changes') && totalBytes > 0
   return isCopying ? `${activity} ${byteText(doneBytes)} of ${byteText(totalBytes)}` : activity
 }

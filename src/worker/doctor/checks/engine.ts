@@ -10,11 +10,11 @@ const ofInfo =
     'problem' in engine.response ? [] : judge(engine.response, engine)
 
 export const engineChecks = [
-  check('engine', 'engine', ({ description, response }) =>
+  check('engine', 'engine', ({ kind, description, response }) =>
     'problem' in response && response.isInSwarmMode !== true
       ? fail(
           `${description} does not answer: ${response.problem}`,
-          `Start it: \`systemctl start ${description.startsWith('Podman') ? 'podman.socket' : 'docker'}\``,
+          `Start it: \`systemctl start ${kind === 'podman' ? 'podman.socket' : 'docker'}\``,
         )
       : ok(description),
   ),

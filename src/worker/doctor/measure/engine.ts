@@ -10,7 +10,7 @@ import type { EngineState } from '../facts.js'
  * @param url the engine's URL, or an empty string if the engine is simulated.
  */
 export async function engineState(engine: HostEngine, url: string): Promise<EngineState> {
-  return { description: engine.description, url, response: await infoOf(engine) }
+  return { kind: engine.kind, description: engine.description, url, response: await infoOf(engine) }
 }
 
 async function infoOf(engine: HostEngine): Promise<EngineState['response']> {

@@ -175,7 +175,7 @@ test('a move holds the volume on both nodes, and then gives its users to the tar
     a: { users: ['db.1'] },
     b: { users: ['db.2'] },
   })
-  const hold = 'volume data is being moved to bert'
+  const hold = { volume: data, hold: { kind: 'move', ownerId: 'm', target: 'bert' } }
   assert.deepEqual(
     ['a', 'b', 'c'].map((nodeId) => holdOn(store.view, dbTask(), nodeId)),
     [hold, hold, undefined],

@@ -29,7 +29,11 @@ const quorum: Quorum = {
   silent: [],
   lags: new Map([['b', 2]]),
 }
-const engine = { description: 'Docker 28.2.2 at unix:///run/docker.sock', url: 'unix:///run/docker.sock' }
+const engine = {
+  kind: 'docker',
+  description: 'Docker 28.2.2 at unix:///run/docker.sock',
+  url: 'unix:///run/docker.sock',
+} as const
 const network = { missingPackages: [], failures: [], portWarnings: [] }
 const certificate = { nowMs: 10 * day, issuedMs: 0, expiresMs: 90 * day }
 
@@ -123,7 +127,14 @@ const faults: Readonly<
       [/^fail engine: Docker 28.2.2 .* does not answer: ECONNREFUSED -> .*`systemctl start docker`/],
     ],
     [
-      { engine: { description: 'Podman 5 at unix:///x', url: 'unix:///x', response: { problem: 'ENOENT' } } },
+      {
+        engine: {
+          kind: 'podman',
+          description: 'Podman 5 at unix:///x',
+          url: 'unix:///x',
+          response: { problem: 'ENOENT' },
+        },
+      },
       [/^fail engine: .*`systemctl start podman.socket`/],
     ],
   ],

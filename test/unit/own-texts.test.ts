@@ -1,0 +1,60 @@
+// Code decides by values. A text that Skep writes is for people: it may quote a user or a worker, and may be reworded.
+import assert from 'node:assert/strict'
+import { readFileSync, readdirSync } from 'node:fs'
+import { test } from 'node:test'
+
+/** The files that match on the words of an error or a status, each with the program that has written those words. */
+const foreignTexts = {
+  'src/cli/compose/document.ts': 'the YAML parser',
+  'src/cli/deploy/registry.ts': 'registries',
+  'src/cli/host/command.ts': 'Node.js',
+  'src/client/daemon-client.ts': 'dockerd',
+  'src/features/https/manager/name-check.ts': 'Node.js',
+  'src/migrate/docker-services.ts': 'dockerd',
+  'src/migrate/host/leftovers.ts': 'iptables and ip',
+  'src/migrate/host/steps.ts': 'dockerd',
+  'src/node/attachments/memberships.ts': 'the engine',
+  'src/node/cluster-port/connect.ts': 'OpenSSL',
+  'src/routes/networks/create.ts': 'dockerd',
+  'src/routes/networks/plugins.ts': 'dockerd',
+  'src/worker/dataplane/apply/connections.ts': 'conntrack',
+  'src/worker/dataplane/apply/iptables.ts': 'iptables',
+  'src/worker/dataplane/apply/ruleset.ts': 'nft',
+  'src/worker/dataplane/attach/named-namespaces.ts': 'ip',
+  'src/worker/dataplane/dns/monitor-process.ts': 'Node.js',
+  'src/worker/executor/dockerd/controller.ts': 'the engine',
+  'src/worker/executor/dockerd/engine-errors.ts': 'the engine',
+  'src/worker/executor/dockerd/executor.ts': 'Podman',
+  'src/worker/executor/dockerd/file-store.ts': 'the engine',
+  'src/worker/executor/dockerd/gateway-network.ts': 'the engine',
+  'src/worker/executor/dockerd/images.ts': 'registries',
+}
+
+/** An expression that by its name holds a sentence. */
+const sentence = String.raw`(\b(message|Message|err|Err|error|Error|reason|stopReason|problem|warning|note|obstacle|failure|stderr)\b|errorText\(\w+\))`
+const readsSentence = new RegExp(
+  [
+    String.raw`${sentence}\??\.(includes|startsWith|endsWith|split|match|matchAll|search|indexOf)\(`,
+    String.raw`\.(test|exec)\(([\w#?]+\.)*#?${sentence}(\)| \?\?)`,
+    String.raw`${sentence} [!=]== ('\w+ \w|\w+Text\b)`,
+    String.raw`\.(includes|startsWith|endsWith)\(\w+Text\)`,
+  ].join('|'),
+)
+
+function filesMatching(pattern: RegExp): readonly string[] {
+  return ['src', 'dashboard/src']
+    .flatMap((folder) =>
+      readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((file) => `${folder}/${file}`),
+    )
+    .filter((file) => /\.tsx?$/.test(file) && pattern.test(readFileSync(file, 'utf8')))
+    .sort()
+}
+
+test("code matches only on other programs' texts", () => {
+  assert.deepEqual(filesMatching(readsSentence), Object.keys(foreignTexts))
+})
+
+test('only model/update-state.ts interprets the state of an update', () => {
+  const comparesState = /[uU]pdateStatus\??\.[sS]tate\??(\.| [!=]== ')|([!=]==|case) 'rollback_/
+  assert.deepEqual(filesMatching(comparesState), [])
+})
