@@ -128,10 +128,7 @@ function summaryOf(task: Task, view: View, nowMs: number): string {
   if (desiredState === TaskState.Ready && why === '') return `${what}${where} ${startOf(task, view, nowMs)}`
   const isOutdated = isRunning(task) && task.specVersion !== specVersion
   if (waitsFor !== undefined && isOutdated) return `${what}${where}, and its update ${waitsFor}`
-  // The message of a running or failed task only names its last step.
-  const isStep = status.state === TaskState.Failed || (isRunning(task) && status.waitsToLeave !== true)
-  const message = isStep ? '' : status.message
-  const more = [message, why].filter((text) => text !== '').join(': ')
+  const more = [status.message, why].filter((text) => text !== '' && text !== 'started').join(': ')
   return `${what}${where}${more === '' ? '' : ` (${more})`}`
 }
 
