@@ -162,7 +162,8 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     const binds = [folder, `${folder}/inner`, file].map(
       (path, at) => `--mount type=bind,src=${path},dst=/m${at}`,
     )
-    await create('site', binds.join(' '))
+    // All hosts of the lab show these files, so Skep could not tell which are the right ones.
+    await create('site', `--constraint node.hostname==node-3 ${binds.join(' ')}`)
     await lab.run(
       `docker service create -q --no-resolve-image --name reader --stop-signal KILL ${binds[0]},ro whoami`,
     )

@@ -56,7 +56,7 @@ const BackupStateSchema = responseStruct(
     activity: oneOf(['idle', 'waiting', ...backupSteps], 'The current step.'),
     doneBytes: int64('Progress of a step that copies.'),
     totalBytes: int64('The goal of `doneBytes`, or 0.'),
-    problem: text('Says that the backup has failed or is overdue, and why. Otherwise empty.'),
+    problem: text('Why the backup has failed or is overdue. Otherwise empty.'),
     hasFailed: optional(flag('Present from a failure until the next success.')),
     lastSuccessAt: optional(time('End of the last success.')),
     sizeBytes: optional(int64('Size of the files at the last success.')),

@@ -151,10 +151,11 @@ function stateTable(backups: readonly BackupState[]): readonly string[] {
 }
 
 function statusText(backup: BackupState): string {
-  const { schedule, lost, problem, activity, lastSuccessAt } = backup
+  const { schedule, lost, problem, hasFailed, activity, lastSuccessAt } = backup
   if (schedule === '') return 'no backup'
   if (lost.length > 0) return 'lost with its node'
-  return problem || (activity === 'idle' ? (lastSuccessAt ? 'ok' : 'scheduled') : activityText(backup))
+  if (problem !== '') return `${hasFailed ? 'failed' : 'overdue'}: ${problem}`
+  return activity === 'idle' ? (lastSuccessAt ? 'ok' : 'scheduled') : activityText(backup)
 }
 
 function activityText({ activity, doneBytes, totalBytes }: BackupState): string {

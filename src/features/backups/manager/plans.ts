@@ -152,14 +152,14 @@ export function awaitsBackupKey(view: View): boolean {
   return rotation !== undefined && !hasReached(rotation, 'backups')
 }
 
-/** Says that a job has failed or is overdue, with the reason. @param nowMs cluster time. */
+/** Says why a job has failed or is overdue, if it is either. @param nowMs cluster time. */
 export function backupFault(
   { failure, run, dueSinceMs }: Partial<BackupJob> = {},
   nowMs: number,
 ): string | undefined {
-  if (failure !== undefined) return `failed: ${failure.error}`
+  if (failure !== undefined) return failure.error
   if (nowMs - (dueSinceMs ?? nowMs) < overdueMs) return undefined
-  return `is overdue: ${run === undefined ? 'it waits for its node, a move or another backup' : `it is still ${run.step}`}`
+  return run === undefined ? 'it waits for its node, a move or another backup' : `it is still ${run.step}`
 }
 
 /** @throws {SwarmError} FailedPrecondition if the swarm has no target. */

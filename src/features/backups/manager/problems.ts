@@ -53,7 +53,7 @@ function faultOfJob(view: View, { id, kind, repository }: BackupPlan, nowMs: num
       id: problemId('backup', id, job?.dueSinceMs),
       topic: problemId('backup', id),
       kind: 'backup',
-      text: `the ${subject} ${fault}`,
+      text: `the ${subject} ${job?.failure ? 'failed' : 'is overdue'}: ${fault}`,
       advice: [{ text: 'Remove the cause, and try again.', command }],
       services: kind === 'data' ? [serviceNameIn(id)] : [],
     },
