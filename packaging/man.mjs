@@ -17,11 +17,11 @@ import { build } from 'esbuild'
  * @property {string} more the last sections, in the format man(7)
  */
 
-const { loadProgram, fullName, helpPage } = await importDeclarations()
+const { features, loadProgram, fullName, helpPage } = await importDeclarations()
 
 /** @type {Topic} */
 export const skepdTopic = helpPage
-export const skepTopics = topicsOf(await loadProgram())
+export const skepTopics = topicsOf(await loadProgram(Object.values(features)))
 
 /** @param {Page} page @returns {string} the page in the format man(7). */
 export function manPage({ name, section, summary, version, date, topics: [program, ...commands], more }) {
@@ -46,6 +46,7 @@ async function importDeclarations() {
   const outfile = `${folder}/declarations.js`
   const contents = ['cli/program', 'cli/help', 'daemon/options']
     .map((name) => `export * from './${name}.ts'`)
+    .concat("export * as features from './features/index.ts'")
     .join('\n')
   try {
     await build({

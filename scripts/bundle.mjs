@@ -1,7 +1,8 @@
 // Bundles the programs from src into dist/bin, without checking types: `node scripts/bundle.mjs`. Without a bundle,
 // loading a thousand modules takes most of a daemon's startup time.
-import { chmodSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
+import { resolve } from 'node:path'
 import { argv, getBuiltinModule } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
@@ -44,6 +45,39 @@ const requireOutsiders = {
   },
 }
 
+/** The parts of features that each program loads. */
+const featureParts = { skepd: ['manager', 'worker', 'routes', 'metrics', 'socket'], skep: ['cli', 'worker'] }
+
+/**
+ * Joins the same part of all features into one module, and leaves out the parts that the program never loads. Each
+ * `import()` splits the code that it shares with others. Without this, skepd would start from 140 files.
+ * @param {readonly string[]} loaded
+ * @returns {import('esbuild').Plugin}
+ */
+function joinFeatureParts(loaded) {
+  const partOf = (path) => path.split(/[./]+/)[1]
+  return {
+    name: 'join-feature-parts',
+    setup(bundler) {
+      bundler.onResolve({ filter: /^\.\// }, ({ path, kind, importer }) => {
+        if (kind !== 'dynamic-import' || !/\/src\/features\/\w+\/index\.ts$/.test(importer)) return undefined
+        if (!loaded.includes(partOf(path))) return { path, external: true }
+        // `skep` runs one command, and must not load the others.
+        return partOf(path) === 'cli' ? undefined : { path: partOf(path), namespace: 'features' }
+      })
+      bundler.onLoad({ filter: /./, namespace: 'features' }, ({ path: part }) => {
+        const names = readdirSync('src/features').filter((name) => !name.includes('.'))
+        const lines = names.flatMap((name) =>
+          [...readFileSync(`src/features/${name}/index.ts`, 'utf8').matchAll(/import\('(.+?)'\)\)\.(\w+)/g)]
+            .filter(([, path]) => partOf(path) === part)
+            .map(([, path, value]) => `export { ${value} } from './${name}/${path}'`),
+        )
+        return { contents: lines.join('\n'), resolveDir: resolve('src/features') }
+      })
+    },
+  }
+}
+
 /** @param {string} out the programs go into its folder `bin`. */
 export async function bundle(out) {
   const folder = `${out}/bin`
@@ -51,7 +85,7 @@ export async function bundle(out) {
   // Each program is bundled separately. Shared chunks would be many small files, which slow down the daemon's start.
   const programs = {
     skepd: 'src/main.ts',
-    skep: 'src/cli/main.ts',
+    skep: 'src/cli-main.ts',
     // Holds the API's socket for containers while skepd restarts.
     'relay-main': 'src/worker/executor/socket-mounts/relay-main.ts',
     // Switches a host from Docker's swarm mode, which restarts skepd.
@@ -89,7 +123,7 @@ async function bundleProgram(folder, name, source) {
     platform: 'node',
     target: 'node20',
     external: [...separatePackages, ...unusedPackages],
-    plugins: [requireOutsiders],
+    plugins: [requireOutsiders, joinFeatureParts(featureParts[name] ?? [])],
     banner: {
       js: [
         // Bundled CommonJS packages need `require` to load Node's built-in modules.

@@ -11,10 +11,19 @@ const check = args.includes('--check')
 const path = 'openapi/openapi.json'
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
-const { createApp } = await import(pathToFileURL(join(process.cwd(), out, 'src/routes/app.js')))
+const load = (module) => import(pathToFileURL(join(process.cwd(), out, 'src', module)))
+const { createApp } = await load('routes/app.js')
+const { loadAll } = await load('env/loader.js')
+const featureRoutes = await loadAll(
+  Object.values(await load('features/index.js')).map(({ routes }) => routes),
+)
 
 // Stubs are enough, because the document does not depend on the routes' implementation.
-const app = createApp({}, { swarm: { localManager: () => undefined }, engine: {}, daemon: { version } })
+const app = createApp(
+  {},
+  { swarm: { localManager: () => undefined }, engine: {}, daemon: { version } },
+  { featureRoutes },
+)
 const { statusCode, rawPayload: document } = await app.inject('/openapi.json')
 if (statusCode !== 200) throw new Error(document.toString())
 await app.close()

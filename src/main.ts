@@ -5,6 +5,7 @@ import { loadConfig } from './daemon/config.js'
 import { cleanHost, runDaemon, validateEngine } from './daemon/daemon.js'
 import { isHostError } from './daemon/fatal-errors.js'
 import { programOf } from './daemon/program.js'
+import * as features from './features/index.js'
 import { findDockerd } from './worker/engine/spawn/find-dockerd.js'
 import { packageVersion } from './env/package-version.js'
 import { stackTrace } from './env/stack-trace.js'
@@ -31,7 +32,13 @@ async function main(): Promise<number> {
   const machine = { program, isRoot: process.getuid?.() === 0, environment: process.env }
   const load = () => loadConfig(line.options, machine)
   const config = load()
-  const invocation = { program, version: packageVersion(), dockerd, readAgain: load }
+  const invocation = {
+    program,
+    version: packageVersion(),
+    features: Object.values(features),
+    dockerd,
+    readAgain: load,
+  }
   if (line.action === 'run') return runDaemon(config, invocation)
   if (line.action === 'clean-host') await cleanHost(config, invocation)
   else {

@@ -1,12 +1,12 @@
 import { Command, type CommandUnknownOpts } from 'commander'
 import { packageVersion } from '../env/package-version.js'
+import type { CliFeature } from './feature.js'
 import { nonEmpty, refuseFlagsAsValues } from './flags.js'
 import { fullName, helpStyle } from './help.js'
 
-/** Maps each subcommand to a function that loads it. The help lists the subcommands in this order. */
-const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
+/** The subcommands of the core, by name. */
+const loaders = new Map<string, (features: readonly CliFeature[]) => Promise<CommandUnknownOpts>>([
   ['audit', async () => (await import('./users/audit.js')).auditCommand],
-  ['backup', async () => (await import('../features/backups/cli/command.js')).backupCommand],
   ['completion', async () => (await import('./completion/command.js')).completionCommand],
   ['deploy', async () => (await import('./deploy/command.js')).deployCommand],
   ['doctor', async () => (await import('./doctor/command.js')).doctorCommand],
@@ -15,22 +15,18 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['explain', async () => (await import('./explain/command.js')).explainCommand],
   ['grant', async () => (await import('./users/grant.js')).grantCommand],
   ['history', async () => (await import('./history/command.js')).historyCommand],
-  ['host', async () => (await import('./host/command.js')).hostCommand],
-  ['http', async () => (await import('../features/https/cli/command.js')).httpCommand],
+  ['host', async (features) => (await import('./host/command.js')).newHostCommand(features)],
   ['keys', async () => (await import('./keys/command.js')).keysCommand],
   ['label', async () => (await import('./label/command.js')).labelCommand],
   ['migrate', async () => (await import('./migrate/command.js')).migrateCommand],
   ['net', async () => (await import('./net/command.js')).netCommand],
-  ['notify', async () => (await import('../features/notifications/cli/command.js')).notifyCommand],
   ['prune', async () => (await import('./prune/command.js')).pruneCommand],
   ['rebalance', async () => (await import('./rebalance/command.js')).rebalanceCommand],
   ['recover', async () => (await import('./recovery/recover.js')).recoverCommand],
-  ['restore', async () => (await import('../features/backups/cli/restore-swarm.js')).restoreCommand],
   ['run', async () => (await import('./run/command.js')).runCommand],
-  ['sim', async () => (await import('./sim/command.js')).simCommand],
+  ['sim', async (features) => (await import('./sim/command.js')).newSimCommand(features)],
   ['socket', async () => (await import('./socket/command.js')).socketCommand],
   ['status', async () => (await import('./status/command.js')).statusCommand],
-  ['top', async () => (await import('../features/usage/cli/command.js')).topCommand],
   ['ui', async () => (await import('./ui/command.js')).uiCommand],
   ['user', async () => (await import('./users/user.js')).userCommand],
   ['volume', async () => (await import('./volume/command.js')).volumeCommand],
@@ -47,11 +43,17 @@ const replacements = new Map([
   ['scale', 'docker service scale SERVICE=N'],
 ])
 
+/** Returns the loaders of all subcommands, sorted by name. So a command comes before those below it. */
+function loadersWith(features: readonly CliFeature[]): typeof loaders {
+  const added = features.flatMap(({ commands = {} }) => Object.entries(commands))
+  return new Map([...loaders, ...added].sort(([a], [b]) => (a < b ? -1 : 1)))
+}
+
 /** Turns `help volume move` into `volume move --help`, because commander's `help` ignores unknown and nested names. */
-export function expandHelp(args: readonly string[]): readonly string[] {
+export function expandHelp(features: readonly CliFeature[], args: readonly string[]): readonly string[] {
   const [first, name, ...rest] = args
   if (first !== 'help' || name === undefined || name === 'help') return args
-  return loaders.has(name) ? [name, ...rest, '--help'] : [name]
+  return loadersWith(features).has(name) ? [name, ...rest, '--help'] : [name]
 }
 
 /**
@@ -60,7 +62,7 @@ export function expandHelp(args: readonly string[]): readonly string[] {
  * @param name the first word of the command line. If it names a subcommand, only that one is loaded, which starts
  * faster and saves memory in the long-running `skep witness`.
  */
-export async function loadProgram(name = ''): Promise<CommandUnknownOpts> {
+export async function loadProgram(features: readonly CliFeature[], name = ''): Promise<CommandUnknownOpts> {
   const program = new Command('skep')
     .description("Does what Docker's CLI has no command for. Use `docker` for everything else.")
     .version(`skep version ${packageVersion()}`, '--version', 'Print the version')
@@ -71,9 +73,14 @@ export async function loadProgram(name = ''): Promise<CommandUnknownOpts> {
   const replacement = replacements.get(name)
   if (replacement !== undefined)
     program.showSuggestionAfterError(false).showHelpAfterError(`(Use '${replacement}')`)
-  const only = loaders.get(name)
-  const chosen = only === undefined ? [...loaders.values()] : [only]
-  for (const command of await Promise.all(chosen.map((load) => load()))) program.addCommand(command)
+  const all = loadersWith(features)
+  const chosen = [...all].filter(([path]) => !all.has(name) || path.split(' ')[0] === name)
+  const loaded = await Promise.all(chosen.map(async ([path, load]) => [path, await load(features)] as const))
+  for (const [path, command] of loaded) {
+    const parent = program.commands.find((one) => path.startsWith(`${one.name()} `)) ?? program
+    // The commands are constants of their modules, so an earlier call may have joined two of them.
+    if (!parent.commands.includes(command)) parent.addCommand(command)
+  }
   return configure(program)
 }
 

@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url'
 import { isSystemService } from '../env/detached.js'
+import { loadAll } from '../env/loader.js'
 import { createApp } from '../routes/app.js'
 import type { NodeNetwork } from '../worker/dataplane/node-network.js'
 import { dockerSocket } from '../model/docker-socket.js'
@@ -10,7 +11,6 @@ import {
   validateEngineSettings,
   type SpawnedEngine,
 } from '../worker/engine/index.js'
-import { listManagedPlugins } from '../features/csi/worker/managed-plugins.js'
 import { NetworkExaminer } from '../worker/doctor/index.js'
 import { findLocalNetwork } from '../worker/engine/local-networks.js'
 import type { Env } from '../env/env.js'
@@ -25,6 +25,7 @@ import { SwarmError } from '../model/errors.js'
 import { defaultClusterPort, resolveAddresses } from '../node/cluster-port/addresses.js'
 import { Node } from '../node/node.js'
 import { SwarmDirectory } from '../node/membership/state-file.js'
+import type { DaemonFeature } from './feature.js'
 import type { Metrics } from './metrics/index.js'
 import type { Callers } from '../routes/access/entrance.js'
 import { BrowserGuard } from '../routes/http/browsers.js'
@@ -83,6 +84,7 @@ class Cleanup {
 export interface Invocation {
   readonly program: Program
   readonly version: string
+  readonly features: readonly DaemonFeature[]
   /** The dockerd found in `PATH`, if any. It is used when `--engine spawn` gives no path. */
   readonly dockerd: string | undefined
   /** Rereads the configuration file and returns the current settings. */
@@ -97,7 +99,11 @@ export interface Invocation {
 export async function runDaemon(config: DaemonConfig, invocation: Invocation): Promise<number> {
   // Load the metrics library only if metrics are enabled, because it slows down startup.
   const metrics =
-    config.metrics === undefined ? undefined : new (await import('./metrics/index.js')).Metrics()
+    config.metrics === undefined
+      ? undefined
+      : new (await import('./metrics/index.js')).Metrics(
+          await loadAll(invocation.features.map((one) => one.metrics)),
+        )
   const env = systemEnv(createLog(config.logLevel, config.logFormat), metrics?.measure)
   exitOnErrors(env)
   const dump = new StateDump(env)
@@ -138,7 +144,7 @@ export async function cleanHost(config: DaemonConfig, invocation: Invocation): P
   try {
     const prepared = await prepare(env, config, invocation, cleanup, signal)
     cleanup.add("the host's network", () => prepared.network?.remove())
-    const { executor } = await createNode(env, config, prepared, cleanup)
+    const { executor } = await createNode(env, config, prepared, [], cleanup)
     await executor.removeFormerTasks(undefined, signal)
     await executor.removeNetworks?.()
   } finally {
@@ -235,6 +241,7 @@ async function createNode(
   env: Env,
   config: DaemonConfig,
   { engine: choice, network: opened, socketMounts, spawned }: Prepared,
+  features: readonly DaemonFeature[],
   cleanup: Cleanup,
 ) {
   const engine = await openEngine(env, {
@@ -271,10 +278,13 @@ async function createNode(
       executor,
       engine,
       isEngineQueued: async () => isSystemService() && (await startingEngine()) !== undefined,
-      csiPlugins: () => listManagedPlugins(engine),
       findLocalNetwork: (nameOrId) => findLocalNetwork(engine, nameOrId),
       network: hostNetwork(env, network, examiner),
       examine: () => doctor.examine(),
+    },
+    parts: {
+      worker: await loadAll(features.map(({ worker }) => worker)),
+      loadManager: () => loadAll(features.map(({ manager }) => manager)),
     },
     defaultAdvertiseAddr: config.defaultAdvertiseAddr,
   })
@@ -287,11 +297,11 @@ async function start(
   env: Env,
   config: DaemonConfig,
   prepared: Prepared,
-  { program, version }: Invocation,
+  { program, version, features }: Invocation,
   cleanup: Cleanup,
   { dump, metrics }: { readonly dump: StateDump; readonly metrics: Metrics | undefined },
 ): Promise<void> {
-  const { engine, network, node, doctor } = await createNode(env, config, prepared, cleanup)
+  const { engine, network, node, doctor } = await createNode(env, config, prepared, features, cleanup)
   dump.of(() => ({ engine: { engine: engine.description }, ...node.diagnosis }))
 
   const callers: Callers = new WeakMap()
@@ -317,6 +327,7 @@ async function start(
   const app = createApp(env, backend, {
     guard,
     callers,
+    featureRoutes: await loadAll(features.map(({ routes }) => routes)),
     // The dashboard's files are in `ui/`, next to the bundled program.
     ...(config.ui !== 'off' && {
       ui: { mode: config.ui, folder: fileURLToPath(new URL('./ui', import.meta.url)) },
@@ -344,8 +355,9 @@ async function start(
     void prepared.socketMounts
       .discoveryUpstreamPath()
       .then(async (path) => {
-        const { serveDiscovery } = await import('../features/discovery/worker/socket.js')
-        const close = await serveDiscovery(env, node, path, (socket, task) => {
+        const [serveTasks] = await loadAll(features.map(({ taskSocket }) => taskSocket))
+        if (serveTasks === undefined) throw new Error('this build of skepd has no discovery')
+        const close = await serveTasks(env, node, path, (socket, task) => {
           guard.trust(socket)
           listeners.serve(socket, task)
         })

@@ -6,15 +6,12 @@ import { createControl } from './control/index.js'
 import { Attachments } from './control/attachments.js'
 import type { ControlContext } from './control/context.js'
 import type { Control } from './control/interface.js'
-import { pinningControl } from '../features/images/manager/pin-images.js'
 import { localNetworksIn } from './control/services/resolve-networks.js'
-import { csiLoop } from '../features/csi/manager/csi-loop.js'
 import { dataLocateLoop } from './data/locate-loop.js'
 import { dataMarkLoop } from './data/mark-loop.js'
 import { dataSearchLoop } from './data/search-loop.js'
 import { Dispatcher, type HostProbe } from './dispatcher/index.js'
 import type { Env } from '../env/env.js'
-import { newId } from '../env/id.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import type { Web } from '../env/web.js'
 import { ChangeFeed } from './events/change-feed.js'
@@ -25,14 +22,11 @@ import { SwarmError } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
 import { hostnameOf, type Cluster, type Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
+import type { ManagerContext, ManagerPart } from './part.js'
 import { obstaclesOn, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
 import { LoopRunner, type LoopFactory } from './loop/loop.js'
 import { noteRemoval } from './data/choices.js'
 import type { Store, View } from '../store/store.js'
-import { backupLoop } from '../features/backups/manager/backup-loop.js'
-import { imageLoop } from '../features/images/manager/image-loop.js'
-import { ImageSupply } from '../features/images/manager/supply.js'
-import type { ImageSource } from '../features/images/calls.js'
 import { volumeMoverLoop } from './transfer/volumes/mover.js'
 import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca/ca-server.js'
@@ -41,16 +35,12 @@ import { forwardingControl, gatedControl, serviceSpecIn, type Forward } from './
 import { hasNotReachedLeader, LeaderAccess, noLeaderError } from './leader-access.js'
 import { readLogs, type LogReaderHost } from './log-reader.js'
 import { ManagerMembers, type MemberLog } from './members/manager-members.js'
-import { notifyLoop } from '../features/notifications/manager/notify-loop.js'
-import { postNotification } from '../features/notifications/manager/post.js'
 import { acknowledgementLoop } from './problems/acknowledgement-loop.js'
 import { orchestratorLoops } from './orchestrator-loops.js'
 import { nodesWithOtherRoles, presentRole } from './members/present-role.js'
 import { resign } from './members/resign.js'
 import { roleLoop } from './members/role-manager.js'
 import { rootRotationLoop, clusterTlsInfo, unconvergedNodes } from './ca/root-rotation.js'
-import { certificateLoop } from '../features/https/manager/certificate-loop.js'
-import { retirementLoop } from '../features/https/manager/retirement-loop.js'
 import type { TunnelRequest } from '../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
 import { inspectThrough, markThrough } from '../wire/calls/inspect-data.js'
@@ -73,7 +63,7 @@ export interface LeaderRelay {
 export { noLeaderError } from './leader-access.js'
 
 /** Serves reads and writes from this node's replica of the store, and runs the control loops while it is the leader. */
-export class Manager {
+export class Manager implements ManagerContext {
   /** The write API for skepd itself, without checks or audit records. A follower forwards each write to the leader. */
   readonly control: Control
   /** The write API and the limits of each caller of this node's API. */
@@ -90,14 +80,14 @@ export class Manager {
   readonly caServer: CaServer
   readonly members: ManagerMembers
   readonly events: EventLog
-  /** The images of this manager's own node. */
-  readonly images: ImageSource
-  readonly imageSupply: ImageSupply
+  readonly nodeId: string
+  readonly parts: readonly ManagerPart[]
+  readonly workerParts: ManagerContext['workerParts']
   readonly calleeOf: CalleeOf
   readonly changes: ChangeFeed
-  readonly #env: Env
-  readonly #web: Web
-  readonly #store: Store
+  readonly env: Env
+  readonly web: Web
+  readonly store: Store
   readonly #raft: RaftMember
   readonly #node: LeaderNode
   readonly #newCluster: NewCluster | undefined
@@ -108,7 +98,6 @@ export class Manager {
   #ready = false
   readonly #leader: LeaderAccess
   readonly #relay: LeaderRelay
-  readonly #transferLoops: readonly LoopFactory[]
   #hadLeader = false
   /** Node ID of the most recent leader other than this manager. */
   #formerLeaderId: string | undefined
@@ -132,7 +121,8 @@ export class Manager {
       readonly mustAllowWrite?: ((name: keyof Control) => void) | undefined
       /** Looks up a host-local network on the engine by name or ID, and returns its name if it exists. */
       readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
-      readonly images: ImageSource
+      readonly parts: readonly ManagerPart[]
+      readonly workerParts: ManagerContext['workerParts']
       readonly leader: LeaderRelay
       readonly calleeOf: CalleeOf
       /** This node's log of changes to the store. */
@@ -145,32 +135,28 @@ export class Manager {
       readonly probeOf: (nodeId: string) => HostProbe | undefined
     },
   ) {
-    this.#env = env
-    this.#web = options.web
-    this.#store = store
+    this.env = env
+    this.web = options.web
+    this.store = store
     this.#raft = options.raft
     this.#node = options.node
     this.#newCluster = options.newCluster
     this.#recovery = options.recovery
-    const own = { nodeId: options.node.id, images: options.images }
-    this.#transferLoops = [
-      dataSearchLoop(inspectThrough(env, options.calleeOf)),
-      volumeMoverLoop(obstaclesOn, options.calleeOf),
-      imageLoop(options.calleeOf, own.nodeId),
-      csiLoop({ ownNodeId: own.nodeId, calleeOf: options.calleeOf }),
-      dataLocateLoop(inspectThrough(env, options.calleeOf)),
-      dataMarkLoop(markThrough(options.calleeOf)),
-      backupLoop(obstaclesOn, options.calleeOf, own.nodeId),
-    ]
     this.events = options.events
-    this.images = options.images
-    this.imageSupply = new ImageSupply({ env, store, calleeOf: options.calleeOf }, own)
+    this.nodeId = options.node.id
+    this.parts = options.parts
+    this.workerParts = options.workerParts
     this.calleeOf = options.calleeOf
     this.changes = new ChangeFeed(store)
     this.members = new ManagerMembers(options.raft, store)
     this.shares = new UserShares(env, store)
     this.controlFor = (findLocalNetwork, caller) => {
-      const context = { findLocalNetwork, members: this.members, credentials: options.credentials }
+      const context = {
+        findLocalNetwork,
+        members: this.members,
+        credentials: options.credentials,
+        parts: this.parts,
+      }
       const control = caller
         ? this.shares.limit(caller, (limited) => guardedControl(env, limited, context, caller))
         : createControl(env, store, context)
@@ -191,7 +177,7 @@ export class Manager {
       )
       // A follower checks too, because an older leader does not know which of its writes are new.
       const gated = gatedControl(forwarding, store.view, options.mustAllowWrite)
-      return pinningControl(gated, { view: store.view, ...own })
+      return this.parts.reduce((control, part) => part.wrapControl?.(control, this) ?? control, gated)
     }
     this.control = controlAs()
     this.access = new AccessControl(env, store.view, controlAs)
@@ -203,15 +189,16 @@ export class Manager {
       hasRelays: () => this.members.hasOtherManagers(options.node.id),
       isOwnAgentAlive: options.isOwnAgentAlive,
       probeOf: options.probeOf,
+      sites: this.parts.find((part) => part.siteSource)?.siteSource?.(store.view),
     })
   }
 
   get view(): View {
-    return this.#store.view
+    return this.store.view
   }
 
   get clock(): Store['clock'] {
-    return this.#store.clock
+    return this.store.clock
   }
 
   /** Whether this manager is the leader and has started all of the leader's components. */
@@ -224,16 +211,12 @@ export class Manager {
     // A follower may not have heard of a recent join or promotion yet, so it trusts a certificate that is newer than
     // the one in its store. The leader's store is always up to date.
     const mayBeNewer = certificate !== undefined && !this.isLeading
-    return presentRole(
-      this.view,
-      identity,
-      mayBeNewer ? { certificate, nowMs: this.#env.nowMs() } : undefined,
-    )
+    return presentRole(this.view, identity, mayBeNewer ? { certificate, nowMs: this.env.nowMs() } : undefined)
   }
 
   /** Calls `listener` when nodes are removed or change their role. */
   onRolesChanged(listener: (nodeIds: ReadonlySet<string>) => void): void {
-    this.#store.watch((commit) => {
+    this.store.watch((commit) => {
       const nodeIds = nodesWithOtherRoles(commit)
       if (nodeIds.size > 0) listener(nodeIds)
     })
@@ -241,7 +224,7 @@ export class Manager {
 
   /** Calls `listener` when the swarm's settings change. */
   onSettingsChanged(listener: () => void): void {
-    this.#store.watch(({ changes }) => changes.some(({ table }) => table === 'clusters') && listener())
+    this.store.watch(({ changes }) => changes.some(({ table }) => table === 'clusters') && listener())
   }
 
   get rootRotationInProgress(): boolean {
@@ -287,16 +270,7 @@ export class Manager {
    * @throws {SwarmError} see `resign` in resign.ts.
    */
   resign(nodeId: string): Promise<void> {
-    return resign(this.#env, this.#store, this.members, { nodeId, ownId: this.#node.id })
-  }
-
-  /**
-   * Posts a test message to the URL of `skep.notify`, and returns the URL's origin.
-   * @throws {SwarmError} see `postNotification`.
-   */
-  testNotification(): Promise<string> {
-    const notification = { id: newId(this.#env), remark: 'This is a test.', begun: [], ended: [] }
-    return postNotification(this.#env, this.#web, this.#cluster(), notification)
+    return resign(this.env, this.store, this.members, { nodeId, ownId: this.nodeId })
   }
 
   managerStatus(node: Node) {
@@ -305,7 +279,7 @@ export class Manager {
 
   /** Records that a user has removed a volume of a node. Works only on the leader. */
   noteRemoval(nodeId: string, removal: VolumeRemoval): Promise<void> {
-    return this.#store.update((tx) => noteRemoval(tx, nodeId, removal))
+    return this.store.update((tx) => noteRemoval(tx, nodeId, removal))
   }
 
   /**
@@ -335,7 +309,7 @@ export class Manager {
       leaderChanged: () => this.#leaderChange.signal,
       stopped: this.#stopped.signal,
     }
-    return readLogs(this.#env, host, selector, options, signal)
+    return readLogs(this.env, host, selector, options, signal)
   }
 
   /** Whether a request can skip `ready` and `readBarrier`. */
@@ -378,11 +352,11 @@ export class Manager {
       this.#leaderChange = new AbortController()
     }
     if (!leads) {
-      this.#store.leadershipLost()
+      this.store.leadershipLost()
       const leaderNodeId = this.#leaderNodeId()
       // Remember who leads, in case we take over from it. Skip our own ID, which Raft can report before `leads` is
       // true.
-      if (leaderNodeId !== this.#node.id) this.#formerLeaderId = leaderNodeId ?? this.#formerLeaderId
+      if (leaderNodeId !== this.nodeId) this.#formerLeaderId = leaderNodeId ?? this.#formerLeaderId
       this.dispatcher.leaderChanged()
     }
     void this.#transitions.run(() => (leads ? this.#startLeading() : this.#stopLeading()))
@@ -406,46 +380,52 @@ export class Manager {
    */
   #isServing(): boolean {
     const { isLeader, leaderId } = this.#raft.leadership
-    return isLeader ? this.#ready : leaderId !== undefined && this.#store.view.clusters.size > 0
+    return isLeader ? this.#ready : leaderId !== undefined && this.store.view.clusters.size > 0
   }
 
   #cluster(): Cluster {
-    const cluster = clusterOf(this.#store.view)
+    const cluster = clusterOf(this.store.view)
     if (cluster === undefined) throw noLeaderError('Unknown')
     return cluster
   }
 
   async #startLeading(): Promise<void> {
     if (this.#loops !== undefined || !this.members.leads) return
-    if (this.#formerLeaderId === undefined) this.#store.clock.resume()
+    if (this.#formerLeaderId === undefined) this.store.clock.resume()
     try {
       const isMember = (nodeId: string) => this.members.has(nodeId)
-      await bootstrap(this.#env, this.#store, this.#newCluster, this.#node, isMember)
-      if (this.#recovery !== undefined) await completeRecovery(this.#store, this.#recovery)
+      await bootstrap(this.env, this.store, this.#newCluster, this.#node, isMember)
+      if (this.#recovery !== undefined) await completeRecovery(this.store, this.#recovery)
       this.#recovery = undefined
     } catch (error) {
       // Leadership was lost while initializing the cluster's objects. The next leader tries again.
-      this.#env.log.warn({ err: error }, 'could not take up leadership of the swarm')
+      this.env.log.warn({ err: error }, 'could not take up leadership of the swarm')
       return
     }
-    this.#loops = new LoopRunner(this.#env, this.#store, [
+    this.#loops = new LoopRunner(this.env, this.store, this.#controlLoops())
+    this.#loops.start()
+    this.dispatcher.start(this.#formerLeaderId)
+    this.#ready = true
+    this.env.log.info({ node: this.nodeId }, 'this manager leads the swarm')
+  }
+
+  #controlLoops(): readonly LoopFactory[] {
+    const { env, calleeOf, parts } = this
+    return [
       ...orchestratorLoops,
       allocatorLoop,
       schedulerLoop,
       rebalancerLoop,
-      ...this.#transferLoops,
-      certificateLoop(this.#web),
-      retirementLoop(this.#web),
+      dataSearchLoop(inspectThrough(env, calleeOf)),
+      volumeMoverLoop(obstaclesOn, calleeOf, parts.find((part) => part.fetchFiles)?.fetchFiles),
+      dataLocateLoop(inspectThrough(env, calleeOf)),
+      dataMarkLoop(markThrough(calleeOf)),
       versionLoop,
-      acknowledgementLoop((node) => this.managerStatus(node)),
-      notifyLoop((node) => this.managerStatus(node), this.#web),
-      roleLoop(this.members, this.#node.id),
+      acknowledgementLoop(this),
+      ...parts.flatMap((part) => part.loops?.(this) ?? []),
+      roleLoop(this.members, this.nodeId),
       rootRotationLoop,
-    ])
-    this.#loops.start()
-    this.dispatcher.start(this.#formerLeaderId)
-    this.#ready = true
-    this.#env.log.info({ node: this.#node.id }, 'this manager leads the swarm')
+    ]
   }
 
   async #stopLeading(): Promise<void> {

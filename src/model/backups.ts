@@ -7,7 +7,7 @@ import type { BackupTarget } from './objects.js'
 import { followedImage, programs } from './programs.js'
 import { formatTime } from './time.js'
 
-/** The names, settings and secrets of backups. See "Backups" in `src/worker/transfer/DESIGN.md`. */
+/** The names, settings and secrets of backups. See `src/features/backups/DESIGN.md`. */
 
 export const backupLabel = 'skep.backup'
 export const defaultResticImage = followedImage(programs.restic)

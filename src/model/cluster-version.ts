@@ -14,7 +14,7 @@ import type { Node, TableName } from './objects.js'
 export const latestClusterVersion: number = 1
 
 /** The additions of a cluster version. The swarm refuses each part until it has that version. */
-export interface Feature {
+export interface FeatureGate {
   readonly since: number
   /** Names the feature in the error "… needs cluster version 2". */
   readonly title: string
@@ -29,14 +29,14 @@ export interface Feature {
 }
 
 /** The tables and writes added after the first release. */
-export const features: readonly Feature[] = []
+export const features: readonly FeatureGate[] = []
 
-const labelFeatures = [...labelDefinitions].flatMap(([name, { since = 1, actsOn }]): Feature[] =>
+const labelFeatures = [...labelDefinitions].flatMap(([name, { since = 1, actsOn }]): FeatureGate[] =>
   since === 1 ? [] : [{ since, title: `label ${name}`, labels: [name], needsWorker: actsOn !== 'managers' }],
 )
 
 /** Returns the features that one of the labels belongs to. */
-export function featuresOfLabels(labels: Readonly<Record<string, string>>): readonly Feature[] {
+export function featuresOfLabels(labels: Readonly<Record<string, string>>): readonly FeatureGate[] {
   return [...features, ...labelFeatures].filter((feature) =>
     feature.labels?.some((label) => Object.hasOwn(labels, label)),
   )
@@ -58,7 +58,7 @@ export function nodeVersion({ build }: Pick<Node, 'build'>): number {
   return build?.clusterVersion ?? 1
 }
 
-export function nodeHasFeature(node: Pick<Node, 'build'>, feature: Feature): boolean {
+export function nodeHasFeature(node: Pick<Node, 'build'>, feature: FeatureGate): boolean {
   return nodeVersion(node) >= feature.since
 }
 
@@ -74,7 +74,7 @@ export function appliesLog({ role, spec, witness }: Node): boolean {
  * Checks that the cluster version is high enough for the feature.
  * @throws {SwarmError} FailedPrecondition if it is not. The message lists the managers to upgrade.
  */
-export function requireFeature(view: VersionView, feature: Feature): void {
+export function requireFeature(view: VersionView, feature: FeatureGate): void {
   const { since, title } = feature
   if (clusterVersion(view) >= since) return
   const outdated = view.nodes.list().filter((node) => appliesLog(node) && !nodeHasFeature(node, feature))

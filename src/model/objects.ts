@@ -616,7 +616,7 @@ export type MoveEnd = Pick<LocalVolume, 'nodeId' | 'hostname'>
 /**
  * An image that Skep copies between nodes without a registry, for services labelled `skep.image=local`. Its ID is the
  * digest of the image's config. The record is deleted when no service revision uses the image and no node has it. See
- * `src/worker/transfer/DESIGN.md`.
+ * `src/features/images/DESIGN.md`.
  */
 export interface LocalImage extends Meta {
   readonly platform: Platform

@@ -54,3 +54,22 @@ export interface Sites {
 export const orderFailures = ['dns', 'unreachable', 'refused'] as const
 export const siteFailures = ['no-proxy', 'port', 'secret', ...orderFailures] as const
 export const certificateStates = ['off', 'ordering', 'valid', 'missing', 'expired'] as const
+
+export interface CertificateState {
+  readonly certificate: (typeof certificateStates)[number]
+  /** Unix ms. */
+  readonly expiresAtMs?: number
+  /** Why the site has no certificate, or gets no new one. A failure that is not `isUrgent` may end by itself. */
+  readonly failure?: {
+    readonly cause: (typeof siteFailures)[number]
+    readonly text: string
+    readonly isUrgent: boolean
+  }
+}
+
+/** The state of one route. `tasks` counts those that get its requests. */
+export type SiteState = CertificateState & {
+  readonly host: string
+  readonly url: string
+  readonly tasks: number
+}

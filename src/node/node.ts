@@ -7,13 +7,11 @@ import { newId } from '../env/id.js'
 import type { IoEnv } from '../env/io.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import type { Manager } from '../manager/manager.js'
-import { accessTo, swarmRepository } from '../model/backups.js'
 import { errorText, hasCode, SwarmError, wrongState } from '../model/errors.js'
 import type { StopScope } from '../model/node-absence.js'
-import type { BackupTarget } from '../model/objects.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { Callee } from '../wire/rpc/index.js'
-import { NodeBackups } from '../worker/transfer/index.js'
+import type { PartHost, WorkerPart } from '../worker/agent/part.js'
 import { currentAddresses } from './cluster-port/addresses.js'
 import type { ContainerAttachments } from './attachments/container-attachments.js'
 import type { Backup } from './backup/backup.js'
@@ -44,7 +42,7 @@ import {
   lockedText,
   noManagerText,
 } from './membership/refusals.js'
-import { leaveRoles, startRoles, stopRoles, type Roles } from './roles/index.js'
+import { leaveRoles, startRoles, stopRoles, type NodeParts, type Roles } from './roles/index.js'
 import { restartBackoff } from './roles/manager.js'
 import { SwarmDirectory, type SavedNodeState } from './membership/state-file.js'
 import { statusOf, type LocalNodeState, type NodeStatus } from './status.js'
@@ -52,6 +50,7 @@ import { statusOf, type LocalNodeState, type NodeStatus } from './status.js'
 export interface NodeOptions {
   readonly dataRoot: string
   readonly host: Host
+  readonly parts: NodeParts
   readonly defaultAdvertiseAddr: string | undefined
 }
 
@@ -67,11 +66,12 @@ const pollMs = 20
  * Behaviour: moby daemon/cluster.
  */
 export class Node {
+  /** Lets a feature work on this host even while the node is in no swarm. */
+  readonly partHost: PartHost
   readonly #env: IoEnv
   readonly #options: NodeOptions
   readonly #directory: SwarmDirectory
   readonly #cleanup: HostCleanup
-  readonly #backups: NodeBackups
   readonly #changes = new SerialQueue()
   #state: LocalNodeState = 'inactive'
   /** The reason for the state `error` or `locked`. */
@@ -87,12 +87,13 @@ export class Node {
     this.#options = options
     this.#directory = new SwarmDirectory(env.files, options.dataRoot)
     this.#cleanup = new HostCleanup(env, options.host, options.dataRoot)
-    this.#backups = new NodeBackups(env, {
-      ...options.host,
+    this.partHost = {
+      env,
+      engine: options.host.engine,
       swarmFolder: this.#directory.path,
       archiveState: async (unlockKey) =>
         (await this.backup({ unlockKey, stale: false, ignoresAutolock: true })).content,
-    })
+    }
   }
 
   status(): NodeStatus {
@@ -108,8 +109,9 @@ export class Node {
     return this.#roles?.attachments
   }
 
-  get usage(): Roles['worker']['agent']['usage'] | undefined {
-    return this.#roles?.worker.agent.usage
+  /** Empty unless the node is in a swarm. */
+  get workerParts(): readonly WorkerPart[] {
+    return this.#roles?.worker.parts ?? []
   }
 
   /** Why this member of a swarm cannot carry overlay networks, as its managers know it. */
@@ -351,21 +353,6 @@ export class Node {
   }
 
   /**
-   * Restores and unlocks the newest backup of a swarm that a target has until `atMs`, with its built images.
-   * @throws {SwarmError} as `restore` does, also if the target cannot be read.
-   */
-  async restoreFrom(target: BackupTarget, atMs: number, request: RestoreRequest): Promise<BackupManifest> {
-    const archive = this.#backups.fetchSwarm(accessTo(target, swarmRepository), atMs)
-    try {
-      const manifest = await this.restore(archive, request)
-      await this.unlock(target.key)
-      return manifest
-    } finally {
-      await archive.return(undefined)
-    }
-  }
-
-  /**
    * Starts the node from its saved state.
    * @throws {SwarmError} Unauthenticated for a wrong key; Internal for damaged files; the errors of `startRoles`.
    */
@@ -473,7 +460,8 @@ export class Node {
       keys,
       state,
       bootstrap,
-      backups: this.#backups,
+      parts: this.#options.parts,
+      archiveState: this.partHost.archiveState,
       onRemoved: (reason) => this.#onRemoved(reason),
       onUnsupported: (error) => this.#onUnsupported(error),
     }).catch((error: unknown) => {

@@ -5,7 +5,7 @@ import type { Env } from '../env/env.js'
 import { limitRequests } from '../env/http-limits.js'
 import { Entrance, type Callers } from './access/entrance.js'
 import type { Backend } from './backend.js'
-import type { RouteContext } from './context.js'
+import type { RouteContext, Routes } from './context.js'
 import { docsRoutes } from './docs/index.js'
 import { schemaController, useOwnCompilers } from './decode/compiler.js'
 import { EventHub } from './event-hub.js'
@@ -29,6 +29,7 @@ export interface AppOptions {
   readonly callers?: Callers
   /** If omitted, the dashboard is disabled. */
   readonly ui?: UiOptions
+  readonly featureRoutes?: readonly Routes[]
 }
 
 /** Large enough for a config of 1 MB, which is 1.4 MB in base64. */
@@ -116,7 +117,16 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
     webSockets.close()
   })
 
-  const context: RouteContext = { env, backend, events, remote, execs, closing: closing.signal }
+  const { featureRoutes = [] } = options
+  const context: RouteContext = {
+    env,
+    backend,
+    events,
+    remote,
+    execs,
+    featureRoutes,
+    closing: closing.signal,
+  }
   app.register(async (scope) => dockerRoutes(scope, context))
   app.register(async (scope) => docsRoutes(scope, context))
   const { ui } = options

@@ -1,5 +1,7 @@
 import type { AccessControl, UserShares } from '../manager/access/index.js'
-import type { DiskKeeper, UsageSampler } from '../worker/agent/index.js'
+import type { ManagerPart } from '../manager/part.js'
+import type { DiskKeeper } from '../worker/agent/index.js'
+import type { PartHost, WorkerPart } from '../worker/agent/part.js'
 import type { VolumeRemovals } from '../worker/data/removals.js'
 import type { PortMapping } from '../worker/dataplane/local-endpoint.js'
 import type { Finding } from '../worker/doctor/index.js'
@@ -8,7 +10,7 @@ import type { ChangeFeed } from '../manager/events/change-feed.js'
 import type { EventLog } from '../manager/events/event-log.js'
 import type { SocketMounts } from '../worker/executor/socket-mounts/index.js'
 import type { LogBatch, LogOptions, LogSelector } from '../model/logs.js'
-import type { BackupTarget, Node } from '../model/objects.js'
+import type { Node } from '../model/objects.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { ContainerAttachments } from '../node/attachments/container-attachments.js'
 import type { Backup } from '../node/backup/backup.js'
@@ -18,7 +20,6 @@ import type { BackupRequest, Recovered, RecoverRequest, RestoreRequest } from '.
 import type { ClusterClock } from '../store/cluster-clock.js'
 import type { View } from '../store/store.js'
 import type { Callee } from '../wire/rpc/index.js'
-import type { ImageSource } from '../features/images/calls.js'
 import type { NetworkDiffResponse } from './schema/types.js'
 
 /** Everything that the HTTP routes need from the rest of the daemon. `src/node` provides it; route tests fake it. */
@@ -74,8 +75,6 @@ export interface SwarmBackend {
    * @throws {SwarmError} InvalidArgument if the archive is incomplete, or was created for another address.
    */
   restore(archive: AsyncIterable<Uint8Array>, request: RestoreRequest): Promise<BackupManifest>
-  /** Restores and unlocks the newest backup of a swarm that a target has until `atMs`. Throws as `restore` does. */
-  restoreFrom(target: BackupTarget, atMs: number, request: RestoreRequest): Promise<BackupManifest>
   /**
    * Returns this node's manager API, after waiting for its `view` to include all writes committed before this call.
    * @throws {SwarmError} Unavailable, with Docker's message, if this node is not a manager or is locked; Unknown if
@@ -95,8 +94,9 @@ export interface SwarmBackend {
   resumeForRemoval?(): Promise<boolean>
   /** On a full disk, waits for removed services' containers to go. @throws {SwarmError} Unavailable if some stay. */
   finishRemoval?(): Promise<void>
-  /** Measures the resource usage of this node and its tasks. Undefined outside a cluster. */
-  readonly usage?: Pick<UsageSampler, 'sample' | 'diskSpace'> | undefined
+  readonly partHost: PartHost
+  /** Empty outside a cluster. */
+  readonly workerParts: readonly WorkerPart[]
   /** Watches and cleans this node's disks. Undefined outside a cluster. */
   readonly disk?: Pick<DiskKeeper, 'pressure' | 'prune'> | undefined
   /** Tells the swarm of the volumes that a user removes. Undefined outside a cluster. */
@@ -116,6 +116,7 @@ export interface ManagerReader {
   /** The cluster-time clock, for comparison with the task timestamps in `view`. See `ClusterClock`. */
   readonly clock: Pick<ClusterClock, 'nowMs'>
   readonly changes: ChangeFeed
+  readonly parts: readonly ManagerPart[]
   /** Returns whether a manager is the leader and is reachable. Undefined for workers. */
   managerStatus(node: Node): ManagerStatus | undefined
 }
@@ -132,10 +133,6 @@ export interface ManagerBackend extends ManagerReader {
   /** Routes use it through `request.access`. */
   readonly access: Pick<AccessControl, 'restrictionOf' | 'controlAs' | 'note' | 'tryToNote' | 'noteFailure'>
   readonly shares: Pick<UserShares, 'of'>
-  /** See `Manager.testNotification`. */
-  testNotification(): Promise<string>
-  /** The images of this manager's own node. */
-  readonly images: Pick<ImageSource, 'find' | 'receive'>
   /**
    * Streams the log messages of all matching tasks from all nodes. Works on any manager. Ends at the end of the logs
    * or, when following, when `signal` aborts.

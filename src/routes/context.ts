@@ -1,3 +1,4 @@
+import type { FastifyInstance } from 'fastify'
 import type { Env } from '../env/env.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { Backend } from './backend.js'
@@ -13,9 +14,13 @@ export interface RouteContext {
   readonly events: EventHub
   readonly remote: RemoteContainers
   readonly execs: LocalExecs
+  readonly featureRoutes: readonly Routes[]
   /** Aborts when the server closes, which ends all streaming responses. */
   readonly closing: AbortSignal
 }
+
+/** Registers a group of routes. */
+export type Routes = (app: FastifyInstance, context: RouteContext) => void
 
 /** Fastify request types: `Plain` has a query string, and `WithId` also has an `id` in its path. */
 export interface Plain {

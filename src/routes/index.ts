@@ -8,14 +8,12 @@ import type { RouteContext } from './context.js'
 import { checkContentType } from './decode/body.js'
 import { diskUsageRoute } from './disk-usage.js'
 import { doctorRoute } from './doctor.js'
-import { backupRoutes } from '../features/backups/routes.js'
 import { buildRoute } from './build.js'
 import { engineRoutes } from './engine.js'
 import { containerRoutes } from './containers/index.js'
 import { eventRoutes } from './events/index.js'
 import { readBody } from './http/body.js'
 import { checkVersionRange, maxApiVersion } from './http/versions.js'
-import { storeImageRoute, uploadImageRoute } from '../features/images/routes.js'
 import { keyRoutes } from './keys/index.js'
 import { networkDiffRoute } from './networks/diff.js'
 import { networkRoutes } from './networks/index.js'
@@ -27,7 +25,6 @@ import { pruneRoutes } from './prune.js'
 import { recoveryRoutes } from './recovery.js'
 import { secretRoutes } from './secrets.js'
 import { runRoute } from './services/cron.js'
-import { probeRoute } from '../features/https/routes.js'
 import { historyRoutes } from './services/history.js'
 import { serviceRoutes } from './services/index.js'
 import { stackRoutes } from './stacks.js'
@@ -36,7 +33,6 @@ import { swarmRoutes } from './swarm.js'
 import { systemRoutes } from './system.js'
 import { taskRoutes } from './tasks.js'
 import { pruneNodesRoute } from './prune-nodes.js'
-import { usageRoute } from '../features/usage/routes.js'
 import { userRoutes } from './users.js'
 import { volumeRoutes } from './volumes.js'
 import { watchRoute } from './watch/index.js'
@@ -98,7 +94,6 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   serviceRoutes(app, context)
   historyRoutes(app)
   runRoute(app)
-  probeRoute(app)
   taskRoutes(app, context)
   secretRoutes(app)
   networkRoutes(app, context)
@@ -106,18 +101,15 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   volumeRoutes(app, context)
   placementRoutes(app, context)
   localVolumeRoutes(app, context)
-  backupRoutes(app, context)
   stackRoutes(app, context)
   statusRoutes(app, context)
   userRoutes(app, context)
   keyRoutes(app, context)
   watchRoute(app, context)
   doctorRoute(app, context)
-  usageRoute(app)
   pruneNodesRoute(app, context)
   pathRoutes(app, context)
-  storeImageRoute(app, context)
-  uploadImageRoute(app, context)
+  for (const routes of context.featureRoutes) routes(app, context)
   eventRoutes(app, context)
   containerRoutes(app, context)
   buildRoute(app, context)

@@ -3,9 +3,9 @@ import type { Env } from '../env/env.js'
 import { findService } from '../manager/control/lookup.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
-import type { SiteState } from '../features/https/manager/problems.js'
 import { hasCode, SwarmError } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
+import type { SiteState } from '../model/sites.js'
 import { stackOf } from '../model/stack.js'
 import { formatTime } from '../model/time.js'
 import {
@@ -41,7 +41,7 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     const facts = problemFacts(env, manager, hasLeader)
     const { nowMs } = facts
     const services = selectServices(view, name)
-    const { findProblems, siteStates } = await loadProblems()
+    const { findProblems } = await loadProblems()
     const found = findProblems(facts, name === '' ? undefined : scopeOf(view, name, services))
     const portProblem = name === '' ? backend.userPortProblem?.() : undefined
     const ofPort = portProblem === undefined ? [] : [{ text: portProblem, services: [] }]
@@ -52,7 +52,7 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
         // Compute stability only if the request names a service or stack: it is too slow for a whole swarm.
         const stability = name !== '' && { stability: stabilityOf(view, service, state, nowMs) }
         const cron = cronStateOf(service, env.nowMs())
-        const sites = siteStates(facts, service).map(describeSite)
+        const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
         return {
           ...describe(view, service, state),
           ...stability,
@@ -101,9 +101,6 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
       return sendJson(reply, { id, kind, text, advice, services })
     },
   )
-  app.post<Plain>('/skep/v1/notify/test', { schema: operations.testNotification }, async (_request, reply) =>
-    sendJson(reply, { receiver: await (await backend.swarm.manager()).testNotification() }),
-  )
 }
 
 export function problemFacts(
@@ -111,8 +108,9 @@ export function problemFacts(
   manager: ManagerReader & Pick<ProblemFacts, 'wholeView'>,
   hasLeader: boolean,
 ): ProblemFacts {
-  const { view, wholeView = view, clock } = manager
+  const { view, wholeView = view, clock, parts } = manager
   return {
+    parts,
     view,
     wholeView,
     nowMs: clock.nowMs(),

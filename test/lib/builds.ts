@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { latestClusterVersion, type Feature } from '../../src/model/cluster-version.js'
+import { latestClusterVersion, type FeatureGate } from '../../src/model/cluster-version.js'
 import { skepdPath } from './programs.js'
 
 /** Tests pretend that the next cluster version adds a table and a label which exist already. */
-export const invented: Feature = {
+export const invented: FeatureGate = {
   since: latestClusterVersion + 1,
   title: 'an invented feature',
   tables: ['volumeMoves'],

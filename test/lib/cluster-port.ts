@@ -1,4 +1,3 @@
-import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { once } from 'node:events'
 import { tmpdir } from 'node:os'
@@ -14,6 +13,7 @@ import {
 import type { IoEnv } from '../../src/env/io.js'
 import { newId } from '../../src/env/id.js'
 import type { Manager } from '../../src/manager/manager.js'
+import type { ManagerPart } from '../../src/manager/part.js'
 import { latestClusterVersion } from '../../src/model/cluster-version.js'
 import { formatHostPort, type HostPort } from '../../src/node/cluster-port/addresses.js'
 import { joinCluster, type JoinTarget } from '../../src/node/membership/certificates.js'
@@ -36,18 +36,20 @@ const anyPort = '127.0.0.1:0'
 /** Runs the managers of one swarm in this process, with real ports, Raft and stores, but without agents or engines. */
 export class PortCluster {
   readonly #env: IoEnv
+  readonly #parts: readonly ManagerPart[]
   readonly #folder = mkdtempSync(join(tmpdir(), 'skep-port-'))
   readonly #closing: (() => Promise<void>)[] = []
   #leader: ManagerServer | undefined
   #folders = 0
 
-  private constructor(env: IoEnv) {
+  private constructor(env: IoEnv, parts: readonly ManagerPart[]) {
     this.#env = env
+    this.#parts = parts
   }
 
   /** Creates a swarm with one manager. */
-  static async found(env: IoEnv): Promise<PortCluster> {
-    const cluster = new PortCluster(env)
+  static async found(env: IoEnv, parts: readonly ManagerPart[] = []): Promise<PortCluster> {
+    const cluster = new PortCluster(env, parts)
     const directory = cluster.#directory()
     const bootstrap = await bootstrapCluster(env, directory, planInit({ ListenAddr: anyPort }))
     cluster.#leader = await cluster.#start(directory, bootstrap.keys, bootstrap)
@@ -161,12 +163,8 @@ export class PortCluster {
       keys,
       identity: certificateIdentity(keys.certificate),
       state,
-      images: {
-        find: () => Promise.resolve(undefined),
-        receive: () => Promise.reject(new Error('no images')),
-        receivePinned: () => assert.fail('no node offers images'),
-        readBlob: () => assert.fail('no images'),
-      },
+      parts: this.#parts,
+      workerParts: [],
       findLocalNetwork: () => Promise.resolve(undefined),
       onBound: (bound) => directory.writeState(bound),
       onRemoved: () => undefined,

@@ -16,17 +16,10 @@ const layers: readonly (readonly string[])[] = [
   ['manager/loop', 'manager/policy'],
   ['manager/data'],
   [
-    ...[
-      'events',
-      'orchestrator',
-      'allocator',
-      'scheduler',
-      'dispatcher',
-      'transfer',
-      'csi',
-      'certificates',
-    ].map((name) => `manager/${name}`),
-    ...['executor', 'doctor', 'transfer', 'csi'].map((name) => `worker/${name}`),
+    ...['events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer'].map(
+      (name) => `manager/${name}`,
+    ),
+    ...['executor', 'doctor', 'transfer'].map((name) => `worker/${name}`),
   ],
   ['worker/data'],
   ['worker/agent', 'manager'],
@@ -35,7 +28,8 @@ const layers: readonly (readonly string[])[] = [
   ['migrate'],
   ['cli', 'daemon/metrics'],
   ['daemon'],
-  ['main.ts'],
+  ['features'],
+  ['main.ts', 'cli-main.ts'],
 ]
 
 /** Lower layers that a folder must still not import. Managers and workers meet only in `wire` and `node`. */
@@ -81,16 +75,14 @@ function sources(folder: string): string[] {
 }
 
 const files = sources(src)
-const isCore = (file: string) => !isIn('features', relative(src, file))
 
 test('a folder imports only from lower layers', () => {
   const layerOf = (unit: string) => layers.findIndex((units) => units.includes(unit))
-  const wrong = files.filter(isCore).flatMap((file) => {
+  const wrong = files.flatMap((file) => {
     const unit = unitOf(file)
     if (unit === undefined) return `${relative(root, file)} is in no layer`
     const banned = Object.entries(forbidden).flatMap(([folder, others]) => (isIn(folder, unit) ? others : []))
     return imports(file)
-      .filter(isCore)
       .filter((target) => {
         const other = unitOf(target) ?? ''
         const isBanned = banned.some((folder) => isIn(folder, relative(src, target)))
@@ -102,11 +94,45 @@ test('a folder imports only from lower layers', () => {
   assert.ok(files.length > 20, 'the sources were found')
 })
 
+/** Lists the imports of `from` that `isWrong` refuses. It gets paths from the project's root. */
+function wrongImports(from: readonly string[], isWrong: (file: string, target: string) => boolean): string[] {
+  return from.flatMap((file) =>
+    imports(file)
+      .filter((target) => isWrong(relative(root, file), relative(root, target)))
+      .map((target) => `${relative(root, file)} imports ${relative(root, target)}`),
+  )
+}
+
+const featureOf = (path: string) => /^(?:src|test\/unit)\/features\/(\w+)\//.exec(path)?.[1]
+
+test('only the list of features imports a feature from outside', () => {
+  const isWrong = (file: string, target: string) =>
+    ![undefined, featureOf(file)].includes(featureOf(target)) && file !== 'src/features/index.ts'
+  assert.deepEqual(wrongImports(files, isWrong), [])
+})
+
+test("a feature's parts on the manager and on the worker do not import each other, nor the other half of the core", () => {
+  const halfOf = (path: string) => /^src\/(?:features\/\w+\/)?(manager|worker)\//.exec(path)?.[1]
+  const isWrong = (file: string, target: string) =>
+    halfOf(file) !== undefined && ![undefined, halfOf(file)].includes(halfOf(target))
+  assert.deepEqual(wrongImports(files, isWrong), [])
+})
+
+test("the core's unit tests use no feature, and those of a feature use no other", () => {
+  // These describe the whole product.
+  const mayUseAll = /^test\/unit\/(features\/[^/]+$|schema\/|documents\.)/
+  const isWrong = (file: string, target: string) =>
+    !mayUseAll.test(file) &&
+    /^(src|test\/unit|test\/lib)\/features\b/.test(target) &&
+    (featureOf(file) === undefined || featureOf(file) !== featureOf(target))
+  assert.deepEqual(wrongImports(sources(join(root, 'test/unit')), isWrong), [])
+})
+
 test('no files or folders import each other in a cycle, not even for types', () => {
   // An import is an edge between the two entries of the closest common folder.
   const edges = new Map<string, Set<string>>()
-  for (const file of files.filter(isCore)) {
-    for (const target of imports(file).filter(isCore)) {
+  for (const file of files) {
+    for (const target of imports(file)) {
       const [from, to] = [relative(src, file).split('/'), relative(src, target).split('/')]
       const depth = from.findIndex((name, at) => name !== to[at]) + 1
       const entry = from.slice(0, depth).join('/')
@@ -175,13 +201,13 @@ test('only these parts of skep write around the escaping of its output', () => {
     /\b(unescaped|escapeOutput|exactJson)\(|\bstdio:.*('inherit'|process\.std|\b[12]\b)|\b(fork|destination|_rawDebug)\(|\bstd(out|err)\.(fd|_write|end)\b|\b(write|writeFile|appendFile)(Sync)?\([12],|\bfd: [12]\b|\/dev\/(std|tty|fd\/)|'node:tty'/
   const found = files
     .map((file) => relative(src, file))
-    .filter((file) => isIn('cli', file) || isIn('client', file))
+    .filter((file) => /^(cli|features\/\w+\/cli\/)/.test(file))
     .filter((file) => waysAround.test(readFileSync(join(src, file), 'utf8')))
   assert.deepEqual(found.sort(), [
+    'cli-main.ts',
     'cli/ask.ts', // The user edits an answer.
     'cli/deploy/builder.ts', // `docker build` shows the user's own build.
     'cli/exec/command.ts', // `docker exec` gets the terminal.
-    'cli/main.ts',
     'cli/output.ts',
     'cli/run/log-printer.ts', // A job's log is the command's result.
     'cli/users/user.ts', // Certificates go to files.

@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { loadProgram } from '../../src/cli/program.js'
+import { features } from '../lib/features.js'
 import { settingsPage, settingsPath } from './schema/settings-page.js'
 
 const pages = [
@@ -54,7 +55,7 @@ test('docs/README.md lists every page for users', () => {
 
 test('docs/cli.md names every command of skep', async () => {
   const page = readFileSync('docs/cli.md', 'utf8')
-  const commands = (await loadProgram()).commands.map((command) => command.name())
+  const commands = (await loadProgram(features)).commands.map((command) => command.name())
   assert.ok(commands.length > 0)
   assert.deepEqual(
     commands.filter((name) => !new RegExp(`\`(skep )?${name}\\b`).test(page)),

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { skepdPath } from '../lib/programs.js'
 
 const managerCode =
-  /^src\/(cli\/compose|manager|raft|store)\/|^node_modules\/(@fastify\/swagger|yaml|prom-client)/
+  /^src\/(cli\/compose|manager|raft|store|features\/\w+\/(manager|cli))\/|^node_modules\/(@fastify\/swagger|yaml|prom-client)/
 
 /** Small pure functions that routes and calls share with the managers. */
 const shared = [
@@ -19,12 +19,15 @@ const shared = [
   /^src\/raft\/transport\/connection\./,
   /^src\/manager\/policy\/(cluster-volumes|completion|local-images|revisions|stop-task)\./,
   /^src\/manager\/data\/(copies|mounts|moves)\./,
-  /^src\/manager\/transfer\/backups\/plans\./,
+  /^src\/features\/backups\/manager\/plans\./,
 ]
 
 /** Returns the source files of a bundle and of its static imports. */
 function sourcesOf(program: string): readonly string[] {
-  const files = new Set([program])
+  const folder = dirname(program)
+  // Every skepd loads these parts of the features at once.
+  const parts = readdirSync(folder).filter((name) => /^(worker|routes)-\w{8}\.js$/.test(name))
+  const files = new Set([program, ...parts.map((name) => join(folder, name))])
   for (const file of files) {
     const imports = readFileSync(file, 'utf8').matchAll(/(?:from|import)\s*"(\.\/[^"]+)"/g)
     for (const [, name = ''] of imports) files.add(join(dirname(file), name.replaceAll('\\\n', '')))

@@ -1,13 +1,6 @@
-import { isDeepStrictEqual } from 'node:util'
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { usesLocalImage } from '../../model/local-images.js'
-import { followedImage, isFollowed, programs, type ImageProgram } from '../../model/programs.js'
-import { proxyName } from '../../model/sites.js'
-import { call } from '../api/call.js'
-import { imageOf } from '../deploy/choose-image.js'
+import { followedImage, isFollowed, type ImageProgram } from '../../model/programs.js'
 import { askRegistry } from '../deploy/registry.js'
-import { deployProxy, isOwnProxy } from '../../features/https/cli/own-proxy.js'
-import { proxyTemplate } from '../../features/https/cli/proxy-service.js'
 import { printerOf, type HostPlan, type PlanOptions, type SshStep } from './plan.js'
 
 export interface ImageStep extends SshStep {
@@ -19,10 +12,24 @@ export interface ImagePlan extends HostPlan<ImageStep> {
   readonly unchecked: readonly string[]
 }
 
+/**
+ * Returns the step that updates a program which a feature runs, unless it is up to date.
+ * @param nextImage returns the image that should replace `current`.
+ */
+export type PlanImage = (
+  api: DaemonClient,
+  nextImage: (program: ImageProgram, current: string) => Promise<string>,
+  options: PlanOptions,
+) => Promise<Omit<ImageStep, 'destination'> | undefined>
+
+export interface UpgradeOptions extends PlanOptions {
+  readonly imagePlanners: readonly PlanImage[]
+}
+
 const destination = '(swarm)'
 
-/** Decides how to update the images that Skep runs by itself, and the flags and limits of its proxy. */
-export async function planImages(api: DaemonClient, { format }: PlanOptions): Promise<ImagePlan> {
+/** Decides how to update the images that Skep runs by itself. */
+export async function planImages(api: DaemonClient, options: UpgradeOptions): Promise<ImagePlan> {
   const steps: ImageStep[] = []
   const notes: string[] = []
   const unchecked: string[] = []
@@ -42,25 +49,9 @@ export async function planImages(api: DaemonClient, { format }: PlanOptions): Pr
     return current
   }
 
-  const proxy = (await call(api, 'GET /services')).find(isOwnProxy)
-  if (proxy !== undefined) {
-    const image = usesLocalImage(proxy.Spec.Labels)
-      ? imageOf(proxy.Spec)
-      : await nextImage(programs.traefik, imageOf(proxy.Spec))
-    const spec = { ...proxy.Spec, TaskTemplate: proxyTemplate({ image }, proxy.Spec) }
-    const run = async () => {
-      if ((await deployProxy(api, spec, proxy, format)) !== 0)
-        throw new Error(`${proxyName} was not updated. See "skep status ${proxyName}"`)
-    }
-    const what = image === imageOf(proxy.Spec) ? 'its new flags and limits' : image
-    if (!isDeepStrictEqual(spec, proxy.Spec))
-      steps.push({ destination, text: `update ${proxyName} to ${what}`, run })
-  }
-  const { image: current } = await call(api, 'GET /skep/v1/backups')
-  const image = current && (await nextImage(programs.restic, current))
-  if (image !== current) {
-    const run = () => call(api, 'POST /skep/v1/backups/image', { json: { image } })
-    steps.push({ destination, text: `update backups to ${image}`, run })
+  for (const plan of options.imagePlanners) {
+    const step = await plan(api, nextImage, options)
+    if (step !== undefined) steps.push({ destination, ...step })
   }
   return { steps, notes, unchecked, obstacles: [] }
 }

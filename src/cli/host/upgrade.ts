@@ -3,10 +3,10 @@ import { systemSkepdSocket } from '../../model/docker-socket.js'
 import { errorText } from '../../model/errors.js'
 import { call } from '../api/call.js'
 import { examineHost, type HostInventory } from './facts.js'
-import { planImages, updateImages } from './images.js'
+import { planImages, updateImages, type UpgradeOptions } from './images.js'
 import { installSkep } from './install.js'
 import { newestOf, type PackageFile } from './packages.js'
-import { approve, printerOf, type PlanOptions } from './plan.js'
+import { approve, printerOf } from './plan.js'
 import { isDestination, SshHost } from './ssh-host.js'
 import { awaitSwarm, examineSwarm } from './swarm.js'
 import { lackAfter, outdatedNodes, planUpgrade } from './upgrade-plan.js'
@@ -20,7 +20,7 @@ const imagesCommand = 'skep host upgrade --images'
 export async function upgradeHosts(
   manager: DaemonClient,
   packages: readonly PackageFile[],
-  options: PlanOptions,
+  options: UpgradeOptions,
 ): Promise<void> {
   const release = newestOf(packages)?.release
   if (release === undefined)
@@ -78,7 +78,7 @@ export async function upgradeHosts(
 }
 
 /** Updates only the images that Skep runs. @throws {Error} if one is not updated. */
-export async function upgradeImages(manager: DaemonClient, options: PlanOptions): Promise<void> {
+export async function upgradeImages(manager: DaemonClient, options: UpgradeOptions): Promise<void> {
   const plan = await planImages(manager, options)
   if (await approve(plan, options)) await updateImages(plan, options)
 }

@@ -5,7 +5,6 @@ import { systemEnv } from '../../env/system.js'
 import { DaemonClient, DaemonError } from '../../client/daemon-client.js'
 import { ask, confirm } from '../ask.js'
 import { formatOption, repeated } from '../flags.js'
-import { readKeyFile } from '../../features/backups/cli/target.js'
 import {
   migrationSocket,
   type Goal,
@@ -13,6 +12,7 @@ import {
   type MigrationReport,
   type MigrationStatus,
 } from '../../migrate/protocol.js'
+import { readKeyFile } from '../key-file.js'
 import { goalTexts, linesDisplay, progressLines, reportText } from './text.js'
 
 const env = systemEnv(silentLog)

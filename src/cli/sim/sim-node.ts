@@ -5,6 +5,7 @@ import { Membership } from '../../node/membership/membership.js'
 import { WorkerRole } from '../../node/roles/worker.js'
 import type { SavedNodeState } from '../../node/membership/state-file.js'
 import { simulatedNetwork } from '../../worker/agent/index.js'
+import type { NewWorkerPart } from '../../worker/agent/part.js'
 import { SimulatedEngine } from '../../worker/engine/sim/engine.js'
 import { SimWorld } from '../../worker/engine/sim/world.js'
 import { SimExecutor } from '../../worker/executor/sim/executor.js'
@@ -18,6 +19,7 @@ export interface SimNodeShape {
   readonly memoryBytes: number
   /** Engine labels, `key=value`. */
   readonly labels: readonly string[]
+  readonly parts?: readonly NewWorkerPart[]
   /**
    * Returns an overlay (data path) address for a simulated node, so that real nodes configure it as a peer. Used by
    * benchmarks.
@@ -123,7 +125,9 @@ export class SimNode {
       engine: new SimulatedEngine(env, world),
       examine: () => Promise.resolve([]),
       network: { ...simulatedNetwork, ...(addr !== undefined && { description: { addr } }) },
-      imageFolder: 'images',
+      swarmFolder: '',
+      archiveState: () => Promise.reject(new Error('a simulated node runs no manager')),
+      parts: this.#shape.parts ?? [],
       openStorage: () => Promise.resolve(this.#tasks),
       dial: (timeoutMs) => this.#limiter.pass(() => membership.managers.dialSession(timeoutMs)),
       onRemoved: (reason) => {
@@ -139,7 +143,7 @@ export class SimNode {
 
   async #end(endAgent: (agent: WorkerRole['agent']) => Promise<void>): Promise<void> {
     const { world, membership, worker } = this.#process
-    worker.images.stop()
+    worker.stopParts()
     worker.closeTunnels()
     await Promise.all([membership.stop(), endAgent(worker.agent)])
     // Remove the simulated containers, because their timers would keep running.

@@ -1,9 +1,8 @@
-import { Command, Option } from 'commander'
+import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../api/call.js'
 import { formatOption, hostOption } from '../flags.js'
 import { move } from './move.js'
-import { restore, restoreLost } from '../../features/backups/cli/restore-volumes.js'
 import { listText, usedText } from './text.js'
 
 export const volumeCommand = new Command('volume')
@@ -43,31 +42,6 @@ The source keeps its copy. The move continues if this command ends: run it again
   .action(async (name, to, values, command) => {
     if (to === undefined && !values.cancel) command.error("error: missing required argument 'NODE'")
     process.exitCode = await move(name, to ?? '', command.optsWithGlobals())
-  })
-
-volumeCommand
-  .command('restore')
-  .summary('Restore volumes from their backup')
-  .description(
-    `Fetches and verifies the files, stops the tasks, and starts them on these files. The replaced files stay under another
-name. NAME can also be the path of a bind mount. Several names of one replica are restored together.`,
-  )
-  .argument('[NAME...]')
-  .option('--at <TIME>', 'The newest backup until this time, or until the end of this day in UTC', '')
-  .option(
-    '--node <NODE>',
-    'The node that gets the files (default: the one that had them, unless it is gone)',
-    '',
-  )
-  .option('--as <NAME>', 'Restore into this new volume or path, and stop nothing', '')
-  .option('--replica <REPLICA>', 'The replica, such as db.2, if several have their own copy', '')
-  .addOption(
-    new Option('--lost', 'Restore all data that was lost with its node').conflicts(['as', 'replica']),
-  )
-  .action(async (names, { lost = false }, command) => {
-    if (lost === names.length > 0) command.error('error: name either volumes or --lost')
-    const options = command.optsWithGlobals()
-    process.exitCode = await (lost ? restoreLost(options) : restore(names, options))
   })
 
 volumeCommand

@@ -3,21 +3,12 @@ import type { Env } from '../../env/env.js'
 import type { Measure } from '../../env/measure.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { Backend } from '../../routes/backend.js'
+import type { Collector } from './collector.js'
 import { durationHistograms } from './durations.js'
 import { engineMetrics } from './engine.js'
 import { serviceSeries } from './service-series.js'
-import { siteMetrics } from '../../features/https/metrics.js'
-import {
-  backupMetrics,
-  cronMetrics,
-  diskMetrics,
-  nodeMetrics,
-  problemMetrics,
-  skepMetrics,
-  subnetMetrics,
-} from './skep.js'
+import { cronMetrics, diskMetrics, nodeMetrics, problemMetrics, skepMetrics, subnetMetrics } from './skep.js'
 import { swarmMetrics } from './swarm.js'
-import { usageMetrics } from '../../features/usage/metrics.js'
 
 /** All Prometheus metrics of the daemon: those of dockerd in swarm mode, under the same names, and Skep's own. */
 export class Metrics {
@@ -29,7 +20,7 @@ export class Metrics {
   /** Scrapes run one at a time, because they share the gauges. */
   readonly #scrapes = new SerialQueue()
 
-  constructor() {
+  constructor(ofFeatures: readonly Collector[]) {
     this.contentType = this.#gauges.contentType
     this.measure = durationHistograms(this.#histograms)
     const registers = [this.#gauges]
@@ -40,11 +31,9 @@ export class Metrics {
       nodeMetrics,
       subnetMetrics,
       cronMetrics,
-      siteMetrics,
-      backupMetrics,
       problemMetrics,
-      usageMetrics,
       diskMetrics,
+      ...ofFeatures,
     ]
     this.#collects = collectors.map((collector) =>
       collector(

@@ -1,6 +1,5 @@
 import { addressUseOf } from '../../manager/allocator/address-use.js'
 import { inSlices } from '../../env/turns.js'
-import { backupFault, backupPlans } from '../../features/backups/manager/plans.js'
 import { findProblems } from '../../manager/problems/index.js'
 import { problemKinds, type Problem } from '../../manager/problems/problem.js'
 import { clusterOf } from '../../model/cluster-of.js'
@@ -126,26 +125,6 @@ export const cronMetrics: Collector = (gauge) => {
       next.set(labels, nextRunMs(handled, env.nowMs()) / 1000)
       success.set(labels, lastSuccessMs / 1000)
       if (lastRun !== undefined) last.set({ ...labels, result: lastRun.result }, lastRun.endedAtMs / 1000)
-    }
-  }
-}
-
-/** The last success of each backup. Every manager reports them. */
-export const backupMetrics: Collector = (gauge) => {
-  const success = gauge(
-    'skep_backup_last_success_timestamp_seconds',
-    'When a backup last succeeded, as Unix time; 0 before the first success',
-    ['name'],
-  )
-  const failing = gauge('skep_backup_failing', '1 while a backup has failed or is overdue', ['name'])
-
-  return (_env, { swarm }) => {
-    const manager = swarm.localManager()
-    if (manager === undefined) return
-    for (const { id: name } of backupPlans(manager.view)) {
-      const job = manager.view.backups.get(name)
-      success.set({ name }, (job?.last?.atMs ?? 0) / 1000)
-      failing.set({ name }, Number(backupFault(job, manager.clock.nowMs()) !== undefined))
     }
   }
 }

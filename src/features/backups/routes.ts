@@ -2,15 +2,6 @@ import type { FastifyInstance } from 'fastify'
 import { parseUnlockKey } from '../../ca/index.js'
 import { hostnameOfCopy } from '../../manager/data/copies.js'
 import {
-  backupFault,
-  backupPlans,
-  findBackup,
-  replicaData,
-  requiredTarget,
-  swarmPlan,
-  type BackupPlan,
-} from './manager/plans.js'
-import {
   accessTo,
   chooseSnapshot,
   defaultResticImage,
@@ -29,8 +20,6 @@ import type { BackupTarget, LocalVolume } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
 import type { Spec } from '../../model/spec/index.js'
 import { formatTime, parseTime } from '../../model/time.js'
-import type { View } from '../../store/schema.js'
-import { backupCalls } from './calls.js'
 import type { ManagerReader } from '../../routes/backend.js'
 import type { Plain, RouteContext } from '../../routes/context.js'
 import { strictBoolean } from '../../routes/http/query.js'
@@ -44,6 +33,18 @@ import {
   type SwarmRestoreRequestSchema,
   type VolumeRestoreRequestSchema,
 } from '../../routes/schema/backups.js'
+import type { View } from '../../store/schema.js'
+import { backupCalls } from './calls.js'
+import {
+  backupFault,
+  backupPlans,
+  findBackup,
+  replicaData,
+  requiredTarget,
+  swarmPlan,
+  type BackupPlan,
+} from './manager/plans.js'
+import { restoreSwarm } from './worker/restore-swarm.js'
 
 const path = '/skep/v1/backups'
 
@@ -173,7 +174,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     { schema: operations.restoreSwarm },
     async ({ access, body: { at = '', listenAddr = '', advertiseAddr = '', ...body } }, reply) => {
       const target = targetOf(body)
-      const manifest = await swarm.restoreFrom(target, limitOf(at), { listenAddr, advertiseAddr })
+      const manifest = await restoreSwarm(swarm, { target, atMs: limitOf(at), listenAddr, advertiseAddr })
       events.attach()
       // The saved URL and credentials may be out of date.
       await (await access.manager()).control.setBackupTarget({ target })

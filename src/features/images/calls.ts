@@ -1,5 +1,5 @@
 import { Type, type Static } from 'typebox'
-import { DigestSchema as Digest, type FoundImage } from '../../model/local-images.js'
+import { DigestSchema as Digest } from '../../model/local-images.js'
 import type { Spec } from '../../model/spec/index.js'
 import { defineCall, defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
 
@@ -115,43 +115,3 @@ export const requestImageCall = defineCall({
   reply: RequestStateSchema,
   limits: { ...small, timeoutMs: 20_000, perPeer: 16 },
 })
-
-export type EngineImage = Omit<FoundImage, 'nodeId'>
-
-export interface FindOptions {
-  /**
-   * `plan` only looks. The others make this node a holder. `stage` keeps the image for an hour, so that a deployment
-   * can follow.
-   */
-  readonly use: 'plan' | 'stage' | 'deploy'
-  /** Called with the size of each chunk that is stored. */
-  readonly onProgress?: (bytes: number) => void
-}
-
-export interface PinnedOptions extends Pick<FindOptions, 'onProgress'> {
-  /** Gets the digest and the platform of the config that has arrived. If it throws, nothing is stored. */
-  readonly verify: (image: EngineImage) => void
-}
-
-/** The images of a manager's own node. */
-export interface ImageSource {
-  /**
-   * Looks up an image of the engine by tag or ID.
-   * @throws {SwarmError} Unavailable if the engine is down; FailedPrecondition if the disk has no room.
-   */
-  find(reference: string, options: FindOptions): Promise<EngineImage | undefined>
-  /**
-   * Stores the image in an untrusted archive of `docker save` as `stage` does, and returns its digest. The engine gets
-   * none of the archive's tags.
-   * @param stack the stack whose quota the upload uses. An administrator's upload has none.
-   * @throws {SwarmError} InvalidArgument unless the archive has the whole image; as `find` and `UploadQuotas.run`.
-   */
-  receive(archive: AsyncIterable<Buffer>, stack?: string): Promise<string>
-  /** Like `receive`, for a pinned image from another node. The engine does not get it. @throws also what `verify` throws. */
-  receivePinned(archive: AsyncIterable<Buffer>, options: PinnedOptions): Promise<EngineImage>
-  /**
-   * Streams a blob of an image that this node holds. Each chunk is valid only until the next one is requested.
-   * @throws {SwarmError} NotFound.
-   */
-  readBlob(image: string, blob: string): AsyncIterable<Buffer>
-}

@@ -3,22 +3,29 @@ import type { FastifyInstance } from 'fastify'
 import { reportingEvery } from '../../env/reporting.js'
 import { badRequest, errorText } from '../../model/errors.js'
 import { parseImageReference } from '../../model/image-reference.js'
-import type { Plain, RouteContext, WithId } from '../../routes/context.js'
+import type { Plain, RouteContext, Routes, WithId } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
 import { ResponseStream } from '../../routes/http/stream.js'
 import { storeImageOperation, uploadImageOperation } from '../../routes/schema/images.js'
+import { imagesOf } from './image-source.js'
 
 const archiveType = 'application/x-tar'
 const progressEveryMs = 2000
 /** A deployer's upload is cut off after this time, so that it gives back its room. */
 const maxUploadMs = 3600_000
 
+export const imageRoutes: Routes = (app, context) => {
+  storeImageRoute(app, context)
+  uploadImageRoute(app, context)
+}
+
 /** `POST /skep/v1/images/store`: lets `skep deploy` show the progress of a step that can take minutes. */
-export function storeImageRoute(app: FastifyInstance, { env, backend, closing }: RouteContext): void {
+function storeImageRoute(app: FastifyInstance, { env, backend, closing }: RouteContext): void {
   app.post<Plain>('/skep/v1/images/store', { schema: storeImageOperation }, async (request, reply) => {
     const { name = '' } = request.query
     if (parseImageReference(name) === undefined) throw badRequest('invalid reference format')
-    const { images } = await backend.swarm.manager()
+    await request.access.manager()
+    const images = imagesOf(backend.swarm)
     const stream = new ResponseStream(request, reply, 'application/jsonl', closing)
     let storedBytes = 0
     const report = (end = {}) => stream.write(`${JSON.stringify({ storedBytes, ...end })}\n`)
@@ -35,7 +42,7 @@ export function storeImageRoute(app: FastifyInstance, { env, backend, closing }:
 }
 
 /** `POST /skep/v1/stacks/:id/images`: the only way in which a deployer's image gets into the swarm. */
-export function uploadImageRoute(app: FastifyInstance, { env }: RouteContext): void {
+function uploadImageRoute(app: FastifyInstance, { env, backend }: RouteContext): void {
   // The route has its own Fastify scope, so that the archive is streamed instead of read into memory.
   app.register(async (scope) => {
     scope.addContentTypeParser(archiveType, (_request, payload: IncomingMessage, done) => done(null, payload))
@@ -45,14 +52,14 @@ export function uploadImageRoute(app: FastifyInstance, { env }: RouteContext): v
       async ({ access, body, params: { id: stack } }, reply) => {
         if (body === undefined || Buffer.isBuffer(body))
           throw badRequest(`the body must be the output of docker save, as ${archiveType}`)
-        const { images, control } = await access.manager()
+        const { control } = await access.manager()
         access.attempt = { action: `upload image ${stack}`, stack }
         await access.check(() => access.restriction?.mustDeploy(stack))
         const isLimited = access.restriction !== undefined
         const cutOff = () => body.destroy()
         if (isLimited) body.once('close', env.after(maxUploadMs, cutOff))
         // Read what is left before the response, because a client that still sends would get EPIPE.
-        const digest = await images
+        const digest = await imagesOf(backend.swarm)
           .receive(body.iterator({ destroyOnReturn: false }), isLimited ? stack : undefined)
           .finally(() => body.resume())
         await control.uploadImage({ stack, digest })

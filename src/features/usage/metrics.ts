@@ -1,5 +1,6 @@
-import { stackLabel } from '../../model/stack.js'
 import { nanosPerCpu, ofNode, type Collector } from '../../daemon/metrics/collector.js'
+import { stackLabel } from '../../model/stack.js'
+import { UsageSampler } from './worker/sampler.js'
 
 const ofTask = [...ofNode, 'service', 'stack', 'slot', 'task_id'] as const
 
@@ -33,7 +34,7 @@ export const usageMetrics: Collector = (gauge, counter) => {
   }
 
   return async (env, { swarm, daemon }) => {
-    const { usage } = swarm
+    const usage = swarm.workerParts.map(({ shared }) => shared).find((one) => one instanceof UsageSampler)
     const sample = await usage?.sample().catch((error: unknown) => {
       env.log.debug({ err: error }, 'the metrics lack the use of CPU and memory')
     })

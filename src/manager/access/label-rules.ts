@@ -7,7 +7,7 @@ import { durationMs } from '../../model/labels/parsers.js'
 import type { LabelName, labelTable } from '../../model/labels/table.js'
 import { stackImageLabel, stackLabel } from '../../model/stack.js'
 import { parseBytes } from '../../model/units.js'
-import { certificateInSecret } from '../../features/https/manager/proxy-state.js'
+import { certificateInSecret } from '../policy/certificate-secret.js'
 import {
   all,
   byGrant,

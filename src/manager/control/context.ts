@@ -3,6 +3,8 @@ import type { Env } from '../../env/env.js'
 import { clusterError } from '../../model/errors.js'
 import type { Meta, Node } from '../../model/objects.js'
 import type { Store } from '../../store/store.js'
+import type { KeyPart } from '../keys/key-state.js'
+import type { Control } from './interface.js'
 
 /** The dependencies of the `Control` methods. */
 export interface ControlContext {
@@ -13,8 +15,15 @@ export interface ControlContext {
   /** Looks up a host-local network on the engine, so that we can tell the user why a service cannot use it. */
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   readonly members: RaftMembers
+  readonly parts: readonly ControlPart[]
   /** Returns this manager's TLS credentials, which are needed to call an external CA. */
   readonly credentials?: () => NodeCredentials
+}
+
+/** What a feature adds to the writes. */
+export interface ControlPart extends KeyPart {
+  /** Implements the methods of `Control` that the core only declares. */
+  writes?(context: ControlContext): Partial<Control>
 }
 
 /** The membership of the Raft cluster. */

@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
+import { SwarmError } from '../../model/errors.js'
 import { forgetCopies, useCopy } from '../data/choices.js'
-import { restoreVolume, setBackupTarget, startBackup } from '../../features/backups/manager/writes.js'
 import { membersInStore, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { rotateKeys } from './keys.js'
@@ -44,8 +44,9 @@ export function createControl(
     store,
     findLocalNetwork: options.findLocalNetwork ?? (() => Promise.resolve(undefined)),
     members: options.members ?? membersInStore(store),
+    parts: options.parts ?? [],
   }
-  return {
+  const core: Control = {
     createService: (args) => createService(context, args),
     updateService: (args) => updateService(context, args),
     rollbackService: (args) => rollbackService(context, args),
@@ -72,9 +73,9 @@ export function createControl(
     deployStack: (args) => deployStack(context, args),
     acknowledgeProblem: (args) => acknowledgeProblem(context, args),
     noteBackup: () => noteBackup(context),
-    setBackupTarget: (args) => setBackupTarget(context, args),
-    startBackup: (args) => startBackup(context, args),
-    restoreVolume: (args) => restoreVolume(context, args),
+    setBackupTarget: lacksFeature,
+    startBackup: lacksFeature,
+    restoreVolume: lacksFeature,
     rotateKeys: (args) => rotateKeys(context, args),
     addUser: (args) => addUser(context, args),
     removeUser: (args) => removeUser(context, args),
@@ -83,4 +84,8 @@ export function createControl(
     noteRequest: () => Promise.resolve(),
     updateSwarm: (args) => updateSwarm(context, args),
   }
+  return context.parts.reduce((all, part) => ({ ...all, ...part.writes?.(context) }), core)
 }
+
+const lacksFeature = () =>
+  Promise.reject(new SwarmError('Unimplemented', 'this build of skepd has no such write'))

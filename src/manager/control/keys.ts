@@ -4,23 +4,17 @@ import {
   createSigner,
   createUnlockKey,
   crossSign,
-  generateKey,
   parseCertificate,
-  privateKeyPem,
 } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
-import { withNewKey } from '../../model/backups.js'
 import { existingCluster } from '../../model/cluster-of.js'
-import { badRequest, wrongState } from '../../model/errors.js'
+import { wrongState } from '../../model/errors.js'
 import { hasReached, type RotationStep } from '../../model/key-rotation.js'
-import type { Cluster, RootCa } from '../../model/objects.js'
+import { type RootCa } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
-import type { Patch } from '../../store/action.js'
-import type { Tx, View } from '../../store/store.js'
-import { acmeSettingsOf } from '../../features/https/manager/plan.js'
-import { heldKeys, nextStep } from '../keys/inventory.js'
+import type { Tx } from '../../store/store.js'
+import { heldKeys, nextStep, type KeyHolder } from '../keys/inventory.js'
 import { rootObstacle, stateHolders } from '../keys/own-keys.js'
-import { writeBackupTarget } from '../../features/backups/manager/writes.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
@@ -28,16 +22,17 @@ import { accessCaOf } from './users.js'
 
 /** Implements `Control.rotateKeys`. */
 export function rotateKeys(
-  { env, store }: ControlContext,
-  { step, backupKey }: Parameters<Control['rotateKeys']>[0],
+  { env, store, parts }: ControlContext,
+  request: Parameters<Control['rotateKeys']>[0],
 ): Promise<void> {
+  const { step } = request
   return store.update((tx) => {
-    if (step === 'root') return start(env, tx, backupKey)
+    if (step !== 'root' && !isDue({ view: tx, parts }, step, tx.nowMs)) return
+    for (const part of parts) part.replaceKeys?.(env, tx, request)
+    if (step === 'root') return start(env, tx)
     const { id, keyRotation: rotation } = existingCluster(tx)
-    if (!isDue(tx, step, tx.nowMs) || rotation === undefined) return
+    if (rotation === undefined) return
     if (step === 'swarm') replaceSwarmKeys(env, tx)
-    const target = step === 'backups' ? rekeyedTarget(tx, backupKey) : undefined
-    if (target !== undefined) writeBackupTarget(tx, { target, isEmpty: true })
     tx.update('clusters', id, {
       keyRotation: { ...rotation, step, ...(step === 'swarm' && { usersEndedAtMs: tx.nowMs }) },
     })
@@ -45,32 +40,18 @@ export function rotateKeys(
 }
 
 /** @returns false if the step is done already. @throws {SwarmError} FailedPrecondition if it is too early for it. */
-export function isDue(view: View, step: RotationStep, nowMs: number): boolean {
+export function isDue(holder: KeyHolder, step: RotationStep, nowMs: number): boolean {
+  const { view } = holder
   if (hasReached(existingCluster(view).keyRotation, step)) return false
-  const next = nextStep(view, heldKeys(view, nowMs))
+  const next = nextStep(view, heldKeys(holder, nowMs))
   if (next?.step !== step) throw wrongState(`the step ${next?.step ?? 'root'} must come before ${step}`)
   if (next.waitsFor.length > 0) throw wrongState(`the step ${step} waits for ${next.waitsFor.join('; ')}`)
   return true
 }
 
-/**
- * Returns the backup target with the new key, or undefined if the swarm has none.
- * @throws {SwarmError} InvalidArgument if the key is missing, or not new.
- */
-export function rekeyedTarget(view: View, key: string | undefined) {
-  const target = existingCluster(view).backupTarget
-  if (target === undefined) return undefined
-  if (key === undefined || [target, ...(target.former ?? [])].some((used) => used.key === key))
-    throw badRequest(
-      'the backups need a key that they have never had: name a new file with --backup-key-file',
-    )
-  return withNewKey(target, key)
-}
-
-function start(env: Env, tx: Tx, backupKey: string | undefined): void {
+function start(env: Env, tx: Tx): void {
   const cluster = existingCluster(tx)
   const { id, rootCa } = cluster
-  rekeyedTarget(tx, backupKey)
   const absent = stateHolders(tx).find(({ status }) => status.state === 'down')
   if (absent !== undefined) {
     const name = nodeArgument(tx, absent)
@@ -105,7 +86,6 @@ function replaceSwarmKeys(env: Env, tx: Tx): void {
   const cluster = existingCluster(tx)
   tx.update('clusters', cluster.id, {
     ...(cluster.unlockKey !== undefined && { unlockKey: createUnlockKey(env).toString('base64') }),
-    ...newAccountKey(env, cluster),
     accessCa: undefined,
   })
   if (cluster.accessCa !== undefined) accessCaOf(env, tx)
@@ -113,16 +93,4 @@ function replaceSwarmKeys(env: Env, tx: Tx): void {
   for (const { id, expiresAtMs } of tx.users.list())
     if (expiresAtMs > tx.nowMs || expiresAtMs === cluster.keyRotation?.usersEndedAtMs)
       tx.update('users', id, { expiresAtMs: tx.nowMs })
-}
-
-/** The leader's loops then close the old key's accounts, and replace and revoke its certificates. */
-function newAccountKey(env: Env, cluster: Cluster): Patch<Cluster> {
-  const { acmeKeyPem: keyPem, acmeAccounts: known = [] } = cluster
-  if (keyPem === undefined) return {}
-  const { directory } = acmeSettingsOf(cluster)
-  const isKnown = known.some((one) => one.keyPem === keyPem && one.directory === directory)
-  return {
-    acmeKeyPem: privateKeyPem(generateKey(env)),
-    acmeAccounts: isKnown ? known : [...known, { directory, keyPem }],
-  }
 }

@@ -13,6 +13,7 @@ import {
 import { acceptsTasks } from '../../model/node-absence.js'
 import {
   hostnameOf,
+  type BackupJob,
   type Copy,
   type LocalVolume,
   type Node,
@@ -220,4 +221,10 @@ function copyId(volume: VolumeName, nodeId: string): string {
 export function takesTasks(view: View, { nodeId }: LocalVolume): boolean {
   const node = view.nodes.get(nodeId)
   return node !== undefined && acceptsTasks(node)
+}
+
+/** Lists the jobs that have saved a volume or path, the latest first. */
+export function backupsOf(view: View, name: string): readonly BackupJob[] {
+  const jobs = view.backups.list().filter(({ volumes }) => volumes.includes(name))
+  return jobs.toSorted((a, b) => (b.last?.atMs ?? 0) - (a.last?.atMs ?? 0))
 }

@@ -33,8 +33,7 @@ import { RelayLink } from './relay/relay-link.js'
 import { SessionRelay } from './relay/session-relay.js'
 import { neededImages, recordPruned } from './needed-images.js'
 import { SessionFacts, affectsSession } from './session-facts.js'
-import { Session, type SessionHost } from './session.js'
-import { SiteFeed } from '../../features/https/manager/site-feed.js'
+import { Session, type SessionHost, type SiteSource } from './session.js'
 import { StoreWriter } from './store-writer.js'
 import { reportedStatus } from './task-status.js'
 
@@ -44,6 +43,8 @@ export interface PeerIdentity {
 }
 
 export interface DispatcherOptions {
+  /** Without it, proxies get no routes. */
+  readonly sites?: SiteSource | undefined
   /** Node ID of this manager. It is recorded in each task status that this manager accepts. */
   readonly managerId: string
   /** Opens a connection to the leader's `acceptRelay`. Without it, only the leader serves sessions. */
@@ -168,7 +169,7 @@ export class Dispatcher {
 class Term implements SessionHost {
   readonly logs: LogBroker
   readonly networks: NetworkFeed
-  readonly sites: SiteFeed
+  readonly sites: SiteSource | undefined
   readonly #env: Env
   readonly #store: Store
   readonly #options: DispatcherOptions
@@ -212,7 +213,7 @@ class Term implements SessionHost {
       onTables: (nodeId) => this.#pushOpen(this.#sessions.get(nodeId)),
       onDrained: (taskId) => this.#pushTask(taskId, store.view.tasks.get(taskId)?.nodeId),
     })
-    this.sites = new SiteFeed(store.view)
+    this.sites = options.sites
     this.#liveness.start(this.#facts.heartbeatPeriodMs)
     this.#liveness.lostBefore(lost)
     this.#direct = new DirectSessions(env, () => options.hasRelays?.() === true)
@@ -450,7 +451,7 @@ class Term implements SessionHost {
     // Update the network state first: it decides whether a task's stop request must wait until other nodes have stopped
     // routing to the task.
     this.networks.onCommit(commit)
-    for (const nodeId of this.sites.onCommit(commit)) this.#pushOpen(this.#sessions.get(nodeId))
+    for (const nodeId of this.sites?.onCommit(commit) ?? []) this.#pushOpen(this.#sessions.get(nodeId))
     for (const change of commit.changes) {
       if (change.table === 'tasks') {
         this.#measureStart(change)

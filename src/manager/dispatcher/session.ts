@@ -3,7 +3,7 @@ import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Sites } from '../../model/sites.js'
-import type { View } from '../../store/store.js'
+import type { Commit, View } from '../../store/store.js'
 import {
   CloseCode,
   decodeAgentLogFrame,
@@ -18,7 +18,17 @@ import {
 import { AssignmentSet } from './assignment-set.js'
 import type { NetworkFeed } from './networks/network-feed.js'
 import type { NetworkSet } from './networks/network-set.js'
-import type { SiteFeed } from '../../features/https/manager/site-feed.js'
+
+/** Decides which routes and certificates each node gets for its proxies. */
+export interface SiteSource {
+  /** @returns the IDs of the nodes whose sites may have changed. */
+  onCommit(commit: Commit): readonly string[]
+  /**
+   * Returns the sites that a node must have, or undefined if it must forget them.
+   * @param sent the last result for this session. It is returned again if nothing has changed.
+   */
+  of(nodeId: string, sent: Sites | undefined): Sites | undefined
+}
 
 /** An agent that sends no `hello` within this time after connecting is disconnected. */
 export const helloTimeoutMs = 5000
@@ -31,7 +41,7 @@ const maxUnreadBytes = 128 * 1024 * 1024
 /** The callbacks that a session needs from the dispatcher. */
 export interface SessionHost {
   readonly networks: NetworkFeed
-  readonly sites: SiteFeed
+  readonly sites: SiteSource | undefined
   onMessage(session: Session, message: AgentMessage): void
   onLogFrame(session: Session, frame: LogFrame): void
   /** Called once, when either side closes the connection. */
@@ -148,7 +158,7 @@ export class Session {
 
   /** The sites come first, so that a node knows of its proxies before it acknowledges any tables. */
   #pushSites(): void {
-    const sites = this.#host.sites.of(this.nodeId, this.#sites)
+    const sites = this.#host.sites?.of(this.nodeId, this.#sites)
     if (sites !== this.#sites) this.send({ type: 'sites', ...(sites && { sites }) })
     this.#sites = sites
   }

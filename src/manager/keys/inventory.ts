@@ -7,19 +7,16 @@ import {
   type RotationStep,
 } from '../../model/key-rotation.js'
 import type { View } from '../../store/schema.js'
-import type { KeyFinder, KeyState } from './key-state.js'
+import type { KeyPart, KeyState } from './key-state.js'
 import * as own from './own-keys.js'
 import * as given from './user-keys.js'
 
-const finders: Readonly<Record<KeyKind, KeyFinder>> = {
+const ofCore: KeyPart['keys'] = {
   'root CA': own.rootCa,
   'join tokens': own.joinTokens,
   'unlock key': own.unlockKey,
   "users' CA": own.usersCa,
-  'ACME account': own.acmeAccount,
-  "sites' keys": own.siteKeys,
   'data keys': own.dataKeys,
-  'backup key': own.backupKey,
   'backup credentials': given.bucketCredentials,
   secrets: given.secrets,
   'own certificates': given.ownCertificates,
@@ -30,14 +27,20 @@ const finders: Readonly<Record<KeyKind, KeyFinder>> = {
   'variables and options': given.specValues,
 }
 
+export interface KeyHolder {
+  readonly view: View
+  readonly parts: readonly KeyPart[]
+}
+
 export type HeldKey = Required<Omit<KeyState, 'step'>> & Pick<KeyState, 'step'> & { readonly kind: KeyKind }
 
 /** Lists the keys that this swarm has, with the progress of their rotation. @param nowMs Unix ms. */
-export function heldKeys(view: View, nowMs: number): readonly HeldKey[] {
+export function heldKeys({ view, parts }: KeyHolder, nowMs: number): readonly HeldKey[] {
+  const finders = parts.reduce((all, { keys }) => ({ ...all, ...keys }), { ...ofCore })
   const cluster = existingCluster(view)
   const reached = (step: RotationStep) => hasReached(cluster.keyRotation, step)
   return keyKinds.flatMap((kind) => {
-    const state = finders[kind]({ view, cluster, nowMs })
+    const state = finders[kind]?.({ view, cluster, nowMs })
     if (state === undefined) return []
     const { step, names = [], waitsFor = [], refusals = [], advice = [] } = state
     const hasBegun = step === undefined || reached(step)

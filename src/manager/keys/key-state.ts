@@ -1,6 +1,9 @@
-import type { RotationStep } from '../../model/key-rotation.js'
+import type { Env } from '../../env/env.js'
+import type { KeyKind, RotationStep } from '../../model/key-rotation.js'
 import type { Cluster } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
+import type { Tx } from '../../store/transaction.js'
+import type { Callee } from '../../wire/rpc/client.js'
 import type { Advice } from '../problems/problem.js'
 
 export interface KeyFacts {
@@ -28,3 +31,21 @@ export interface KeyState {
 export type KeyFinder = (facts: KeyFacts) => KeyState | undefined
 
 export const sorted = (names: readonly string[]): readonly string[] => [...new Set(names)].sort()
+
+/** One step of a rotation, as the user sends it. */
+export interface RotationRequest {
+  readonly step: RotationStep
+  readonly backupKey?: string | undefined
+}
+
+/** What a feature adds to `skep keys`. The core calls each method for every step that is due. */
+export interface KeyPart {
+  readonly keys?: Readonly<Partial<Record<KeyKind, KeyFinder>>>
+  /** Does the work that must come before the step's write. @param ownNode the node of the manager that the user talks to. */
+  prepareKeys?(view: View, request: RotationRequest, ownNode: Callee): Promise<void>
+  /** Writes the new keys in the step's transaction, or throws to refuse the step. */
+  replaceKeys?(env: Env, tx: Tx, request: RotationRequest): void
+}
+
+export const withReason = (text: string, reason: string | undefined) =>
+  reason === undefined ? text : `${text}: ${reason}`

@@ -1,19 +1,9 @@
 import { normalizePem, parseCertificate } from '../../ca/index.js'
-import { swarmJobId } from '../../model/backups.js'
 import { hostnameOf, type Cluster, type Node, type User } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
-import { formatTime } from '../../model/time.js'
 import type { View } from '../../store/schema.js'
-import {
-  acmeSettingsOf,
-  isRetired,
-  retiredAccounts,
-  retiredChains,
-} from '../../features/https/manager/plan.js'
-import { backupPlans, isRebuilding } from '../../features/backups/manager/plans.js'
-import { hasServingProxy, laggingProxies } from '../../features/https/manager/proxy-state.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import type { Advice } from '../problems/problem.js'
+import { type Advice } from '../problems/problem.js'
 import { sorted, type KeyFinder } from './key-state.js'
 
 /** The keys that Skep has made, and can replace. */
@@ -34,9 +24,6 @@ export function stateHolders(view: View): readonly Node[] {
     .list()
     .filter(({ role, spec, witness }) => [role, spec.Role].includes('manager') && !witness)
 }
-
-const withReason = (text: string, reason: string | undefined) =>
-  reason === undefined ? text : `${text}: ${reason}`
 
 export const rootCa: KeyFinder = ({ view, cluster }) => {
   const obstacle = rootObstacle(cluster)
@@ -99,89 +86,4 @@ export const usersCa: KeyFinder = ({ view, cluster: { accessCa, keyRotation } })
       advice: users.filter(({ expiresAtMs }) => expiresAtMs === keyRotation?.usersEndedAtMs).map(renewal),
     }
   )
-}
-
-export const acmeAccount: KeyFinder = ({ view, cluster }) => {
-  if (cluster.acmeKeyPem === undefined) return undefined
-  const { directory } = acmeSettingsOf(cluster)
-  const { acmeAccounts: accounts = [] } = cluster
-  const retired = retiredAccounts(cluster)
-  const own = accounts.findLast((one) => one.directory === directory && !retired.includes(one))?.url
-  const hosts = sorted(view.certificates.list().map(({ id }) => id)).join(', ')
-  const hostOf = (url: string) => new URL(url).host
-  const refusals = retired.flatMap(({ url, failure }) =>
-    failure?.isFinal
-      ? `Ask the authority to close the account ${url}. A thief may have changed its key, because ${failure.text}`
-      : [],
-  )
-  const watch = `A thief may have proved control of ${hosts} to an authority, which remembers that for weeks. Search the Certificate Transparency logs for certificates that are not yours.`
-  const restrict = ` To stop further ones, add a CAA record with accounturi=${own}`
-  return {
-    step: 'swarm',
-    names: sorted([directory, ...accounts.map((one) => one.directory)].map(hostOf)),
-    waitsFor: retired
-      .filter(({ failure }) => !failure?.isFinal)
-      .map((one) => one.failure?.text ?? `${hostOf(one.directory)} must close the old account`),
-    refusals,
-    advice: hosts === '' ? [] : [{ text: watch + (own === undefined ? '' : restrict) }],
-  }
-}
-
-export const siteKeys: KeyFinder = ({ view, cluster, nowMs }) => {
-  const settings = acmeSettingsOf(cluster)
-  const certificates = view.certificates
-    .list()
-    .filter(({ issued, order, former }) => issued ?? order ?? former?.[0])
-  if (certificates.length === 0) return undefined
-  const noProxy = hasServingProxy(view) ? undefined : "no proxy is running: see 'skep status'"
-  const served = certificates
-    .filter(({ issued }) => issued !== undefined && isRetired(issued, settings) && issued.notAfterMs > nowMs)
-    .map(({ id, failure }) => withReason(`${id} needs a new certificate`, noProxy ?? failure?.text))
-  const chains = retiredChains(view, nowMs)
-  const lag = laggingProxies(view).length > 0 ? "a proxy lacks the new one: see 'skep status'" : undefined
-  const unrevoked = chains
-    .filter(({ failure }) => !failure?.isFinal)
-    .map(({ host, failure }) =>
-      withReason(`the old certificate of ${host} must be revoked`, lag ?? failure?.text),
-    )
-  return {
-    step: 'swarm',
-    names: sorted(certificates.map(({ id }) => id)),
-    waitsFor: sorted([...served, ...unrevoked]),
-    refusals: chains.flatMap(({ host, notAfterMs, failure }) =>
-      failure?.isFinal
-        ? `Ask the authority to revoke the certificate of ${host} that expires at ${formatTime(notAfterMs)}, because ${failure.text}`
-        : [],
-    ),
-  }
-}
-
-export const backupKey: KeyFinder = ({ view, cluster: { backupTarget: target } }) => {
-  if (target === undefined) return undefined
-  const { last, failure, run, isRequested } = view.backups.get(swarmJobId) ?? {}
-  const error = run === undefined && !isRequested ? failure?.error : undefined
-  const plans = backupPlans(view)
-  const pause = isRebuilding(view, plans)
-    ? "backups are paused until all data is restored: see 'skep status'"
-    : undefined
-  const unsaved = plans.filter(({ id, kind }) => kind === 'data' && !view.backups.get(id)?.last)
-  const saveAgain = {
-    text: `Save ${sorted(unsaved.map(({ id }) => id)).join(', ')} with the new key, or wait for the schedule.`,
-    command: argv('skep backup now'),
-  }
-  return {
-    step: 'backups',
-    names: [target.url],
-    waitsFor:
-      last === undefined ? [withReason('the swarm needs a backup with the new key', pause ?? error)] : [],
-    advice: [
-      {
-        text: `Keep the new backup key outside the swarm, with the new URL ${target.url}. A rebuild needs both.`,
-      },
-      ...(unsaved.length > 0 ? [saveAgain] : []),
-      {
-        text: `The old key still opens the earlier backups. Delete them when you no longer need them, but keep ${target.url}, which lies among them.`,
-      },
-    ],
-  }
 }

@@ -1,4 +1,5 @@
 import { constraintsIn, nodeMatches } from '../../model/constraint.js'
+import { clusterOf } from '../../model/cluster-of.js'
 import { localDigestOf, localDigestOfTask, type FoundImage } from '../../model/local-images.js'
 import { hostnameOf, type LocalImage, type Node, type Service, type Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/platform.js'
@@ -124,4 +125,11 @@ export function awaitedDigest(task: Task): string | undefined {
   const { state } = task.status
   const isPreparing = state >= TaskState.Assigned && state <= TaskState.Preparing
   return isPreparing && isDesired(task) ? localDigestOfTask(task) : undefined
+}
+
+/** Lists the built images that services use now. The leader saves them with the swarm's state. */
+export function imagesToSave(view: View): readonly LocalImage[] {
+  if (clusterOf(view)?.backupTarget === undefined) return []
+  const digests = new Set(view.services.list().flatMap(({ spec }) => localDigestOf(spec) ?? []))
+  return [...digests].flatMap((id) => view.localImages.get(id) ?? [])
 }

@@ -2,13 +2,13 @@ import { clusterOf } from '../../model/cluster-of.js'
 import { wholeCluster, type LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import { findProblems } from './index.js'
-import type { ProblemFacts } from './problem.js'
+import { leaderFacts, type ProblemSource } from './problem.js'
 
 /** A problem can end without a commit, for example when a manager responds again. */
 const recheckMs = 1000
 
 /** Deletes an acknowledgement as soon as its problem has ended, so that it never hides a later occurrence. */
-export function acknowledgementLoop(managerStatus: ProblemFacts['managerStatus']): LoopFactory {
+export function acknowledgementLoop(manager: ProblemSource): LoopFactory {
   return ({ store, newQueue }) => {
     const queue = newQueue()
     const hasAny = () => clusterOf(store.view)?.acknowledgements !== undefined
@@ -21,20 +21,20 @@ export function acknowledgementLoop(managerStatus: ProblemFacts['managerStatus']
         queue.forget(wholeCluster)
         if (!hasAny()) return
         queue.addAfter(wholeCluster, recheckMs)
-        await store.update((tx) => dropEnded(tx, managerStatus))
+        await store.update((tx) => dropEnded(tx, manager))
       },
     }
   }
 }
 
-function dropEnded(tx: Tx, managerStatus: ProblemFacts['managerStatus']): void {
+function dropEnded(tx: Tx, manager: ProblemSource): void {
   const cluster = clusterOf(tx)
   if (cluster?.acknowledgements === undefined) return
   const names = new Set(cluster.acknowledgements.flatMap(({ services }) => services))
-  const { acknowledged } = findProblems(
-    { view: tx, nowMs: tx.clusterMs, unixMs: tx.nowMs, hasLeader: true, managerStatus },
-    { hasService: (name) => names.has(name), hasSwarm: true },
-  )
+  const { acknowledged } = findProblems(leaderFacts(manager, tx, { nowMs: tx.clusterMs, unixMs: tx.nowMs }), {
+    hasService: (name) => names.has(name),
+    hasSwarm: true,
+  })
   const lasting = new Set(acknowledged.map(({ id }) => id))
   const kept = cluster.acknowledgements.filter(({ id }) => lasting.has(id))
   if (kept.length === cluster.acknowledgements.length) return

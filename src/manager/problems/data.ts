@@ -20,10 +20,8 @@ import { hasEnded } from '../../model/volume-move.js'
 import { homesOf, requiredCopies } from '../data/homes.js'
 import { dataMountsOf, declaringSpec, mayMount } from '../data/mounts.js'
 import { droppedMounts } from '../data/services.js'
-import { backupsOf } from '../../features/backups/manager/plans.js'
-import { doubtAbout } from '../policy/cluster-volumes.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { copiesOf, hostnameOfCopy, readyNamesake, serviceOfReplica } from '../data/copies.js'
+import { copiesOf, hostnameOfCopy, readyNamesake, serviceOfReplica, backupsOf } from '../data/copies.js'
 import { describeWait, wayText } from '../data/waits.js'
 import type { View } from '../../store/schema.js'
 import { problemId, type Advice, type Problem, type Warning } from './problem.js'
@@ -266,46 +264,5 @@ export function moveProblems(view: View): readonly Problem[] {
             },
           ],
     }
-  })
-}
-
-/** Finds the cluster volumes that their plugin cannot create or delete. The user's command has succeeded before. */
-export function clusterVolumeProblems(view: View): readonly Problem[] {
-  return view.volumes.unsorted().flatMap(({ id, spec, error, pendingDelete }): Problem | readonly [] => {
-    if (error === undefined) return []
-    const verb = pendingDelete === true ? 'delete' : 'create'
-    return {
-      id: problemId('cluster-volume', id, verb),
-      kind: 'cluster-volume',
-      text: `plugin ${spec.Driver.Name} cannot ${verb} volume ${spec.Name}: ${error}`,
-      advice: [{ text: 'Repair the plugin or its storage. Skep retries by itself.' }],
-      services: [],
-    }
-  })
-}
-
-/** Finds the cluster volumes that no task may mount, because a restore or recovery has lost track of them. */
-export function doubtedVolumeProblems(view: View): readonly Problem[] {
-  return view.volumes.unsorted().flatMap((volume): Problem | readonly [] => {
-    const { Name, Availability } = volume.spec
-    const { text, failed } = doubtAbout(view, volume) ?? {}
-    if (text === undefined || (failed === undefined && Availability !== 'pause')) return []
-    const advice: readonly Advice[] =
-      failed === undefined
-        ? [
-            {
-              text: 'Switch off the old manager and all nodes that joined after the backup. Then activate the volume.',
-              command: argv('docker volume update --availability active', Name),
-            },
-          ]
-        : [
-            { text: 'Start the node, or repair its plugin. Skep retries by itself.' },
-            {
-              text: 'If the node will not return, switch it off and remove it.',
-              command: argv('docker node rm --force', nodeArgument(view, failed)),
-            },
-          ]
-    const id = problemId('cluster-volume', volume.id, 'confirm', failed?.nodeId)
-    return { id, kind: 'cluster-volume', text: `cluster volume ${Name} ${text}`, advice, services: [] }
   })
 }

@@ -1,23 +1,10 @@
 import { clusterOf } from '../../model/cluster-of.js'
-import { backupProblems } from '../../features/backups/manager/problems.js'
-import {
-  clusterVolumeProblems,
-  doubtedVolumeProblems,
-  droppedDataProblems,
-  keptDataWarnings,
-  moveProblems,
-} from './data.js'
-import { imageWarnings } from '../../features/images/manager/problems.js'
+import { droppedDataProblems, keptDataWarnings, moveProblems } from './data.js'
 import { keyProblems } from './keys.js'
 import { networkProblems, nodeProblems, noLeader, simulatedNodeProblems } from './nodes.js'
-import { notifyProblems } from '../../features/notifications/manager/problems.js'
 import { listeningProblems } from './ports.js'
-import { problemKinds, type Problem, type ProblemFacts, type Warning } from './problem.js'
-import { proxyWarnings, resticWarnings } from './programs.js'
+import { problemKinds, type Findings, type Problem, type ProblemFacts, type Warning } from './problem.js'
 import { serviceProblems, stoppingWarnings } from './services.js'
-import { proxyProblems, siteProblems } from '../../features/https/manager/problems.js'
-
-export { siteStates } from '../../features/https/manager/problems.js'
 
 /** Which problems to find. A missing leader is a problem in every scope. */
 export interface ProblemScope {
@@ -40,28 +27,25 @@ const everything: ProblemScope = { hasService: () => true, hasSwarm: true }
  * dashboard, the metrics and the exit codes of `skep deploy` and `skep run` all follow from it.
  */
 export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = everything): Problems {
-  const { view, hasLeader } = facts
+  const { view, hasLeader, parts } = facts
   const services = view.services.unsorted().filter(({ spec }) => hasService(spec.Name ?? ''))
-  const served = services.flatMap((service) => [
-    siteProblems(facts, service),
-    listeningProblems(view, service),
-  ])
+  const findings: readonly Findings[] = [
+    ...services.map((service) => listeningProblems(view, service)),
+    ...parts.flatMap((part) => part.findInSwarm?.(facts) ?? []),
+    ...parts.flatMap((part) => services.flatMap((service) => part.findInService?.(facts, service) ?? [])),
+  ]
+  const isInScope = ({ services: names }: Warning) => (names.length === 0 ? hasSwarm : names.some(hasService))
   const found = [
     ...nodeProblems(facts),
     ...simulatedNodeProblems(view),
     ...networkProblems(facts),
     ...droppedDataProblems(view),
     ...moveProblems(view),
-    ...backupProblems(facts),
-    ...clusterVolumeProblems(view),
-    ...doubtedVolumeProblems(view),
     ...keyProblems(view),
-    ...notifyProblems(view),
-    ...proxyProblems(view),
-    ...served.flatMap(({ problems }) => problems),
+    ...findings.flatMap(({ problems = [] }) => problems),
     ...services.flatMap((service) => serviceProblems(facts, service)),
   ]
-    .filter(({ services: names }) => (names.length === 0 ? hasSwarm : names.some(hasService)))
+    .filter(isInScope)
     .sort((a, b) => problemKinds.indexOf(a.kind) - problemKinds.indexOf(b.kind) || (a.text < b.text ? -1 : 1))
   const times = new Map(clusterOf(view)?.acknowledgements?.map(({ id, atMs }) => [id, atMs]))
   return {
@@ -70,15 +54,12 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
       const acknowledgedAtMs = times.get(problem.id)
       return acknowledgedAtMs === undefined ? [] : { ...problem, acknowledgedAtMs }
     }),
-    warnings: services
-      .flatMap((service) => [...imageWarnings(view, service), ...proxyWarnings(view, service)])
-      .concat(hasSwarm ? resticWarnings(view) : [])
-      .concat(served.flatMap(({ warnings }) => warnings))
-      .concat(
-        [...stoppingWarnings(view), ...keptDataWarnings(view)].filter(({ services: names }) =>
-          names.some(hasService),
-        ),
-      )
+    warnings: [
+      ...findings.flatMap(({ warnings = [] }) => warnings),
+      ...stoppingWarnings(view),
+      ...keptDataWarnings(view),
+    ]
+      .filter(isInScope)
       .sort((a, b) => (a.text < b.text ? -1 : 1)),
   }
 }

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
-import type { Node } from '../../model/objects.js'
+import type { Node, Service } from '../../model/objects.js'
 import type { Argv } from '../../model/shell.js'
+import type { SiteState } from '../../model/sites.js'
 import type { View } from '../../store/schema.js'
 
 /** The kinds of problems, in the order in which the status lists them. `docs/status.md` describes each. */
@@ -56,8 +57,21 @@ export interface Problem {
 /** A risk that breaks nothing yet. The status shows it, and does not fail. */
 export type Warning = Pick<Problem, 'text' | 'services'>
 
+export interface Findings {
+  readonly problems?: readonly Problem[]
+  readonly warnings?: readonly Warning[]
+}
+
+/** What a feature adds to the status. */
+export interface ProblemPart {
+  findInSwarm?(facts: ProblemFacts): Findings
+  findInService?(facts: ProblemFacts, service: Service): Findings
+  siteStates?(facts: ProblemFacts, service: Service): readonly SiteState[]
+}
+
 /** A manager's knowledge of the swarm. */
 export interface ProblemFacts {
+  readonly parts: readonly ProblemPart[]
   readonly view: View
   /** The whole store, if `view` hides other stacks. No name from it may reach the user. */
   readonly wholeView?: View
@@ -69,6 +83,23 @@ export interface ProblemFacts {
   readonly hasLeader: boolean
   /** Returns whether a manager responds to the leader. Undefined if it is not a Raft member. */
   readonly managerStatus: (node: Node) => { readonly reachability: string } | undefined
+}
+
+export type ProblemSource = Pick<ProblemFacts, 'parts' | 'managerStatus'>
+
+/** Returns the facts for a control loop, which runs only while the swarm has a leader. */
+export function leaderFacts(
+  manager: ProblemSource,
+  view: View,
+  time: Pick<ProblemFacts, 'nowMs' | 'unixMs'>,
+): ProblemFacts {
+  return {
+    ...time,
+    view,
+    parts: manager.parts,
+    hasLeader: true,
+    managerStatus: (node) => manager.managerStatus(node),
+  }
 }
 
 /** Returns a problem's ID. @param occurrence the values that change if the problem goes away and returns. */

@@ -25,10 +25,9 @@ import {
   secondWriterProblems,
   unreachableDataProblems,
 } from './data.js'
-import { missingImage } from '../../features/images/manager/problems.js'
 import { problemId, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
 
-/** Finds the problems of one service: its state, its image, its schedule, and its data while it has no tasks. */
+/** Finds the problems of one service: its state, its schedule, and its data while it has no tasks. */
 export function serviceProblems(facts: ProblemFacts, service: Service): readonly Problem[] {
   const { view, nowMs } = facts
   const state = serviceState(view, service, nowMs)
@@ -37,7 +36,6 @@ export function serviceProblems(facts: ProblemFacts, service: Service): readonly
     ...(isSettled(state) ? [] : [unsettled(facts, service, state)]),
     ...(isIdle ? unreachableDataProblems(view, service) : []),
     ...secondWriterProblems(view, service),
-    ...missingImage(view, service),
     ...skippedRun(service),
   ]
 }

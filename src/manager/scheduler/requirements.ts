@@ -1,5 +1,5 @@
 import { memoize } from '../../env/memoize.js'
-import { featuresOfLabels, type Feature } from '../../model/cluster-version.js'
+import { featuresOfLabels, type FeatureGate } from '../../model/cluster-version.js'
 import { constraintsIn, nodeMatches, type Constraint } from '../../model/constraint.js'
 import { localDigestOfTask } from '../../model/local-images.js'
 import { hasLocalMounts } from '../../model/local-volumes.js'
@@ -49,7 +49,7 @@ export interface Requirements {
   /** The node must have one of these platforms. Empty allows all. */
   readonly platforms: readonly Platform[]
   /** Features that the node's skepd must have. */
-  readonly features: readonly Feature[]
+  readonly features: readonly FeatureGate[]
   /** Whether the task joins overlay networks (ingress included), and whether any of them is encrypted. */
   readonly overlay: 'none' | 'plain' | 'encrypted'
   /** Whether the task may run on a simulated node although the swarm has real ones. */
@@ -186,7 +186,7 @@ function preparedNodesOf(task: Task, { view }: ClusterFacts): ReadonlySet<string
 }
 
 /** Returns the skepd features that a node must support to run this task correctly. */
-function featuresOf({ spec, serviceAnnotations }: Task): readonly Feature[] {
+function featuresOf({ spec, serviceAnnotations }: Task): readonly FeatureGate[] {
   const labels = { ...serviceAnnotations.labels, ...spec.ContainerSpec?.Labels }
   return featuresOfLabels(labels).filter(({ needsWorker }) => needsWorker)
 }

@@ -1,9 +1,7 @@
 import type { NetworkConsumer } from '../../worker/agent/index.js'
-import type { ListCsiPlugins } from '../../features/csi/worker/plugin.js'
 import type { Finding } from '../../worker/doctor/index.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
 import type { Executor } from '../../worker/executor/interface.js'
-import type { ResticPlace } from '../../worker/transfer/index.js'
 
 /** The host's engine and network, as the swarm node uses them. */
 export interface Host {
@@ -12,9 +10,6 @@ export interface Host {
   readonly engine: HostEngine
   /** Whether the init system is waiting for skepd to be ready before it starts the engine, as systemd does at boot. */
   readonly isEngineQueued?: () => Promise<boolean>
-  readonly csiPlugins?: ListCsiPlugins
-  /** Runs restic. Default: containers of the engine. */
-  readonly resticPlace?: ResticPlace
   /** Checks this host for faults, when a manager asks. */
   readonly examine: () => Promise<readonly Finding[]>
   /** Looks up a node-local network in the engine by name or ID. Returns its name, or undefined if there is none. */

@@ -1,4 +1,3 @@
-import type { TSchema } from 'typebox'
 import { nodeTlsOptions, type KeyReadWriter, type NodeIdentity } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
 import type { TimeShare } from '../../env/time-shares.js'
@@ -6,11 +5,9 @@ import { taskAssignment } from '../../manager/dispatcher/assignment-set.js'
 import { applyForwarded } from '../../manager/forwarding-control.js'
 import { noLeaderError, repeatable } from '../../manager/leader-access.js'
 import type { Manager } from '../../manager/manager.js'
-import { serveBlob } from '../../features/images/manager/serve-blob.js'
+import type { ManagerCallServer, ManagerPart } from '../../manager/part.js'
 import { clusterError } from '../../model/errors.js'
 import type { LogBatch } from '../../model/logs.js'
-import type { Spec } from '../../model/spec/index.js'
-import { fetchBlobCall, requestImageCall } from '../../features/images/calls.js'
 import {
   certificateCall,
   joinRaftCall,
@@ -24,18 +21,10 @@ import {
 } from '../../wire/calls/manager-calls.js'
 import { volumeRemovedCall } from '../../wire/calls/volume-calls.js'
 import { decodeLogStarts, encodeLogFrame } from '../../wire/index.js'
-import {
-  CallClient,
-  handle,
-  handleStream,
-  type Call,
-  type Caller,
-  type Handler,
-} from '../../wire/rpc/index.js'
+import { CallClient, handle, handleStream, type Caller, type Handler } from '../../wire/rpc/index.js'
 import { defaultClusterPort, parseHostPort } from '../cluster-port/addresses.js'
 import { attachmentCalls } from '../attachments/calls.js'
 import { managerPeer } from '../cluster-port/connect.js'
-import { discover, discoverCall } from '../../features/discovery/calls.js'
 import type { LeaderCalls } from './leader-calls.js'
 
 interface ManagerCallOptions {
@@ -44,18 +33,20 @@ interface ManagerCallOptions {
   /** Undefined until the manager has started. */
   readonly running: () => Manager | undefined
   readonly leader: LeaderCalls
+  readonly parts: readonly ManagerPart[]
 }
 
-/** Returns a handler that runs only on the leader. */
-type OnLeader = <Request extends TSchema, Reply extends TSchema>(
-  call: Call<Request, Reply>,
-  run: (request: Spec<Request>, manager: Manager, caller: Caller) => Spec<Reply> | Promise<Spec<Reply>>,
-) => Handler
+type OnLeader = ManagerCallServer<Manager>['onLeader']
 
 /** Returns the handlers of the calls that managers serve. */
 export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly Handler[] {
-  const { keys, identity, running } = options
+  const { keys, identity, running, parts } = options
   const onLeader = leaderOnly(options)
+  const started = () => {
+    const manager = running()
+    if (manager === undefined) throw noLeaderError('Unavailable')
+    return manager
+  }
   return [
     handle(probeCall, () => ({ nodeId: identity.nodeId })),
     onLeader(rootCaCall, (_request, { caServer }) => ({ rootPem: caServer.rootPem() })),
@@ -78,35 +69,19 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly 
       manager.openTunnel(request, nodeOf(caller).nodeId)
       return null
     }),
-    onLeader(discoverCall, async (request, manager, caller) => {
-      // Confirm leadership first. A deposed leader's stale store could grant access for a task that has since ended.
-      await repeatable(() => manager.readBarrier())
-      return discover(manager, nodeOf(caller).nodeId, request)
-    }),
     onLeader(reachabilityCall, (_request, { members }) => members.reachabilities()),
     handleStream(logsCall, async ({ starts, ...request }, { signal }) => {
-      const manager = running()
-      if (manager === undefined) throw noLeaderError('Unavailable')
+      const manager = started()
       const batches = manager.dispatcher.logs({ ...request, starts: decodeLogStarts(starts) }, signal)
       const share = request.user === undefined ? undefined : manager.shares.time.of(request.user)
       return { reply: null, output: logFrames(batches, share) }
     }),
-    handleStream(fetchBlobCall, async (request, { caller, signal }) => {
-      const manager = running()
-      if (manager === undefined) throw noLeaderError('Unavailable')
-      // The leader has allowed this call only a moment ago.
-      await manager.readBarrier()
-      const nodeIds = { own: identity.nodeId, caller: nodeOf(caller).nodeId }
-      return { reply: null, output: await serveBlob(manager, nodeIds, request, signal) }
-    }),
-    onLeader(requestImageCall, ({ key }, { imageSupply }, caller) =>
-      repeatable(() => imageSupply.request(nodeOf(caller).nodeId, key)),
-    ),
     onLeader(volumeRemovedCall, async (removal, manager, caller) => {
       await repeatable(() => manager.noteRemoval(nodeOf(caller).nodeId, removal))
       return null
     }),
     ...attachmentHandlers(onLeader),
+    ...parts.flatMap((part) => part.calls?.({ onLeader, started }) ?? []),
   ]
 }
 
@@ -148,7 +123,7 @@ function leaderOnly({ running, leader }: ManagerCallOptions): OnLeader {
 }
 
 /** Returns the caller of a call that is not open to anyone. */
-function nodeOf({ identity }: Caller): NodeIdentity {
+export function nodeOf({ identity }: Caller): NodeIdentity {
   if (identity === undefined) throw new TypeError('the call has no authenticated caller')
   return identity
 }

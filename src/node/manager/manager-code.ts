@@ -2,7 +2,6 @@
  * Exports all code that only managers need. Load it with `import()`, so that workers never parse it or hold it in
  * memory. `test/unit/worker-code.test.ts` checks that it is never imported statically.
  */
-export { LeaderLossNotifier } from '../../features/notifications/manager/leader-loss.js'
 export { createBackup } from '../backup/backup.js'
 export { unpackBackup } from '../backup/restore.js'
 export { bootstrapCluster } from '../setup/bootstrap.js'

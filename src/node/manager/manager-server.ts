@@ -3,11 +3,11 @@ import type { IoEnv } from '../../env/io.js'
 import type { Control } from '../../manager/control/interface.js'
 import { dataPathAddress, type HostProbe } from '../../manager/dispatcher/index.js'
 import { Manager, noLeaderError } from '../../manager/manager.js'
+import type { ManagerContext, ManagerPart } from '../../manager/part.js'
 import { isOnDataPath } from '../../model/data-path.js'
 import type { Recovery } from '../../manager/bootstrap.js'
 import { hostnameOf, type Cluster } from '../../model/objects.js'
 import type { Store, View } from '../../store/store.js'
-import type { ImageSource } from '../../features/images/calls.js'
 import { reachabilityCall, tunnelCall, writeCall } from '../../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
 import { probeHost } from '../../worker/dataplane/peers/host-probe.js'
@@ -32,7 +32,9 @@ export interface ManagerServerOptions extends Pick<
   /** Set only when this manager creates the swarm. */
   readonly bootstrap?: Bootstrap | undefined
   readonly recovery?: Recovery | undefined
-  readonly images: ImageSource
+  readonly parts: readonly ManagerPart[]
+  /** See `ManagerContext.workerParts`. */
+  readonly workerParts: ManagerContext['workerParts']
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   /** Called once the cluster port is open, to save the node's addresses. Port 0 is replaced by the actual port. */
   readonly onBound: (state: SavedNodeState) => Promise<void>
@@ -86,7 +88,7 @@ export class ManagerServer {
     directory: SwarmDirectory,
     options: ManagerServerOptions,
   ): Promise<ManagerServer> {
-    const { keys, identity, bootstrap } = options
+    const { keys, identity, bootstrap, parts } = options
     let started: ManagerServer | undefined
     const running = () => started
     const leader = new LeaderCalls(env, keys, () => running()?.replica.leader)
@@ -98,7 +100,7 @@ export class ManagerServer {
     const server = new ClusterServer(env, identity.clusterId, keys.credentials, {
       sockets: managerSockets(env, running),
       acceptTunnel: (socket, tunnelId, node) => tunnels.accept(socket, tunnelId, node),
-      calls: managerCalls(env, { keys, identity, leader, running: () => running()?.manager }),
+      calls: managerCalls(env, { keys, identity, leader, parts, running: () => running()?.manager }),
       roleOf: (node, certificate) => {
         const here = running()
         return here === undefined ? node.role : here.manager.roleOf(node, certificate)
@@ -181,7 +183,8 @@ function newManager(
     bootstrap,
     recovery,
     findLocalNetwork,
-    images,
+    parts,
+    workerParts,
     isAgentAlive,
     mustAllowWrite,
   }: ManagerServerOptions,
@@ -199,7 +202,8 @@ function newManager(
     recovery,
     calleeOf,
     findLocalNetwork,
-    images,
+    parts,
+    workerParts,
     events: replica.events,
     forward: async (write) => {
       if (replica.leader === undefined) throw noLeaderError('Unknown')

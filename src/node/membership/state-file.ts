@@ -70,11 +70,6 @@ export class SwarmDirectory {
     return join(this.path, 'reserve')
   }
 
-  /** The folder for the built images that this node holds. */
-  get images(): string {
-    return join(this.path, 'images')
-  }
-
   /** The removals of volumes that the leader has not heard of yet. */
   get removedVolumes(): string {
     return join(this.path, 'removed-volumes.json')

@@ -1,14 +1,16 @@
 import { dirname } from 'node:path'
 import type { KeyReadWriter } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
+import type { Loader } from '../../env/loader.js'
+import type { ManagerPart } from '../../manager/part.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/node-absence.js'
 import { dataKeyCall } from '../../wire/calls/data-key-call.js'
 import { volumeRemovedCall } from '../../wire/calls/volume-calls.js'
 import { handle } from '../../wire/rpc/index.js'
+import type { NewWorkerPart, PartHost } from '../../worker/agent/part.js'
 import { TaskDatabase } from '../../worker/agent/task-database.js'
 import { VolumeRemovals } from '../../worker/data/removals.js'
-import type { NodeBackups } from '../../worker/transfer/index.js'
 import { attachmentClient } from '../attachments/calls.js'
 import { ContainerAttachments } from '../attachments/container-attachments.js'
 import type { Bootstrap } from '../setup/bootstrap.js'
@@ -30,11 +32,18 @@ export interface Roles {
   readonly removals: VolumeRemovals
 }
 
+/** The features' parts on a node. */
+export interface NodeParts {
+  readonly worker: readonly NewWorkerPart[]
+  readonly loadManager: Loader<readonly ManagerPart[]>
+}
+
 interface StartOptions {
   readonly keys: KeyReadWriter
   readonly state: SavedNodeState
   readonly bootstrap: Bootstrap | undefined
-  readonly backups: NodeBackups
+  readonly parts: NodeParts
+  readonly archiveState: PartHost['archiveState']
   /** Called when the managers have removed this node from the swarm. */
   readonly onRemoved: (reason: string) => void
   /** Called when the manager cannot continue because the swarm's data requires a newer version of skepd. */
@@ -49,7 +58,7 @@ export async function startRoles(
   env: IoEnv,
   host: Host,
   directory: SwarmDirectory,
-  { keys, state, bootstrap, backups, onRemoved, onUnsupported }: StartOptions,
+  { keys, state, bootstrap, parts, archiveState, onRemoved, onUnsupported }: StartOptions,
 ): Promise<Roles> {
   const membership = new Membership(env, keys, state, (next) => directory.writeState(next))
   const worker: WorkerRole = new WorkerRole(env, membership, {
@@ -57,14 +66,16 @@ export async function startRoles(
     network: addressedDataPath(host.network, state.dataPathAddr, () => env.network.interfaces()),
     ownDisk: { ...env, dataRoot: dirname(directory.path) },
     openStorage: () => openTaskDatabase(env, directory),
-    imageFolder: directory.images,
-    backups,
+    swarmFolder: directory.path,
+    archiveState,
+    parts: parts.worker,
     managerHandlers: [handle(dataKeyCall, () => manager.replaceDataKey().then(() => null))],
     onRemoved,
   })
   const manager = new ManagerRole(env, membership, {
     directory,
-    images: worker.images,
+    loadParts: parts.loadManager,
+    workerParts: worker.parts,
     findLocalNetwork: host.findLocalNetwork,
     isAgentAlive: () => worker.agent.canRunTasks,
     discardTask: (taskId) => worker.agent.discard(taskId),
@@ -86,6 +97,7 @@ export async function startRoles(
     // Only creating a new swarm fails if the engine is down. Otherwise, the agent waits for it in the background.
     await worker.agent.startInTime(bootstrap !== undefined, await host.isEngineQueued?.())
   } catch (error) {
+    worker.stopParts()
     await membership.stop()
     await manager.stop()
     throw taskDatabaseFailure(directory.workerDatabase, error)
@@ -110,7 +122,7 @@ export async function stopRoles(
 ): Promise<void> {
   removals.stop()
   attachments.stop()
-  worker.images.stop()
+  worker.stopParts()
   await membership.stop()
   await worker.agent.stop(scope)
   await manager.stop()
@@ -126,7 +138,7 @@ export async function leaveRoles({
   removals,
 }: Roles): Promise<void> {
   removals.stop()
-  worker.images.stop()
+  worker.stopParts()
   await attachments.leave()
   await membership.stop()
   await manager.resign()

@@ -6,10 +6,11 @@ import { inTime } from '../../env/deadline.js'
 import { sleep } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import type { IoEnv } from '../../env/io.js'
+import type { Loader } from '../../env/loader.js'
 import { reserveShares } from '../../env/reserve.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { Control } from '../../manager/control/interface.js'
-import type { LeaderLossNotifier } from '../../features/notifications/manager/leader-loss.js'
+import type { LeaderWatch, ManagerPart } from '../../manager/part.js'
 import { existingCluster } from '../../model/cluster-of.js'
 import { pressureText } from '../../model/disk.js'
 import { errorText, SwarmError } from '../../model/errors.js'
@@ -23,9 +24,10 @@ import { containersStay, diskPollMs, FullDiskPause, hostsWithOrphans, orphanedTa
 
 export interface ManagerRoleOptions extends Pick<
   ManagerServerOptions,
-  'images' | 'findLocalNetwork' | 'onUnsupported' | 'isAgentAlive'
+  'workerParts' | 'findLocalNetwork' | 'onUnsupported' | 'isAgentAlive'
 > {
   readonly directory: SwarmDirectory
+  readonly loadParts: Loader<readonly ManagerPart[]>
   /** Removes the container of a task on this node. See `Agent.discard`. */
   readonly discardTask: (taskId: string) => Promise<void>
 }
@@ -61,7 +63,7 @@ export class ManagerRole {
   #server: ManagerServer | undefined
   /** The manager that runs, or ran before a pause. */
   #lastManager: ManagerServer['manager'] | undefined
-  #notifier: LeaderLossNotifier | undefined
+  #leaderWatch: LeaderWatch | undefined
   #joining: Promise<void> | undefined
   /** True after this manager was removed from the Raft cluster. */
   #isEvicted = false
@@ -228,11 +230,11 @@ export class ManagerRole {
   async #pauseServer(server: ManagerServer | undefined): Promise<void> {
     if (server === undefined || server !== this.#server) return
     // If the swarm has other managers, they report this one.
-    const notifier = isOnlyManager(server.manager, this.#membership.nodeId) ? this.#notifier : undefined
+    const leaderWatch = isOnlyManager(server.manager, this.#membership.nodeId) ? this.#leaderWatch : undefined
     const { view } = server.manager
     const isRemoving = orphanedTasks(view).length > 0
-    notifier?.onLeadership(view, false)
-    const stopped = this.#stopServer(notifier)
+    leaderWatch?.onLeadership(view, false)
+    const stopped = this.#stopServer(leaderWatch)
     this.#pause.begin()
     this.#isReserveSpent = server === this.#removalServer
     await stopped
@@ -262,7 +264,7 @@ export class ManagerRole {
 
   async #restart(server: ManagerServer): Promise<void> {
     if (server !== this.#server) return
-    await this.#stopServer(this.#notifier)
+    await this.#stopServer(this.#leaderWatch)
     await this.#keepStarting()
   }
 
@@ -280,7 +282,7 @@ export class ManagerRole {
       await this.#startServer(undefined, reserveShare)
     } catch (error) {
       if (!this.#pause.explains(error)) throw error
-      await this.#stopServer(this.#notifier)
+      await this.#stopServer(this.#leaderWatch)
       this.#pause.begin()
       this.#isReserveSpent = reserveShare === reserveShares.removal
     }
@@ -325,7 +327,8 @@ export class ManagerRole {
   }
 
   async #startServer(bootstrap?: Bootstrap, reserveShare: number = reserveShares.manager): Promise<void> {
-    const { LeaderLossNotifier, ManagerServer, Replica } = await import('../manager/manager-code.js')
+    const { ManagerServer, Replica } = await import('../manager/manager-code.js')
+    const parts = await this.#options.loadParts()
     const [env, membership, { directory }] = [this.#env, this.#membership, this.#options]
     const { keys, nodeId, managers } = membership
     directory.create()
@@ -340,6 +343,7 @@ export class ManagerRole {
     let started: ManagerServer | undefined
     const server = await ManagerServer.start(env, directory, {
       ...this.#options,
+      parts,
       keys,
       identity: membership.identity,
       state: membership.state,
@@ -358,16 +362,18 @@ export class ManagerRole {
     this.#server = started = server
     this.#lastManager = server.manager
     this.#pause.end()
-    this.#notifier ??= new LeaderLossNotifier(env, {
-      nodeId,
-      isAnnounced: () => membership.state.hasAnnouncedNoLeader === true,
-      remember: (hasAnnouncedNoLeader) => membership.save({ ...membership.state, hasAnnouncedNoLeader }),
-      pauseReason: () => this.pauseReason,
-    })
+    this.#leaderWatch ??= parts
+      .find((part) => part.watchLeader)
+      ?.watchLeader?.(env, {
+        nodeId,
+        isAnnounced: () => membership.state.hasAnnouncedNoLeader === true,
+        remember: (hasAnnouncedNoLeader) => membership.save({ ...membership.state, hasAnnouncedNoLeader }),
+        pauseReason: () => this.pauseReason,
+      })
     const { raft, store } = server.replica
     const report = () => {
       if (this.#server === server)
-        this.#notifier?.onLeadership(store.view, raft.leadership.leaderId !== undefined)
+        this.#leaderWatch?.onLeadership(store.view, raft.leadership.leaderId !== undefined)
     }
     raft.onLeadershipChange(report)
     report()
@@ -395,12 +401,12 @@ export class ManagerRole {
     }
   }
 
-  /** @param notifier keeps running if it is given. */
-  async #stopServer(notifier?: LeaderLossNotifier): Promise<void> {
+  /** @param leaderWatch keeps running if it is given. */
+  async #stopServer(leaderWatch?: LeaderWatch): Promise<void> {
     const server = this.#server
     this.#server = undefined
-    if (notifier === undefined) this.#notifier?.stop()
-    this.#notifier = notifier
+    if (leaderWatch === undefined) this.#leaderWatch?.stop()
+    this.#leaderWatch = leaderWatch
     this.#membership.managers.own = undefined
     this.#pause.end()
     this.#cancelRemoval()

@@ -3,35 +3,36 @@ import { peerIdentity } from '../../ca/index.js'
 import { anySignal } from '../../env/any-signal.js'
 import type { IoEnv } from '../../env/io.js'
 import { pressureText } from '../../model/disk.js'
+import { SwarmError } from '../../model/errors.js'
 import { doctorCall } from '../../wire/calls/doctor-call.js'
-import { fetchBlobCall, requestImageCall } from '../../features/images/calls.js'
 import type { TunnelMessage } from '../../wire/index.js'
 import { CallServer, handle, type Handler } from '../../wire/rpc/index.js'
 import { Agent, EngineProxy, type AgentOptions } from '../../worker/agent/index.js'
+import type { NewWorkerPart, PartHost, WorkerContext, WorkerPart } from '../../worker/agent/part.js'
 import { DataInspector } from '../../worker/data/inspector.js'
-import { NodeImages, NodeVolumes, type NodeBackups } from '../../worker/transfer/index.js'
+import { NodeVolumes } from '../../worker/transfer/volumes/node-volumes.js'
 import { defaultClusterPort, parseHostPort } from '../cluster-port/addresses.js'
 import type { Host } from '../host/host.js'
 import type { Membership } from '../membership/membership.js'
 
-type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine' | 'csiPlugins'> &
+type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine'> &
+  Pick<PartHost, 'swarmFolder' | 'archiveState'> &
   Pick<AgentOptions, 'network' | 'openStorage' | 'onRemoved'> &
-  Partial<Pick<AgentOptions, 'dial'>> & {
-    readonly imageFolder: string
-    readonly backups?: NodeBackups
+  Partial<Pick<AgentOptions, 'dial' | 'ownDisk'>> & {
+    readonly parts: readonly NewWorkerPart[]
     /** Handles the calls that this node serves only while it is a manager. */
     readonly managerHandlers?: readonly Handler[]
-    readonly ownDisk?: Omit<NonNullable<AgentOptions['ownDisk']>, 'stored'>
   }
 
 /** Runs the node's tasks, and lets managers reach its engine. Managers have this role too. */
 export class WorkerRole {
   readonly agent: Agent
-  readonly images: NodeImages
+  readonly parts: readonly WorkerPart[]
   readonly #env: IoEnv
   readonly #membership: Membership
   readonly #options: WorkerRoleOptions
   readonly #inspector: DataInspector
+  readonly #stopping = new AbortController()
   readonly #closed = new AbortController()
   /** Created on first use, because most simulated nodes (`skep sim`) are never asked to open a tunnel. */
   #calls: CallServer | undefined
@@ -40,28 +41,25 @@ export class WorkerRole {
     this.#env = env
     this.#membership = membership
     this.#options = options
-    this.images = new NodeImages(env, options.engine, options.imageFolder, async (request, signal) => {
-      const manager = membership.managers.calleeNear(request.holder)
-      return (await manager.open(fetchBlobCall, request, { signal })).output
-    })
+    const context: WorkerContext = {
+      ...options,
+      env,
+      managers: membership.managers,
+      stopping: this.#stopping.signal,
+      tasks: () => this.agent.tasks,
+      requireUnused: (...args) => this.agent.requireUnused(...args),
+    }
+    this.parts = options.parts.map((newPart) => newPart(context))
     this.#inspector = new DataInspector(env, options.engine, membership.nodeId)
-    const { ownDisk, ...agentOptions } = options
     this.agent = new Agent(env, {
       nodeId: membership.nodeId,
       inspector: this.#inspector,
-      requestImage: (key, signal, onProgress) =>
-        this.images.request(
-          key,
-          () => membership.managers.call(requestImageCall, { key }, { signal }),
-          signal,
-          onProgress,
-        ),
       dial: (timeoutMs) => membership.managers.dialSession(timeoutMs),
       describe: (description) => membership.describe(description),
       onSession: (session) => membership.onSession(session),
       onTunnel: (message) => void this.#openTunnel(message),
-      ...(ownDisk && { ownDisk: { ...ownDisk, stored: this.images } }),
-      ...agentOptions,
+      ...options,
+      parts: this.parts,
     })
     membership.listen({ onCredentials: () => this.agent.redescribe() })
   }
@@ -75,6 +73,11 @@ export class WorkerRole {
     return [...(problem === undefined ? [] : [isolated]), ...warnings, ...full].map(
       (text) => `WARNING: ${text}`,
     )
+  }
+
+  /** Ends the features' own work, such as copies of images. Call it first, because nothing must wait for that work. */
+  stopParts(): void {
+    this.#stopping.abort(new SwarmError('Unavailable', 'this node is stopping'))
   }
 
   /**
@@ -108,7 +111,7 @@ export class WorkerRole {
 
   /** Returns the server of all calls that managers may make to this node. */
   #callServer(): CallServer {
-    const { engine, examine, backups, managerHandlers = [] } = this.#options
+    const { engine, examine, managerHandlers = [] } = this.#options
     const volumes = new NodeVolumes(this.#env, engine)
     return new CallServer(this.#env, [
       ...new EngineProxy(this.#env, engine, (containerId) => this.agent.taskOfContainer(containerId))
@@ -116,14 +119,10 @@ export class WorkerRole {
       handle(doctorCall, () => examine()),
       ...managerHandlers,
       ...volumes.handlers,
-      ...(backups?.handlers(volumes) ?? []),
       ...this.#inspector.handlers,
-      ...this.images.handlers,
-      this.agent.usage.handler,
-      this.agent.probeHandler,
       ...(this.agent.disk === undefined ? [] : [this.agent.disk.handler]),
-      ...this.agent.csiHandlers,
       this.agent.rehearsalHandler,
+      ...this.parts.flatMap((part) => part.calls(volumes)),
     ])
   }
 }

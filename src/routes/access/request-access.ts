@@ -2,17 +2,16 @@ import type { Restriction } from '../../manager/access/index.js'
 import type { Control } from '../../manager/control/interface.js'
 import { controlOf, writeOf } from '../../manager/forwarding-control.js'
 import type { ApiCaller } from '../../model/access.js'
-import type { Discovered } from '../../features/discovery/worker/copy.js'
 import type { AuditAttempt } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import type { Callee } from '../../wire/rpc/index.js'
 import type { ManagerBackend, ManagerReader, SwarmBackend } from '../backend.js'
 import type { ApiRole } from './roles.js'
-import { refusalOfTask } from './task-requests.js'
+import { refusalOfTask, type Discovered } from './task-requests.js'
 import type { Allowance } from './user-requests.js'
 
 /** A manager as one caller may use it. For a viewer or deployer, `view` lacks the other stacks. */
-export interface CallerManager extends ManagerReader, Pick<ManagerBackend, 'images' | 'logs'> {
+export interface CallerManager extends ManagerReader, Pick<ManagerBackend, 'logs'> {
   /** Writes as the caller, with its checks and audit records. */
   readonly control: Control
   /** The whole store, for the scheduler. Whatever a user learns from it must pass `withoutOthers`. */
@@ -137,7 +136,7 @@ export class RequestAccess {
       wholeView: manager.view,
       clock: manager.clock,
       changes: manager.changes,
-      images: manager.images,
+      parts: manager.parts,
       managerStatus: (node) => manager.managerStatus(node),
       logs: (selector, options, signal) => manager.logs(selector, options, signal, this.allowance?.user),
       get control() {

@@ -6,9 +6,16 @@ import { TimeShares } from '../../env/time-shares.js'
 import { apiLabel } from '../../model/discovery.js'
 import { SwarmError } from '../../model/errors.js'
 import { Filters } from '../../model/filters.js'
-import type { Discovered } from '../../features/discovery/worker/copy.js'
+import type { View } from '../../store/schema.js'
+import type { ManagerStatus } from '../backend.js'
 import type { Query } from '../http/query.js'
 import { mayCall } from './roles.js'
+
+/** The swarm's state as tasks may read it. In `view`, the tables of hidden objects are empty. */
+export interface Discovered {
+  readonly view: View
+  readonly managers: readonly (ManagerStatus & { readonly nodeId: string })[]
+}
 
 /** A task with `skep.api=discover`, as the caller of a connection. */
 export interface TaskCaller {

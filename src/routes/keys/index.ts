@@ -14,9 +14,9 @@ const loadRotation = () => import('./rotation.js')
 /** The routes behind `skep keys`. */
 export function keyRoutes(app: FastifyInstance, context: RouteContext): void {
   app.get(path, { schema: operations.list }, async ({ access }, reply) => {
-    const { view } = await access.manager()
+    const manager = await access.manager()
     const { keyList } = await loadRotation()
-    return sendJson(reply, keyList(view, context.env.nowMs()))
+    return sendJson(reply, keyList(manager, context.env.nowMs()))
   })
 
   app.post<{ Body: Spec<typeof RotationRequestSchema> }>(
@@ -31,9 +31,9 @@ export function keyRoutes(app: FastifyInstance, context: RouteContext): void {
         throw wrongState(
           'a rotation ends your own credential halfway: run it on a manager, or with --host ssh://MANAGER',
         )
-      const { view } = await access.manager()
+      const manager = await access.manager()
       const { prepareStep } = await loadRotation()
-      await prepareStep(context, view, step, backupKey)
+      await prepareStep(context, manager, { step, backupKey })
       const { control } = await access.manager()
       await control.rotateKeys({ step, ...(backupKey !== undefined && { backupKey }) })
       return sendNothing(reply, 204)

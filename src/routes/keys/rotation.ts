@@ -1,15 +1,12 @@
-import { posix } from 'node:path'
-import { isDue, rekeyedTarget } from '../../manager/control/keys.js'
-import { heldKeys, nextStep } from '../../manager/keys/inventory.js'
+import { isDue } from '../../manager/control/keys.js'
+import { heldKeys, nextStep, type KeyHolder } from '../../manager/keys/inventory.js'
+import type { RotationRequest } from '../../manager/keys/key-state.js'
 import { stateHolders } from '../../manager/keys/own-keys.js'
-import { accessTo, swarmRepository } from '../../model/backups.js'
 import { existingCluster } from '../../model/cluster-of.js'
 import { errorText, SwarmError } from '../../model/errors.js'
-import type { RotationStep } from '../../model/key-rotation.js'
 import { hostnameOf } from '../../model/objects.js'
 import { formatTime } from '../../model/time.js'
 import type { View } from '../../store/schema.js'
-import { backupCalls } from '../../features/backups/calls.js'
 import { dataKeyCall } from '../../wire/calls/data-key-call.js'
 import type { SwarmBackend } from '../backend.js'
 import type { RouteContext } from '../context.js'
@@ -18,12 +15,14 @@ import type { KeyList } from '../schema/keys.js'
 /** Does the part of a step that comes before its write, if that step is due. @throws {SwarmError} */
 export async function prepareStep(
   { env, backend: { swarm } }: RouteContext,
-  view: View,
-  step: RotationStep,
-  backupKey: string | undefined,
+  manager: KeyHolder,
+  request: RotationRequest,
 ): Promise<void> {
-  if (step === 'managers' && isDue(view, step, env.nowMs())) await replaceDataKeys(swarm, view)
-  if (step === 'backups' && isDue(view, step, env.nowMs())) await createRepository(swarm, view, backupKey)
+  const { view, parts } = manager
+  if (request.step === 'root' || !isDue(manager, request.step, env.nowMs())) return
+  if (request.step === 'managers') await replaceDataKeys(swarm, view)
+  for (const part of parts)
+    await part.prepareKeys?.(view, request, swarm.calleeOf(swarm.status().nodeId ?? ''))
 }
 
 /** Takes one manager at a time, because each rewrites its whole database. */
@@ -39,18 +38,9 @@ async function replaceDataKeys(swarm: SwarmBackend, view: View): Promise<void> {
   }
 }
 
-async function createRepository(swarm: SwarmBackend, view: View, key: string | undefined): Promise<void> {
-  const target = rekeyedTarget(view, key)
-  if (target === undefined) return
-  // A container cannot mount a folder that does not exist yet, so it gets the parent.
-  const [url, folder] = [posix.dirname(target.url), posix.basename(target.url)]
-  const repository = { ...accessTo(target, swarmRepository), url, path: `${folder}/${swarmRepository}` }
-  const ownNode = swarm.calleeOf(swarm.status().nodeId ?? '')
-  await ownNode.call(backupCalls.open, { repository, swarmId: existingCluster(view).id })
-}
-
-export function keyList(view: View, nowMs: number): KeyList {
-  const keys = heldKeys(view, nowMs)
+export function keyList(manager: KeyHolder, nowMs: number): KeyList {
+  const { view } = manager
+  const keys = heldKeys(manager, nowMs)
   const { keyRotation } = existingCluster(view)
   const { step, waitsFor = [] } = nextStep(view, keys) ?? {}
   return {

@@ -3,9 +3,7 @@ import { countsOf } from '../../env/counts.js'
 import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
-import { NodeCsi } from '../../features/csi/worker/node-csi.js'
-import type { ListCsiPlugins } from '../../features/csi/worker/plugin.js'
-import type { Dependencies, Executor } from '../executor/interface.js'
+import type { Executor } from '../executor/interface.js'
 import type { DataPathDescription } from '../../model/data-path.js'
 import { errorText, isTransient, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/node-absence.js'
@@ -19,7 +17,6 @@ import type {
   SessionMessage,
   TunnelMessage,
 } from '../../wire/index.js'
-import { probeCall } from '../../features/https/calls.js'
 import { rehearseCall } from '../../wire/calls/rehearse-call.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import type { Inspector } from '../data/guard.js'
@@ -27,12 +24,13 @@ import { DiskKeeper, type OwnDisk } from './disk/keeper.js'
 import { EngineWatch } from './engine-watch.js'
 import { LogPublisher } from './log-publisher.js'
 import { boundedDescription, NetworkTablesKeeper, type NetworkConsumer } from './network-tables.js'
+import type { WorkerPart } from './part.js'
 import { Reporter } from './reporter.js'
 import { SessionClient } from './session-client.js'
 import { StopNotice } from './stop-notice.js'
 import type { TaskStorage } from './task-database.js'
-import { UsageSampler } from '../../features/usage/worker/sampler.js'
-import { Worker } from './worker.js'
+import { TaskManager } from './task-manager.js'
+import { Worker, type WorkerHelpers } from './worker.js'
 
 export interface AgentOptions {
   readonly nodeId: string
@@ -40,9 +38,7 @@ export interface AgentOptions {
   readonly executor: Executor
   /** Looks at the local data of tasks. Without it, tasks start unchecked. */
   readonly inspector?: Inspector
-  readonly requestImage?: Dependencies['requestImage']
-  /** Lists the installed CSI plugins. Absent if the host does not support them. */
-  readonly csiPlugins?: ListCsiPlugins
+  readonly parts?: readonly WorkerPart[]
   /** Without it, the agent watches and cleans no disk. */
   readonly ownDisk?: OwnDisk
   /** Opens the storage in which the agent persists its tasks. */
@@ -61,7 +57,7 @@ export interface AgentOptions {
   readonly onRemoved?: (reason: string) => void
 }
 
-interface Parts {
+interface Running {
   readonly db: TaskStorage
   readonly worker: Worker
   readonly session: SessionClient
@@ -98,13 +94,12 @@ const formerTasksMs = 30_000
  * Behaviour: moby/swarmkit agent/agent.go. DESIGN.md lists the differences.
  */
 export class Agent {
-  readonly usage: UsageSampler
   readonly disk: DiskKeeper | undefined
   readonly #env: Env
   readonly #options: AgentOptions
   readonly #reporter: Reporter
-  readonly #csi: NodeCsi
-  #parts: Parts | undefined
+  readonly #helpers: WorkerHelpers
+  #running: Running | undefined
   #logs: LogPublisher | undefined
   #engineWatch: EngineWatch | undefined
   /** The engine's error, once the engine has been down for too long. The node then cannot run tasks. */
@@ -128,21 +123,22 @@ export class Agent {
     this.#env = env
     this.#options = options
     this.#reporter = new Reporter(env)
-    this.usage = new UsageSampler(
-      env,
-      options.executor.meter,
-      () => this.#parts?.worker.managers.values() ?? [],
-    )
+    const { parts = [] } = options
+    this.#helpers = {
+      images: parts.find((part) => part.images)?.images,
+      clusterVolumes: parts.find((part) => part.clusterVolumes)?.clusterVolumes,
+      proxies: parts.find((part) => part.proxies)?.proxies,
+    }
     this.disk =
       options.ownDisk &&
       new DiskKeeper(env, {
         own: options.ownDisk,
+        stored: this.#helpers.images,
         engine: options.executor.disk,
-        session: () => this.#parts?.session,
-        tasks: () => [...(this.#parts?.worker.managers.values() ?? [])],
+        session: () => this.#running?.session,
+        tasks: () => [...this.tasks],
         onPressure: () => this.redescribe(),
       })
-    this.#csi = new NodeCsi(env, options.csiPlugins)
   }
 
   /**
@@ -268,9 +264,8 @@ export class Agent {
       node: { id: nodeId, hostname, platform: { Architecture, OS } },
       executor,
       inspector: this.#options.inspector,
-      requestImage: this.#options.requestImage,
       db,
-      csi: this.#csi,
+      ...this.#helpers,
       listener: {
         onStatus: (taskId, status, isTransient) => {
           this.#reporter.update(taskId, status, isTransient)
@@ -281,6 +276,7 @@ export class Agent {
         onTaskGone: (taskId) => this.#reporter.forget(taskId),
       },
     })
+    const { proxies } = this.#helpers
     const tables =
       network &&
       new NetworkTablesKeeper(this.#env, {
@@ -288,12 +284,14 @@ export class Agent {
         consumer: network,
         storage: db,
         onApplied: (revision, applied) => {
-          worker.proxies.setTables(applied, () => session.send({ type: 'network-ack', revision }))
+          const acknowledge = () => session.send({ type: 'network-ack', revision })
+          if (proxies === undefined) acknowledge()
+          else proxies.setTables(applied, acknowledge)
           // Reports changes at once, for example that a program on the host is using a published port.
           if (!isDeepStrictEqual(network.description, this.#networkFacts)) this.redescribe()
         },
       })
-    network?.watchSilentPeers?.((nodeIds) => worker.proxies.setSilent(nodeIds))
+    network?.watchSilentPeers?.((nodeIds) => proxies?.setSilent(nodeIds))
     const session = new SessionClient(this.#env, dial, this.#facts, {
       onSession: (message) => {
         if (this.disk !== undefined) this.disk.cleanAbovePercent = message.cleanAbovePercent
@@ -315,12 +313,12 @@ export class Agent {
       onRemoved: (reason) => this.#options.onRemoved?.(reason),
     })
     this.#logs = new LogPublisher(this.#env, session, () => worker.managers.values())
-    this.#parts = { db, worker, session, tables }
+    this.#running = { db, worker, session, tables }
     try {
       await tables?.start()
       await worker.start()
     } catch (error) {
-      this.#parts = undefined
+      this.#running = undefined
       await db.close()
       throw error
     }
@@ -329,7 +327,7 @@ export class Agent {
     void this.#findPlugins()
     this.#describeLater(session)
     this.#watchEngine(session)
-    this.usage.start()
+    for (const part of this.#options.parts ?? []) part.start?.()
     this.disk?.start()
   }
 
@@ -370,7 +368,7 @@ export class Agent {
 
   /** A summary of the agent for the daemon's state dump. */
   get diagnosis(): object {
-    const { worker, session } = this.#parts ?? {}
+    const { worker, session } = this.#running ?? {}
     const states = [...(worker?.managers.values() ?? [])].map(({ status }) => taskStateName(status.state))
     return {
       awaits: this.#waitReason,
@@ -385,34 +383,26 @@ export class Agent {
     return this.#facts.dataPath
   }
 
-  /**
-   * Handlers for the leader's calls about cluster volumes. Their tunnels are requested through the session, which opens
-   * only after the worker has started.
-   */
-  get csiHandlers(): readonly Handler[] {
-    return this.#csi.handlers(async (...args) => this.#parts?.worker.requireUnused(...args))
+  get tasks(): Iterable<TaskManager> {
+    return this.#running?.worker.managers.values() ?? []
+  }
+
+  /** See `Worker.requireUnused`. Calls come through the session, which opens only after the worker has started. */
+  async requireUnused(...args: Parameters<Worker['requireUnused']>): Promise<void> {
+    await this.#running?.worker.requireUnused(...args)
   }
 
   get rehearsalHandler(): Handler {
     return handle(rehearseCall, async (task, { signal }) => {
-      if (this.#parts === undefined) throw new SwarmError('Unavailable', 'the agent has not started')
-      await this.#parts.worker.rehearse(task, signal)
+      if (this.#running === undefined) throw new SwarmError('Unavailable', 'the agent has not started')
+      await this.#running.worker.rehearse(task, signal)
       return null
-    })
-  }
-
-  /** The handler that tries a site through this node's proxy. */
-  get probeHandler(): Handler {
-    return handle(probeCall, async (probe) => {
-      const fault =
-        this.#parts === undefined ? 'is not running' : await this.#parts.worker.proxies.probe(probe)
-      return fault === undefined ? {} : { fault }
     })
   }
 
   /** Returns the ID of the local task that owns the container, if any. */
   taskOfContainer(containerId: string): string | undefined {
-    for (const { task, status } of this.#parts?.worker.managers.values() ?? []) {
+    for (const { task, status } of this.tasks) {
       if (status.container?.containerId === containerId) return task.id
     }
     return undefined
@@ -420,32 +410,35 @@ export class Agent {
 
   /** See `Worker.discard`. @throws {SwarmError} Unavailable if the agent has not started. */
   async discard(taskId: string): Promise<void> {
-    if (this.#parts === undefined) throw new SwarmError('Unavailable', this.#waitReason)
-    await this.#parts.worker.discard(taskId)
+    if (this.#running === undefined) throw new SwarmError('Unavailable', this.#waitReason)
+    await this.#running.worker.discard(taskId)
   }
 
   /** Sends the managers an updated node description and overlay networking status, if either has changed. */
   redescribe(): void {
-    const session = this.#parts?.session
+    const session = this.#running?.session
     if (session !== undefined && this.#stopped === undefined) void this.#describeTo(session)
   }
 
-  async #end(before: (parts: Parts) => Promise<void>, after: (parts: Parts) => Promise<void>): Promise<void> {
+  async #end(
+    before: (running: Running) => Promise<void>,
+    after: (running: Running) => Promise<void>,
+  ): Promise<void> {
     this.#cancelRetry()
     // Ignores a failed start here, because the caller of `start` gets the error.
     const started = this.#starting?.catch(() => undefined).then(() => true)
     this.#isAbandoned = started !== undefined && (await inTime(this.#env, startingMs, started)) !== true
-    if (this.#parts === undefined) return
-    const { session, tables, db } = this.#parts
+    if (this.#running === undefined) return
+    const { session, tables, db } = this.#running
     this.#cancelDescribe()
     this.#engineWatch?.stop()
-    this.usage.stop()
     await this.disk?.stop()
-    await before(this.#parts)
+    await before(this.#running)
     if (session.isOpen) await withDeadline(this.#env, lastReportMs, (signal) => this.#reporter.idle(signal))
     await session.stop()
     await tables?.close()
-    await after(this.#parts)
+    this.#helpers.proxies?.close()
+    await after(this.#running)
     await db.close()
   }
 
@@ -466,10 +459,10 @@ export class Agent {
         this.#logs?.credit(message.subscriptionId, message.bytes)
         break
       case 'network-tables':
-        if (this.#parts?.tables?.take(message) === false) this.#parts.session.resync()
+        if (this.#running?.tables?.take(message) === false) this.#running.session.resync()
         break
       case 'sites':
-        this.#parts?.worker.proxies.setSites(message.sites)
+        this.#helpers.proxies?.setSites(message.sites)
         break
       case 'stopping-ack':
         this.#stopNotice?.acknowledged()
@@ -498,10 +491,14 @@ export class Agent {
 
   async #describe(): Promise<NodeFacts> {
     const { executor, hostname, describe, network } = this.#options
-    const own = { ...(await executor.describe()), ...this.#csi.description, Hostname: hostname }
+    const own = {
+      ...(await executor.describe()),
+      ...this.#helpers.clusterVolumes?.description,
+      Hostname: hostname,
+    }
     const description = describe?.(own) ?? own
     // The first description must have the pressure too, or a restart would let new tasks onto a full disk.
-    if (this.#parts === undefined) this.disk?.check()
+    if (this.#running === undefined) this.disk?.check()
     const diskPressure = this.disk?.pressure
     const facts = { description, ...(diskPressure && { diskPressure }) }
     if (network === undefined) return facts
@@ -526,12 +523,12 @@ export class Agent {
    * other updates to the node description.
    */
   async #findPlugins(): Promise<void> {
-    if (await this.#csi.refresh()) this.redescribe()
+    if ((await this.#helpers.clusterVolumes?.refresh()) === true) this.redescribe()
   }
 
   #describeLater(session: SessionClient): void {
     this.#cancelDescribe = this.#env.after(describeEveryMs, () => {
-      for (const manager of this.#parts?.worker.managers.values() ?? []) manager.checkInterfaces()
+      for (const manager of this.tasks) manager.checkInterfaces()
       void this.#findPlugins()
       void this.#describeTo(session).finally(() => {
         if (this.#stopped === undefined) this.#describeLater(session)

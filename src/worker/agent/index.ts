@@ -1,6 +1,5 @@
 export { Agent, type AgentOptions } from './agent.js'
 export { simulatedNetwork, type NetworkConsumer } from './network-tables.js'
 export type { StoredTask, TaskStorage } from './task-database.js'
-export type { UsageSampler } from '../../features/usage/worker/sampler.js'
 export { EngineProxy } from './engine-proxy.js'
 export type { DiskKeeper } from './disk/keeper.js'

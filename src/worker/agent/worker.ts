@@ -5,7 +5,6 @@ import { sleep, type Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { abortable } from '../../env/abortable.js'
 import { TimeShares } from '../../env/time-shares.js'
-import type { NodeCsi } from '../../features/csi/worker/node-csi.js'
 import type { AssignedTask, Controller, Dependencies, Executor } from '../executor/interface.js'
 import { confinedLabel } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
@@ -17,9 +16,9 @@ import { TaskState } from '../../model/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
 import { DataGuard, type Inspector } from '../data/guard.js'
 import { DependencyStore } from './dependency-store.js'
-import { Proxies } from '../../features/https/worker/proxies.js'
+import type { WorkerPart } from './part.js'
 import type { TaskStorage } from './task-database.js'
-import { attachedVolumesOf, competeForVolume, mountVolumes, usesVolume } from './task-volumes.js'
+import { competeForVolume, usesVolume } from './task-volumes.js'
 import { rehearse } from './rehearsal.js'
 import { TaskManager, type TaskManagerHost } from './task-manager.js'
 
@@ -28,6 +27,11 @@ const removeBackoff = { firstMs: 1000, maxMs: 60_000 }
 const stopPollMs = 50
 /** Milliseconds of the event loop for setting up the tasks of one deployer's stack, and of all such stacks. */
 const deployerTime = { each: { perSecond: 100, burst: 1000 }, all: { perSecond: 250, burst: 250 } }
+
+/** The features' parts that take part in the start of a task. */
+export type WorkerHelpers = {
+  readonly [Name in 'images' | 'clusterVolumes' | 'proxies']?: WorkerPart[Name] | undefined
+}
 
 export interface WorkerListener {
   /** Called with a task status to report. `isTransient` means that another status normally follows shortly. */
@@ -43,14 +47,12 @@ export interface WorkerListener {
  * Behaviour: moby/swarmkit agent/worker.go.
  */
 export class Worker implements TaskManagerHost {
-  readonly proxies: Proxies
   readonly #env: Env
   readonly #node: Dependencies['node']
   readonly #inspector: Inspector | undefined
-  readonly #requestImage: Dependencies['requestImage']
   readonly #executor: Executor
   readonly #db: TaskStorage
-  readonly #csi: NodeCsi
+  readonly #helpers: WorkerHelpers
   readonly #listener: WorkerListener
   readonly #dependencies: DependencyStore
   readonly #managers = new Map<string, TaskManager>()
@@ -69,13 +71,11 @@ export class Worker implements TaskManagerHost {
 
   constructor(
     env: Env,
-    parts: {
+    parts: WorkerHelpers & {
       readonly node: Dependencies['node']
       readonly executor: Executor
       readonly inspector?: Inspector | undefined
-      readonly requestImage?: Dependencies['requestImage']
       readonly db: TaskStorage
-      readonly csi: NodeCsi
       readonly listener: WorkerListener
     },
   ) {
@@ -85,13 +85,11 @@ export class Worker implements TaskManagerHost {
     this.#shares = new TimeShares(env, deployerTime)
     this.#node = parts.node
     this.#inspector = parts.inspector
-    this.#requestImage = parts.requestImage
     this.#executor = parts.executor
     this.#db = parts.db
-    this.#csi = parts.csi
+    this.#helpers = parts
     this.#listener = parts.listener
     this.#dependencies = new DependencyStore(parts.node)
-    this.proxies = new Proxies(env, () => this.#managers.values(), this.#closing.signal)
     this.#synced = new Promise((resolve) => (this.#onSynced = resolve))
   }
 
@@ -172,7 +170,7 @@ export class Worker implements TaskManagerHost {
     await Promise.allSettled(Array.from(this.#removals.values(), ({ done }) => done))
     const removed = this.#removeLeftovers()
     await abortable(signal, removed).catch(() => undefined)
-    await this.#csi.unmountAll(removed)
+    await this.#helpers.clusterVolumes?.unmountAll(removed)
     // Only log a failure: a node must be able to leave the swarm even with a full disk, and leaving deletes the whole
     // database anyway.
     await this.#db.clear().catch((error: unknown) => {
@@ -181,20 +179,20 @@ export class Worker implements TaskManagerHost {
   }
 
   controller(task: AssignedTask): Controller {
-    const volumePath = (volumeId: string) => this.#csi.hostPath(volumeId)
-    const ofProxy = isProxy(task.serviceAnnotations.labels) && { proxyConfig: () => this.proxies.config }
-    const copies = this.#requestImage && { requestImage: this.#requestImage }
+    const { images, clusterVolumes, proxies } = this.#helpers
     return this.#executor.controller(task, {
       ...this.#dependencies.of(task),
-      volumePath,
-      ...ofProxy,
-      ...copies,
+      volumePath: (volumeId) => clusterVolumes?.hostPath(volumeId),
+      ...(proxies &&
+        isProxy(task.serviceAnnotations.labels) && { linkProxy: (container) => proxies.link(container) }),
+      ...(images && { requestImage: images.request }),
     })
   }
 
   /** See `rehearseCall`. */
   rehearse(task: AssignedTask, signal: AbortSignal): Promise<void> {
-    const copies = this.#requestImage && { requestImage: this.#requestImage }
+    const { images } = this.#helpers
+    const copies = images && { requestImage: images.request }
     const dependencies = { ...this.#dependencies.of(task), ...copies, isRehearsal: true } as const
     const controller = this.#executor.controller(task, dependencies)
     return rehearse(task, { controller, data: this.dataGuard(task), ...copies }, signal)
@@ -246,8 +244,8 @@ export class Worker implements TaskManagerHost {
   async whenReady(task: AssignedTask, signal: AbortSignal): Promise<void> {
     if (this.#lackRegistryAuth.has(task.id) || !this.#dependencies.has(task))
       await abortable(signal, this.#synced)
-    if (isProxy(task.serviceAnnotations.labels)) await this.proxies.ready(signal)
-    if (task.volumes !== undefined) await mountVolumes(this.#csi, task, signal)
+    if (isProxy(task.serviceAnnotations.labels)) await this.#helpers.proxies?.ready(signal)
+    if (task.volumes !== undefined) await this.#helpers.clusterVolumes?.mountAll(task, signal)
     // After a long partition, an old task may still be writing to this task's volumes. Wait for the pending removals of
     // its predecessors, and of tasks that use one of its single-writer cluster volumes.
     if (!hasLocalMounts(task) && task.volumes === undefined) return
@@ -302,7 +300,7 @@ export class Worker implements TaskManagerHost {
    */
   async #assign(tasks: readonly AssignedTask[]): Promise<void> {
     await this.#db.putTasks(tasks)
-    this.#csi.note(tasks.flatMap(attachedVolumesOf))
+    this.#helpers.clusterVolumes?.note(tasks)
     for (const task of tasks) {
       const manager = this.#managers.get(task.id)
       if (manager === undefined) {

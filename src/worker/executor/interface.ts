@@ -3,7 +3,10 @@ import type { LogMessage, LogOptions } from '../../model/logs.js'
 import type { ContainerStatus, PortFault, Service } from '../../model/objects.js'
 import type { TaskFailure } from '../../model/task-failure.js'
 import type { NodeDescription, PortConfig } from '../../model/spec/index.js'
+import type { LocalEndpoint } from '../dataplane/local-endpoint.js'
+import { EngineApi } from '../engine/api.js'
 import type { ContainerCreateBody, HostConfig } from '../engine/types.js'
+import type { FileMount } from './container-config.js'
 import type { EngineDisk } from './engine-disk.js'
 import type { Meter } from './meter.js'
 
@@ -90,8 +93,8 @@ export interface Dependencies {
   ) => Promise<boolean>
   /** Set if the container will never start. `prepare` then creates no volume or folder, because data may arrive there. */
   readonly isRehearsal?: true
-  /** Returns the newest configuration of a proxy, if the node has one. Absent for all other tasks. */
-  readonly proxyConfig?: () => ProxyConfig | undefined
+  /** Connects the container of a task with the label `skep.http.proxy` to its routes. Absent for all other tasks. */
+  readonly linkProxy?: (container: ProxyContainer) => ProxyLink
   readonly node: {
     readonly id: string
     readonly hostname: string
@@ -103,14 +106,25 @@ export interface Dependencies {
   }
 }
 
-/** The routes and certificates for a task with the label `skep.http.proxy`. */
-export interface ProxyConfig {
-  /** The content of Traefik's file. */
-  readonly text: string
-  /** A path that only this version of the file serves. */
-  readonly markerPath: string
-  /** See `Sites.thumbprint`. */
-  readonly thumbprint: string
+export interface ProxyContainer {
+  readonly api: EngineApi
+  /** Creates the task's private folder in memory, and returns its path. */
+  readonly taskFolder: () => Promise<string>
+  /** Returns the container's interfaces, while it has any. */
+  readonly endpoints: () => readonly LocalEndpoint[]
+}
+
+/** skepd's connection to the container of a proxy. */
+export interface ProxyLink {
+  /** Writes the proxy's configuration, and returns the mount through which the container reads it. */
+  mount(): Promise<FileMount>
+  /** Gives the proxy its newest configuration. Resolves when the proxy uses it, or does not run. */
+  reload(signal: AbortSignal): Promise<void>
+  /** Sends a GET request to the proxy's own entry point. @returns the status of its response. */
+  ask(url: URL, signal: AbortSignal): Promise<number>
+  /** Asks the running proxy for its version, such as `3.7.1`. Undefined if there is no answer. */
+  version(containerId: string, signal: AbortSignal): Promise<string | undefined>
+  close(): Promise<void>
 }
 
 /**
@@ -137,10 +151,8 @@ export interface Controller {
    * @param onFault gets the reason why the container is not ready, or undefined if there is none.
    */
   listening?(signal: AbortSignal, onFault: (fault: PortFault | undefined) => void): Promise<void>
-  /** Gives a proxy its newest configuration. Resolves when the proxy uses it, or does not run. */
-  reloadProxy?(signal: AbortSignal): Promise<void>
-  /** Sends a GET request to a proxy's own entry point. @returns the status of its response. */
-  askProxy?(url: URL, signal: AbortSignal): Promise<number>
+  /** Present if the task runs a proxy. */
+  readonly proxy?: Pick<ProxyLink, 'reload' | 'ask'> | undefined
   /** See `TaskStatus.exposedPort`. Call it after `listening`. */
   exposedPort?(): number | undefined
   /** True if neither the image nor the spec names a port. Call it right after `start`. */

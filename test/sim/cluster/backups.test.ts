@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { formatUnlockKey } from '../../../src/ca/index.js'
+import { restoreSwarm } from '../../../src/features/backups/worker/restore-swarm.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import { accessTo, swarmJobId, swarmRepository } from '../../../src/model/backups.js'
 import { existingCluster } from '../../../src/model/cluster-of.js'
@@ -113,7 +114,11 @@ class Shop {
   problems(): string {
     const manager = this.cluster.leader?.manager ?? assert.fail('no leader')
     const facts = { view: manager.view, nowMs: manager.clock.nowMs(), unixMs: 0, hasLeader: true }
-    const { open } = findProblems({ ...facts, managerStatus: (node) => manager.managerStatus(node) })
+    const { open } = findProblems({
+      ...facts,
+      parts: manager.parts,
+      managerStatus: (node) => manager.managerStatus(node),
+    })
     return open.flatMap(({ kind, text }) => (kind.endsWith('backup') ? `${kind}: ${text}` : [])).join('\n')
   }
 
@@ -400,8 +405,14 @@ history('a rebuilt swarm starts nothing and saves nothing until its data is back
   const node = fresh.node ?? assert.fail()
   const addresses = { listenAddr: '', advertiseAddr: fresh.address }
   const wrong = { ...target, key: formatUnlockKey(Buffer.alloc(32, 2)) }
-  await assert.rejects(node.restoreFrom(wrong, Infinity, addresses), /the key does not open/)
-  await node.restoreFrom(target, Infinity, addresses)
+  const restoreFrom = (from: typeof target) =>
+    restoreSwarm(
+      node,
+      { target: from, atMs: Infinity, ...addresses },
+      bucket.placeOn(fresh, node.partHost.env),
+    )
+  await assert.rejects(restoreFrom(wrong), /the key does not open/)
+  await restoreFrom(target)
   const saved = JSON.stringify([...bucket.repositories])
   await pause(cluster.world, 150_000)
   assert.equal(JSON.stringify([...bucket.repositories]), saved)

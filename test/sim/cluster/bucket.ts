@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { sleep } from '../../../src/env/env.js'
 import type { IoEnv } from '../../../src/env/io.js'
+import type { ResticPlace } from '../../../src/features/backups/worker/container.js'
 import { formatTime } from '../../../src/model/time.js'
 import type { SimWorld } from '../../../src/worker/engine/sim/world.js'
 import type { EngineMount } from '../../../src/worker/engine/types.js'
-import type { ResticPlace } from '../../../src/worker/transfer/index.js'
 import type { World } from './world.js'
 
 export interface SimulatedSnapshot {

@@ -55,6 +55,7 @@ export class Cluster {
     const manager = leader?.manager
     assert.ok(leader && manager, 'no leader')
     return leader.build.findProblems({
+      parts: manager.parts,
       view: manager.view,
       nowMs: manager.clock.nowMs(),
       unixMs: leader.env?.nowMs() ?? 0,

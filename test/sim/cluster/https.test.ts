@@ -2,8 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseCertificate } from '../../../src/ca/index.js'
 import type { Env } from '../../../src/env/env.js'
+import { TraefikLink } from '../../../src/features/https/worker/proxy-link.js'
+import type { ProxyConfig } from '../../../src/features/https/worker/traefik-config.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
-import type { Executor, ProxyConfig } from '../../../src/worker/executor/interface.js'
+import { EngineApi } from '../../../src/worker/engine/api.js'
+import { SimulatedEngine } from '../../../src/worker/engine/sim/engine.js'
+import type { Executor } from '../../../src/worker/executor/interface.js'
 import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
 import { FakeAcme } from '../../lib/fake-acme.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
@@ -29,12 +33,20 @@ function executorWithProxies(machine: Machine, files: ProxyFiles): Executor {
   const executor = new SimExecutor(machine.engine)
   const controllerOf = executor.controller.bind(executor)
   executor.controller = (task, dependencies) => {
+    const link = dependencies.linkProxy?.({
+      api: new EngineApi(new SimulatedEngine(machine.env ?? assert.fail(), machine.engine)),
+      taskFolder: () => assert.fail(),
+      endpoints: () => [],
+    })
     const reload = () => {
-      const config = dependencies.proxyConfig?.()
+      const config = link instanceof TraefikLink ? link.config() : undefined
       if (config !== undefined) files.set(machine, { taskId: task.id, config })
       return Promise.resolve()
     }
-    return Object.assign(controllerOf(task, dependencies), { listening: reload, reloadProxy: reload })
+    return Object.assign(controllerOf(task, dependencies), {
+      listening: reload,
+      proxy: link && { reload, ask: () => assert.fail() },
+    })
   }
   return executor
 }
@@ -110,6 +122,7 @@ async function play(cluster: Cluster): Promise<void> {
       unixMs: env.nowMs(),
       hasLeader: true,
       managerStatus: () => undefined,
+      parts: program.managerParts,
     }
     return program.findProblems(facts).open.map(({ text }) => text)
   }

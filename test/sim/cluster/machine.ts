@@ -144,15 +144,23 @@ export class Machine {
   }
 
   #startNode(env: IoEnv, life: Process['life']): Promise<void> {
+    const { managerParts, csiOnWorker, NodeBackups, otherWorkerParts } = this.build
+    const listPlugins = () => Promise.resolve(this.csiPlugin ? [whileAlive(life, this.csiPlugin)] : [])
     const node = new this.build.Node(env, {
       dataRoot,
       defaultAdvertiseAddr: undefined,
+      parts: {
+        worker: [
+          (context) => new NodeBackups(context, this.bucket?.placeOn(this, env)),
+          (context) => csiOnWorker(context, listPlugins),
+          ...otherWorkerParts,
+        ],
+        loadManager: () => Promise.resolve(managerParts),
+      },
       host: {
         hostname: this.name,
         executor: whileAlive(life, this.newExecutor()),
         engine: whileAlive(life, new SimulatedEngine(env, this.engine)),
-        csiPlugins: () => Promise.resolve(this.csiPlugin ? [whileAlive(life, this.csiPlugin)] : []),
-        ...(this.bucket && { resticPlace: this.bucket.placeOn(this, env) }),
         findLocalNetwork: () => Promise.resolve(undefined),
         network: { ...simulatedNetwork, remove: () => Promise.resolve() },
         examine: () => Promise.resolve([]),

@@ -47,8 +47,15 @@ async function lastingProblems(cluster: Cluster): Promise<void> {
   const { chat, heardIn } = await start(cluster, 3)
   const leader = () => cluster.leader ?? assert.fail('no leader')
   const problemKinds = () => {
-    const { view, clock } = leader().manager ?? assert.fail()
-    const facts = { view, nowMs: clock.nowMs(), unixMs: 0, hasLeader: true, managerStatus: () => undefined }
+    const { view, clock, parts } = leader().manager ?? assert.fail()
+    const facts = {
+      view,
+      parts,
+      nowMs: clock.nowMs(),
+      unixMs: 0,
+      hasLeader: true,
+      managerStatus: () => undefined,
+    }
     return findProblems(facts).open.map(({ kind }) => kind)
   }
   const create = (Name: string, exit: string) =>

@@ -81,7 +81,14 @@ async function converge(cluster: Cluster): Promise<void> {
 /** Returns the texts and commands of the leader's problems with cluster volumes. */
 function volumeProblems({ leader }: Cluster): string {
   const manager = leader?.manager ?? assert.fail()
-  const facts = { view: manager.view, nowMs: 0, unixMs: 0, hasLeader: true, managerStatus: () => undefined }
+  const facts = {
+    view: manager.view,
+    parts: manager.parts,
+    nowMs: 0,
+    unixMs: 0,
+    hasLeader: true,
+    managerStatus: () => undefined,
+  }
   return findProblems(facts)
     .open.filter(({ kind }) => kind === 'cluster-volume')
     .flatMap(({ text, advice }) => [text, ...advice.map(({ command }) => command?.join(' '))])

@@ -116,6 +116,7 @@ export class World extends Harness {
   problems(): ReturnType<typeof findProblems> {
     const { view, clock } = this.store
     return findProblems({
+      parts: [],
       view,
       nowMs: clock.nowMs(),
       unixMs: 0,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
 import { managerIpOf, planAdd, type AddInput } from '../../../src/cli/host/add-plan.js'
-import { hostCommand } from '../../../src/cli/host/command.js'
+import { newHostCommand } from '../../../src/cli/host/command.js'
 import { parseFacts, type HostInventory } from '../../../src/cli/host/facts.js'
 import { compareReleases, findPackages, packagesAmong } from '../../../src/cli/host/packages.js'
 import { isDestination, SshHost } from '../../../src/cli/host/ssh-host.js'
@@ -175,7 +175,7 @@ describe('the plan of skep host add', () => {
   })
 
   test('each spelling of an IPv6 address to advertise gives the one that the plan compares', () => {
-    const add = hostCommand.commands.find((command) => command.name() === 'add') ?? assert.fail()
+    const add = newHostCommand([]).commands.find((command) => command.name() === 'add') ?? assert.fail()
     add.parseOptions(['--advertise-addr', 'FD00:0:0::0001'])
     assert.equal(add.getOptionValue('advertiseAddr'), 'fd00::1')
   })

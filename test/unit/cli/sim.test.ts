@@ -7,7 +7,7 @@ import {
   type ChaosStep,
   type NodePresence,
 } from '../../../src/cli/sim/chaos.js'
-import { simCommand } from '../../../src/cli/sim/command.js'
+import { newSimCommand } from '../../../src/cli/sim/command.js'
 import { seededRandomInt } from '../../../src/cli/sim/run.js'
 
 const names = ['sim-1', 'sim-2', 'sim-3', 'sim-4', 'sim-5']
@@ -22,7 +22,7 @@ test('the steps of a chaos file are sorted by time', () => {
 
 test('skep sim refuses a missing chaos file before any node joins', async () => {
   const args = '--nodes 3 --join-token x --manager 127.0.0.1 --chaos /no/such/file'.split(' ')
-  await assert.rejects(simCommand.parseAsync(args, { from: 'user' }), {
+  await assert.rejects(newSimCommand([]).parseAsync(args, { from: 'user' }), {
     message: /^cannot use the chaos file \/no\/such\/file: ENOENT/,
   })
 })

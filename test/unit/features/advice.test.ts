@@ -13,6 +13,7 @@ import { aCluster, aNode, aRecordedMount, aService, aTask, newObject } from '../
 import { instantStore } from '../../lib/instant-store.js'
 import { commandLinesIn, hostileNames, paste } from '../../lib/paste.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { managerParts } from '../../lib/features.js'
 
 /** Writes a swarm that has every kind of problem, with `name` in each of its names, paths and errors. */
 function writeTroubles(tx: Tx, name: string): void {
@@ -149,7 +150,14 @@ async function problemsWith(name: string): Promise<readonly Problem[]> {
   const store = instantStore(new SimulatedEnv())
   await store.update((tx) => writeTroubles(tx, name))
   const managerStatus = () => ({ reachability: 'unreachable' })
-  return findProblems({ view: store.view, nowMs: 0, unixMs: 0, hasLeader: false, managerStatus }).open
+  return findProblems({
+    parts: managerParts,
+    view: store.view,
+    nowMs: 0,
+    unixMs: 0,
+    hasLeader: false,
+    managerStatus,
+  }).open
 }
 
 /** A name that needs no quotes. It is no plain hostname, so commands name the nodes by ID, as for a hostile name. */

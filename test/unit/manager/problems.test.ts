@@ -3,71 +3,25 @@ import { test } from 'node:test'
 import { createControl } from '../../../src/manager/control/index.js'
 import { acknowledgementLoop } from '../../../src/manager/problems/acknowledgement-loop.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
-import type { Problem, ProblemFacts } from '../../../src/manager/problems/problem.js'
-import { defaultResticImage } from '../../../src/model/backups.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
-import type {
-  LocalImage,
-  LocalVolume,
-  Node,
-  PortFault,
-  Task,
-  VolumeMove,
-} from '../../../src/model/objects.js'
-import type { ServiceSpec } from '../../../src/model/spec/index.js'
+import type { LocalVolume, Node, PortFault, Task, VolumeMove } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
 import type { Tx } from '../../../src/store/transaction.js'
 import type { TaskError } from '../../../src/worker/executor/interface.js'
 import { exitError, startError, noSuchImage } from '../../../src/worker/executor/task-errors.js'
-import { aCluster, aNode, aService, aTask, newObject, aRecordedMount } from '../../lib/builders.js'
-import { instantStore } from '../../lib/instant-store.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { aNode, aService, aTask, newObject, aRecordedMount } from '../../lib/builders.js'
 import { addCronJob } from '../../sim/orchestrator/cron-job.js'
 import { Harness, replicated, type Behaviour } from '../../sim/orchestrator/harness.js'
+import { addDatabase, down, noManagers, outline, problemsAfter, statusAfter } from './problem-fixture.js'
 
 const minuteMs = 60_000
-const down: Node['status'] = { state: 'down', message: '', addr: '' }
-const noManagers = () => undefined
-
-/** Returns each problem as its kind, followed by the commands of its advice. */
-const outline = (problems: readonly Problem[]) =>
-  problems.map(({ kind, advice }) => [kind, ...advice.map(({ command }) => command?.join(' '))])
-
-/** Returns the open problems of a swarm with the nodes `a` and `b`, after `write`. */
-async function problemsAfter(write: (tx: Tx) => unknown, more: Partial<ProblemFacts> = {}) {
-  return (await statusAfter(write, more)).open
-}
-
-async function statusAfter(write: (tx: Tx) => unknown, more: Partial<ProblemFacts> = {}) {
-  const store = instantStore(new SimulatedEnv())
-  await store.update((tx) => {
-    for (const Hostname of ['a', 'b'])
-      tx.create('nodes', newObject(aNode({ id: `id-${Hostname}`, description: { Hostname } })))
-    write(tx)
-  })
-  return findProblems({
-    view: store.view,
-    nowMs: 0,
-    unixMs: 0,
-    hasLeader: true,
-    managerStatus: noManagers,
-    ...more,
-  })
-}
-
 function addCopy(tx: Tx, nodeId: string, fields: Partial<LocalVolume>): void {
   const { type = 'volume', source = 'data' } = fields
   tx.update('localVolumes', ensureCopy(tx, { type, source }, nodeId).id, {
     mountedBy: [aRecordedMount('db')],
     ...fields,
   })
-}
-
-function addDatabase(tx: Tx, Replicas: number, more: ServiceSpec = {}): void {
-  const ContainerSpec = { Image: 'db:1@sha256:1', Mounts: [{ Type: 'volume', Source: 'data', Target: '/d' }] }
-  const spec = { Name: 'db', Mode: { Replicated: { Replicas } }, TaskTemplate: { ContainerSpec }, ...more }
-  tx.create('services', newObject(aService({ id: 'db', spec })))
 }
 
 test('a node that is down or a manager that is unreachable is a problem, and a restarting node is not', async () => {
@@ -293,64 +247,6 @@ test("a task's reason to wait gives the advice, and its error never does", async
     )
 })
 
-test('an image is missing if no live node has it, even without replicas', async () => {
-  const withHolders = (holders: readonly string[], role: Node['role'] = 'worker') =>
-    problemsAfter((tx) => {
-      addDatabase(tx, 0, { Labels: { 'skep.image': 'local', 'com.docker.stack.namespace': 'shop' } })
-      tx.create('localImages', {
-        id: 'sha256:1',
-        manifest: 'm',
-        platform: {},
-        holders,
-        cachedOn: ['id-a'],
-        copies: {},
-        failures: {},
-      })
-      tx.update('nodes', 'id-a', { role })
-      tx.update('nodes', 'id-b', { status: down })
-    }).then((problems) => outline(problems).slice(1))
-  const commands = ['skep deploy shop', 'docker service update --detach --image db:1 db']
-  assert.deepEqual(await withHolders(['id-a', 'id-b']), [])
-  assert.deepEqual(await withHolders(['id-b']), [['image-missing', undefined, ...commands]])
-  assert.deepEqual(await withHolders([]), [['image-missing', ...commands]])
-  assert.deepEqual(await withHolders([], 'manager'), [
-    ['image-missing', ...commands, 'docker service update --detach db'],
-  ])
-})
-
-test('an image with one copy is a warning, and so is a rollback without an image', async () => {
-  const Labels = { 'skep.image': 'local' }
-  const warningsOf = async (fields: Partial<LocalImage>, write: (tx: Tx) => unknown = () => undefined) => {
-    const { open, warnings } = await statusAfter((tx) => {
-      addDatabase(tx, 0, { Labels })
-      const nowhere = { holders: [], cachedOn: [], copies: {}, failures: {} }
-      tx.create('localImages', { id: 'sha256:1', platform: {}, ...nowhere, ...fields })
-      write(tx)
-    })
-    assert.deepEqual(open, [])
-    return warnings.map(({ text }) => text)
-  }
-  const two = { manifest: 'm', holders: ['id-a', 'id-b'] }
-  const one = { manifest: 'm', holders: ['id-a'], cachedOn: ['id-b'], failures: { 'id-b': 'no room' } }
-  assert.deepEqual(await warningsOf(two), [])
-  const drainAll = (tx: Tx) => {
-    for (const { id, spec } of tx.nodes.list())
-      tx.update('nodes', id, { spec: { ...spec, Availability: 'drain' } })
-  }
-  assert.deepEqual(await warningsOf(two, drainAll), [])
-  const replaceAll = (tx: Tx) => {
-    drainAll(tx)
-    tx.create('nodes', newObject(aNode({ id: 'id-c' })))
-  }
-  assert.deepEqual(await warningsOf(two, replaceAll), ['the image db:1 of db is only on drained nodes: a, b'])
-  assert.deepEqual(await warningsOf(one), ['the image db:1 of db has only one copy, on a; next: b (no room)'])
-  assert.deepEqual(await warningsOf(one, (tx) => tx.remove('nodes', 'id-b')), [])
-  const previousSpec = { Labels, TaskTemplate: { ContainerSpec: { Image: 'db:1@sha256:0' } } }
-  assert.deepEqual(await warningsOf(two, (tx) => tx.update('services', 'db', { previousSpec })), [
-    'db cannot be rolled back: no live node has its previous image',
-  ])
-})
-
 test('a move is a problem while it is stuck, and after it has failed until the next one', async () => {
   const of = async (...moves: readonly Partial<VolumeMove>[]) =>
     outline(
@@ -400,12 +296,13 @@ test('a move is a problem while it is stuck, and after it has failed until the n
 async function runningSwarm() {
   const h = new Harness()
   const midnightMs = h.env.nowMs()
-  h.loops = [...h.loops, acknowledgementLoop(noManagers)]
+  h.loops = [...h.loops, acknowledgementLoop({ parts: [], managerStatus: noManagers })]
   await h.changeLeader()
   await h.cluster()
   const nodes = await h.addNodes(2)
   const problems = () =>
     findProblems({
+      parts: [],
       view: h.store.view,
       nowMs: h.store.clock.nowMs(),
       unixMs: 0,
@@ -560,46 +457,4 @@ test('an acknowledged service counts again when it loses another replica', async
   assert.deepEqual(kinds(), [])
   await crash(nodes[1])
   assert.deepEqual(kinds(), ['service'])
-})
-
-test('a proxy gets a warning if the version that it runs is unsafe, and none if that is unknown', async () => {
-  const warned = async (Image: string, proxyVersion?: string, state: TaskState = TaskState.Running) => {
-    const { warnings } = await statusAfter((tx) => {
-      const spec = { Name: 'mine', Labels: { 'skep.http.proxy': 'true' } }
-      const container = { containerId: 'c', pid: 1, exitCode: 0, ...(proxyVersion && { proxyVersion }) }
-      const status = { state, timestampMs: 0, message: '', container }
-      tx.create('services', newObject(aService({ id: 'mine', spec })))
-      tx.create(
-        'tasks',
-        newObject(aTask({ id: 't', serviceId: 'mine', spec: { ContainerSpec: { Image } }, status })),
-      )
-    })
-    return warnings.map(({ text }) => text).join()
-  }
-  assert.equal(
-    await warned(`m.test:5000/edge:latest@sha256:${'a'.repeat(64)}`, '3.7.9'),
-    "mine runs Traefik 3.7.9, which lacks the security fixes of 3.7.13: run 'docker service update --image m.test:5000/edge:v3.8 mine'",
-  )
-  for (const image of ['traefik:v3.7.12', 'm.test/library/traefik:3.6', 'traefik:v3.7.2-custom'])
-    assert.notEqual(await warned(image), '', image)
-  for (const image of [
-    'traefik:v3.7.13',
-    'traefik:v3.7',
-    'traefik:v3.10.0',
-    'traefik:v3',
-    'traefik',
-    'edge:1.2.3',
-  ])
-    assert.equal(await warned(image), '', image)
-  assert.equal(await warned('traefik:v3.7.1', '3.8.0'), '')
-  assert.equal(await warned('traefik:v3.7.1', '3.7.1', TaskState.Shutdown), '')
-})
-
-test('a backup target gets a warning if its image names an unsafe restic', async () => {
-  const warnings = async (image: string) => {
-    const cluster = aCluster({ backupTarget: { url: '/backups', credentials: '', key: '', image } })
-    return (await statusAfter((tx) => tx.create('clusters', newObject(cluster)))).warnings
-  }
-  assert.match((await warnings('m.test/restic:0.17.3'))[0]?.text ?? '', /^backups run restic 0\.17\.3, /)
-  assert.deepEqual(await warnings(defaultResticImage), [])
 })

@@ -21,6 +21,7 @@ export function newLocalNode(env: IoEnv, directory: SwarmDirectory): Node {
   return new Node(env, {
     dataRoot: dirname(directory.path),
     host: newHost(env),
+    parts: { worker: [], loadManager: () => Promise.resolve([]) },
     defaultAdvertiseAddr: undefined,
   })
 }

@@ -152,7 +152,14 @@ test('a worker reports the problem and the warnings of its data path', async (t)
   const { keys } = await aWitness(t, 'worker')
   const state = { ...saved, dataPathAddr: '', localAddr: '' }
   const never = () => assert.fail()
-  const options = { ...newHost(env), imageFolder: '', openStorage: never, onRemoved: never }
+  const options = {
+    ...newHost(env),
+    swarmFolder: '',
+    archiveState: never,
+    parts: [],
+    openStorage: never,
+    onRemoved: never,
+  }
   const worker = new WorkerRole(env, new Membership<SavedNodeState>(env, keys, state, never), options)
   assert.deepEqual(worker.warnings, [])
   t.mock.getter(Agent.prototype, 'dataPath', () => ({ addr: '', problem: 'no vxlan', warnings: ['slow'] }))

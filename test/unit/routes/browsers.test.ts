@@ -18,7 +18,7 @@ const loopback = '127.0.0.1:2375'
 type Headers = Readonly<Record<string, string>>
 
 function outcomeOf(changed: Partial<BrowserRules> = {}) {
-  const { app } = testApp(undefined, undefined, new BrowserGuard({ ...rules, ...changed }))
+  const { app } = testApp(undefined, { guard: new BrowserGuard({ ...rules, ...changed }) })
   return async (method: 'GET' | 'POST', url: string, headers: Headers): Promise<string> => {
     const { statusCode, body } = await app.inject({ method, url, headers: { host: loopback, ...headers } })
     return statusCode === 403 ? body : 'served'
@@ -102,7 +102,7 @@ describe('a web page', () => {
 
 async function upgradeTo(t: TestContext, isTrusted: boolean) {
   const guard = new BrowserGuard(rules)
-  const { app, engine } = testApp(systemEnv(silentLog), undefined, guard)
+  const { app, engine } = testApp(systemEnv(silentLog), { guard })
   await app.ready()
   const server = createServer((socket) => {
     if (isTrusted) guard.trust(socket)

@@ -8,6 +8,7 @@ import { describe, test, type TestContext } from 'node:test'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { SwarmError } from '../../../src/model/errors.js'
+import type { AppOptions } from '../../../src/routes/app.js'
 import { waitTimeoutMs } from '../../lib/eventually.js'
 import { testApp, type TestApp } from './fake-backend.js'
 
@@ -116,8 +117,8 @@ interface Served extends TestApp {
   ) => Promise<string>
 }
 
-async function served(t: TestContext, bodyLimitBytes?: number): Promise<Served> {
-  const tested = testApp(systemEnv(silentLog), bodyLimitBytes)
+async function served(t: TestContext, options?: AppOptions): Promise<Served> {
+  const tested = testApp(systemEnv(silentLog), options)
   await tested.app.ready()
   const folder = mkdtempSync(join(tmpdir(), 'skep-routes-'))
   const path = join(folder, 'api.sock')
@@ -177,7 +178,7 @@ describe('clients that behave oddly', () => {
   })
 
   test('get an error for a broken or too large body', async (t) => {
-    const { send } = await served(t, 100_000)
+    const { send } = await served(t, { bodyLimitBytes: 100_000 })
     const tooLarge =
       /^HTTP\/1\.1 413 [^]*\{"message":"request body is too large: the limit is 100000 bytes"\}\n$/
     assert.match(await send(create('Content-Length: 99999999', '{')), tooLarge)

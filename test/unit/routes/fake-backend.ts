@@ -2,12 +2,15 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import type { EngineRequest, EngineResponse, EngineStream } from '../../../src/client/transport.js'
-import { createApp } from '../../../src/routes/app.js'
+import { withSystemIo } from '../../../src/env/system-io.js'
+import type { ManagerPart } from '../../../src/manager/part.js'
+import { createApp, type AppOptions } from '../../../src/routes/app.js'
 import type { Control } from '../../../src/manager/control/interface.js'
 import { AccessControl, guardedControl, UserShares } from '../../../src/manager/access/index.js'
-import type { Callers } from '../../../src/routes/access/entrance.js'
 import { createControl } from '../../../src/manager/control/control.js'
+import type { Routes } from '../../../src/routes/context.js'
 import type { NetworkDiffResponse } from '../../../src/routes/schema/types.js'
+import type { WorkerPart } from '../../../src/worker/agent/part.js'
 import type { HostEngine, LatestResponse } from '../../../src/worker/engine/interface.js'
 import type { Finding } from '../../../src/worker/doctor/index.js'
 import type { PortMapping } from '../../../src/worker/dataplane/local-endpoint.js'
@@ -19,7 +22,6 @@ import type { SwarmError } from '../../../src/model/errors.js'
 import type { BackupManifest } from '../../../src/node/backup/format.js'
 import type { LogBatch, LogOptions, LogSelector } from '../../../src/model/logs.js'
 import type { Backend, ManagerBackend, SwarmBackend } from '../../../src/routes/backend.js'
-import type { BrowserGuard } from '../../../src/routes/http/browsers.js'
 import { Store } from '../../../src/store/store.js'
 import { documented } from '../../lib/documented-responses.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
@@ -184,17 +186,22 @@ async function* backupContent(): AsyncGenerator<Buffer> {
   yield await Promise.resolve(Buffer.from('a backup'))
 }
 
+/** The parts of features that an app has. By default, it has none. */
+export interface TestFeatures {
+  readonly parts?: readonly ManagerPart[]
+  readonly routes?: readonly Routes[]
+  readonly workerParts?: readonly WorkerPart[]
+}
+
 /** Creates the app with a real store and real write validation, one manager, and a fake engine. */
 export function testApp(
   env: Env = new SimulatedEnv(1),
-  bodyLimitBytes?: number,
-  guard?: BrowserGuard,
-  callers?: Callers,
+  { parts = [], routes = [], workerParts = [], ...options }: TestFeatures & AppOptions = {},
 ): TestApp {
   const store = soloStore(env)
   const events = new EventLog(env, { read: () => Promise.resolve([]) }, Sealer.of(new Uint8Array(32)))
   store.watch((commit) => events.onCommit(commit))
-  const control = createControl(env, store)
+  const control = createControl(env, store, { parts })
   const engine = new FakeEngine()
   const calls: FakeSwarm['calls'] = []
   const hostPorts: TestApp['hostPorts'] = new Map()
@@ -210,7 +217,6 @@ export function testApp(
     clock: store.clock,
     events,
     changes: new ChangeFeed(store),
-    testNotification: () => Promise.resolve('https://chat.example.org'),
     managerStatus: (node) =>
       node.role === 'manager'
         ? { leader: true, reachability: 'reachable', addr: node.managerAddr ?? '' }
@@ -218,10 +224,10 @@ export function testApp(
     rootRotationInProgress: false,
     tlsInfo,
     access: new AccessControl(env, store.view, (caller) =>
-      shares.limit(caller, (limited) => guardedControl(env, limited, {}, caller)),
+      shares.limit(caller, (limited) => guardedControl(env, limited, { parts }, caller)),
     ),
     shares,
-    images: { find: () => Promise.resolve(undefined), receive: () => Promise.reject(new Error('no images')) },
+    parts,
     logs: (selector, options, signal) => swarm.logMessages(selector, options, signal),
   }
   const swarm: FakeSwarm = {
@@ -246,11 +252,17 @@ export function testApp(
       calls.push({ name: 'restore', argument: { ...request, archive: Buffer.concat(pieces).toString() } })
       return manifest
     },
-    restoreFrom: () => Promise.resolve(manifest),
     manager: () =>
       swarm.refusal === undefined ? Promise.resolve(managerBackend) : Promise.reject(swarm.refusal),
     localManager: () => (swarm.state.controlAvailable ? managerBackend : undefined),
     attachments: undefined,
+    partHost: {
+      env: withSystemIo(env),
+      engine,
+      swarmFolder: '',
+      archiveState: () => Promise.resolve(backupContent()),
+    },
+    workerParts,
     calleeOf: (nodeId) => unreachableCallee(nodeId, 'no other node is there'),
   }
   const backend: Backend = {
@@ -273,11 +285,7 @@ export function testApp(
     },
     examine: () => Promise.resolve([finding]),
   }
-  const app = createApp(env, backend, {
-    ...(bodyLimitBytes !== undefined && { bodyLimitBytes }),
-    ...(guard !== undefined && { guard }),
-    ...(callers !== undefined && { callers }),
-  })
+  const app = createApp(env, backend, { ...options, featureRoutes: routes })
   app.addHook('onSend', async ({ method, originalUrl }, reply, payload) => {
     // Skip the schema check if a test fakes the engine's responses, because those are incomplete.
     if (engine.respond !== silence || !(payload === undefined || Buffer.isBuffer(payload))) return

@@ -34,7 +34,7 @@ test('backup: the response is an archive', async () => {
 })
 
 test('restore: the body is streamed, and has no size limit', async () => {
-  const { app, swarm } = testApp(undefined, 1000)
+  const { app, swarm } = testApp(undefined, { bodyLimitBytes: 1000 })
   const payload = 'x'.repeat(5000)
   const headers = { 'content-type': 'application/x-tar' }
   const url = '/skep/v1/restore?advertiseAddr=10.0.0.7'

@@ -190,7 +190,7 @@ describe('bodies', () => {
   })
 
   test('bodies over the limit', async (t) => {
-    const { app } = testApp(undefined, 1000)
+    const { app } = testApp(undefined, { bodyLimitBytes: 1000 })
     t.after(() => app.close())
     const payload = JSON.stringify({ Name: 'x'.repeat(2000) })
     const response = await app.inject({ method: 'POST', url: '/services/create', headers: json, payload })

@@ -9,7 +9,7 @@ import type { Store } from '../../../src/store/store.js'
 import { aTask, newObject } from '../../lib/builders.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 import { shopService } from '../../lib/ways-out.js'
-import { testApp } from './fake-backend.js'
+import { testApp, type TestFeatures } from './fake-backend.js'
 
 export const ci = { name: 'ci', from: '203.0.113.7', fingerprint: 'key' }
 export const root = { name: 'local', from: 'unix socket' }
@@ -27,10 +27,10 @@ class OneCaller extends WeakMap<object, ApiCaller> {
 }
 
 /** Returns an app whose caller is a user of `shop`, beside the services `zebra_web` and `web` of another stack. */
-export async function userApp(t: TestContext, role: UserRole = 'deploy') {
+export async function userApp(t: TestContext, role: UserRole = 'deploy', features: TestFeatures = {}) {
   const callers = new OneCaller()
   const env = new SimulatedEnv(1)
-  const { app, store, control, swarm } = testApp(env, undefined, undefined, callers)
+  const { app, store, control, swarm } = testApp(env, { ...features, callers })
   t.after(() => app.close())
   const { fingerprint } = ci
   await store.update((tx) =>

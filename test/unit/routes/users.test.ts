@@ -1,10 +1,7 @@
 import assert from 'node:assert/strict'
-import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { connectionPair } from '../../../src/env/connection-pair.js'
 import { AccessControl, guardedControl } from '../../../src/manager/access/index.js'
 import { controlOf } from '../../../src/manager/forwarding-control.js'
-import { existingCluster } from '../../../src/model/cluster-of.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { proxyNetwork } from '../../../src/model/sites.js'
 import { stackLabel } from '../../../src/model/stack.js'
@@ -14,8 +11,6 @@ import { operationsByRole } from '../../../src/routes/access/roles.js'
 import { addAuditRecord } from '../../../src/store/audit.js'
 import type { Store } from '../../../src/store/store.js'
 import { aCluster, newObject } from '../../lib/builders.js'
-import { newImportedRoot } from '../../lib/certificates.js'
-import { eventually } from '../../lib/eventually.js'
 import { runFor } from '../../lib/run-for.js'
 import { shopService } from '../../lib/ways-out.js'
 import { addOwnTask, ci, foreign, root, userApp } from './user-app.js'
@@ -109,33 +104,6 @@ test("a viewer does not see the options of a secret's driver", async (t) => {
   const spec = { Name: 'shop_key', Labels: { [stackLabel]: 'shop' }, Driver }
   await store.update((tx) => tx.create('secrets', { id: 'key', spec }))
   assert.match((await app.inject('/secrets')).body, /"token":"\(hidden\)"/)
-})
-
-test('an upload to another stack has a record', async (t) => {
-  const { app, records } = await userApp(t)
-  const headers = { 'content-type': 'application/x-tar' }
-  const url = '/skep/v1/stacks/zebra/images'
-  assert.equal((await app.inject({ method: 'POST', url, headers, payload: 'x' })).statusCode, 403)
-  assert.deepEqual(
-    records().map(({ action }) => action),
-    ['upload image zebra'],
-  )
-})
-
-test("a deployer's upload counts against its stack, and is cut off after an hour", async (t) => {
-  const { app, env, swarm } = await userApp(t)
-  const receive = t.mock.method((await swarm.manager()).images, 'receive', text)
-  await app.ready()
-  const [near, far] = connectionPair()
-  app.server.emit('connection', far)
-  const headers = ['Host: a', 'Content-Type: application/x-tar', 'Content-Length: 2']
-  near.write(['POST /skep/v1/stacks/shop/images HTTP/1.1', ...headers, '', 'x'].join('\r\n'))
-  const call = await eventually('the upload', () => receive.mock.calls[0])
-  assert.equal(call.arguments.at(1), 'shop')
-  env.advance(59 * 60_000)
-  assert.equal(far.destroyed, false)
-  env.advance(60_000)
-  assert.equal(far.destroyed, true)
 })
 
 test("a later refusal does not replace an earlier one's address, and a flood stays in its stack's log", async (t) => {
@@ -350,27 +318,6 @@ for (const [role, stacks] of [
     assert.match((await app.inject('/skep/v1/status')).body, /hunter2.test responded/)
   })
 }
-
-test('only an administrator sets and tests the receiver, and no record has its URL', async (t) => {
-  const { store, callers, post, summary } = await userApp(t)
-  const rootCa = { ...newImportedRoot(), lastForcedRotation: 0 }
-  await store.update((tx) => tx.create('clusters', newObject(aCluster({ rootCa }))))
-  const { version } = existingCluster(store.view)
-  const statuses = []
-  for (const caller of [ci, root]) {
-    callers.caller = caller
-    const Labels = { 'skep.notify': 'https://chat.example.org/hunter2' }
-    statuses.push((await post(`/swarm/update?version=${version}`, { Labels })).statusCode)
-    statuses.push((await post('/skep/v1/notify/test', {})).statusCode)
-  }
-  assert.deepEqual(statuses, [403, 403, 200, 200])
-  assert.deepEqual(await summary(), [
-    'POST /swarm/update (shop): refused: not allowed',
-    'POST /skep/v1/notify/test (shop): refused: not allowed',
-    'update swarm (undefined): ok',
-    'POST /skep/v1/notify/test (undefined): ok',
-  ])
-})
 
 test("a deployer cannot take another stack's host name, even with a grant", async (t) => {
   const { store, control, post, summary } = await userApp(t)

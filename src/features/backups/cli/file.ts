@@ -1,10 +1,10 @@
 import { createReadStream, existsSync, statSync, writeFileSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { pipeline } from 'node:stream/promises'
+import { newKey, readKeyFile } from '../../../cli/key-file.js'
+import type { DaemonClient } from '../../../client/daemon-client.js'
 import { errorText, hasReason } from '../../../model/errors.js'
 import { readBackup, type BackupManifest } from '../../../node/backup/format.js'
-import type { DaemonClient } from '../../../client/daemon-client.js'
-import { newKey, readKeyFile } from './target.js'
 
 interface FileFlags {
   readonly output: string

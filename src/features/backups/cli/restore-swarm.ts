@@ -1,11 +1,12 @@
 import { createReadStream } from 'node:fs'
 import { Command } from 'commander'
 import { parseKeyFile, parseUnlockKey } from '../../../ca/index.js'
-import { collect, readBackup, type BackupManifest } from '../../../node/backup/format.js'
-import { DaemonClient } from '../../../client/daemon-client.js'
 import { call } from '../../../cli/api/call.js'
-import { credentialsOption, imageOption, readKeyFile, readTarget } from './target.js'
 import { formatOption, hostOption } from '../../../cli/flags.js'
+import { readKeyFile } from '../../../cli/key-file.js'
+import { DaemonClient } from '../../../client/daemon-client.js'
+import { collect, readBackup, type BackupManifest } from '../../../node/backup/format.js'
+import { credentialsOption, imageOption, readTarget } from './target.js'
 
 export const restoreCommand = new Command('restore')
   .summary('Restore a swarm from a backup')

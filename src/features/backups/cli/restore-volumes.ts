@@ -1,7 +1,33 @@
+import { Command, Option } from 'commander'
+import { call } from '../../../cli/api/call.js'
+import { volumeCommand } from '../../../cli/volume/command.js'
+import { followMove } from '../../../cli/volume/move.js'
 import { DaemonClient } from '../../../client/daemon-client.js'
 import { errorText } from '../../../model/errors.js'
-import { call } from '../../../cli/api/call.js'
-import { followMove } from '../../../cli/volume/move.js'
+
+export const restoreVolumesCommand = new Command('restore')
+  .summary('Restore volumes from their backup')
+  .description(
+    `Fetches and verifies the files, stops the tasks, and starts them on these files. The replaced files stay under another
+name. NAME can also be the path of a bind mount. Several names of one replica are restored together.`,
+  )
+  .argument('[NAME...]')
+  .option('--at <TIME>', 'The newest backup until this time, or until the end of this day in UTC', '')
+  .option(
+    '--node <NODE>',
+    'The node that gets the files (default: the one that had them, unless it is gone)',
+    '',
+  )
+  .option('--as <NAME>', 'Restore into this new volume or path, and stop nothing', '')
+  .option('--replica <REPLICA>', 'The replica, such as db.2, if several have their own copy', '')
+  .addOption(
+    new Option('--lost', 'Restore all data that was lost with its node').conflicts(['as', 'replica']),
+  )
+  .action(async (names, { lost = false, ...flags }, command) => {
+    if (lost === names.length > 0) command.error('error: name either volumes or --lost')
+    const options = { ...volumeCommand.opts(), ...flags }
+    process.exitCode = await (lost ? restoreLost(options) : restore(names, options))
+  })
 
 /** The list of backups does not know about deleted volumes, so this must not claim that no data is lost. */
 const nothingRestored = `Nothing was restored, because no service has its data on a lost node.
@@ -17,7 +43,7 @@ interface RestoreOptions {
 }
 
 /** Restores volumes of one replica. The leader does the work. @returns the exit code. */
-export async function restore(
+async function restore(
   names: readonly string[],
   { host, format, ...flags }: RestoreOptions,
 ): Promise<number> {

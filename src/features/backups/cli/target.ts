@@ -1,11 +1,10 @@
-import { randomBytes } from 'node:crypto'
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import { Option } from 'commander'
-import { formatUnlockKey, parseUnlockKey } from '../../../ca/index.js'
-import { DaemonError, type DaemonClient } from '../../../client/daemon-client.js'
-import { defaultResticImage } from '../../../model/backups.js'
 import { call } from '../../../cli/api/call.js'
 import { pinImage } from '../../../cli/deploy/pin-images.js'
+import { ensureKeyFile, readKeyFile } from '../../../cli/key-file.js'
+import { DaemonError, type DaemonClient } from '../../../client/daemon-client.js'
+import { defaultResticImage } from '../../../model/backups.js'
 
 export const credentialsOption = () =>
   new Option(
@@ -14,29 +13,6 @@ export const credentialsOption = () =>
   )
 export const imageOption = () =>
   new Option('--image <IMAGE>', `The image with restic (default: ${defaultResticImage})`)
-
-export const newKey = (): string => formatUnlockKey(randomBytes(32))
-
-/**
- * Reads an unlock key or backup key from a file.
- * @throws {Error} if the file cannot be read, or does not contain a key.
- */
-export function readKeyFile(path: string): string {
-  const text = readFileSync(path, 'utf8').trim()
-  try {
-    parseUnlockKey(text)
-  } catch (error) {
-    throw new Error(`${path} holds no key: it should be SWMKEY-1- and 43 characters`, { cause: error })
-  }
-  return text
-}
-
-/** Writes a new key into the file, unless it exists. @returns whether it is new. */
-export function ensureKeyFile(path: string): boolean {
-  const isNew = !existsSync(path)
-  if (isNew) writeFileSync(path, `${newKey()}\n`, { mode: 0o600, flag: 'wx', flush: true })
-  return isNew
-}
 
 interface TargetFlags {
   readonly credentials?: string | undefined

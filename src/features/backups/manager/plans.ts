@@ -1,4 +1,6 @@
 import { groupBy } from '../../../env/group-by.js'
+import { backupsOf, copyOn, copyUsedBy } from '../../../manager/data/copies.js'
+import { declaringSpec } from '../../../manager/data/mounts.js'
 import {
   backupRulesOf,
   repositoryOf,
@@ -9,7 +11,6 @@ import {
 import { clusterOf } from '../../../model/cluster-of.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { hasReached } from '../../../model/key-rotation.js'
-import { localDigestOf } from '../../../model/local-images.js'
 import {
   isBelow,
   localMountsOf,
@@ -22,14 +23,12 @@ import {
   type VolumeName,
 } from '../../../model/local-volumes.js'
 import { isDeclaredScratch } from '../../../model/mount-kinds.js'
-import type { BackupJob, BackupTarget, LocalImage, LocalVolume, Service } from '../../../model/objects.js'
+import type { BackupJob, BackupTarget, LocalVolume, Service } from '../../../model/objects.js'
 import type { Mount } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { mayRun } from '../../../model/task-predicates.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
-import { copyOn, copyUsedBy } from '../../../manager/data/copies.js'
-import { declaringSpec } from '../../../manager/data/mounts.js'
 
 export const swarmPlan = {
   kind: 'swarm',
@@ -169,12 +168,6 @@ export function requiredTarget(view: View): BackupTarget {
   throw wrongState("the swarm has no backup target: set one with 'skep backup target'")
 }
 
-/** Lists the jobs that have saved a volume or path, the latest first. */
-export function backupsOf(view: View, name: string): readonly BackupJob[] {
-  const jobs = view.backups.list().filter(({ volumes }) => volumes.includes(name))
-  return jobs.toSorted((a, b) => (b.last?.atMs ?? 0) - (a.last?.atMs ?? 0))
-}
-
 /**
  * Finds the job that has saved a volume or path.
  * @throws {SwarmError} NotFound; FailedPrecondition if `replica` is empty, and several have their own copy.
@@ -190,13 +183,6 @@ export function findBackup(view: View, name: string, replica: string): BackupJob
   const [job] = [...owners, ...jobs]
   if (job !== undefined) return job
   throw new SwarmError('NotFound', `${key} has no backup${replica && ` of ${replica}`}: see 'skep backup ls'`)
-}
-
-/** Lists the built images that services use now. The leader saves them with the swarm's state. */
-export function imagesToSave(view: View): readonly LocalImage[] {
-  if (clusterOf(view)?.backupTarget === undefined) return []
-  const digests = new Set(view.services.list().flatMap(({ spec }) => localDigestOf(spec) ?? []))
-  return [...digests].flatMap((id) => view.localImages.get(id) ?? [])
 }
 
 /** Makes a job run as soon as possible, and once more if it is running. */

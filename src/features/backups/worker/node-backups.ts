@@ -1,30 +1,19 @@
 import { join, posix } from 'node:path'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
-import type { Env } from '../../../env/env.js'
 import type { IoEnv } from '../../../env/io.js'
 import { chooseSnapshot, swarmTag } from '../../../model/backups.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { parseVolumeName, type VolumeName } from '../../../model/local-volumes.js'
-import { backupCalls, type BackupArgs, type Repository } from '../calls.js'
 import { maxCopyMs } from '../../../wire/calls/volume-calls.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
+import type { NewWorkerPart, PartHost, WorkerPart } from '../../../worker/agent/part.js'
 import { EngineApi } from '../../../worker/engine/api.js'
-import type { HostEngine } from '../../../worker/engine/index.js'
 import type { EngineMount } from '../../../worker/engine/types.js'
 import type { NodeVolumes } from '../../../worker/transfer/volumes/node-volumes.js'
+import { backupCalls, type BackupArgs, type Repository } from '../calls.js'
 import { execIn, resticContainers, type ResticNeeds, type ResticPlace } from './container.js'
 import { isMissingRepository, Restic } from './restic.js'
-
-export interface BackupHost {
-  readonly engine: HostEngine
-  /** Default: containers of the engine. */
-  readonly resticPlace?: ResticPlace | undefined
-  /** `DATA_ROOT/swarm`. */
-  readonly swarmFolder: string
-  /** Streams a backup of this manager, which `key` alone unlocks. */
-  readonly archiveState: (key: string) => Promise<AsyncIterable<Buffer>>
-}
 
 /** The folders of the swarm's snapshot, below `/swarm`. They have the same names in `DATA_ROOT/swarm`. */
 const swarmParts = ['state', 'images/blobs', 'images/held'] as const
@@ -43,21 +32,24 @@ function mountOf({ type, source }: VolumeName, Target: string, ReadOnly: boolean
   }
 }
 
+export const backupsOnWorker: NewWorkerPart = (context) => new NodeBackups(context)
+
 /** Handles the calls about backups. The leader decides what counts as a backup, so this class keeps no records. */
-export class NodeBackups {
-  readonly #env: Env & Pick<IoEnv, 'files'>
-  readonly #host: BackupHost
+export class NodeBackups implements WorkerPart {
+  readonly #env: IoEnv
+  readonly #host: PartHost
   readonly #place: ResticPlace
   /** The running call of each job. */
   readonly #jobs = new Map<string, { readonly abort: AbortController; restic?: Restic }>()
 
-  constructor(env: Env & Pick<IoEnv, 'files'>, host: BackupHost) {
-    this.#env = env
+  /** @param place runs restic. */
+  constructor(host: PartHost, place: ResticPlace = resticContainers(host.env, host.engine)) {
+    this.#env = host.env
     this.#host = host
-    this.#place = host.resticPlace ?? resticContainers(env, host.engine)
+    this.#place = place
   }
 
-  handlers(volumes: NodeVolumes): readonly Handler[] {
+  calls(volumes: NodeVolumes): readonly Handler[] {
     return [
       handle(backupCalls.open, (args, { signal }) => this.#open(args, signal)),
       handle(backupCalls.list, async (args, { signal }) => {

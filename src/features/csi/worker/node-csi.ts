@@ -3,10 +3,14 @@ import { abortable } from '../../../env/abortable.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
+import type { AssignedTask } from '../../../model/assigned-task.js'
 import { isPluginOf, type AttachedVolume, type CsiVolume } from '../../../model/cluster-volumes.js'
-import { wrongState } from '../../../model/errors.js'
+import { errorText, wrongState } from '../../../model/errors.js'
 import type { NodeDescription } from '../../../model/spec/index.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
+import type { ClusterVolumeMounts, WorkerContext } from '../../../worker/agent/part.js'
+import { attachedVolumesOf } from '../../../worker/agent/task-volumes.js'
+import { TaskError } from '../../../worker/executor/interface.js'
 import { csiCalls } from '../calls.js'
 import type { CsiPlugin, ListCsiPlugins } from './plugin.js'
 import { VolumeCalls } from './volume-calls.js'
@@ -19,15 +23,10 @@ const infoTimeoutMs = 10_000
 
 type PluginInfo = NonNullable<NodeDescription['CSIInfo']>[number]
 
-/** Resolves if no task on this node uses the volume, apart from `exceptTaskIds`. Otherwise rejects with the reason. */
-type RequireUnused = (
-  volumeId: string,
-  signal: AbortSignal,
-  exceptTaskIds?: readonly string[],
-) => Promise<void>
+type RequireUnused = WorkerContext['requireUnused']
 
 /** This node's CSI plugins, and the cluster volumes that they mount. */
-export class NodeCsi {
+export class NodeCsi implements ClusterVolumeMounts {
   readonly #env: Env
   readonly #listPlugins: ListCsiPlugins
   /** The volumes that might currently be mounted on this node, by ID. */
@@ -37,17 +36,15 @@ export class NodeCsi {
   readonly #queues = new Map<string, SerialQueue>()
   #infos: readonly PluginInfo[] = []
 
-  constructor(env: Env, listPlugins: ListCsiPlugins = () => Promise.resolve([])) {
+  constructor(env: Env, listPlugins: ListCsiPlugins) {
     this.#env = env
     this.#listPlugins = listPlugins
   }
 
-  /** The plugins that the last `refresh` found. */
   get description(): Pick<NodeDescription, 'CSIInfo'> {
     return this.#infos.length === 0 ? {} : { CSIInfo: this.#infos }
   }
 
-  /** Refreshes the list of CSI plugins, and returns whether `description` has changed. Never rejects. */
   async refresh(): Promise<boolean> {
     try {
       const plugins = (await this.#listPlugins()).filter(({ roles }) => roles.includes('node'))
@@ -92,29 +89,34 @@ export class NodeCsi {
     ]
   }
 
+  async mountAll({ clusterVolumes }: AssignedTask, signal: AbortSignal): Promise<void> {
+    if (clusterVolumes === undefined) return abortable(signal, new Promise(() => undefined))
+    if ('error' in clusterVolumes) throw new TaskError(clusterVolumes.error, { temporary: true })
+    for (const volume of clusterVolumes.attached) {
+      await this.#mount(volume, signal).catch((error: unknown) => {
+        const text = `cannot mount cluster volume ${volume.spec.Name}: ${errorText(error)}`
+        throw new TaskError(text, { temporary: true, cause: error })
+      })
+    }
+  }
+
   /** Mounts a volume on the host, unless it is mounted. @throws {SwarmError} with the plugin's error. */
-  mount(volume: AttachedVolume, signal: AbortSignal): Promise<void> {
+  #mount(volume: AttachedVolume, signal: AbortSignal): Promise<void> {
     return this.#inTurn(volume, signal, async (calls) => {
-      this.note([volume])
+      this.#volumes.set(volume.id, volume)
       this.#hostPaths.set(volume.id, await calls.mount(volume.publishContext))
     })
   }
 
-  /** Returns where `mount` has put the volume. */
   hostPath(volumeId: string): string | undefined {
     return this.#hostPaths.get(volumeId)
   }
 
-  /** Records volumes that may be mounted, perhaps from before skepd restarted, so that `unmountAll` includes them. */
-  note(volumes: readonly CsiVolume[]): void {
-    for (const volume of volumes) this.#volumes.set(volume.id, volume)
+  note(tasks: readonly AssignedTask[]): void {
+    for (const volume of tasks.flatMap(attachedVolumesOf)) this.#volumes.set(volume.id, volume)
   }
 
-  /**
-   * Unmounts all volumes when the node leaves the swarm. Failures are logged, not thrown. This step gets a fresh
-   * timeout, because stopping a slow container may already have used up the caller's.
-   * @param removed resolves when the containers are gone.
-   */
+  /** This step gets a fresh timeout, because stopping a slow container may already have used up the caller's. */
   async unmountAll(removed: Promise<void>): Promise<void> {
     await withDeadline(this.#env, leaveTimeoutMs, (signal) =>
       Promise.all(

@@ -1,19 +1,12 @@
-import type { Endpoint, Meta, Network, Node, Service, Task } from '../../../model/objects.js'
+import type { Endpoint, Meta } from '../../../model/objects.js'
 import type { EndpointSpec, PortConfig, ServiceSpec, TaskSpec } from '../../../model/spec/index.js'
 import { TaskState } from '../../../model/task-state.js'
+import type { Discoverable } from '../calls.js'
 
 /**
  * Lists every field that managers expose through the discovery socket, a restricted Docker API for proxies such as
  * Traefik. Never copy a stored object with `...` here: new fields must stay hidden until someone adds them.
  */
-
-/** The object types that are visible through the discovery socket. */
-export interface Discoverable {
-  readonly nodes: Node
-  readonly networks: Network
-  readonly services: Service
-  readonly tasks: Task
-}
 
 /** One function per object type. Each returns the fields that clients may see, or undefined to hide the object. */
 export const redact: {

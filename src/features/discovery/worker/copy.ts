@@ -1,21 +1,17 @@
 import { inTime } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { hasCode, SwarmError } from '../../../model/errors.js'
-import { emptyTables, type TableSet, type View } from '../../../store/schema.js'
+import type { Discovered } from '../../../routes/access/task-requests.js'
+import { emptyTables, type TableSet } from '../../../store/schema.js'
 import type { Callee } from '../../../wire/rpc/index.js'
 import {
   discoverableTables,
   discoverCall,
   pageLength,
+  type Discoverable,
   type DiscoveredChange,
   type DiscoveryResponse,
 } from '../calls.js'
-import type { Discoverable } from '../manager/redact.js'
-
-/** The swarm state that the read-only discovery API exposes. In `view`, the tables of hidden object types are empty. */
-export interface Discovered extends Pick<DiscoveryResponse, 'managers'> {
-  readonly view: View
-}
 
 /** The minimum interval between refreshes, so that a task cannot flood the managers by sending many requests. */
 const freshMs = 1000

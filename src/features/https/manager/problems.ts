@@ -1,19 +1,5 @@
+import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
-import { hostnameOf, type HostCertificate, type Service } from '../../../model/objects.js'
-import { argv, inline } from '../../../model/shell.js'
-import {
-  isSamePlace,
-  isSite,
-  routesOf,
-  tlsOf,
-  urlOf,
-  type certificateStates,
-  type siteFailures,
-} from '../../../model/sites.js'
-import { runsAsDesired, servesAsDesired } from '../../../model/task-predicates.js'
-import { formatTime } from '../../../model/time.js'
-import type { View } from '../../../store/schema.js'
-import { certificateInSecret, hasServingProxy, proxyTasks } from './proxy-state.js'
 import { portAdvice } from '../../../manager/problems/ports.js'
 import {
   problemId,
@@ -22,31 +8,28 @@ import {
   type ProblemFacts,
   type Warning,
 } from '../../../manager/problems/problem.js'
+import { hostnameOf, type HostCertificate, type Service } from '../../../model/objects.js'
+import { argv, inline } from '../../../model/shell.js'
+import {
+  isSamePlace,
+  isSite,
+  routesOf,
+  tlsOf,
+  urlOf,
+  type CertificateState,
+  type siteFailures,
+  type SiteState,
+} from '../../../model/sites.js'
+import { runsAsDesired, servesAsDesired } from '../../../model/task-predicates.js'
+import { formatTime } from '../../../model/time.js'
+import type { View } from '../../../store/schema.js'
+import { hasServingProxy, proxyTasks } from './proxy-state.js'
 
 /** A renewal is a problem once it has failed for this part of the certificate's lifetime: a day of 90. */
 const failingShare = 1 / 90
 /** A user's own certificate is a problem in this last part of its lifetime, but not earlier than `maxNoticeMs`. */
 const noticeShare = 1 / 6
 const maxNoticeMs = 21 * 24 * 3600_000
-
-interface CertificateState {
-  readonly certificate: (typeof certificateStates)[number]
-  /** Unix ms. */
-  readonly expiresAtMs?: number
-  /** Why the site has no certificate, or gets no new one. A failure that is not `isUrgent` may end by itself. */
-  readonly failure?: {
-    readonly cause: (typeof siteFailures)[number]
-    readonly text: string
-    readonly isUrgent: boolean
-  }
-}
-
-/** The state of one route. `tasks` counts those that get its requests. */
-export type SiteState = CertificateState & {
-  readonly host: string
-  readonly url: string
-  readonly tasks: number
-}
 
 type SiteFacts = Pick<ProblemFacts, 'view' | 'wholeView' | 'unixMs'>
 

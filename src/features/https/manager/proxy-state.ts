@@ -1,27 +1,10 @@
-import { thumbprintOf } from './acme.js'
-import { parseSiteCertificate, type SiteCertificate } from '../../../ca/site-certificate.js'
-import { memoize } from '../../../env/memoize.js'
+import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import { clusterOf } from '../../../model/cluster-of.js'
-import { hasCode } from '../../../model/errors.js'
-import type { Secret, Task } from '../../../model/objects.js'
+import type { Task } from '../../../model/objects.js'
 import { routesOf, tlsOf, type ChainAndKey, type Sites } from '../../../model/sites.js'
 import { servesAsDesired } from '../../../model/task-predicates.js'
 import type { View } from '../../../store/store.js'
-
-/** Returns the certificate in a secret, or the reason why there is none. */
-export function certificateInSecret(view: View, name: string): SiteCertificate | string {
-  const [secret] = view.secrets.by('name', name.toLowerCase())
-  return secret === undefined ? `secret ${name} does not exist` : readSecret(secret)
-}
-
-const readSecret = memoize(({ spec }: Secret): SiteCertificate | string => {
-  try {
-    return parseSiteCertificate(Buffer.from(spec.Data ?? '', 'base64').toString())
-  } catch (error) {
-    if (!hasCode(error, 'InvalidArgument')) throw error
-    return `secret ${spec.Name} has no certificate with its key: ${error.message}`
-  }
-})
+import { thumbprintOf } from './acme.js'
 
 export function proxyTasks(view: View): readonly Task[] {
   return view.services.by('http', 'proxy').flatMap(({ id }) => view.tasks.by('service', id))

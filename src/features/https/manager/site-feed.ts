@@ -1,11 +1,12 @@
 import { isDeepStrictEqual } from 'node:util'
+import type { SiteSource } from '../../../manager/dispatcher/session.js'
 import { isProxy, isSite, type Sites } from '../../../model/sites.js'
 import { isDesired, mayRun } from '../../../model/task-predicates.js'
 import type { Change, Commit, View } from '../../../store/store.js'
 import { proxyTasks, sitesOf } from './proxy-state.js'
 
 /** Decides which nodes get the routes and the keys of the sites: only those that run a proxy. */
-export class SiteFeed {
+export class SiteFeed implements SiteSource {
   readonly #view: View
   #sites: Sites | undefined
   #isStale = true
@@ -14,17 +15,12 @@ export class SiteFeed {
     this.#view = view
   }
 
-  /** @returns the IDs of the nodes whose sites may have changed. */
   onCommit({ changes }: Commit): readonly string[] {
     if (!changes.some(concernsSites)) return []
     this.#isStale = true
     return proxyTasks(this.#view).flatMap(({ nodeId }) => nodeId ?? [])
   }
 
-  /**
-   * Returns the sites that a node must have, or undefined if it must forget them.
-   * @param sent the last result for this session. It is returned again if nothing has changed.
-   */
   of(nodeId: string, sent: Sites | undefined): Sites | undefined {
     if (this.#view.services.countBy('http', 'proxy') === 0) return undefined
     const tasks = this.#view.tasks.by('node', nodeId)

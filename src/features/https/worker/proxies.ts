@@ -9,11 +9,13 @@ import { errorText } from '../../../model/errors.js'
 import { isProxy, isSamePlace, proxyNetwork, type ChainAndKey, type Sites } from '../../../model/sites.js'
 import { isLive } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { probeTimeoutMs, type SiteProbe } from '../calls.js'
-import { targetsOf } from '../../../worker/dataplane/plan/balancing.js'
-import { TaskError, type ProxyConfig } from '../../../worker/executor/interface.js'
+import type { ProxyRoutes } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
-import { traefikConfig } from './traefik-config.js'
+import { targetsOf } from '../../../worker/dataplane/plan/balancing.js'
+import { TaskError, type ProxyContainer, type ProxyLink } from '../../../worker/executor/interface.js'
+import { probeTimeoutMs, type SiteProbe } from '../calls.js'
+import { TraefikLink } from './proxy-link.js'
+import { traefikConfig, type ProxyConfig } from './traefik-config.js'
 
 /** Limits the wait for the managers' routes, and for a proxy to load them. After either, the agent tries again. */
 const timeoutMs = 5000
@@ -22,10 +24,10 @@ const timeoutMs = 5000
  * Keeps the configuration of this node's proxies up to date. The keys are only in memory. So after a restart of skepd,
  * the proxies keep their files until the managers have sent the sites again.
  */
-export class Proxies {
+export class Proxies implements ProxyRoutes {
   readonly #env: Env
   readonly #tasks: () => Iterable<TaskManager>
-  readonly #closing: AbortSignal
+  readonly #closing = new AbortController()
   readonly #changed = new Condition()
   #sites: Sites | undefined
   #tables: NetworkTables | undefined
@@ -34,11 +36,9 @@ export class Proxies {
   #defaultCertificate: ChainAndKey | undefined
   #cancelRetry: () => void = () => undefined
 
-  constructor(env: Env, tasks: () => Iterable<TaskManager>, closing: AbortSignal) {
+  constructor(env: Env, tasks: () => Iterable<TaskManager>) {
     this.#env = env
     this.#tasks = tasks
-    this.#closing = closing
-    closing.addEventListener('abort', () => this.#cancelRetry())
   }
 
   /** Undefined until the sites and the table of the proxy network have arrived. */
@@ -63,20 +63,24 @@ export class Proxies {
     this.#onChange()
   }
 
-  /**
-   * Takes the tables that the kernel has.
-   * @param onLoaded called when no proxy uses older ones. Not called if that takes longer than a drain would wait.
-   */
   setTables(tables: NetworkTables, onLoaded: () => void): void {
     this.#tables = tables
     this.#onChange(onLoaded)
   }
 
-  /** Waits until there is a configuration. @throws {TaskError} a temporary one if that takes long. */
   async ready(signal: AbortSignal): Promise<void> {
     const isReady = () => this.config !== undefined
     await this.#inTime(signal, (until) => this.#changed.until(isReady, until))
     if (!isReady()) throw new TaskError('the proxy waits for its routes from a manager', { temporary: true })
+  }
+
+  link(container: ProxyContainer): ProxyLink {
+    return new TraefikLink(this.#env, container, () => this.config)
+  }
+
+  close(): void {
+    this.#closing.abort(new Error('the agent stops'))
+    this.#cancelRetry()
   }
 
   /**
@@ -86,10 +90,10 @@ export class Proxies {
   async probe({ taskIds, ...place }: SiteProbe): Promise<string | undefined> {
     const route = this.#sites?.routes.find((one) => isSamePlace(one, place))
     const table = this.#tables?.networks.get(proxyNetwork.id)
-    const controller = this.#started()
+    const proxy = this.#started()
       .find(({ status }) => status.state === TaskState.Running)
-      ?.resolve()
-    if (controller?.askProxy === undefined) return 'is not running'
+      ?.resolve()?.proxy
+    if (proxy === undefined) return 'is not running'
     if (route === undefined || this.#tables === undefined || table === undefined) return 'has no such route'
     const tasks = [...table.endpoints.values()].filter(
       ({ serviceId, routes }) =>
@@ -102,8 +106,8 @@ export class Proxies {
     const url = new URL(`${route.tls === 'off' ? 'http' : 'https'}://${route.host}${route.path}`)
     return withDeadline(this.#env, probeTimeoutMs, async (late) => {
       try {
-        await controller.reloadProxy?.(late)
-        const status = await controller.askProxy?.(url, late)
+        await proxy.reload(late)
+        const status = await proxy.ask(url, late)
         return status === 502 || status === 504 ? `answers with ${status} ${STATUS_CODES[status]}` : undefined
       } catch (error) {
         return late.aborted
@@ -132,12 +136,12 @@ export class Proxies {
   async #reload(onLoaded?: () => void): Promise<void> {
     const started = this.#started()
     try {
-      await this.#inTime(this.#closing, (until) =>
-        Promise.all(started.map(async (manager) => manager.resolve()?.reloadProxy?.(until))),
+      await this.#inTime(this.#closing.signal, (until) =>
+        Promise.all(started.map(async (manager) => manager.resolve()?.proxy?.reload(until))),
       )
       onLoaded?.()
     } catch (error) {
-      if (this.#closing.aborted) return
+      if (this.#closing.signal.aborted) return
       this.#env.log.warn({ err: error }, 'a proxy has not loaded its routes; retrying')
       for (const manager of started) manager.doubtListening()
       this.#cancelRetry()

@@ -8,56 +8,51 @@ import { backoffMs } from '../../../env/backoff.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { libc } from '../../../env/libc.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { challengePort, proxyFolder } from '../../../model/sites.js'
+import { challengePort, proxyFolder, proxyNetwork } from '../../../model/sites.js'
 import type { LocalEndpoint } from '../../../worker/dataplane/local-endpoint.js'
 import { AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC } from '../../../worker/dataplane/netlink/constants.js'
 import { socketAddress } from '../../../worker/dataplane/netlink/messages.js'
 import type { FileMount } from '../../../worker/executor/container-config.js'
-import type { ProxyConfig } from '../../../worker/executor/interface.js'
+import type { ProxyContainer, ProxyLink } from '../../../worker/executor/interface.js'
 import { challengeServer } from './challenge-server.js'
+import { proxyVersionIn } from './proxy-version.js'
+import type { ProxyConfig } from './traefik-config.js'
 
 const pollBackoff = { firstMs: 10, maxMs: 100 }
 /** The status of Traefik's service `noop@internal`. */
 const markerStatus = 418
 const [SOL_SOCKET, SO_REUSEADDR] = [1, 2]
 
-interface ProxyTask {
-  readonly config: () => ProxyConfig | undefined
-  /** Creates the task's private folder in memory, and returns its path. */
-  readonly taskFolder: () => Promise<string>
-  /** Returns the container's interface in the proxy network, while it has one. */
-  readonly endpoint: () => LocalEndpoint | undefined
-}
-
 /**
  * Connects skepd to the container of a proxy: it writes the file with the routes, and answers challenges. Its sockets are
  * in the container's network namespace, so the host gets no new port.
  */
-export class ProxyLink {
+export class TraefikLink implements ProxyLink {
   readonly #env: Env
-  readonly #task: ProxyTask
+  readonly #container: ProxyContainer
+  readonly config: () => ProxyConfig | undefined
   readonly #writes = new SerialQueue()
   #written: ProxyConfig | undefined
   #loadedMarker = ''
   #server: Server | undefined
   #isClosed = false
 
-  constructor(env: Env, task: ProxyTask) {
+  constructor(env: Env, container: ProxyContainer, config: () => ProxyConfig | undefined) {
     this.#env = env
-    this.#task = task
+    this.#container = container
+    this.config = config
   }
 
-  /** Writes the file, and returns the mount of its folder. A mount of the file itself would miss each replacement. */
+  /** Mounts the file's folder, because a mount of the file itself would miss each replacement. */
   async mount(): Promise<FileMount> {
     await this.#write()
     return { source: await this.#folder(), target: proxyFolder }
   }
 
-  /** Writes the newest configuration. Resolves when the proxy uses it, or does not run. */
   async reload(signal: AbortSignal): Promise<void> {
     for (let polls = 1; ; polls++) {
       const markerPath = (await this.#write())?.markerPath
-      const endpoint = this.#task.endpoint()
+      const endpoint = this.#container.endpoints().find(({ networkId }) => networkId === proxyNetwork.id)
       if (this.#isClosed || markerPath === undefined || endpoint === undefined) return
       const isLoaded =
         markerPath === this.#loadedMarker || (await hasMarker(endpoint.sandbox, markerPath, signal))
@@ -71,6 +66,16 @@ export class ProxyLink {
     }
   }
 
+  ask(url: URL, signal: AbortSignal): Promise<number> {
+    const [endpoint] = this.#container.endpoints()
+    if (endpoint === undefined) return Promise.reject(new Error('its container has no network'))
+    return statusInside(endpoint.sandbox, url, signal)
+  }
+
+  version(containerId: string, signal: AbortSignal): Promise<string | undefined> {
+    return proxyVersionIn({ env: this.#env, api: this.#container.api }, containerId, signal)
+  }
+
   /** Closes the sockets, which would keep the container's namespace alive. Afterwards, nothing is written. */
   async close(): Promise<void> {
     this.#isClosed = true
@@ -82,7 +87,7 @@ export class ProxyLink {
   /** @returns the configuration in the file, if this process has written one. */
   #write(): Promise<ProxyConfig | undefined> {
     return this.#writes.run(async () => {
-      const config = this.#task.config()
+      const config = this.config()
       if (this.#isClosed || config === undefined) return this.#written
       if (config.markerPath !== this.#written?.markerPath) {
         const folder = await this.#folder()
@@ -98,7 +103,7 @@ export class ProxyLink {
   }
 
   async #folder(): Promise<string> {
-    const folder = join(await this.#task.taskFolder(), 'proxy')
+    const folder = join(await this.#container.taskFolder(), 'proxy')
     if ((await mkdir(folder, { recursive: true })) !== undefined) await chmod(folder, 0o755)
     return folder
   }
@@ -125,7 +130,7 @@ function hasMarker(sandbox: string, path: string, signal: AbortSignal): Promise<
 }
 
 /** Sends a GET request to the proxy in a network namespace, and returns the status. Any certificate will do. */
-export function statusInside(sandbox: string, url: URL, signal: AbortSignal): Promise<number> {
+function statusInside(sandbox: string, url: URL, signal: AbortSignal): Promise<number> {
   return new Promise((resolve, reject) => {
     const isSecure = url.protocol === 'https:'
     const socket = connectInside(sandbox, '127.0.0.1', isSecure ? 443 : 80)

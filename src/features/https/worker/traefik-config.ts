@@ -9,7 +9,16 @@ import {
   type Sites,
 } from '../../../model/sites.js'
 import { targetsOf, type Peers } from '../../../worker/dataplane/plan/balancing.js'
-import type { ProxyConfig } from '../../../worker/executor/interface.js'
+
+/** The routes and certificates for a task with the label `skep.http.proxy`. */
+export interface ProxyConfig {
+  /** The content of Traefik's file. */
+  readonly text: string
+  /** A path that only this version of the file serves. */
+  readonly markerPath: string
+  /** See `Sites.thumbprint`. */
+  readonly thumbprint: string
+}
 
 export interface ProxyInput {
   readonly sites: Sites

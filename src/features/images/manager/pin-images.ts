@@ -1,3 +1,5 @@
+import type { Control } from '../../../manager/control/interface.js'
+import { holdersOf } from '../../../manager/policy/local-images.js'
 import { confinedLabel } from '../../../model/access.js'
 import { SwarmError } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/image-reference.js'
@@ -11,10 +13,8 @@ import {
 } from '../../../model/local-images.js'
 import { hostnameOf, type LocalImage } from '../../../model/objects.js'
 import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
-import { holdersOf } from '../../../manager/policy/local-images.js'
 import type { View } from '../../../store/store.js'
-import type { FindOptions, ImageSource } from '../calls.js'
-import type { Control } from '../../../manager/control/interface.js'
+import { ImageSource, type FindOptions } from '../image-source.js'
 
 /** Looks up local images on the engine of the manager that received the client's request. */
 interface ImageFinder {

@@ -1,3 +1,14 @@
+import { tasksStoppedBy } from '../../../manager/data/moves.js'
+import {
+  acceptsImageCalls,
+  awaitedDigest,
+  awaitedImage,
+  holdersOf,
+  imagesToSave,
+  isDrained,
+} from '../../../manager/policy/local-images.js'
+import { recentSpecs } from '../../../manager/policy/revisions.js'
+import { ownerOfService } from '../../../manager/transfer/turns.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { cleanAbovePercent } from '../../../model/disk.js'
 import { localDigestOf, minHolders } from '../../../model/local-images.js'
@@ -8,19 +19,8 @@ import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { mayRun } from '../../../model/task-predicates.js'
 import { hasEnded } from '../../../model/volume-move.js'
-import { imagesToSave } from '../../backups/manager/plans.js'
-import {
-  acceptsImageCalls,
-  awaitedDigest,
-  awaitedImage,
-  holdersOf,
-  isDrained,
-} from '../../../manager/policy/local-images.js'
-import { recentSpecs } from '../../../manager/policy/revisions.js'
-import { tasksStoppedBy } from '../../../manager/data/moves.js'
 import type { View } from '../../../store/store.js'
 import type { CopyRequest } from '../calls.js'
-import { ownerOfService } from '../../../manager/transfer/turns.js'
 
 /** After a failed pull, the leader asks at most this many nodes for the image. */
 const maxSources = 32

@@ -1,8 +1,9 @@
 import type { Static } from 'typebox'
 import { SwarmError } from '../../../model/errors.js'
 import type { View } from '../../../store/store.js'
-import { imageCalls, type fetchBlobCall, type ImageSource } from '../calls.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
+import { imageCalls, type fetchBlobCall } from '../calls.js'
+import { ImageSource } from '../image-source.js'
 
 interface BlobServer {
   readonly view: View

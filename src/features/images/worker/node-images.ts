@@ -1,17 +1,8 @@
 import { isTransient, SwarmError } from '../../../model/errors.js'
-import {
-  blobChunkBytes,
-  imageCalls,
-  type CopyRequest,
-  type CopyState,
-  type EngineImage,
-  type FindOptions,
-  type ImageSource,
-  type PinnedOptions,
-  type RequestState,
-} from '../calls.js'
 import { handle, handleStream, type Handler } from '../../../wire/rpc/index.js'
 import { SimulatedEngine, type HostEngine } from '../../../worker/engine/index.js'
+import { blobChunkBytes, imageCalls, type CopyRequest, type CopyState, type RequestState } from '../calls.js'
+import { ImageSource, type EngineImage, type FindOptions, type PinnedOptions } from '../image-source.js'
 import { BlobStore, observed, type ImageEnv } from './blob-store.js'
 import { CopyJob, type CopyContext, type FetchBlob } from './copy-job.js'
 import { EngineCache } from './engine-cache.js'
@@ -35,7 +26,7 @@ import { imageLimit, UploadQuotas } from './upload-quotas.js'
 const graceMs = { deploy: 30_000, stage: 60 * 60_000 }
 
 /** Manages this node's built images: stores them for the API, and handles the leader's calls to copy and remove them. */
-export class NodeImages implements ImageSource {
+export class NodeImages extends ImageSource {
   readonly handlers: readonly Handler[] = [
     handle(imageCalls.copy, (request) => this.#copy(request)),
     handleStream(imageCalls.sendBlob, ({ image, blob }) =>
@@ -66,6 +57,7 @@ export class NodeImages implements ImageSource {
 
   /** @param folder for the blobs and other files. It is created on first use. */
   constructor(env: ImageEnv, engine: HostEngine, folder: string, fetch: FetchBlob) {
+    super()
     this.#env = env
     this.#images = new EngineImages(env, engine)
     this.#link =
@@ -178,10 +170,7 @@ export class NodeImages implements ImageSource {
     throw new SwarmError('NotFound', 'it no longer holds the image')
   }
 
-  /**
-   * Deletes the stored images that no recent spec has, or only lists them.
-   * @param unneededOf returns those of the digests that may go.
-   */
+  /** See `StoredImages.prune`. */
   async prune(unneededOf: (digests: readonly string[]) => Promise<readonly string[]>, dryRun: boolean) {
     const { blobs } = this.#context
     const unneeded = await unneededOf(this.#settled())

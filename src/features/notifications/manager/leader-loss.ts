@@ -1,40 +1,30 @@
 import type { Env } from '../../../env/env.js'
 import type { IoEnv } from '../../../env/io.js'
 import { WorkQueue } from '../../../env/work-queue.js'
+import type { LeaderWatch, WatchingNode } from '../../../manager/part.js'
+import { noLeader } from '../../../manager/problems/nodes.js'
+import { problemId } from '../../../manager/problems/problem.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { hostnameOf } from '../../../model/objects.js'
 import type { View } from '../../../store/store.js'
-import { noLeader } from '../../../manager/problems/nodes.js'
-import { problemId } from '../../../manager/problems/problem.js'
 import { lastsMs, postBackoff, postNotification } from './post.js'
 
 const key = 'leader'
-
-/** The node that posts. It outlives a manager that pauses. */
-interface Speaker {
-  readonly nodeId: string
-  /** Whether the node's last message said that there is no leader. */
-  readonly isAnnounced: () => boolean
-  /** Changes `isAnnounced` at once, and resolves when a restart would keep it. */
-  readonly remember: (isAnnounced: boolean) => Promise<void>
-  /** Says why the manager has paused. Empty if it runs. */
-  readonly pauseReason: () => string
-}
 
 /**
  * Announces the one problem that no leader can: that there is none. The store accepts no writes then, so each manager
  * that is left speaks for itself.
  */
-export class LeaderLossNotifier {
+export class LeaderLossNotifier implements LeaderWatch {
   readonly #env: Pick<IoEnv, 'web'> & Env
-  readonly #node: Speaker
+  readonly #node: WatchingNode
   readonly #queue: WorkQueue
   #view: View | undefined
   /** Undefined until the first call of `onLeadership`. */
   #isLost: boolean | undefined
   #changedAtMs = 0
 
-  constructor(env: Pick<IoEnv, 'web'> & Env, node: Speaker) {
+  constructor(env: Pick<IoEnv, 'web'> & Env, node: WatchingNode) {
     this.#env = env
     this.#node = node
     this.#queue = new WorkQueue(env, () => queueMicrotask(() => this.#announce()), postBackoff)

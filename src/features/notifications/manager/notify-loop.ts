@@ -1,11 +1,16 @@
 import type { Web } from '../../../env/web.js'
+import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
+import { findProblems } from '../../../manager/problems/index.js'
+import {
+  leaderFacts,
+  problemId,
+  type Problem,
+  type ProblemSource,
+} from '../../../manager/problems/problem.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { errorText } from '../../../model/errors.js'
 import type { Cluster, NotifyState } from '../../../model/objects.js'
 import { cutText } from '../../../wire/index.js'
-import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
-import { findProblems } from '../../../manager/problems/index.js'
-import { problemId, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
 import { lastsMs, postBackoff, postNotification } from './post.js'
 
 const lookEveryMs = 10_000
@@ -25,7 +30,7 @@ const topicOf = ({ id, topic }: Problem) => topic ?? id
  * Posts the problems that begin and end to the URL of `skep.notify`. The store has the announced ones, so a new leader
  * repeats none, unless the old one died between a post and its record. Such a message has the same `id`.
  */
-export function notifyLoop(managerStatus: ProblemFacts['managerStatus'], web: Web): LoopFactory {
+export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {
     const queue = newQueue(postBackoff)
     /** Since when each topic has differed from what was announced, in monotonic time. */
@@ -34,13 +39,7 @@ export function notifyLoop(managerStatus: ProblemFacts['managerStatus'], web: We
     let unsent: Changes | undefined
 
     function lastingChanges({ announced }: NotifyState): Changes {
-      const facts = {
-        view: store.view,
-        nowMs: store.clock.nowMs(),
-        unixMs: env.nowMs(),
-        hasLeader: true,
-        managerStatus,
-      }
+      const facts = leaderFacts(manager, store.view, { nowMs: store.clock.nowMs(), unixMs: env.nowMs() })
       const { open, acknowledged } = findProblems(facts)
       const present = new Set([...open, ...acknowledged].map(topicOf))
       const known = new Set(announced.map(({ topic }) => topic))

@@ -1,13 +1,14 @@
 import type { Env } from '../../../env/env.js'
-import type { DiskSpace } from '../../../env/io.js'
 import { groupBy } from '../../../env/group-by.js'
+import type { DiskSpace } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { TaskState } from '../../../model/task-state.js'
-import { handle, type Handler } from '../../../wire/rpc/index.js'
-import { usageCall, usageStepMs, type UsageReport } from '../calls.js'
+import { handle } from '../../../wire/rpc/index.js'
+import type { NewWorkerPart } from '../../../worker/agent/part.js'
+import type { TaskManager } from '../../../worker/agent/task-manager.js'
 import type { AssignedTask } from '../../../worker/executor/interface.js'
 import type { Counters, Meter, Reading } from '../../../worker/executor/meter.js'
-import type { TaskManager } from '../../../worker/agent/task-manager.js'
+import { usageCall, usageStepMs, type UsageReport } from '../calls.js'
 import { UsageHistory, type Use } from './history.js'
 
 /** A reading younger than this is reused. That limits the cost of frequent requests, and avoids noisy CPU rates. */
@@ -20,9 +21,15 @@ export interface Sample {
   readonly tasks: readonly AssignedTask[]
 }
 
+export const usageOnWorker: NewWorkerPart = ({ env, executor, tasks, stopping }) => {
+  const sampler = new UsageSampler(env, executor.meter, tasks)
+  stopping.addEventListener('abort', () => sampler.stop())
+  const report = handle(usageCall, ({ serviceIds }) => sampler.report(serviceIds))
+  return { calls: () => [report], start: () => stopping.aborted || sampler.start(), shared: sampler }
+}
+
 /**
- * Measures the CPU and memory usage of this node and its tasks, and keeps an hour of history in memory. See "Usage" in
- * ../DESIGN.md.
+ * Measures the CPU and memory usage of this node and its tasks, and keeps an hour of history in memory.
  */
 export class UsageSampler {
   readonly #env: Env
@@ -40,11 +47,6 @@ export class UsageSampler {
     this.#env = env
     this.#meter = meter
     this.#tasks = tasks
-  }
-
-  /** Handles the managers' requests for a usage report. */
-  get handler(): Handler {
-    return handle(usageCall, ({ serviceIds }) => this.report(serviceIds))
   }
 
   /** Starts sampling usage periodically for the history. */

@@ -18,7 +18,7 @@ import { isLive } from '../../../model/task-predicates.js'
 import { isMidUpdate } from '../../../model/update-state.js'
 import type { Tx, View } from '../../../store/store.js'
 import { isTaskDirty } from '../../orchestrator/dirty.js'
-import { certificateInSecret } from '../../../features/https/manager/proxy-state.js'
+import { certificateInSecret } from '../../policy/certificate-secret.js'
 import { findService } from '../lookup.js'
 import { normaliseNetworkSpec } from '../network-spec.js'
 

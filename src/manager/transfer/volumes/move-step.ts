@@ -1,7 +1,6 @@
 import type { TSchema } from 'typebox'
 import { inTime } from '../../../env/deadline.js'
-import { sleep } from '../../../env/env.js'
-import { accessTo } from '../../../model/backups.js'
+import { sleep, type Env } from '../../../env/env.js'
 import { isDockerSocket } from '../../../model/docker-socket.js'
 import { errorText, hasCode, SwarmError, wrongState } from '../../../model/errors.js'
 import {
@@ -15,7 +14,6 @@ import type { CopyProgress, MoveEnd, VolumeMove, VolumeRestore } from '../../../
 import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
-import { requiredTarget } from '../../../features/backups/manager/plans.js'
 import { copyOn, tasksUsing } from '../../data/copies.js'
 import type { Tx, View } from '../../../store/store.js'
 import {
@@ -27,9 +25,7 @@ import {
   tasksStoppedBy,
 } from '../../data/moves.js'
 import type { Call, Callee, CallOptions } from '../../../wire/rpc/index.js'
-import { backupCalls } from '../../../features/backups/calls.js'
 import { volumeCalls, type ArgsOf } from '../../../wire/calls/volume-calls.js'
-import { withProgress } from '../../../features/backups/manager/progress.js'
 import { prepareSuccessors, type SuccessorContext } from '../successors.js'
 import { hasPlace, ownerOfService, withinLimit, type CopyPlaces } from '../turns.js'
 
@@ -38,7 +34,25 @@ const stopPollMs = 100
 /** The places for the moves and restores that share a node. */
 const places: CopyPlaces = { count: 4, turnMs: 0 }
 
-export type MoverContext = SuccessorContext
+export interface MoverContext extends SuccessorContext {
+  readonly fetchFiles?: FetchFiles | undefined
+}
+
+/**
+ * Has a node fill the staging volume of a restore from a backup.
+ * @param report gets the bytes of this source that are done, and their total.
+ * @returns the size of the files in bytes.
+ */
+export type FetchFiles = (
+  node: {
+    readonly env: Env
+    readonly view: View
+    readonly callee: Callee
+    readonly options: CallOptions & { readonly signal: AbortSignal }
+  },
+  source: VolumeRestore['sources'][number] & Pick<VolumeRestore, 'snapshot'> & { readonly moveId: string },
+  report: (progress: CopyProgress) => Promise<void>,
+) => Promise<number>
 
 /** One attempt at the current step of a volume move. Every step is safe to repeat, even on a new leader. */
 export class MoveStep {
@@ -140,10 +154,9 @@ export class MoveStep {
 
   /** Gets the files of a restore. The tasks keep running until all are verified. */
   async #fetch({ snapshot, sources }: VolumeRestore): Promise<void> {
-    const { env, store } = this.#context
+    const { env, store, fetchFiles } = this.#context
     const { id: moveId, to, replace } = this.#move
-    const repository = accessTo(requiredTarget(store.view), snapshot.repository, snapshot.generation)
-    const watch = { env, callee: this.#callee(to), job: moveId, signal: this.#signal }
+    if (fetchFiles === undefined) throw wrongState('this build of skepd cannot read backups')
     let bytes = 0
     const report = ({ doneBytes, totalBytes }: CopyProgress) => {
       const progress = {
@@ -152,10 +165,10 @@ export class MoveStep {
       }
       return this.#write((tx) => tx.update('volumeMoves', moveId, { ...progress, error: undefined }))
     }
-    for (const { name, path } of sources) {
-      const args = { job: moveId, repository, moveId, name, id: snapshot.id, path }
-      const fetched = await withProgress(watch, this.#call(to, backupCalls.fetch, args), report)
-      bytes += fetched.bytes
+    for (const source of sources) {
+      const node = { env, view: store.view, callee: this.#callee(to), options: this.#options }
+      const size = await fetchFiles(node, { ...source, snapshot, moveId }, report)
+      bytes += size
     }
     // The checks before the copy may be hours old.
     for (const { name, labels } of sources) {
@@ -318,7 +331,7 @@ export class MoveStep {
     return this.#context.calleeOf(end.nodeId)
   }
 
-  get #options(): CallOptions {
+  get #options() {
     const { volumes, state } = this.#move
     return { signal: this.#signal, purpose: `move of volume ${volumes.join(', ')}: ${state}` }
   }

@@ -7,7 +7,6 @@ import { errorText, SwarmError } from '../../../model/errors.js'
 import { maxImageNames } from '../../../wire/index.js'
 import type { PruneReport } from '../../../wire/calls/prune-call.js'
 import type { EngineDisk, EngineSizes, PulledImage } from '../../executor/engine-disk.js'
-import type { NodeImages } from '../../transfer/index.js'
 import type { SessionClient } from '../session-client.js'
 import {
   cleaningSteps,
@@ -26,9 +25,21 @@ const sizesTimeoutMs = 15_000
 const pullsTimeoutMs = 10_000
 const pullsPollMs = 100
 
+/** The images that this node holds for others. */
+export interface StoredImages {
+  /**
+   * Deletes those that no recent spec has, or only lists them.
+   * @param unneededOf returns those of the digests that may go.
+   */
+  prune(
+    unneededOf: (digests: readonly string[]) => Promise<readonly string[]>,
+    dryRun: boolean,
+  ): Promise<Pick<PruneReport, 'builds' | 'storedBytes'> & { readonly freedBytes: number }>
+}
+
 export interface CleanerHost {
   readonly engine: EngineDisk
-  readonly stored: Pick<NodeImages, 'prune'>
+  readonly stored: StoredImages | undefined
   readonly session: () => Pick<SessionClient, 'send'> | undefined
   readonly tasks: () => readonly LocalTask[]
   /** Measures the disk with the engine's images. Undefined if it is not on this host. */
@@ -91,7 +102,10 @@ export class Cleaner {
   async prune(dryRun: boolean): Promise<PruneReport> {
     const { measure, stored, session } = this.#host
     const disk = measure()
-    const { builds, storedBytes, ...own } = await stored.prune((digests) => this.#unneeded(digests), dryRun)
+    const { builds, storedBytes, ...own } = (await stored?.prune(
+      (digests) => this.#unneeded(digests),
+      dryRun,
+    )) ?? { builds: [], storedBytes: 0, freedBytes: 0 }
     for (const digests of chunksOf(dryRun ? [] : builds, maxImageNames))
       session()?.send({ type: 'images-pruned', digests: [...digests] })
     const sizes = await this.#sizes()

@@ -24,10 +24,9 @@ const cleanedShare = 7 / 8
 /** This node's access to the disk with Skep's own data. */
 export interface OwnDisk extends Pick<IoEnv, 'files' | 'refillReserve'> {
   readonly dataRoot: string
-  readonly stored: CleanerHost['stored']
 }
 
-export interface DiskKeeperHost extends Pick<CleanerHost, 'session' | 'tasks'> {
+export interface DiskKeeperHost extends Pick<CleanerHost, 'session' | 'tasks' | 'stored'> {
   readonly own: OwnDisk
   readonly engine: EngineDisk | undefined
   /** Called when `pressure` has changed. */
@@ -58,7 +57,6 @@ export class DiskKeeper {
       new Cleaner(env, {
         ...host,
         engine: host.engine,
-        stored: host.own.stored,
         measure: () => this.#imageDisk(),
         isUnderPressure: () => this.#pressure !== undefined,
         stopped: this.#stopped.signal,

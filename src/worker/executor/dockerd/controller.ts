@@ -10,7 +10,6 @@ import { apiLabel, devicePathOf, usesDiscovery } from '../../../model/discovery.
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus, type PortFault } from '../../../model/objects.js'
-import { proxyNetwork } from '../../../model/sites.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import {
   containerConfig,
@@ -21,7 +20,13 @@ import {
   taskIdLabel,
   type FileMount,
 } from '../container-config.js'
-import { TaskError, type AssignedTask, type Controller, type Dependencies } from '../interface.js'
+import {
+  TaskError,
+  type AssignedTask,
+  type Controller,
+  type Dependencies,
+  type ProxyLink,
+} from '../interface.js'
 import { planFiles, type PlannedFile } from '../secret-files.js'
 import {
   exitError,
@@ -56,8 +61,6 @@ import { ownerLabel, type Owner } from './owner.js'
 import { checkPlatform } from './platform.js'
 import { forPodman } from './podman.js'
 import { awaitedPorts, dialledPorts, isTcp, numberOf, tcpPorts, type DialledPort } from './port-check.js'
-import { ProxyLink, statusInside } from '../../../features/https/worker/proxy-link.js'
-import { proxyVersionIn } from '../../../features/https/worker/proxy-version.js'
 import { checkConfinedVolumes } from './confined-volumes.js'
 
 /** The services that all controllers of one executor share. */
@@ -87,7 +90,7 @@ export class DockerController implements Controller {
   readonly #host: ControllerHost
   readonly #dependencies: Dependencies
   readonly #watch: ContainerWatch
-  readonly #proxy: ProxyLink | undefined
+  readonly proxy: ProxyLink | undefined
   #proxyVersion: string | undefined
   #exposedPort: number | undefined
   #task: AssignedTask
@@ -105,14 +108,11 @@ export class DockerController implements Controller {
     this.#watch = new ContainerWatch(host, (signal) => this.#mustInspect(signal))
     this.#task = task
     this.#dependencies = dependencies
-    this.#proxy =
-      dependencies.proxyConfig &&
-      new ProxyLink(host.env, {
-        config: dependencies.proxyConfig,
-        taskFolder: () => host.files.folderOf(task.id),
-        endpoint: () =>
-          host.networks.endpoints(task.id).find(({ networkId }) => networkId === proxyNetwork.id),
-      })
+    this.proxy = dependencies.linkProxy?.({
+      api: host.api,
+      taskFolder: () => host.files.folderOf(task.id),
+      endpoints: () => host.networks.endpoints(task.id),
+    })
   }
 
   update(task: AssignedTask): Promise<void> {
@@ -213,7 +213,7 @@ export class DockerController implements Controller {
       api.engine.containerRoot ?? { uid: 0, gid: 0 },
       mountPoints,
     )
-    return this.#proxy === undefined ? mounts : [...mounts, await this.#proxy.mount()]
+    return this.proxy === undefined ? mounts : [...mounts, await this.proxy.mount()]
   }
 
   /** Creates the volumes that have their own driver or labels. The engine creates the others with the container. */
@@ -281,8 +281,8 @@ export class DockerController implements Controller {
       throw notHealthyYet(lastCheckOf(started))
     }
     this.#outcome = started
-    if (this.#proxy !== undefined && started.State.Running)
-      this.#proxyVersion = await proxyVersionIn(this.#host, started.Id, signal)
+    if (this.proxy !== undefined && started.State.Running)
+      this.#proxyVersion = await this.proxy.version(started.Id, signal)
     if (started.State.Running && !isUnhealthy(started)) return
     // A container without a health check counts as started even if it exited immediately. `wait` reports the exit.
     if (!started.State.Running && !hasCheck(started)) return
@@ -325,7 +325,7 @@ export class DockerController implements Controller {
       if (now?.State.Running !== true || now.State.Pid !== container.State.Pid)
         await abortable(signal, new Promise(() => undefined))
     }
-    await this.reloadProxy(signal)
+    await this.proxy?.reload(signal)
   }
 
   /** Waits until the container's ports are open. @returns false if its sockets cannot be seen. */
@@ -359,16 +359,6 @@ export class DockerController implements Controller {
     const own =
       api.engine.kind === 'podman' ? (await api.findImage(engineImageOf(this.#task), signal))?.Config : Config
     return tcpPorts(Object.keys(own?.ExposedPorts ?? {}))
-  }
-
-  async reloadProxy(signal: AbortSignal): Promise<void> {
-    await this.#proxy?.reload(signal)
-  }
-
-  askProxy(url: URL, signal: AbortSignal): Promise<number> {
-    const [endpoint] = this.#host.networks.endpoints(this.#task.id)
-    if (endpoint === undefined) return Promise.reject(new Error('its container has no network'))
-    return statusInside(endpoint.sandbox, url, signal)
   }
 
   exposedPort(): number | undefined {
@@ -445,7 +435,7 @@ export class DockerController implements Controller {
   async #ended(signal: AbortSignal): Promise<string | undefined> {
     signal.throwIfAborted()
     this.#outcome = undefined
-    await this.#proxy?.close()
+    await this.proxy?.close()
     return this.#engineStep(signal, async () => {
       const container = await this.#inspect(signal)
       if (container === undefined) return undefined
@@ -465,7 +455,7 @@ export class DockerController implements Controller {
   }
 
   async removeFiles(): Promise<void> {
-    await this.#proxy?.close()
+    await this.proxy?.close()
     await this.#host.files.remove(this.#task.id)
     await this.#host.socketMounts?.removeTaskSockets((id) => id === this.#task.id)
   }
@@ -543,7 +533,7 @@ export class DockerController implements Controller {
   }
 
   async close(): Promise<void> {
-    await this.#proxy?.close()
+    await this.proxy?.close()
   }
 
   /** Inspects the task's container, if it exists. Falls back to the task label, in case a user renamed it. */

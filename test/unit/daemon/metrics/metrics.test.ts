@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { mergePages, Metrics } from '../../../../src/daemon/metrics/index.js'
+import { mergePages } from '../../../../src/daemon/metrics/index.js'
 import { serviceSeries } from '../../../../src/daemon/metrics/service-series.js'
-import { TaskState } from '../../../../src/model/task-state.js'
-import { aCluster, aNetwork, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
+import { aNode, aService, newObject } from '../../../lib/builders.js'
 import { instantStore } from '../../../lib/instant-store.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { activeManager, testApp } from '../../routes/fake-backend.js'
+import { activeManager } from '../../routes/fake-backend.js'
+import { page } from './page.js'
 
 interface Family {
   readonly name: string
@@ -49,37 +49,6 @@ function parse(page: string): ReadonlyMap<string, Family> {
     })
   }
   return families
-}
-
-/** Returns the metrics of a two-node swarm in which one node is down, and a stack's service has lost a replica. */
-async function page(change: (tested: ReturnType<typeof testApp>) => void = () => undefined): Promise<string> {
-  const tested = testApp()
-  const { env, store, swarm, engine } = tested
-  const spec = {
-    Name: 'shop_web',
-    Labels: { 'com.docker.stack.namespace': 'shop' },
-    TaskTemplate: { Resources: { Reservations: { NanoCPUs: 1.5e9, MemoryBytes: 2 ** 30 } } },
-    Mode: { Replicated: { Replicas: 2 } },
-  }
-  const status = { state: TaskState.Running, timestampMs: 0, message: '' }
-  const task = { serviceId: 'web', spec: spec.TaskTemplate, status }
-  const ipam = { driver: 'default', configs: [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1' }] }
-  store.restore(1, [
-    { table: 'nodes', object: aNode({ id: activeManager.nodeId, role: 'manager' }) },
-    { table: 'nodes', object: aNode({ id: 'b', status: { state: 'down', message: '', addr: '' } }) },
-    { table: 'services', object: aService({ id: 'web', spec }) },
-    { table: 'tasks', object: aTask({ ...task, id: 't1', slot: 1, nodeId: activeManager.nodeId }) },
-    { table: 'tasks', object: aTask({ ...task, id: 't2', slot: 2, nodeId: 'b' }) },
-    { table: 'networks', object: aNetwork({ id: 'n', ipam }) },
-  ])
-  const info = { ServerVersion: '28.5.2', NCPU: 2, ContainersRunning: 3 }
-  engine.respond = () => ({ status: 200, json: info })
-  change(tested)
-  const metrics = new Metrics()
-  metrics.measure('scheduling', 700)
-  const text = await metrics.text(env, { swarm, engine } as never)
-  await tested.app.close()
-  return text
 }
 
 test('the metrics have the names, types, texts, labels and buckets of dockerd in swarm mode', async () => {
@@ -128,50 +97,6 @@ test('a cron job shows its next run, its last result and its last success', asyn
   ])
 })
 
-test('a site shows the state of its certificate, the cause of a failure, and the expiry', async () => {
-  const site = aService({ id: 'site', spec: { Name: 'web', Labels: { 'skep.http': 'a.test:80' } } })
-  const times = { notBeforeMs: 0, notAfterMs: 4e12, renewAtMs: 0, reviewAtMs: 0 }
-  const issued = { chainPem: '', keyPem: '', directory: '', ...times }
-  const certificate = { id: 'a.test', version: 1, createdAtMs: 0, updatedAtMs: 0, issued }
-  const text = await page(({ store }) =>
-    store.restore(2, [
-      { table: 'services', object: site },
-      { table: 'certificates', object: certificate },
-    ]),
-  )
-  assert.deepEqual(text.match(/^skep_site.*/gm), [
-    'skep_site_certificate_state{host="a.test",service="web",state="valid",cause="no-proxy"} 1',
-    'skep_site_certificate_expiry_timestamp_seconds{host="a.test",service="web"} 4000000000',
-  ])
-})
-
-test('a backup shows its last success, and that it has failed since', async () => {
-  const cluster = aCluster({ backupTarget: { url: '/backups', credentials: '', key: '', image: '' } })
-  const job = {
-    id: '(swarm)',
-    version: 1,
-    createdAtMs: 0,
-    updatedAtMs: 0,
-    scheduledAfterMs: 0,
-    repository: 'swarm',
-    volumes: [],
-    last: { atMs: 3000, bytes: 1 },
-    failure: { error: 'the bucket is full', count: 1 },
-  }
-  const text = await page(({ store }) =>
-    store.restore(2, [
-      { table: 'clusters', object: cluster },
-      { table: 'backups', object: job },
-    ]),
-  )
-  assert.deepEqual(text.match(/^skep_(backup.*"\(swarm|problems.*backup).*/gm), [
-    'skep_backup_last_success_timestamp_seconds{name="(swarm)"} 3',
-    'skep_backup_failing{name="(swarm)"} 1',
-    'skep_problems{kind="backup"} 1',
-    'skep_problems{kind="no-backup"} 0',
-  ])
-})
-
 test('the problems are counted by kind', async () => {
   const node = aNode({ id: 'lost', status: { state: 'down', message: '', addr: '' } })
   const text = await page(({ store }) => store.restore(2, [{ table: 'nodes', object: node }]))
@@ -207,18 +132,4 @@ test('a worker, and a node without a swarm, report zeros', async () => {
     assert.ok(text.split('\n').includes(line), line)
   }
   assert.doesNotMatch(text, /^skep_service_state\{/m)
-})
-
-test('the bundled alerts and dashboard use only metrics that exist', async () => {
-  const own = parse(
-    await page(({ swarm }) => {
-      swarm.state = { ...activeManager, certificateExpiresMs: 1 }
-    }),
-  )
-  for (const file of ['alerts.yml', 'grafana.json']) {
-    const text = readFileSync(`examples/monitoring/${file}`, 'utf8')
-    const names = new Set(text.match(/\b(skep|swarm)_[a-z_]+\b/g))
-    assert.ok(names.size > 5)
-    for (const name of names) assert.ok(own.has(name.replace(/_bucket$/, '')), `${name} in ${file}`)
-  }
 })

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { sleep } from '../../../../src/env/env.js'
+import { withSystemIo } from '../../../../src/env/system-io.js'
 import { backupCalls } from '../../../../src/features/backups/calls.js'
 import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
@@ -24,8 +25,13 @@ test("the errors of skep.backup.before go to the node's log, and not to the lead
   t.mock.method(engine, 'call', () => respond(Buffer.from('{"Id":"1","Running":false,"ExitCode":3}')))
   t.mock.method(engine, 'stream', () => respond(Readable.from([stderr])))
   const warn = t.mock.method(env.log, 'warn')
-  const backups = new NodeBackups(env, { engine, swarmFolder: '', archiveState: () => assert.fail() })
-  const node = calleeServing('node', backups.handlers(new NodeVolumes(env, engine)))
+  const backups = new NodeBackups({
+    env: withSystemIo(env),
+    engine,
+    swarmFolder: '',
+    archiveState: () => assert.fail(),
+  })
+  const node = calleeServing('node', backups.calls(new NodeVolumes(env, engine)))
   await assert.rejects(node.call(backupCalls.prepare, { containerId: 'db', command: 'dump' }), {
     message: /ended with code 3: see skepd's log on its node$/,
   })

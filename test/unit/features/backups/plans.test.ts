@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { backupsOnManager } from '../../../../src/features/backups/manager/index.js'
 import { restrictedView } from '../../../../src/manager/access/restricted-view.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { backupPlans, findBackup } from '../../../../src/features/backups/manager/plans.js'
@@ -24,7 +25,7 @@ const saved = { 'skep.backup': '@daily', 'skep.backup.mode': 'stop' }
 async function setUp() {
   const env = new SimulatedEnv()
   const store = instantStore(env)
-  const control = createControl(env, store)
+  const control = createControl(env, store, { parts: [backupsOnManager] })
   await store.update((tx) => {
     tx.create('clusters', newObject(aCluster()))
     for (const id of ['a', 'b', 'c'])

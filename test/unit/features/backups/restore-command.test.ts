@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { restoreLost } from '../../../../src/features/backups/cli/restore-volumes.js'
 import { DaemonClient } from '../../../../src/client/daemon-client.js'
+import { restoreLost } from '../../../../src/features/backups/cli/restore-volumes.js'
 import { replyTo } from '../../../lib/replies.js'
 
 const flags = { at: '', node: '', as: '', replica: '' }

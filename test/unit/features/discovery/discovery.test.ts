@@ -3,15 +3,11 @@ import { readFileSync } from 'node:fs'
 import { Duplex } from 'node:stream'
 import { test } from 'node:test'
 import { sleep } from '../../../../src/env/env.js'
+import { discover } from '../../../../src/features/discovery/manager/discover.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import type { Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import {
-  discover,
-  discoverCall,
-  pageLength,
-  type DiscoveryRequest,
-} from '../../../../src/features/discovery/calls.js'
+import { discoverCall, pageLength, type DiscoveryRequest } from '../../../../src/features/discovery/calls.js'
 import { DiscoveryCopy } from '../../../../src/features/discovery/worker/copy.js'
 import type { Callers } from '../../../../src/routes/access/entrance.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
@@ -44,7 +40,7 @@ function withNewFields<T>(value: T): T {
 async function setUp() {
   const env = new SimulatedEnv()
   const callers: Callers = new WeakMap()
-  const { app, store, swarm, engine } = testApp(env, undefined, undefined, callers)
+  const { app, store, swarm, engine } = testApp(env, { callers })
   const urls: string[] = []
   app.addHook('onRoute', ({ url }) => void urls.push(url))
   await app.ready()

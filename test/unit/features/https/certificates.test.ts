@@ -2,10 +2,12 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { thumbprintOf } from '../../../../src/features/https/manager/acme.js'
 import { certificateLoop } from '../../../../src/features/https/manager/certificate-loop.js'
+import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
 import { acmeSettingsOf } from '../../../../src/features/https/manager/plan.js'
+import { siteStates } from '../../../../src/features/https/manager/problems.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { sitesOf } from '../../../../src/features/https/manager/proxy-state.js'
-import { findProblems, siteStates } from '../../../../src/manager/problems/index.js'
+import { findProblems } from '../../../../src/manager/problems/index.js'
 import { existingCluster } from '../../../../src/model/cluster-of.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { formatTime } from '../../../../src/model/time.js'
@@ -32,6 +34,7 @@ async function leader(t: TestContext, lifetimeMs = 90 * day) {
   loops.start()
   t.after(() => loops.stop())
   const facts = () => ({
+    parts: [httpsOnManager],
     view: store.view,
     nowMs: 0,
     unixMs: env.nowMs(),

@@ -50,16 +50,13 @@ function node(httpStatus = 200) {
     node: { id: '', hostname: '', platform: { Architecture: '', OS: '' } },
   }
   const controller = Object.assign(new FakeExecutor(env).controller(proxy, dependencies), {
-    askProxy: () => Promise.resolve(httpStatus),
-    reloadProxy: (signal: AbortSignal) =>
-      abortable(signal, new Promise<void>((resolve) => loads.push(resolve))),
+    proxy: {
+      ask: () => Promise.resolve(httpStatus),
+      reload: (signal: AbortSignal) => abortable(signal, new Promise<void>((resolve) => loads.push(resolve))),
+    },
   })
   const host = { controller: () => controller, onStatus: () => undefined, whenReady: () => Promise.resolve() }
-  const proxies = new Proxies(
-    env,
-    () => [new TaskManager(env, host, proxy, status)],
-    new AbortController().signal,
-  )
+  const proxies = new Proxies(env, () => [new TaskManager(env, host, proxy, status)])
   return { env, proxies, loads, targets: () => proxies.config?.text.match(/10\.0\.4\.\d+:\d+/g) }
 }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metrics } from '../../../../src/daemon/metrics/index.js'
+import { usageMetrics } from '../../../../src/features/usage/metrics.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { UsageSampler } from '../../../../src/features/usage/worker/sampler.js'
 import { SimMeter } from '../../../../src/worker/executor/sim/meter.js'
@@ -19,10 +20,10 @@ test('a node reports what it and its running tasks use', async (t) => {
   const status = { state: TaskState.Running, timestampMs: 0, message: '', container }
   const tasks = [{ task: { ...aTask({ id: 't', spec, serviceAnnotations }), networks: [] }, status }]
   const usage = new UsageSampler(env, new SimMeter(env), () => tasks)
-  const metrics = new Metrics()
+  const metrics = new Metrics([usageMetrics])
   const scrape = async () => {
     const page = await metrics.text(env, {
-      swarm: { ...swarm, usage },
+      swarm: { ...swarm, workerParts: [{ shared: usage }] },
       engine,
       daemon: { hostname: 'a' },
     } as never)

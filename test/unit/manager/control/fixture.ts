@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { createControl, type Control, type ControlContext } from '../../../../src/manager/control/index.js'
+import type { ControlOptions } from '../../../../src/manager/control/control.js'
+import { createControl, type Control } from '../../../../src/manager/control/index.js'
 import { latestClusterVersion } from '../../../../src/model/cluster-version.js'
 import { SwarmError, type ErrorCode } from '../../../../src/model/errors.js'
 import type { Cluster, Network, Node, Service } from '../../../../src/model/objects.js'
@@ -15,7 +16,7 @@ export class Fixture {
   readonly control: Control
   #index = 0
 
-  constructor(options: Partial<Pick<ControlContext, 'findLocalNetwork' | 'members'>> = {}) {
+  constructor(options: ControlOptions = {}) {
     this.store = new Store(this.env, {
       propose: (data) => {
         const index = ++this.#index

@@ -37,6 +37,7 @@ function contextOf(root: Root): ControlContext {
     store,
     findLocalNetwork: () => Promise.resolve(undefined),
     members: membersInStore(store),
+    parts: [],
     credentials: () => credentials,
   }
 }

@@ -48,7 +48,8 @@ class FakeNode implements EngineDisk {
       totalInodes: 0,
     })
     this.keeper = new DiskKeeper(this.env, {
-      own: { files: { ...systemFiles, space }, dataRoot: '/skep', stored: this },
+      own: { files: { ...systemFiles, space }, dataRoot: '/skep' },
+      stored: this,
       engine: this,
       tasks: () => this.tasks,
       onPressure: () => this.reports++,

@@ -7,7 +7,7 @@ import { SwarmError } from '../../../../src/model/errors.js'
 import { handle, type Callee, type Handler } from '../../../../src/wire/rpc/index.js'
 import { rehearseCall } from '../../../../src/wire/calls/rehearse-call.js'
 import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
-import { NodeVolumes } from '../../../../src/worker/transfer/index.js'
+import { NodeVolumes } from '../../../../src/worker/transfer/volumes/node-volumes.js'
 import { calleeServing } from '../../../lib/calls.js'
 import { FakeEngine } from '../../routes/fake-backend.js'
 

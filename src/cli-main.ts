@@ -1,0 +1,50 @@
+#!/usr/bin/env node
+import { basename } from 'node:path'
+import { CommanderError } from 'commander'
+import { packageVersion } from './env/package-version.js'
+import { stackTrace } from './env/stack-trace.js'
+import * as featuresByName from './features/index.js'
+import { errorText, withoutRpcPrefix } from './model/errors.js'
+import { metadataCommand, pluginMetadata, readPluginCall } from './cli/docker-plugin.js'
+import { escapeOutput, handleOutputErrors } from './cli/output.js'
+import { expandHelp, loadProgram } from './cli/program.js'
+
+const features = Object.values(featuresByName)
+
+async function main(line: readonly string[]): Promise<void> {
+  const args = expandHelp(features, line)
+  const [name = '', ...rest] = args
+  const program = await loadProgram(features, name === '__complete' ? rest[0] : name)
+  if (name === '__complete') {
+    const { printCompletion } = await import('./cli/completion/complete.js')
+    await printCompletion(program, rest)
+    // Exits at once, because an open request to a slow daemon would keep the process alive and block the shell.
+    process.exit(0)
+  }
+  try {
+    await program.parseAsync(args, { from: 'user' })
+  } catch (error) {
+    const isBug = [TypeError, ReferenceError, RangeError].some((type) => error instanceof type)
+    // Commander has already printed its own errors.
+    if (!(error instanceof CommanderError))
+      console.error(`skep ${name}: ${isBug ? stackTrace(error) : withoutRpcPrefix(errorText(error))}`)
+    process.exitCode = error instanceof CommanderError ? error.exitCode : 1
+  }
+}
+
+/** Entry point for `docker skep …`, where Docker runs this program as a CLI plugin. */
+async function mainOfPlugin(args: readonly string[]): Promise<void> {
+  if (args[0] === metadataCommand) return console.log(pluginMetadata(packageVersion()))
+  const call = readPluginCall(args)
+  Object.assign(process.env, call.environment)
+  return main(call.args)
+}
+
+process.on('uncaughtException', (error) => {
+  console.error(stackTrace(error))
+  process.exit(1)
+})
+escapeOutput()
+handleOutputErrors()
+const [, program = '', ...args] = process.argv
+await (basename(program) === 'docker-skep' ? mainOfPlugin(args) : main(args))

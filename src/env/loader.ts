@@ -1,0 +1,7 @@
+/** Loads a module on demand, and returns one of its values. So a program parses only the code that it runs. */
+export type Loader<T> = () => Promise<T>
+
+/** Runs the loaders that are present, and keeps their order. */
+export function loadAll<T>(loaders: readonly (Loader<T> | undefined)[]): Promise<readonly T[]> {
+  return Promise.all(loaders.flatMap((load) => load?.() ?? []))
+}

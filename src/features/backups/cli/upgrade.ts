@@ -1,0 +1,13 @@
+import { call } from '../../../cli/api/call.js'
+import type { PlanImage } from '../../../cli/host/images.js'
+import { programs } from '../../../model/programs.js'
+
+export const planResticImage: PlanImage = async (api, nextImage) => {
+  const { image: current } = await call(api, 'GET /skep/v1/backups')
+  const image = current && (await nextImage(programs.restic, current))
+  if (image === current) return undefined
+  return {
+    text: `update backups to ${image}`,
+    run: () => call(api, 'POST /skep/v1/backups/image', { json: { image } }),
+  }
+}

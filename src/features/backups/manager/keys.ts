@@ -1,0 +1,76 @@
+import { posix } from 'node:path'
+import { sorted, withReason, type KeyFinder, type KeyPart } from '../../../manager/keys/key-state.js'
+import { accessTo, swarmJobId, swarmRepository, withNewKey } from '../../../model/backups.js'
+import { existingCluster } from '../../../model/cluster-of.js'
+import { badRequest } from '../../../model/errors.js'
+import { argv } from '../../../model/shell.js'
+import type { View } from '../../../store/schema.js'
+import type { Callee } from '../../../wire/rpc/client.js'
+import { backupCalls } from '../calls.js'
+import { backupPlans, isRebuilding } from './plans.js'
+import { writeBackupTarget } from './writes.js'
+
+const findBackupKey: KeyFinder = ({ view, cluster: { backupTarget: target } }) => {
+  if (target === undefined) return undefined
+  const { last, failure, run, isRequested } = view.backups.get(swarmJobId) ?? {}
+  const error = run === undefined && !isRequested ? failure?.error : undefined
+  const plans = backupPlans(view)
+  const pause = isRebuilding(view, plans)
+    ? "backups are paused until all data is restored: see 'skep status'"
+    : undefined
+  const unsaved = plans.filter(({ id, kind }) => kind === 'data' && !view.backups.get(id)?.last)
+  const saveAgain = {
+    text: `Save ${sorted(unsaved.map(({ id }) => id)).join(', ')} with the new key, or wait for the schedule.`,
+    command: argv('skep backup now'),
+  }
+  return {
+    step: 'backups',
+    names: [target.url],
+    waitsFor:
+      last === undefined ? [withReason('the swarm needs a backup with the new key', pause ?? error)] : [],
+    advice: [
+      {
+        text: `Keep the new backup key outside the swarm, with the new URL ${target.url}. A rebuild needs both.`,
+      },
+      ...(unsaved.length > 0 ? [saveAgain] : []),
+      {
+        text: `The old key still opens the earlier backups. Delete them when you no longer need them, but keep ${target.url}, which lies among them.`,
+      },
+    ],
+  }
+}
+
+/**
+ * Returns the backup target with the new key, or undefined if the swarm has none.
+ * @throws {SwarmError} InvalidArgument if the key is missing, or not new.
+ */
+function rekeyedTarget(view: View, key: string | undefined) {
+  const target = existingCluster(view).backupTarget
+  if (target === undefined) return undefined
+  if (key === undefined || [target, ...(target.former ?? [])].some((used) => used.key === key))
+    throw badRequest(
+      'the backups need a key that they have never had: name a new file with --backup-key-file',
+    )
+  return withNewKey(target, key)
+}
+
+async function createRepository(view: View, key: string | undefined, ownNode: Callee): Promise<void> {
+  const target = rekeyedTarget(view, key)
+  if (target === undefined) return
+  // A container cannot mount a folder that does not exist yet, so it gets the parent.
+  const [url, folder] = [posix.dirname(target.url), posix.basename(target.url)]
+  const repository = { ...accessTo(target, swarmRepository), url, path: `${folder}/${swarmRepository}` }
+  await ownNode.call(backupCalls.open, { repository, swarmId: existingCluster(view).id })
+}
+
+export const backupKeyPart: KeyPart = {
+  keys: { 'backup key': findBackupKey },
+  async prepareKeys(view, { step, backupKey }, ownNode) {
+    if (step === 'backups') await createRepository(view, backupKey, ownNode)
+  },
+  replaceKeys(_env, tx, { step, backupKey }) {
+    // The first step only checks the key, so that a bad one stops no rotation halfway.
+    const target = step === 'root' || step === 'backups' ? rekeyedTarget(tx, backupKey) : undefined
+    if (target !== undefined && step === 'backups') writeBackupTarget(tx, { target, isEmpty: true })
+  },
+}

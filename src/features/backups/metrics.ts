@@ -1,0 +1,22 @@
+import type { Collector } from '../../daemon/metrics/collector.js'
+import { backupFault, backupPlans } from './manager/plans.js'
+
+/** The last success of each backup. Every manager reports them. */
+export const backupMetrics: Collector = (gauge) => {
+  const success = gauge(
+    'skep_backup_last_success_timestamp_seconds',
+    'When a backup last succeeded, as Unix time; 0 before the first success',
+    ['name'],
+  )
+  const failing = gauge('skep_backup_failing', '1 while a backup has failed or is overdue', ['name'])
+
+  return (_env, { swarm }) => {
+    const manager = swarm.localManager()
+    if (manager === undefined) return
+    for (const { id: name } of backupPlans(manager.view)) {
+      const job = manager.view.backups.get(name)
+      success.set({ name }, (job?.last?.atMs ?? 0) / 1000)
+      failing.set({ name }, Number(backupFault(job, manager.clock.nowMs()) !== undefined))
+    }
+  }
+}

@@ -1,0 +1,26 @@
+import { accessTo, swarmRepository } from '../../../model/backups.js'
+import type { BackupTarget } from '../../../model/objects.js'
+import type { BackupManifest } from '../../../node/backup/format.js'
+import type { Node } from '../../../node/node.js'
+import type { RestoreRequest } from '../../../node/setup/recovery.js'
+import type { ResticPlace } from './container.js'
+import { NodeBackups } from './node-backups.js'
+
+/**
+ * Restores and unlocks the newest backup of a swarm that a target has until `atMs`, with its built images.
+ * @throws {SwarmError} as `Node.restore` does, also if the target cannot be read.
+ */
+export async function restoreSwarm(
+  node: Pick<Node, 'partHost' | 'restore' | 'unlock'>,
+  { target, atMs, ...addresses }: RestoreRequest & { readonly target: BackupTarget; readonly atMs: number },
+  place?: ResticPlace,
+): Promise<BackupManifest> {
+  const archive = new NodeBackups(node.partHost, place).fetchSwarm(accessTo(target, swarmRepository), atMs)
+  try {
+    const manifest = await node.restore(archive, addresses)
+    await node.unlock(target.key)
+    return manifest
+  } finally {
+    await archive.return(undefined)
+  }
+}

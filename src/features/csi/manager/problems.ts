@@ -1,0 +1,46 @@
+import { doubtAbout } from '../../../manager/policy/cluster-volumes.js'
+import { nodeArgument } from '../../../manager/policy/node-argument.js'
+import { problemId, type Advice, type Problem } from '../../../manager/problems/problem.js'
+import { argv } from '../../../model/shell.js'
+import type { View } from '../../../store/schema.js'
+
+/** Finds the cluster volumes that their plugin cannot create or delete. The user's command has succeeded before. */
+export function clusterVolumeProblems(view: View): readonly Problem[] {
+  return view.volumes.unsorted().flatMap(({ id, spec, error, pendingDelete }): Problem | readonly [] => {
+    if (error === undefined) return []
+    const verb = pendingDelete === true ? 'delete' : 'create'
+    return {
+      id: problemId('cluster-volume', id, verb),
+      kind: 'cluster-volume',
+      text: `plugin ${spec.Driver.Name} cannot ${verb} volume ${spec.Name}: ${error}`,
+      advice: [{ text: 'Repair the plugin or its storage. Skep retries by itself.' }],
+      services: [],
+    }
+  })
+}
+
+/** Finds the cluster volumes that no task may mount, because a restore or recovery has lost track of them. */
+export function doubtedVolumeProblems(view: View): readonly Problem[] {
+  return view.volumes.unsorted().flatMap((volume): Problem | readonly [] => {
+    const { Name, Availability } = volume.spec
+    const { text, failed } = doubtAbout(view, volume) ?? {}
+    if (text === undefined || (failed === undefined && Availability !== 'pause')) return []
+    const advice: readonly Advice[] =
+      failed === undefined
+        ? [
+            {
+              text: 'Switch off the old manager and all nodes that joined after the backup. Then activate the volume.',
+              command: argv('docker volume update --availability active', Name),
+            },
+          ]
+        : [
+            { text: 'Start the node, or repair its plugin. Skep retries by itself.' },
+            {
+              text: 'If the node will not return, switch it off and remove it.',
+              command: argv('docker node rm --force', nodeArgument(view, failed)),
+            },
+          ]
+    const id = problemId('cluster-volume', volume.id, 'confirm', failed?.nodeId)
+    return { id, kind: 'cluster-volume', text: `cluster volume ${Name} ${text}`, advice, services: [] }
+  })
+}

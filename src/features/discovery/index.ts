@@ -1,0 +1,7 @@
+import type { Feature } from '../feature.js'
+
+/** Gives tasks such as Traefik a socket that only lists services, tasks, networks and nodes. */
+export const discovery: Feature = {
+  manager: async () => (await import('./manager/index.js')).discoveryOnManager,
+  taskSocket: async () => (await import('./socket.js')).serveDiscovery,
+}

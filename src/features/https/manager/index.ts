@@ -1,0 +1,19 @@
+import type { ManagerPart } from '../../../manager/part.js'
+import { certificateLoop } from './certificate-loop.js'
+import { siteKeyPart } from './keys.js'
+import { proxyProblems, siteProblems, siteStates } from './problems.js'
+import { retirementLoop } from './retirement-loop.js'
+import { SiteFeed } from './site-feed.js'
+import { proxyWarnings } from './unsafe-proxy.js'
+
+export const httpsOnManager: ManagerPart = {
+  loops: ({ web }) => [certificateLoop(web), retirementLoop(web)],
+  siteSource: (view) => new SiteFeed(view),
+  findInSwarm: ({ view }) => ({ problems: proxyProblems(view) }),
+  findInService(facts, service) {
+    const { problems, warnings } = siteProblems(facts, service)
+    return { problems, warnings: [...warnings, ...proxyWarnings(facts.view, service)] }
+  },
+  siteStates,
+  ...siteKeyPart,
+}

@@ -1,0 +1,84 @@
+import { generateKey, privateKeyPem } from '../../../ca/keys.js'
+import type { Env } from '../../../env/env.js'
+import { sorted, withReason, type KeyFinder, type KeyPart } from '../../../manager/keys/key-state.js'
+import { existingCluster } from '../../../model/cluster-of.js'
+import type { Cluster } from '../../../model/objects.js'
+import { formatTime } from '../../../model/time.js'
+import type { Patch } from '../../../store/action.js'
+import { acmeSettingsOf, isRetired, retiredAccounts, retiredChains } from './plan.js'
+import { hasServingProxy, laggingProxies } from './proxy-state.js'
+
+const acmeAccount: KeyFinder = ({ view, cluster }) => {
+  if (cluster.acmeKeyPem === undefined) return undefined
+  const { directory } = acmeSettingsOf(cluster)
+  const { acmeAccounts: accounts = [] } = cluster
+  const retired = retiredAccounts(cluster)
+  const own = accounts.findLast((one) => one.directory === directory && !retired.includes(one))?.url
+  const hosts = sorted(view.certificates.list().map(({ id }) => id)).join(', ')
+  const hostOf = (url: string) => new URL(url).host
+  const refusals = retired.flatMap(({ url, failure }) =>
+    failure?.isFinal
+      ? `Ask the authority to close the account ${url}. A thief may have changed its key, because ${failure.text}`
+      : [],
+  )
+  const watch = `A thief may have proved control of ${hosts} to an authority, which remembers that for weeks. Search the Certificate Transparency logs for certificates that are not yours.`
+  const restrict = ` To stop further ones, add a CAA record with accounturi=${own}`
+  return {
+    step: 'swarm',
+    names: sorted([directory, ...accounts.map((one) => one.directory)].map(hostOf)),
+    waitsFor: retired
+      .filter(({ failure }) => !failure?.isFinal)
+      .map((one) => one.failure?.text ?? `${hostOf(one.directory)} must close the old account`),
+    refusals,
+    advice: hosts === '' ? [] : [{ text: watch + (own === undefined ? '' : restrict) }],
+  }
+}
+
+const siteKeys: KeyFinder = ({ view, cluster, nowMs }) => {
+  const settings = acmeSettingsOf(cluster)
+  const certificates = view.certificates
+    .list()
+    .filter(({ issued, order, former }) => issued ?? order ?? former?.[0])
+  if (certificates.length === 0) return undefined
+  const noProxy = hasServingProxy(view) ? undefined : "no proxy is running: see 'skep status'"
+  const served = certificates
+    .filter(({ issued }) => issued !== undefined && isRetired(issued, settings) && issued.notAfterMs > nowMs)
+    .map(({ id, failure }) => withReason(`${id} needs a new certificate`, noProxy ?? failure?.text))
+  const chains = retiredChains(view, nowMs)
+  const lag = laggingProxies(view).length > 0 ? "a proxy lacks the new one: see 'skep status'" : undefined
+  const unrevoked = chains
+    .filter(({ failure }) => !failure?.isFinal)
+    .map(({ host, failure }) =>
+      withReason(`the old certificate of ${host} must be revoked`, lag ?? failure?.text),
+    )
+  return {
+    step: 'swarm',
+    names: sorted(certificates.map(({ id }) => id)),
+    waitsFor: sorted([...served, ...unrevoked]),
+    refusals: chains.flatMap(({ host, notAfterMs, failure }) =>
+      failure?.isFinal
+        ? `Ask the authority to revoke the certificate of ${host} that expires at ${formatTime(notAfterMs)}, because ${failure.text}`
+        : [],
+    ),
+  }
+}
+
+/** The leader's loops then close the old key's accounts, and replace and revoke its certificates. */
+function newAccountKey(env: Env, cluster: Cluster): Patch<Cluster> {
+  const { acmeKeyPem: keyPem, acmeAccounts: known = [] } = cluster
+  if (keyPem === undefined) return {}
+  const { directory } = acmeSettingsOf(cluster)
+  const isKnown = known.some((one) => one.keyPem === keyPem && one.directory === directory)
+  return {
+    acmeKeyPem: privateKeyPem(generateKey(env)),
+    acmeAccounts: isKnown ? known : [...known, { directory, keyPem }],
+  }
+}
+
+export const siteKeyPart: KeyPart = {
+  keys: { 'ACME account': acmeAccount, "sites' keys": siteKeys },
+  replaceKeys(env, tx, { step }) {
+    const cluster = existingCluster(tx)
+    if (step === 'swarm') tx.update('clusters', cluster.id, newAccountKey(env, cluster))
+  },
+}

@@ -1,0 +1,53 @@
+import { SwarmError } from '../../model/errors.js'
+import type { FoundImage } from '../../model/local-images.js'
+
+export type EngineImage = Omit<FoundImage, 'nodeId'>
+
+export interface FindOptions {
+  /**
+   * `plan` only looks. The others make this node a holder. `stage` keeps the image for an hour, so that a deployment
+   * can follow.
+   */
+  readonly use: 'plan' | 'stage' | 'deploy'
+  /** Called with the size of each chunk that is stored. */
+  readonly onProgress?: (bytes: number) => void
+}
+
+export interface PinnedOptions extends Pick<FindOptions, 'onProgress'> {
+  /** Gets the digest and the platform of the config that has arrived. If it throws, nothing is stored. */
+  readonly verify: (image: EngineImage) => void
+}
+
+/** The images of a manager's own node. The part on the worker provides them to the manager and the routes. */
+export abstract class ImageSource {
+  /**
+   * Looks up an image of the engine by tag or ID.
+   * @throws {SwarmError} Unavailable if the engine is down; FailedPrecondition if the disk has no room.
+   */
+  abstract find(reference: string, options: FindOptions): Promise<EngineImage | undefined>
+  /**
+   * Stores the image in an untrusted archive of `docker save` as `stage` does, and returns its digest. The engine gets
+   * none of the archive's tags.
+   * @param stack the stack whose quota the upload uses. An administrator's upload has none.
+   * @throws {SwarmError} InvalidArgument unless the archive has the whole image; as `find` and `UploadQuotas.run`.
+   */
+  abstract receive(archive: AsyncIterable<Buffer>, stack?: string): Promise<string>
+  /** Like `receive`, for a pinned image from another node. The engine does not get it. @throws also what `verify` throws. */
+  abstract receivePinned(archive: AsyncIterable<Buffer>, options: PinnedOptions): Promise<EngineImage>
+  /**
+   * Streams a blob of an image that this node holds. Each chunk is valid only until the next one is requested.
+   * @throws {SwarmError} NotFound.
+   */
+  abstract readBlob(image: string, blob: string): AsyncIterable<Buffer>
+}
+
+/** @throws {SwarmError} Unavailable if the node is in no swarm. */
+export function imagesOf({
+  workerParts,
+}: {
+  readonly workerParts: readonly { readonly shared?: object }[]
+}): ImageSource {
+  const images = workerParts.map(({ shared }) => shared).find((one) => one instanceof ImageSource)
+  if (images === undefined) throw new SwarmError('Unavailable', 'This node is not part of a swarm')
+  return images
+}

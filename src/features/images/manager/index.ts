@@ -1,0 +1,44 @@
+import { memoize } from '../../../env/memoize.js'
+import { repeatable } from '../../../manager/leader-access.js'
+import type { ManagerContext, ManagerPart } from '../../../manager/part.js'
+import { nodeOf } from '../../../node/manager/manager-calls.js'
+import { handleStream } from '../../../wire/rpc/server.js'
+import { fetchBlobCall, requestImageCall } from '../calls.js'
+import { imagesOf } from '../image-source.js'
+import { imageLoop } from './image-loop.js'
+import { pinningControl } from './pin-images.js'
+import { imageWarnings, missingImage } from './problems.js'
+import { serveBlob } from './serve-blob.js'
+import { ImageSupply } from './supply.js'
+
+const supplyOf = memoize(
+  (manager: ManagerContext) =>
+    new ImageSupply(manager, { nodeId: manager.nodeId, images: imagesOf(manager) }),
+)
+
+export const imagesOnManager: ManagerPart = {
+  loops: ({ calleeOf, nodeId }) => [imageLoop(calleeOf, nodeId)],
+  calls: ({ onLeader, started }) => [
+    handleStream(fetchBlobCall, async (request, { caller, signal }) => {
+      const manager = started()
+      // The leader has allowed this call only a moment ago.
+      await manager.readBarrier()
+      const server = { view: manager.view, calleeOf: manager.calleeOf, images: imagesOf(manager) }
+      const nodeIds = { own: manager.nodeId, caller: nodeOf(caller).nodeId }
+      return { reply: null, output: await serveBlob(server, nodeIds, request, signal) }
+    }),
+    onLeader(requestImageCall, ({ key }, manager, caller) =>
+      repeatable(() => supplyOf(manager).request(nodeOf(caller).nodeId, key)),
+    ),
+  ],
+  wrapControl: (control, manager) =>
+    pinningControl(control, {
+      view: manager.view,
+      nodeId: manager.nodeId,
+      images: { find: (...args) => imagesOf(manager).find(...args) },
+    }),
+  findInService: ({ view }, service) => ({
+    problems: missingImage(view, service),
+    warnings: imageWarnings(view, service),
+  }),
+}

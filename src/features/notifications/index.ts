@@ -1,0 +1,10 @@
+import type { Feature } from '../feature.js'
+
+/** Posts to a webhook when a problem begins or ends. */
+export const notifications: Feature = {
+  manager: async () => (await import('./manager/index.js')).notificationsOnManager,
+  routes: async () => (await import('./routes.js')).notifyRoute,
+  commands: {
+    notify: async () => (await import('./cli/command.js')).notifyCommand,
+  },
+}

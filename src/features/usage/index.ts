@@ -1,0 +1,11 @@
+import type { Feature } from '../feature.js'
+
+/** Measures the CPU and memory of nodes and tasks. */
+export const usage: Feature = {
+  worker: async () => (await import('./worker/sampler.js')).usageOnWorker,
+  routes: async () => (await import('./routes.js')).usageRoute,
+  metrics: async () => (await import('./metrics.js')).usageMetrics,
+  commands: {
+    top: async () => (await import('./cli/command.js')).topCommand,
+  },
+}

@@ -1,0 +1,72 @@
+import type { TSchema } from 'typebox'
+import type { Env } from '../env/env.js'
+import type { IoEnv } from '../env/io.js'
+import type { Web } from '../env/web.js'
+import type { Node } from '../model/objects.js'
+import type { Spec } from '../model/spec/index.js'
+import type { Store, View } from '../store/store.js'
+import type { Call, CalleeOf, Caller, Handler } from '../wire/rpc/index.js'
+import type { ControlPart } from './control/context.js'
+import type { Control } from './control/interface.js'
+import type { SiteSource } from './dispatcher/session.js'
+import type { ChangeFeed } from './events/change-feed.js'
+import type { LoopFactory } from './loop/loop.js'
+import type { ManagerMembers } from './members/manager-members.js'
+import type { ProblemPart } from './problems/problem.js'
+import type { FetchFiles } from './transfer/volumes/move-step.js'
+
+/** What a feature adds to a manager. The core uses `siteSource`, `fetchFiles` and `watchLeader` of one feature only. */
+export interface ManagerPart extends ProblemPart, ControlPart {
+  /** The control loops, which run while the manager leads. */
+  loops?(manager: ManagerContext): readonly LoopFactory[]
+  /** The handlers of calls from nodes. */
+  calls?(server: ManagerCallServer): readonly Handler[]
+  /** Wraps the writes on the manager that the client talks to, before they go to the leader. */
+  wrapControl?(control: Control, manager: ManagerContext): Control
+  readonly siteSource?: (view: View) => SiteSource
+  readonly fetchFiles?: FetchFiles
+  readonly watchLeader?: (env: IoEnv, node: WatchingNode) => LeaderWatch
+}
+
+/** The manager, as its features use it. */
+export interface ManagerContext {
+  readonly env: Env
+  readonly web: Web
+  readonly store: Store
+  readonly view: View
+  readonly changes: ChangeFeed
+  readonly nodeId: string
+  readonly calleeOf: CalleeOf
+  readonly parts: readonly ManagerPart[]
+  /** The features' parts on the worker of this node. */
+  readonly workerParts: readonly { readonly shared?: object }[]
+  managerStatus(node: Node): ReturnType<ManagerMembers['statusOf']>
+  readBarrier(): Promise<void>
+}
+
+export interface ManagerCallServer<M = ManagerContext> {
+  /** Returns a handler that runs only on the leader. A follower forwards the call. */
+  readonly onLeader: <Request extends TSchema, Reply extends TSchema>(
+    call: Call<Request, Reply>,
+    run: (request: Spec<Request>, manager: M, caller: Caller) => Spec<Reply> | Promise<Spec<Reply>>,
+  ) => Handler
+  /** Returns this node's manager, whether it leads or not. @throws {SwarmError} Unavailable until it has started. */
+  readonly started: () => M
+}
+
+/** Hears whether the swarm has a leader. It outlives a manager that pauses. */
+export interface LeaderWatch {
+  /** @param view may belong to a manager that has stopped. */
+  onLeadership(view: View, hasLeader: boolean): void
+  stop(): void
+}
+
+export interface WatchingNode {
+  readonly nodeId: string
+  /** Whether the node's last message said that there is no leader. */
+  readonly isAnnounced: () => boolean
+  /** Changes `isAnnounced` at once, and resolves when a restart would keep it. */
+  readonly remember: (isAnnounced: boolean) => Promise<void>
+  /** Says why the manager has paused. Empty if it runs. */
+  readonly pauseReason: () => string
+}

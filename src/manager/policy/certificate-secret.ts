@@ -1,0 +1,20 @@
+import { parseSiteCertificate, type SiteCertificate } from '../../ca/site-certificate.js'
+import { memoize } from '../../env/memoize.js'
+import { hasCode } from '../../model/errors.js'
+import type { Secret } from '../../model/objects.js'
+import type { View } from '../../store/schema.js'
+
+/** Returns the certificate in a secret, or the reason why there is none. */
+export function certificateInSecret(view: View, name: string): SiteCertificate | string {
+  const [secret] = view.secrets.by('name', name.toLowerCase())
+  return secret === undefined ? `secret ${name} does not exist` : readSecret(secret)
+}
+
+const readSecret = memoize(({ spec }: Secret): SiteCertificate | string => {
+  try {
+    return parseSiteCertificate(Buffer.from(spec.Data ?? '', 'base64').toString())
+  } catch (error) {
+    if (!hasCode(error, 'InvalidArgument')) throw error
+    return `secret ${spec.Name} has no certificate with its key: ${error.message}`
+  }
+})

@@ -1,0 +1,61 @@
+// Deletes features from a copy of the project, as src/features/DESIGN.md describes.
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { test, type TestContext } from 'node:test'
+
+const names = readdirSync('src/features', { withFileTypes: true }).flatMap((one) =>
+  one.isDirectory() ? one.name : [],
+)
+
+/** Copies the project without these features, and returns a function that runs a program there. */
+function projectWithout(t: TestContext, removed: readonly string[]) {
+  const cwd = mkdtempSync(join(tmpdir(), 'skep-removal-'))
+  t.after(() => rmSync(cwd, { recursive: true }))
+  for (const entry of readdirSync('.').filter((name) => !/^(\.git|dist|build|node_modules)$/.test(name)))
+    cpSync(entry, join(cwd, entry), { recursive: true, verbatimSymlinks: true })
+  symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'))
+  for (const name of removed)
+    for (const tree of ['src', 'test/unit']) rmSync(join(cwd, tree, 'features', name), { recursive: true })
+  const list = join(cwd, 'src/features/index.ts')
+  const lines = readFileSync(list, 'utf8').split('\n')
+  writeFileSync(list, lines.filter((line) => !removed.some((name) => line.includes(`./${name}/`))).join('\n'))
+  writeFileSync(
+    join(cwd, 'tsconfig.src.json'),
+    JSON.stringify({ extends: './tsconfig.json', include: ['src'] }),
+  )
+  // With this variable, the inner test runner would take itself for a test.
+  const { NODE_TEST_CONTEXT: _context, ...env } = process.env
+  return (program: string, ...args: readonly string[]) => {
+    const { status, stdout, stderr } = spawnSync(program, args, {
+      cwd,
+      env,
+      encoding: 'utf8',
+      maxBuffer: 2 ** 28,
+    })
+    assert.equal(status, 0, stdout.slice(-20_000) + stderr)
+    return stdout
+  }
+}
+
+for (const name of names) {
+  test(`the rest compiles without ${name}`, (t) => {
+    projectWithout(t, [name])('node_modules/.bin/tsc', '-p', 'tsconfig.src.json', '--noEmit')
+  })
+}
+
+// The core's tests import no feature (unit/architecture), so one run without any of them stands for all.
+test("the core's unit tests pass without any feature", (t) => {
+  // The others describe the whole product.
+  const parts = readdirSync('test/unit').filter(
+    (name) => !/^(features|schema|documents|architecture)\b/.test(name),
+  )
+  const output = projectWithout(t, names)(
+    process.execPath,
+    'scripts/test.mjs',
+    ...parts.map((name) => `unit/${name}`),
+  )
+  t.diagnostic(output.trimEnd().split('\n').at(-1) ?? '')
+})

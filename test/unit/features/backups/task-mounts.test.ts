@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { existsSync, readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { resolveMounts, sealMounts } from '../../../../src/features/backups/worker/task-mounts.js'
+import { plantLinks } from '../../worker/transfer/planted-links.js'
+
+test('a path within another gets no mount, whose mount point a task could redirect', async (t) => {
+  const { at, containers } = plantLinks(t)
+  const bind = (path: string, source = path) => ({
+    Type: 'bind',
+    Source: at(source),
+    Target: `/paths/${path}`,
+  })
+  const mounts = await resolveMounts([bind('shared/inner'), bind('shared'), bind('data')], containers)
+  assert.deepEqual(mounts, [bind('shared'), bind('data', 'disk')])
+})
+
+test("restic does not run if skepd cannot reach its container's mounts", async () => {
+  const sealing = sealMounts(
+    { pid: process.pid, hostname: 'skep-backup-1' },
+    [],
+    new AbortController().signal,
+  )
+  await assert.rejects(sealing, { code: 'FailedPrecondition', message: /skepd as root on the engine's host/ })
+})
+
+test(
+  'restic does not run if a link has led the engine elsewhere',
+  { skip: !existsSync('/etc/hostname') },
+  async (t) => {
+    const { at } = plantLinks(t)
+    const self = { pid: process.pid, hostname: readFileSync('/etc/hostname', 'utf8').trim() }
+    // The task has taken its link away again, or has left it there.
+    for (const Source of [at('shared/inner'), at('shared/planted')]) {
+      const sealing = sealMounts(
+        self,
+        [{ Type: 'bind', Source, Target: at('shared/planted') }],
+        AbortSignal.abort(),
+      )
+      await assert.rejects(sealing, /was replaced while the engine mounted it/)
+    }
+  },
+)

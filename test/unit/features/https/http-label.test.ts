@@ -1,0 +1,198 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { guardedControl } from '../../../../src/manager/access/index.js'
+import { sitesOf } from '../../../../src/features/https/manager/proxy-state.js'
+import { predefinedNetworkLabel } from '../../../../src/model/objects.js'
+import { proxyNetwork } from '../../../../src/model/sites.js'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { stackLabel } from '../../../../src/model/stack.js'
+import { newImportedRoot, newServerPem } from '../../../lib/certificates.js'
+import { aSpec, Fixture } from '../../manager/control/fixture.js'
+
+const root = newImportedRoot()
+const Labels = { [stackLabel]: 'shop' }
+const certificate = (Name: string, ...hosts: string[]) => ({
+  Name,
+  Labels,
+  Data: btoa(newServerPem(root, hosts)),
+})
+
+/** Returns a service of the stack that its name begins with. */
+function site(Name: string, routes: string, tls = 'auto', task = {}): ServiceSpec {
+  const labels = { [stackLabel]: Name.split('_')[0] ?? '', 'skep.http': routes, 'skep.http.tls': tls }
+  return aSpec({ Name, Labels: labels }, {}, task)
+}
+
+async function swarm() {
+  const f = new Fixture()
+  await f.addCluster()
+  const deploy = (services: readonly ServiceSpec[], secrets: ReturnType<typeof certificate>[] = []) =>
+    f.control.deployStack({
+      name: 'shop',
+      stack: { services, secrets, networks: [], configs: [], dependencies: [] },
+      prune: false,
+      dryRun: false,
+    })
+  return { f, deploy }
+}
+
+test('a bad label is refused with an example, and changes nothing', async () => {
+  const { f } = await swarm()
+  const bad = [
+    '',
+    'a.test',
+    'a.test:0',
+    'a.test:65536',
+    'A.test:80',
+    '*.a.test:80',
+    'a.test.:80',
+    'bücher.test:80',
+    '-a.test:80',
+    'a..test:80',
+    '10.0.0.1:80',
+    'https://a.test:80',
+    'a.test/:80',
+    'a.test/..:80',
+    'a.test:80,',
+    'a.test:80,a.test:81',
+    `${'a'.repeat(64)}.test:80`,
+    'a.test`) || Host(`b.test:80',
+    'a.test/{{env "HOME"}}:80',
+    'a.test/a"b:80',
+    'a.test/%2e:80',
+    'a.test:80\nb.test:80',
+  ]
+  for (const text of bad)
+    await assert.rejects(
+      f.addService(site('shop_web', text)),
+      { code: 'InvalidArgument', message: /such as shop.example.org:8080/ },
+      text,
+    )
+  assert.equal(f.store.view.services.size + f.store.view.networks.size, 0)
+})
+
+test('a host name belongs to one stack, and each path to one service', async () => {
+  const { f } = await swarm()
+  await f.addService(site('shop_web', 'a.test:80'))
+  await f.addService(site('shop_api', 'a.test/api:80'))
+  await assert.rejects(
+    f.addService(site('shop_new', 'a.test/api:81')),
+    /a.test\/api already leads to shop_api/,
+  )
+  await assert.rejects(f.addService(site('blog_web', 'a.test/blog:80')), /a.test belongs to another stack/)
+  const blog = await f.addService(site('blog_web', 'b.test:80'))
+  await assert.rejects(f.update(blog, site('blog_web', 'a.test/blog:80')), /a.test belongs to another stack/)
+})
+
+test('a host name is free only when no update can roll back to it, and a later rollback cannot take it', async () => {
+  const { f } = await swarm()
+  const web = await f.addService(site('shop_web', 'a.test:80'))
+  await f.update(web, site('shop_web', 'b.test:80'))
+  await f.write((tx) => tx.update('services', web.id, { updateStatus: { state: 'updating', message: '' } }))
+  await assert.rejects(f.addService(site('blog_web', 'a.test:80')), /let that update finish/)
+  await f.write((tx) =>
+    tx.update('services', web.id, { updateStatus: { state: 'completed', message: '', completedAtMs: 1 } }),
+  )
+  await f.addService(site('blog_web', 'a.test:80'))
+  await assert.rejects(f.update(web, web.spec, { rollback: 'previous' }), /belongs to another stack/)
+  await assert.rejects(f.control.rollbackService({ id: web.id, revision: 1 }), /belongs to another stack/)
+})
+
+test('one deployment can swap the routes of two services, but not give both the same', async () => {
+  const { deploy } = await swarm()
+  await deploy([site('shop_a', 'a.test:80'), site('shop_b', 'b.test:80')])
+  await deploy([site('shop_a', 'b.test:80'), site('shop_b', 'a.test:80')])
+  await assert.rejects(deploy([site('shop_a', 'a.test:80'), site('shop_b', 'a.test:80')]), /already leads to/)
+})
+
+test('only the label joins the proxy network, which stays while it is in use', async () => {
+  const { f } = await swarm()
+  const spec = { Name: proxyNetwork.name, Driver: 'overlay' }
+  await assert.rejects(
+    f.control.createNetwork({ spec: { ...spec, Attachable: true } }),
+    /without --attachable/,
+  )
+  await assert.rejects(
+    f.control.createNetwork({ spec: { ...spec, Name: 'Skep-HTTP' } }),
+    /docker network create/,
+  )
+  assert.deepEqual(await f.control.createNetwork({ spec }), { id: proxyNetwork.id })
+  await f.addService(site('shop_web', 'a.test:80'))
+  await assert.rejects(f.control.removeNetwork({ id: proxyNetwork.id }), /in use by service/)
+
+  await f.control.createNetwork({ spec: { Name: 'back', Internal: true } })
+  await f.write((tx) =>
+    tx.create('networks', { id: 'h', spec: { Name: 'host', Labels: { [predefinedNetworkLabel]: 'true' } } }),
+  )
+  const joining = (Target: string) =>
+    f.addService(site('shop_new', 'b.test:80', 'auto', { Networks: [{ Target }] }))
+  await assert.rejects(joining(proxyNetwork.name), /cannot name the network skep-http/)
+  await assert.rejects(joining('back'), /only in internal networks/)
+  await assert.rejects(joining('host'), /cannot reach a service in the network host/)
+})
+
+test('a secret must have a certificate for the host with its key, and stays while it is in use', async () => {
+  const { f } = await swarm()
+  const using = (name: string, routes = 'a.shop.test:80') =>
+    f.addService(site('shop_web', routes, `secret:${name}`))
+  const good = certificate('good', '*.shop.test')
+  await assert.rejects(using('good'), /secret good does not exist/)
+  await f.control.createSecret({ spec: { ...good, Data: btoa(`{{ env "HOME" }}\n${atob(good.Data)}`) } })
+  await f.control.createSecret({
+    spec: { Name: 'mixed', Data: btoa(atob(good.Data).replace(/-----BEGIN PRIVATE.*/s, root.keyPem)) },
+  })
+  await assert.rejects(using('mixed'), /the key does not belong to the first certificate/)
+  await assert.rejects(using('good', 'shop.test:80'), /is for \*.shop.test, not for shop.test/)
+  await using('good')
+  assert.deepEqual(
+    sitesOf(f.store.view).certificates.map(({ chainPem, keyPem }) => chainPem + keyPem),
+    [atob(good.Data)],
+  )
+  await assert.rejects(f.control.removeSecret({ id: 'good' }), /in use by the following service: shop_web/)
+})
+
+test("each deployment presents the current data of the stack's secret", async () => {
+  const { f, deploy } = await swarm()
+  for (const secret of [certificate('shop_cert', 'a.test'), certificate('shop_cert', 'a.test')]) {
+    await deploy([site('shop_web', 'a.test:80', 'secret:shop_cert')], [secret])
+    assert.ok(atob(secret.Data).startsWith(sitesOf(f.store.view).certificates[0]?.chainPem ?? 'none'))
+  }
+  assert.equal(f.store.view.secrets.size, 2, 'a rollback needs the old one')
+})
+
+// A deployer could otherwise create a secret with that name, and the proxy would present it for any host.
+test('a deployment keeps an old certificate that a site names in upper case', async () => {
+  const { f, deploy } = await swarm()
+  await deploy([], [certificate('shop_cert', 'a.test')])
+  const name = f.store.view.secrets.list()[0]?.spec.Name ?? assert.fail()
+  await f.addService(site('shop_web', 'a.test:80', `secret:${name.toUpperCase()}`))
+  await deploy([], [certificate('shop_cert', 'a.test')])
+  assert.equal(f.store.view.secrets.countBy('name', name), 1)
+})
+
+test('a deployer needs a grant for each name in its routes and in its certificate', async () => {
+  const { f } = await swarm()
+  await f.write((tx) => {
+    tx.create('users', {
+      id: 'ci',
+      role: 'deploy',
+      stacks: ['shop'],
+      expiresAtMs: Infinity,
+      fingerprint: 'key',
+    })
+    tx.create('stacks', { id: 'shop', grants: ['host=a.test'], images: [] })
+  })
+  const ci = guardedControl(f.env, f.store, {}, { name: 'ci', from: '', fingerprint: 'key' })
+  const create = (routes: string, tls?: string) => ci.createService({ spec: site('shop_web', routes, tls) })
+  await assert.rejects(ci.createNetwork({ spec: { Name: proxyNetwork.name, Labels } }), {
+    code: 'PermissionDenied',
+  })
+  await assert.rejects(create('a.test:80,bank.test:80'), /skep grant shop host=bank.test/)
+  await ci.createSecret({ spec: certificate('shop_wide', 'a.test', 'bank.test') })
+  await assert.rejects(create('a.test:80', 'secret:shop_wide'), /also for "bank.test"/)
+  await f.control.createSecret({ spec: { ...certificate('other', 'a.test'), Labels: {} } })
+  await assert.rejects(create('a.test:80', 'secret:other'), /skep grant shop secret=other/)
+  await ci.createSecret({ spec: certificate('shop_cert', 'a.test') })
+  await create('a.test:80', 'secret:shop_cert')
+  await assert.rejects(ci.removeNetwork({ id: proxyNetwork.id }))
+})

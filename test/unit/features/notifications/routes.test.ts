@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { notifyRoute } from '../../../../src/features/notifications/routes.js'
+import { existingCluster } from '../../../../src/model/cluster-of.js'
+import { aCluster, newObject } from '../../../lib/builders.js'
+import { newImportedRoot } from '../../../lib/certificates.js'
+import { ci, root, userApp } from '../../routes/user-app.js'
+
+test('only an administrator sets and tests the receiver, and no record has its URL', async (t) => {
+  const { store, callers, post, summary, swarm } = await userApp(t, 'deploy', { routes: [notifyRoute] })
+  t.mock.method(swarm.partHost.env.web, 'request', () =>
+    Promise.resolve({ status: 200, headers: {}, body: '' }),
+  )
+  const rootCa = { ...newImportedRoot(), lastForcedRotation: 0 }
+  await store.update((tx) => tx.create('clusters', newObject(aCluster({ rootCa }))))
+  const { version } = existingCluster(store.view)
+  const statuses = []
+  for (const caller of [ci, root]) {
+    callers.caller = caller
+    const Labels = { 'skep.notify': 'https://chat.example.org/hunter2' }
+    statuses.push((await post(`/swarm/update?version=${version}`, { Labels })).statusCode)
+    statuses.push((await post('/skep/v1/notify/test', {})).statusCode)
+  }
+  assert.deepEqual(statuses, [403, 403, 200, 200])
+  assert.deepEqual(await summary(), [
+    'POST /swarm/update (shop): refused: not allowed',
+    'POST /skep/v1/notify/test (shop): refused: not allowed',
+    'update swarm (undefined): ok',
+    'POST /skep/v1/notify/test (undefined): ok',
+  ])
+})

@@ -1,0 +1,309 @@
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { ServiceSpecSchema, SwarmSpecSchema } from '../../../src/model/spec/index.js'
+import { engineOperations } from '../../../src/routes/schema/engine/index.js'
+import { testApp } from '../routes/fake-backend.js'
+import { allFeatures } from '../../lib/features.js'
+
+interface Schema {
+  readonly $ref?: string
+  readonly type?: string
+  readonly enum?: readonly unknown[]
+  readonly required?: readonly string[]
+  readonly items?: Schema
+  readonly allOf?: readonly Schema[]
+  readonly additionalProperties?: boolean | Schema
+  readonly properties?: Readonly<Record<string, Schema>>
+}
+
+interface OpenApiOperation {
+  readonly operationId?: string
+  readonly tags?: readonly string[]
+  readonly summary?: string
+  readonly 'x-skep-role'?: string
+  readonly parameters?: readonly {
+    readonly name: string
+    readonly in: string
+    readonly required?: boolean
+    readonly description?: string
+  }[]
+  readonly requestBody?: Body
+  readonly responses: Readonly<Record<string, Body>>
+}
+
+interface Body {
+  readonly content?: Readonly<Record<string, { readonly schema: Schema }>>
+}
+
+interface Document {
+  readonly openapi: string
+  readonly tags: readonly { readonly name: string }[]
+  readonly paths: Readonly<Record<string, Readonly<Record<string, OpenApiOperation>>>>
+  readonly components: { readonly schemas: Readonly<Record<string, Schema>> }
+}
+
+/** True if a code generator must create a named type for this schema. */
+function needsName({ type, enum: words, items }: Schema): boolean {
+  return type === 'object' || words !== undefined || (items !== undefined && needsName(items))
+}
+
+async function readDocument(): Promise<Document> {
+  const { app } = testApp(undefined, allFeatures)
+  const response = await app.inject('/openapi.json')
+  await app.close()
+  assert.equal(response.statusCode, 200)
+  assert.equal(response.headers['content-type'], 'application/json')
+  return response.json<Document>()
+}
+
+describe('the OpenAPI document', async () => {
+  const document = await readDocument()
+  const operations = Object.entries(document.paths).flatMap(([path, byMethod]) =>
+    Object.entries(byMethod).map(([method, operation]) => ({ path, method, operation })),
+  )
+
+  const names = operations.map(({ path, method }) => `${method.toUpperCase()} ${path}`)
+
+  test('gives each operation its role, and the statuses 401 and 403', () => {
+    for (const { method, path, operation } of operations) {
+      assert.match(operation['x-skep-role'] ?? '', /^(view|deploy|admin)$/, `${method} ${path}`)
+      assert.ok('401' in operation.responses && '403' in operation.responses, `${method} ${path}`)
+    }
+    assert.equal(document.paths['/services/create']?.['post']?.['x-skep-role'], 'deploy')
+  })
+
+  test('includes the routes that Skep passes to the engine', () => {
+    const passed = Object.keys(engineOperations)
+    assert.ok(passed.length > 30)
+    assert.deepEqual(
+      passed.filter((name) => !names.includes(name)),
+      [],
+    )
+  })
+
+  test("includes each of Skep's own routes exactly once", () => {
+    const own = names.filter((name) => !(name in engineOperations))
+    assert.deepEqual(own.sort(), [
+      'DELETE /configs/{id}',
+      'DELETE /networks/{id}',
+      'DELETE /nodes/{id}',
+      'DELETE /secrets/{id}',
+      'DELETE /services/{id}',
+      'DELETE /skep/v1/backups/target',
+      'DELETE /skep/v1/users/{id}',
+      'DELETE /volumes/{id}',
+      'GET /_ping',
+      'GET /configs',
+      'GET /configs/{id}',
+      'GET /events',
+      'GET /info',
+      'GET /networks',
+      'GET /networks/{id}',
+      'GET /nodes',
+      'GET /nodes/{id}',
+      'GET /secrets',
+      'GET /secrets/{id}',
+      'GET /services',
+      'GET /services/{id}',
+      'GET /services/{id}/logs',
+      'GET /skep/v1/audit',
+      'GET /skep/v1/backups',
+      'GET /skep/v1/backups/snapshots',
+      'GET /skep/v1/doctor',
+      'GET /skep/v1/grants',
+      'GET /skep/v1/keys',
+      'GET /skep/v1/network/diff',
+      'GET /skep/v1/nodes/{id}/drain-plan',
+      'GET /skep/v1/path',
+      'GET /skep/v1/paths',
+      'GET /skep/v1/service-data',
+      'GET /skep/v1/services/{id}/history',
+      'GET /skep/v1/services/{id}/probe',
+      'GET /skep/v1/stacks/{id}/history',
+      'GET /skep/v1/status',
+      'GET /skep/v1/tasks/{id}/explain',
+      'GET /skep/v1/usage',
+      'GET /skep/v1/users',
+      'GET /skep/v1/volume-moves/{id}',
+      'GET /skep/v1/volumes',
+      'GET /skep/v1/watch',
+      'GET /skep/v1/whoami',
+      'GET /swarm',
+      'GET /swarm/unlockkey',
+      'GET /tasks',
+      'GET /tasks/{id}',
+      'GET /tasks/{id}/logs',
+      'GET /version',
+      'GET /volumes',
+      'GET /volumes/{id}',
+      'HEAD /_ping',
+      'POST /configs/create',
+      'POST /configs/{id}/update',
+      'POST /networks/create',
+      'POST /networks/prune',
+      'POST /networks/{id}/connect',
+      'POST /networks/{id}/disconnect',
+      'POST /nodes/{id}/update',
+      'POST /secrets/create',
+      'POST /secrets/{id}/update',
+      'POST /services/create',
+      'POST /services/{id}/update',
+      'POST /skep/v1/backup',
+      'POST /skep/v1/backups/image',
+      'POST /skep/v1/backups/restore-swarm',
+      'POST /skep/v1/backups/restore-volumes',
+      'POST /skep/v1/backups/run',
+      'POST /skep/v1/backups/target',
+      'POST /skep/v1/images/store',
+      'POST /skep/v1/keys/rotate',
+      'POST /skep/v1/notify/test',
+      'POST /skep/v1/problems/{id}/acknowledge',
+      'POST /skep/v1/prune',
+      'POST /skep/v1/rebalance',
+      'POST /skep/v1/recover',
+      'POST /skep/v1/restore',
+      'POST /skep/v1/services/{id}/rollback',
+      'POST /skep/v1/services/{id}/run',
+      'POST /skep/v1/stacks/{id}',
+      'POST /skep/v1/stacks/{id}/grants',
+      'POST /skep/v1/stacks/{id}/images',
+      'POST /skep/v1/stacks/{id}/plan',
+      'POST /skep/v1/users',
+      'POST /skep/v1/volume-moves',
+      'POST /skep/v1/volume-moves/{id}/cancel',
+      'POST /skep/v1/volumes/forget',
+      'POST /skep/v1/volumes/use',
+      'POST /swarm/init',
+      'POST /swarm/join',
+      'POST /swarm/leave',
+      'POST /swarm/unlock',
+      'POST /swarm/update',
+      'POST /volumes/create',
+      'PUT /volumes/{id}',
+    ])
+  })
+
+  test('has the information that code generators need', () => {
+    assert.equal(document.openapi, '3.0.3')
+    const ids = operations.map(({ operation }) => operation.operationId)
+    assert.equal(new Set(ids).size, ids.length)
+    const tags = new Set(document.tags.map(({ name }) => name))
+    for (const { path, method, operation } of operations) {
+      const name = `${method} ${path}`
+      assert.match(operation.operationId ?? '', /^[A-Z][A-Za-z]+$/, name)
+      assert.ok(operation.summary, name)
+      assert.ok(
+        operation.tags?.every((tag) => tags.has(tag)),
+        name,
+      )
+      assert.ok(
+        Object.keys(operation.responses).some((status) => status.startsWith('2')),
+        name,
+      )
+      const inPath = [...path.matchAll(/\{(\w+)\}/g)].map(([, param]) => param)
+      const declared = (operation.parameters ?? []).filter((param) => param.in === 'path')
+      assert.deepEqual(
+        declared.map((param) => param.name),
+        inPath,
+        name,
+      )
+    }
+  })
+
+  test('defines each struct once, and has no dangling references', () => {
+    const { schemas } = document.components
+    const text = JSON.stringify(document)
+    const refs = new Set(
+      [...text.matchAll(/"\$ref":"#\/components\/schemas\/([^"]+)"/g)].map(([, name]) => name ?? ''),
+    )
+    assert.ok(refs.size > 90)
+    for (const name of refs) assert.ok(schemas[name]?.properties !== undefined, name)
+    assert.deepEqual(
+      Object.keys(schemas).filter((name) => !refs.has(name)),
+      [],
+    )
+    for (const own of ['"presence"', '"componentName"', '"examples"', '"title":"ServiceSpec"']) {
+      assert.ok(!text.includes(own), own)
+    }
+  })
+
+  test('requires the version of the object for updates', () => {
+    const versions = operations.flatMap(({ operation: { operationId, parameters = [] } }) =>
+      parameters.filter(({ name }) => name === 'version').map(({ required }) => [operationId, required]),
+    )
+    assert.deepEqual(Object.fromEntries(versions), {
+      ConfigUpdate: true,
+      NodeUpdate: true,
+      SecretUpdate: true,
+      ServiceUpdate: true,
+      SwarmUpdate: true,
+      VolumeUpdate: true,
+    })
+    assert.deepEqual(document.components.schemas.ObjectVersion?.required, ['Index'])
+  })
+
+  test('avoids the type names that code generators create themselves', () => {
+    const { schemas } = document.components
+    // Generators derive type names for an operation's response and parameters, and for fields with an inline type.
+    const ofOperations = operations.flatMap(({ operation: { operationId = '' } }) =>
+      ['Response', 'Params', 'JSONBody', 'JSONRequestBody'].map((end) => operationId + end),
+    )
+    const ofFields = Object.entries(schemas).flatMap(([name, { properties = {} }]) =>
+      Object.entries(properties)
+        .filter(([, field]) => needsName(field))
+        .map(([field]) => name + field),
+    )
+    assert.ok(ofFields.includes('IPAMOptions'))
+    const taken = new Set([...ofOperations, ...ofFields].map((name) => name.toLowerCase()))
+    assert.deepEqual(
+      Object.keys(schemas).filter((name) => taken.has(name.toLowerCase())),
+      [],
+    )
+  })
+
+  test('has no unions, and only text or bytes in bodies that are not JSON', () => {
+    // With unions, generators reject the whole document or generate functions that fail.
+    assert.doesNotMatch(JSON.stringify(document), /"(anyOf|oneOf)"/)
+    const bodies = operations.flatMap(({ operation: { requestBody, responses } }) =>
+      [requestBody, ...Object.values(responses)].flatMap((body) => Object.entries(body?.content ?? {})),
+    )
+    assert.deepEqual(
+      bodies.filter(([type, { schema }]) => type !== 'application/json' && schema.type !== 'string'),
+      [],
+    )
+  })
+
+  test('gives every field a type, except those that can hold anything', () => {
+    const isFree = ({ $ref, allOf, type, properties, additionalProperties }: Schema) =>
+      type === undefined
+        ? $ref === undefined && allOf === undefined
+        : type === 'object' &&
+          properties === undefined &&
+          Object.keys(additionalProperties ?? {}).length === 0
+    const free = Object.entries(document.components.schemas).flatMap(([name, { properties = {} }]) =>
+      Object.entries(properties)
+        .filter(([, field]) => isFree(field))
+        .map(([field]) => `${name}.${field}`),
+    )
+    assert.deepEqual(free, [
+      'ChangedObject.object',
+      'Runtime.options',
+      'SpecChange.before',
+      'SpecChange.after',
+      'Volume.Status',
+    ])
+  })
+
+  test('accepts in requests what the decoder accepts', () => {
+    const { schemas } = document.components
+    assert.deepEqual(
+      Object.keys(schemas.ServiceSpec?.properties ?? {}),
+      Object.keys(ServiceSpecSchema.properties),
+    )
+    assert.deepEqual(
+      Object.keys(schemas.SwarmSpec?.properties ?? {}),
+      Object.keys(SwarmSpecSchema.properties),
+    )
+    assert.equal(schemas.ServiceSpec?.properties?.TaskTemplate?.$ref, '#/components/schemas/TaskSpec')
+  })
+})

@@ -1,0 +1,137 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { CommanderError, type CommandUnknownOpts } from 'commander'
+import { expandHelp, loadProgram } from '../../../src/cli/program.js'
+import { features } from '../../lib/features.js'
+
+/** Parses a command line. Returns the options that its command would run with, or the exit code and the output. */
+async function parse(line: string) {
+  const args = expandHelp(features, line.split(' '))
+  const program = await loadProgram(features, args[0])
+  let output = ''
+  let options: Record<string, unknown> | undefined
+  const write = (text: string) => void (output += text)
+  const stub = (command: CommandUnknownOpts) => {
+    command.configureOutput({ writeOut: write, writeErr: write }).commands.forEach(stub)
+    if (command.commands.length === 0) command.action(() => void (options = command.optsWithGlobals()))
+  }
+  stub(program)
+  try {
+    await program.parseAsync(args, { from: 'user' })
+    return { options }
+  } catch (error) {
+    assert.ok(error instanceof CommanderError)
+    return { exitCode: error.exitCode, output }
+  }
+}
+
+const sim = 'sim --nodes 3 --join-token SWMTKN-1-x --manager 10.0.0.1'
+
+test('skep sim parses its flags and has defaults', async () => {
+  const defaults = {
+    nodes: 3,
+    joinToken: 'SWMTKN-1-x',
+    manager: { host: '10.0.0.1', port: 2377 },
+    cpus: 4,
+    memory: 8 * 2 ** 30,
+    label: [],
+    seed: 1,
+    format: 'text',
+    debug: false,
+  }
+  assert.deepEqual(await parse(sim), { options: defaults })
+  assert.deepEqual(
+    await parse(`${sim} --cpus 0.5 --memory 512MiB --label a=b --label c=d=e --seed 9 --format json`),
+    {
+      options: {
+        ...defaults,
+        cpus: 0.5,
+        memory: 512 * 2 ** 20,
+        label: ['a=b', 'c=d=e'],
+        seed: 9,
+        format: 'json',
+      },
+    },
+  )
+})
+
+test('skep volume accepts its common flags before and after the subcommand', async () => {
+  const expected = { options: { host: 'tcp://a', format: 'json', node: 'n' } }
+  assert.deepEqual(await parse('volume -H tcp://a --format json forget data --node n'), expected)
+  assert.deepEqual(await parse('volume forget --node n data -H tcp://a --format=json'), expected)
+})
+
+test('skep exec leaves the flags after the service to the command', async () => {
+  const { options } = await parse('exec -it -u root web ls -u --help')
+  assert.deepEqual(options, { i: true, t: true, tty: true, user: 'root' })
+  assert.match((await parse('exec -h')).output ?? '', /^Usage: skep exec \[OPTIONS\] SERVICE COMMAND\.\.\.\n/)
+})
+
+test('skep migrate collects the hosts to skip', async () => {
+  const skipped = async (flags: string) => (await parse(`migrate ${flags}`)).options?.['skip']
+  assert.deepEqual(await skipped('--skip a'), ['a'])
+  assert.deepEqual(await skipped('--skip a --undo --skip b'), ['a', 'b'])
+})
+
+test('a usage error names the command and the mistake, and exits with 1', async () => {
+  const cases: readonly (readonly [line: string, text: RegExp])[] = [
+    ['stauts', /^skep: unknown command 'stauts'\n\(Did you mean status\?\)\n$/],
+    ['up -d', /^skep: unknown command 'up'\n\(Use 'skep deploy'\)\n$/],
+    ['deploy --prun', /^skep deploy: unknown option '--prun'\n\(Did you mean --prune\?\)\n$/],
+    ['volume mvoe', /^skep volume: unknown command 'mvoe'\n\(Did you mean move\?\)\n$/],
+    ['volume forget', /^skep volume forget: missing required argument 'NAME'\n$/],
+    ['status --version', /^skep status: unknown option '--version'/],
+    ['net list', /choices are diff\.\n$/],
+    ['witness --data-root=', /must not be empty/],
+    ['run ', /^skep run: .* 'SERVICE'. It must not be empty/],
+    ['backup -o --stale', /argument '--stale' is invalid. It is a flag, so the value is missing/],
+    ['witness --data-root --help', /It is a flag/],
+    ['status -H --format=json', /It is a flag/],
+    ['sim', /required option '--nodes <N>'/],
+    ['sim --nodes 3 --manager x', /required option '--join-token <TOKEN>'/],
+    ['sim --nodes 3 --join-token x', /required option '--manager <HOST:PORT>'/],
+    [
+      `${sim} --nodes 0`,
+      /^skep sim: option '--nodes <N>' argument '0' .* must be a whole number, at least 1\.\n$/,
+    ],
+    [`${sim} --nodes 1.5`, /must be a whole number/],
+    [`${sim} --manager host:x`, /must be HOST:PORT/],
+    [`${sim} --cpus many`, /must be a number above 0/],
+    [`${sim} --memory 5q`, /must be a size/],
+    [`${sim} --label zone`, /must be KEY=VALUE/],
+    [`${sim} --format yaml`, /choices are text, json/],
+    [`${sim} more`, /too many arguments/],
+  ]
+  for (const [line, text] of cases) {
+    const { exitCode, output = '' } = await parse(line)
+    assert.match(output, text, line)
+    assert.equal(exitCode, 1, line)
+  }
+})
+
+test('the help shows arguments, required flags and defaults', async () => {
+  const { exitCode, output = '' } = await parse('sim --help')
+  assert.equal(exitCode, 0)
+  assert.match(output, /^Usage: skep sim --nodes N --join-token TOKEN --manager HOST:PORT \[OPTIONS\]\n/)
+  assert.match(output, /\n {6}--memory BYTES +Memory .* \(default: 8g\)\n/)
+  assert.match((await parse('net -h')).output ?? '', /^Usage: skep net diff \[NETWORK\] \[OPTIONS\]\n/)
+})
+
+const pathsOf = (command: CommandUnknownOpts) => [
+  command.name(),
+  ...command.commands.map((one) => one.name()),
+]
+
+test('a command loads no other command, and each loader has the name of its command', async () => {
+  for (const command of (await loadProgram(features)).commands) {
+    const alone = await loadProgram(features, command.name())
+    assert.deepEqual(alone.commands.map(pathsOf), [pathsOf(command)])
+  }
+})
+
+test('help names an unknown command, and finds a nested one', async () => {
+  const unknown = await parse('help stauts')
+  assert.equal(unknown.exitCode, 1)
+  assert.match(unknown.output ?? '', /unknown command 'stauts'/)
+  assert.match((await parse('help volume move')).output ?? '', /^Usage: skep volume move /)
+})

@@ -1,0 +1,207 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { test } from 'node:test'
+import type { FastifySchema, InjectOptions } from 'fastify'
+import { connectionPair } from '../../../src/env/connection-pair.js'
+import {
+  ConfigSpecSchema,
+  NetworkSpecSchema,
+  SecretSpecSchema,
+  ServiceSpecSchema,
+} from '../../../src/model/spec/index.js'
+import { bodyBoundOf, bodyBounds, requestBounds } from '../../../src/routes/access/request-bounds.js'
+import { operationsByRole } from '../../../src/routes/access/roles.js'
+import { harmlessExecOptions } from '../../../src/routes/remote/exec-options.js'
+import { engineOperations } from '../../../src/routes/schema/engine/index.js'
+import { runFor } from '../../lib/run-for.js'
+import { settle } from '../../lib/simulated-env.js'
+import { shopService } from '../../lib/ways-out.js'
+import { testApp } from '../routes/fake-backend.js'
+import { addOwnTask, root, userApp } from '../routes/user-app.js'
+import { allFeatures } from '../../lib/features.js'
+
+interface Schema {
+  readonly type?: string
+  readonly properties?: Readonly<Record<string, Schema>>
+  readonly items?: Schema
+}
+
+/** Returns the schema of each operation that has one. */
+async function declaredSchemas(): Promise<ReadonlyMap<string, FastifySchema>> {
+  const schemas = new Map<string, FastifySchema>()
+  const { app } = testApp(undefined, allFeatures)
+  app.addHook(
+    'onRoute',
+    ({ method, url, schema }) => void schemas.set(`${String(method)} ${url}`, schema ?? {}),
+  )
+  await app.ready()
+  await app.close()
+  for (const [name, schema] of Object.entries(engineOperations))
+    schemas.set(name.replace('/{name}/json', '/*').replace(/\{\w+\}/, ':id'), schema)
+  return schemas
+}
+
+const schemas = await declaredSchemas()
+const operations = [...operationsByRole.discover, ...operationsByRole.view, ...operationsByRole.deploy]
+const namesIn = (schema: unknown) => Object.keys((schema as Schema | undefined)?.properties ?? {})
+/** `manager/access/bounds.test.ts` walks these. */
+const specs = [ServiceSpecSchema, NetworkSpecSchema, SecretSpecSchema, ConfigSpecSchema].map(namesIn)
+const isSpec = (schema: Schema) =>
+  schema.properties !== undefined &&
+  specs.some((names) => namesIn(schema).every((name) => names.includes(name)))
+
+/** Returns the paths of all texts and lists in a body, outside its specs. */
+function membersOf(schema: Schema, path: readonly string[] = []): readonly string[] {
+  if (isSpec(schema) || schema.type === 'boolean') return []
+  if (schema.properties === undefined)
+    return [path.join('.'), ...(schema.items === undefined ? [] : membersOf(schema.items, [...path, '*']))]
+  return Object.entries(schema.properties).flatMap(([name, member]) => membersOf(member, [...path, name]))
+}
+
+const tooLarge = /is too large: the limit/
+const execId = 'e'.repeat(64)
+
+for (const operation of operations) {
+  test(`${operation}: all that a user can send has a bound`, async (t) => {
+    const { app, env, store, open } = await userApp(t, 'deploy', allFeatures)
+    await addOwnTask(store, 'node')
+    const [method = '', route = ''] = operation.split(' ')
+    const urlWith = (id: string) => route.replace(/:\w+|\*/, id)
+    const url = urlWith(
+      route.startsWith('/containers') ? 'shop_web.1.own' : route.includes('exec') ? execId : 'shop',
+    )
+    if (method === 'WS') {
+      const { head } = await open(
+        `GET ${url}?a=${'a'.repeat(requestBounds.other + 1)}`,
+        'Connection: Upgrade',
+        'Upgrade: websocket',
+      )
+      return assert.match(head, /^HTTP\/1.1 40[03]/)
+    }
+    // The test's app has no dashboard.
+    if (route.startsWith('/ui')) return assert.equal(bodyBounds[operation], undefined)
+
+    const { querystring, headers, body } = schemas.get(operation) ?? assert.fail('no such route')
+    const isRefused = async (options: InjectOptions) => {
+      await runFor(env, 1000)
+      const response = await app.inject({ method: method as 'GET', url, payloadAsStream: true, ...options })
+      if (![400, 413].includes(response.statusCode)) return response.raw.res.emit('close') && false
+      return method === 'HEAD' || tooLarge.test((await response.stream().toArray()).join(''))
+    }
+    const assertBound = async (
+      what: string,
+      bound: number | undefined,
+      optionsWith: (size: number) => InjectOptions,
+    ) => {
+      assert.ok(bound !== undefined, `state the bound of ${what} in src/routes/access/request-bounds.ts`)
+      assert.deepEqual(
+        [await isRefused(optionsWith(bound)), await isRefused(optionsWith(bound + 1))],
+        [false, true],
+        what,
+      )
+    }
+    const text = (length: number) => 'a'.repeat(length)
+    const boundIn = (bounds: object, name: string) =>
+      new Map<string, number>(Object.entries(bounds)).get(name)
+
+    if (route !== url)
+      await assertBound('the path', requestBounds.path, (size) => ({
+        url: urlWith(text(size - urlWith('').length)),
+      }))
+    await assertBound('other parameters', requestBounds.other, (size) => ({ query: { other: text(size) } }))
+    await assertBound('other headers', requestBounds.other, (size) => ({ headers: { other: text(size) } }))
+    for (const name of namesIn(querystring)) {
+      await assertBound(name, boundIn(requestBounds.query, name), (size) => ({
+        query: { [name]: text(size) },
+      }))
+      const most = boundIn(requestBounds.numbers, name)
+      if (most !== undefined) await assertBound(name, most, (size) => ({ query: { [name]: String(size) } }))
+    }
+    for (const name of namesIn(headers).map((one) => one.toLowerCase()))
+      await assertBound(name, boundIn(requestBounds.headers, name), (size) => ({
+        headers: { [name]: text(size) },
+      }))
+    if (namesIn(querystring).includes('filters')) {
+      const filtering = (filters: object) => ({ query: { filters: JSON.stringify(filters) } })
+      const many = (size: number) => Array.from({ length: size }, (_, at) => String(at))
+      const { values, length } = requestBounds.filters
+      await assertBound('filter values', values, (size) => filtering({ label: many(size) }))
+      await assertBound('filter keys', values, (size) =>
+        filtering(Object.fromEntries(many(size).map((key) => [key, []]))),
+      )
+      await assertBound('a filter', length, (size) => filtering({ label: [text(size)] }))
+    }
+
+    if (body !== undefined) assert.ok(operation in bodyBounds, 'state the bound of the body')
+    // These refuse an exec that the user has not created before they read the body. `user-shares.test.ts` creates one.
+    if (method === 'GET' || method === 'HEAD' || route.startsWith('/exec/')) return
+    const { bytes, values, members = {} } = bodyBoundOf(operation)
+    const sending = (payload: string) => ({ payload, headers: { 'content-type': 'application/json' } })
+    await assertBound('bytes', bytes, (size) => sending('{}'.padEnd(size)))
+    await assertBound('JSON values', values, (size) => sending(JSON.stringify(Array(size).fill(0))))
+    const declared = body === undefined ? [] : membersOf(body as Schema)
+    for (const path of new Set([...declared, ...Object.keys(members)])) {
+      const isList = path === 'ConsoleSize' || `${path}.*` in members || !/[A-Z.]/.test(path)
+      const valueOf = (size: number) => (isList ? Array(size).fill(/[A-Z]/.test(path) ? '' : {}) : text(size))
+      const nest = (inner: unknown, key: string) => (key === '*' ? [inner] : { [key.toUpperCase()]: inner })
+      await assertBound(path, members[path], (size) =>
+        sending(JSON.stringify(path.split('.').reduceRight(nest, valueOf(size)))),
+      )
+    }
+  })
+}
+
+test('each option of an exec that a deployer may set is a flag, or has a bound', () => {
+  const bounded = Object.keys(bodyBoundOf('POST /containers/:id/exec').members ?? {}).map((name) =>
+    name.toLowerCase(),
+  )
+  const unbounded = [...harmlessExecOptions].filter((name) => !bounded.includes(name))
+  assert.deepEqual(unbounded, ['attachstderr', 'attachstdin', 'attachstdout', 'detach', 'tty'])
+})
+
+test('the services of a deployment have bounds together', async (t) => {
+  const { post } = await userApp(t, 'deploy', allFeatures)
+  const plan = async (count: number, value: string) => {
+    const services = Array.from({ length: count }, (_, at) =>
+      shopService(`shop_${at}`, { container: { Env: [`A=${value}`] } }),
+    )
+    return (await post('/skep/v1/stacks/shop/plan', { services })).body
+  }
+  const placeholders = '{{.Task.ID}}'.repeat(requestBounds.services.placeholders / 20)
+  for (const value of [placeholders, 'a'.repeat(requestBounds.services.length / 20.5)]) {
+    assert.doesNotMatch(await plan(20, value), tooLarge)
+    assert.match(await plan(21, value), tooLarge)
+  }
+})
+
+test('an administrator has none of these bounds', async (t) => {
+  const { app, callers } = await userApp(t, 'deploy', allFeatures)
+  callers.caller = root
+  const label = Array.from({ length: requestBounds.filters.values + 1 }, (_, at) => String(at))
+  assert.equal(
+    (await app.inject({ url: '/services', query: { filters: JSON.stringify({ label }) } })).statusCode,
+    200,
+  )
+})
+
+for (const line of ['POST /services/create', 'GET /services', 'POST /swarm/update']) {
+  test(`${line}: a body that trickles in loses its connection`, async (t) => {
+    const { app, env } = await userApp(t, 'deploy', allFeatures)
+    await app.ready()
+    const [near, far] = connectionPair()
+    app.server.emit('connection', far)
+    const closed = once(far, 'close')
+    near
+      .resume()
+      .write(`${line} HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: 50\r\n\r\n`)
+    for (let part = 0; part < 4; part++) {
+      await settle()
+      assert.ok(!far.destroyed)
+      near.write(' ')
+      await runFor(env, requestBounds.bodyMs / 4)
+    }
+    await runFor(env, 1000)
+    assert.ok(far.destroyed)
+    await closed
+  })
+}

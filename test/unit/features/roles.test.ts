@@ -1,0 +1,80 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { noVerdict, type Rule } from '../../../src/manager/access/rule.js'
+import { fileRule, networkRule, serviceRule } from '../../../src/manager/access/spec-rules.js'
+import { labelNamesOf } from '../../../src/model/labels/index.js'
+import { checkServiceOrNetworkName } from '../../../src/model/names.js'
+import { NetworkSpecSchema, SecretSpecSchema, ServiceSpecSchema } from '../../../src/model/spec/index.js'
+import { operationsByRole } from '../../../src/routes/access/roles.js'
+import { emptyTables } from '../../../src/store/schema.js'
+import { testApp } from '../routes/fake-backend.js'
+import { allFeatures } from '../../lib/features.js'
+
+interface Schema {
+  readonly type?: string
+  readonly properties?: Readonly<Record<string, object>>
+  readonly items?: object
+}
+
+const scope = { view: emptyTables(), stack: 'shop', declared: new Set(['network ']) }
+
+function lacksVerdict<T>(rule: Rule<T>, spec: unknown): boolean {
+  return rule(spec as T, scope)?.reason === noVerdict(undefined, scope)?.reason
+}
+
+/** Returns a value for each field of a schema, in which only that field is set. */
+function samplesOf({ type, properties, items }: Schema): readonly unknown[] {
+  if (items !== undefined) return samplesOf(items).map((sample) => [sample])
+  if (properties === undefined) return [{ string: 'x', boolean: true, object: { x: 'x' } }[type ?? ''] ?? 1]
+  return Object.entries(properties).flatMap(([name, field]) =>
+    // A mount without a type is refused before its other fields are looked at.
+    samplesOf(field).map((sample) => ({
+      ...('TmpfsOptions' in properties && { Type: 'tmpfs' }),
+      [name]: sample,
+    })),
+  )
+}
+
+test('every route has a role', async () => {
+  const { app } = testApp(undefined, allFeatures)
+  const routes: string[] = []
+  app.addHook(
+    'onRoute',
+    ({ method, url }) => void routes.push(...[method].flat().map((one) => `${one} ${url}`)),
+  )
+  await app.ready()
+  await app.close()
+  const listed = Object.values(operationsByRole).flat()
+  assert.equal(new Set(listed).size, listed.length)
+  // The test's app has no dashboard, and WebSockets bypass the router.
+  assert.deepEqual(routes.sort(), listed.filter((name) => !/^WS |\/ui/.test(name)).sort())
+})
+
+test('every field of a spec and every label has a verdict', () => {
+  const labelled = [...labelNamesOf('service'), ...labelNamesOf('container')].map((name) => ({
+    Labels: { [name]: 'x' },
+  }))
+  const services = [...samplesOf(ServiceSpecSchema), ...labelled]
+  assert.ok(services.length > 150)
+  assert.deepEqual(
+    services.filter((spec) => lacksVerdict(serviceRule, spec)),
+    [],
+  )
+  assert.deepEqual(
+    samplesOf(NetworkSpecSchema).filter((spec) => lacksVerdict(networkRule, spec)),
+    [],
+  )
+  assert.deepEqual(
+    samplesOf(SecretSpecSchema).filter((spec) => lacksVerdict(fileRule, spec)),
+    [],
+  )
+})
+
+test('a field or label without a verdict is refused', () => {
+  assert.ok(lacksVerdict(serviceRule, { TaskTemplate: { ContainerSpec: { Invented: true } } }))
+  assert.ok(lacksVerdict(serviceRule, { Labels: { 'skep.invented': 'x' } }))
+})
+
+test('a long invalid name does not stall the manager', () => {
+  assert.throws(() => checkServiceOrNetworkName(`${'a'.repeat(100)}!`), /must be valid as a DNS name/)
+})
