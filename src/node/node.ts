@@ -336,10 +336,12 @@ export class Node {
         const unpacked = await unpackBackup(this.#env.files, directory, archive)
         const state = directory.readState()
         if (state === undefined) throw new SwarmError('Internal', 'the backup holds no state')
-        const addresses = await this.#resolve(
+        const { advertiseFrom, ...addresses } = await this.#resolve(
           restoredAddresses(state, request, this.#env.network.interfaces()),
         )
-        await directory.writeState({ ...state, ...addresses })
+        // Unless the user names an address, the node goes on following the interface that it has followed before.
+        const source = request.advertiseAddr !== '' && advertiseFrom !== undefined && { advertiseFrom }
+        await directory.writeState({ ...state, ...addresses, ...source })
         await directory.complete()
         await this.#resume()
         return unpacked

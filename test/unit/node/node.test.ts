@@ -175,6 +175,20 @@ test('a backup restores the swarm on another node, which needs the key', { timeo
   assert.equal((await node.manager()).view.configs.list()[0]?.spec.Name, 'kept')
 })
 
+test('a restored manager still follows the address of its interface', { timeout: 60_000 }, async (t) => {
+  const [before, target] = [newNode(t), newDirectory()]
+  const [AdvertiseAddr] = env.network
+    .interfaces()
+    .flatMap(({ name, addresses }) => (addresses.includes('127.0.0.1') ? name : []))
+  await before.init({ ListenAddr: '127.0.0.1:0', AdvertiseAddr: AdvertiseAddr ?? assert.fail() })
+  const { content } = await before.backup({ unlockKey: formatUnlockKey(Buffer.alloc(32, 1)), stale: false })
+  const archive = await collect(content)
+  await before.stop()
+
+  await newNode(t, target).restore(Readable.from([archive]), { listenAddr: '', advertiseAddr: '' })
+  assert.equal(target.readState()?.advertiseFrom, AdvertiseAddr)
+})
+
 test('a worker deletes the data that an interrupted demotion has left', { timeout: 60_000 }, async (t) => {
   const directory = newDirectory()
   const [manager, before] = [newNode(t), newNode(t, directory)]
