@@ -6,7 +6,7 @@ import { parseImageReference } from '../../model/image-reference.js'
 import { predefinedNetworkLabel, taskName } from '../../model/objects.js'
 import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../../model/spec/index.js'
 import { expandContainerSpec, taskTemplateContext, type TemplateContext } from '../../model/template.js'
-import { TaskError, type AssignedTask, type Dependencies, type NetworkPlan } from './interface.js'
+import { TaskError, type AssignedTask, type Dependencies, type FileMount, type NetworkPlan } from './interface.js'
 import { asTaskError, imageRequiredText } from './task-errors.js'
 
 /**
@@ -16,12 +16,6 @@ import { asTaskError, imageRequiredText } from './task-errors.js'
 
 export const taskIdLabel = 'com.docker.swarm.task.id'
 export const nodeIdLabel = 'com.docker.swarm.node.id'
-
-/** A host file that is mounted read-only into the container: a secret or a config. */
-export interface FileMount {
-  readonly source: string
-  readonly target: string
-}
 
 /** @throws {TaskError} if the task has no image or no container spec (a plugin task, for example). */
 export function containerSpecOf(task: Pick<AssignedTask, 'spec' | 'migrated'>): ContainerSpec {

@@ -6,7 +6,6 @@ import type { NodeDescription, PortConfig } from '../../model/spec/index.js'
 import type { LocalEndpoint } from '../dataplane/local-endpoint.js'
 import { EngineApi } from '../engine/api.js'
 import type { ContainerCreateBody, HostConfig } from '../engine/types.js'
-import type { FileMount } from './container-config.js'
 import type { EngineDisk } from './engine-disk.js'
 import type { Meter } from './meter.js'
 
@@ -104,6 +103,12 @@ export interface Dependencies {
     readonly name: string
     readonly labels: Readonly<Record<string, string>>
   }
+}
+
+/** A host file that is mounted read-only into the container: a secret or a config. */
+export interface FileMount {
+  readonly source: string
+  readonly target: string
 }
 
 export interface ProxyContainer {

@@ -26,9 +26,9 @@ test('a backup shows its last success, and that it has failed since', async () =
       ]),
     { parts: [backupsOnManager], collectors: [backupMetrics] },
   )
-  assert.deepEqual(text.match(/^skep_(backup.*"\(swarm|problems.*backup).*/gm), [
-    'skep_backup_last_success_timestamp_seconds{name="(swarm)"} 3',
+  assert.deepEqual(text.match(/^skep_(backup.*"\(swarm|problems.*backup).*/gm)?.toSorted(), [
     'skep_backup_failing{name="(swarm)"} 1',
+    'skep_backup_last_success_timestamp_seconds{name="(swarm)"} 3',
     'skep_problems{kind="backup"} 1',
     'skep_problems{kind="no-backup"} 0',
   ])
