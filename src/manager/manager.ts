@@ -189,7 +189,7 @@ export class Manager implements ManagerContext {
       hasRelays: () => this.members.hasOtherManagers(options.node.id),
       isOwnAgentAlive: options.isOwnAgentAlive,
       probeOf: options.probeOf,
-      sites: this.parts.find((part) => part.siteSource)?.siteSource?.(store.view),
+      siteSource: this.parts.find((part) => part.siteSource)?.siteSource,
     })
   }
 

@@ -13,7 +13,7 @@ import {
 import type { IoEnv } from '../../src/env/io.js'
 import { newId } from '../../src/env/id.js'
 import type { Manager } from '../../src/manager/manager.js'
-import type { ManagerPart } from '../../src/manager/part.js'
+import type { ManagerContext } from '../../src/manager/part.js'
 import { latestClusterVersion } from '../../src/model/cluster-version.js'
 import { formatHostPort, type HostPort } from '../../src/node/cluster-port/addresses.js'
 import { joinCluster, type JoinTarget } from '../../src/node/membership/certificates.js'
@@ -33,23 +33,28 @@ import { looseCall, managersReplying } from './calls.js'
 
 const anyPort = '127.0.0.1:0'
 
+type PortFeatures = Pick<ManagerContext, 'parts' | 'workerParts'>
+
 /** Runs the managers of one swarm in this process, with real ports, Raft and stores, but without agents or engines. */
 export class PortCluster {
   readonly #env: IoEnv
-  readonly #parts: readonly ManagerPart[]
+  readonly #features: PortFeatures
   readonly #folder = mkdtempSync(join(tmpdir(), 'skep-port-'))
   readonly #closing: (() => Promise<void>)[] = []
   #leader: ManagerServer | undefined
   #folders = 0
 
-  private constructor(env: IoEnv, parts: readonly ManagerPart[]) {
+  private constructor(env: IoEnv, features: PortFeatures) {
     this.#env = env
-    this.#parts = parts
+    this.#features = features
   }
 
   /** Creates a swarm with one manager. */
-  static async found(env: IoEnv, parts: readonly ManagerPart[] = []): Promise<PortCluster> {
-    const cluster = new PortCluster(env, parts)
+  static async found(
+    env: IoEnv,
+    features: PortFeatures = { parts: [], workerParts: [] },
+  ): Promise<PortCluster> {
+    const cluster = new PortCluster(env, features)
     const directory = cluster.#directory()
     const bootstrap = await bootstrapCluster(env, directory, planInit({ ListenAddr: anyPort }))
     cluster.#leader = await cluster.#start(directory, bootstrap.keys, bootstrap)
@@ -163,8 +168,7 @@ export class PortCluster {
       keys,
       identity: certificateIdentity(keys.certificate),
       state,
-      parts: this.#parts,
-      workerParts: [],
+      ...this.#features,
       findLocalNetwork: () => Promise.resolve(undefined),
       onBound: (bound) => directory.writeState(bound),
       onRemoved: () => undefined,

@@ -9,6 +9,7 @@ import { madeAtMs, type TaskStatus } from '../../model/objects.js'
 import { checkedDataPath } from '../../model/peer-checks.js'
 import { TaskState } from '../../model/task-state.js'
 import type { TableChange } from '../../store/apply.js'
+import type { View } from '../../store/schema.js'
 import { recordStamps } from '../data/copies.js'
 import type { Commit, Store, Tx } from '../../store/store.js'
 import {
@@ -43,8 +44,8 @@ export interface PeerIdentity {
 }
 
 export interface DispatcherOptions {
-  /** Without it, proxies get no routes. */
-  readonly sites?: SiteSource | undefined
+  /** Called for each leadership, because a source hears of no commit in between. Without it, proxies get no routes. */
+  readonly siteSource?: ((view: View) => SiteSource) | undefined
   /** Node ID of this manager. It is recorded in each task status that this manager accepts. */
   readonly managerId: string
   /** Opens a connection to the leader's `acceptRelay`. Without it, only the leader serves sessions. */
@@ -213,7 +214,7 @@ class Term implements SessionHost {
       onTables: (nodeId) => this.#pushOpen(this.#sessions.get(nodeId)),
       onDrained: (taskId) => this.#pushTask(taskId, store.view.tasks.get(taskId)?.nodeId),
     })
-    this.sites = options.sites
+    this.sites = options.siteSource?.(store.view)
     this.#liveness.start(this.#facts.heartbeatPeriodMs)
     this.#liveness.lostBefore(lost)
     this.#direct = new DirectSessions(env, () => options.hasRelays?.() === true)

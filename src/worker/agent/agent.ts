@@ -29,7 +29,7 @@ import { Reporter } from './reporter.js'
 import { SessionClient } from './session-client.js'
 import { StopNotice } from './stop-notice.js'
 import type { TaskStorage } from './task-database.js'
-import { TaskManager } from './task-manager.js'
+import type { TaskManager } from './task-manager.js'
 import { Worker, type WorkerHelpers } from './worker.js'
 
 export interface AgentOptions {

@@ -6,7 +6,13 @@ import { parseImageReference } from '../../model/image-reference.js'
 import { predefinedNetworkLabel, taskName } from '../../model/objects.js'
 import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../../model/spec/index.js'
 import { expandContainerSpec, taskTemplateContext, type TemplateContext } from '../../model/template.js'
-import { TaskError, type AssignedTask, type Dependencies, type FileMount, type NetworkPlan } from './interface.js'
+import {
+  TaskError,
+  type AssignedTask,
+  type Dependencies,
+  type FileMount,
+  type NetworkPlan,
+} from './interface.js'
 import { asTaskError, imageRequiredText } from './task-errors.js'
 
 /**

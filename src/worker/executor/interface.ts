@@ -4,7 +4,7 @@ import type { ContainerStatus, PortFault, Service } from '../../model/objects.js
 import type { TaskFailure } from '../../model/task-failure.js'
 import type { NodeDescription, PortConfig } from '../../model/spec/index.js'
 import type { LocalEndpoint } from '../dataplane/local-endpoint.js'
-import { EngineApi } from '../engine/api.js'
+import type { EngineApi } from '../engine/api.js'
 import type { ContainerCreateBody, HostConfig } from '../engine/types.js'
 import type { EngineDisk } from './engine-disk.js'
 import type { Meter } from './meter.js'

@@ -236,6 +236,7 @@ function whileAlive<T extends object>(life: Life, target: T): T {
   return new Proxy(target, {
     get(_, name) {
       const value: unknown = Reflect.get(target, name)
+      if (name === 'proxy' && value instanceof Object) return whileAlive(life, value)
       if (typeof value !== 'function') return value
       return (...args: unknown[]) => {
         if (!life.isAlive && name !== 'controller') return never

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import { certificateIdentity, createCsr, generateKey, parseCertificate } from '../../../src/ca/index.js'
 import type { IoEnv } from '../../../src/env/io.js'
+import { NodeImages } from '../../../src/features/images/worker/node-images.js'
 import { epoch } from '../../../src/model/data-format.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { ManagerServer } from '../../../src/node/manager/manager-server.js'
@@ -19,6 +20,7 @@ import type { IssuedCertificate } from '../../../src/wire/calls/manager-calls.js
 import { handle } from '../../../src/wire/rpc/index.js'
 import { looseCall } from '../../lib/calls.js'
 import { managerParts } from '../../lib/features.js'
+import { FakeEngine } from '../routes/fake-backend.js'
 
 // OpenSSL compares dates with the machine's clock. No test here waits for a timeout, so a busy machine must not cause
 // one: a silent session, for example, would be closed after five seconds.
@@ -106,7 +108,10 @@ describe('the cluster port', () => {
   const peers = new Map<string, readonly ClusterPeer[]>()
 
   before(async () => {
-    cluster = await PortCluster.found(env, managerParts)
+    cluster = await PortCluster.found(env, {
+      parts: managerParts,
+      workerParts: [{ shared: new NodeImages(env, new FakeEngine(), '', () => assert.fail()) }],
+    })
     follower = await cluster.addManager()
     const [worker, removedWorker, manager, removedManager, demoted, witness] = await Promise.all([
       cluster.join('worker'),

@@ -14,7 +14,8 @@ import {
 import { hostnameOf, type LocalImage } from '../../../model/objects.js'
 import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
 import type { View } from '../../../store/store.js'
-import { ImageSource, type FindOptions } from '../image-source.js'
+import type { ImageSource } from '../image-source.js'
+import { type FindOptions } from '../image-source.js'
 
 /** Looks up local images on the engine of the manager that received the client's request. */
 interface ImageFinder {

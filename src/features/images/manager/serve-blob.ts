@@ -3,7 +3,7 @@ import { SwarmError } from '../../../model/errors.js'
 import type { View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
 import { imageCalls, type fetchBlobCall } from '../calls.js'
-import { ImageSource } from '../image-source.js'
+import type { ImageSource } from '../image-source.js'
 
 interface BlobServer {
   readonly view: View

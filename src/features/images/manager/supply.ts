@@ -7,7 +7,7 @@ import { hostnameOf, type LocalImage, type Node } from '../../../model/objects.j
 import { nameHashOf, pinnedImageOf, provenConfigs, type PinnedImage } from '../../../model/pinned-images.js'
 import { hasPlatform } from '../../../model/platform.js'
 import { copyPollMs, imageCalls, type ImageOffer, type RequestState } from '../calls.js'
-import { ImageSource } from '../image-source.js'
+import type { ImageSource } from '../image-source.js'
 import { endCopy, type ImageContext } from './copy.js'
 import { possibleSources, specsFor } from './plan.js'
 

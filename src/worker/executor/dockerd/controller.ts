@@ -11,8 +11,22 @@ import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus, type PortFault } from '../../../model/objects.js'
 import type { PortConfig } from '../../../model/spec/index.js'
-import { containerConfig, containerSpecOf, engineImageOf, portsOfBindings, stopTimeoutSeconds, taskIdLabel } from '../container-config.js'
-import { TaskError, type AssignedTask, type Controller, type Dependencies, type FileMount, type ProxyLink } from '../interface.js'
+import {
+  containerConfig,
+  containerSpecOf,
+  engineImageOf,
+  portsOfBindings,
+  stopTimeoutSeconds,
+  taskIdLabel,
+} from '../container-config.js'
+import {
+  TaskError,
+  type AssignedTask,
+  type Controller,
+  type Dependencies,
+  type FileMount,
+  type ProxyLink,
+} from '../interface.js'
 import { planFiles, type PlannedFile } from '../secret-files.js'
 import {
   exitError,

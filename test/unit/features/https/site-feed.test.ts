@@ -4,13 +4,10 @@ import { TaskState } from '../../../../src/model/task-state.js'
 import type { Tx } from '../../../../src/store/store.js'
 import { aService, newObject } from '../../../lib/builders.js'
 import { Fixture } from '../../manager/dispatcher/fixture.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { SiteFeed } from '../../../../src/features/https/manager/site-feed.js'
 
 test('only a node that should run a proxy gets the keys', async () => {
-  const store = instantStore(new SimulatedEnv(1))
-  const f = await Fixture.start({ store: () => store, dispatcher: { sites: new SiteFeed(store.view) } })
+  const f = await Fixture.start({ dispatcher: { siteSource: (view) => new SiteFeed(view) } })
   const write = async (change: (tx: Tx) => unknown) => {
     await f.store.update(change)
     await f.run(100)

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { operationsByRole } from '../../../src/routes/access/roles.js'
+import { aCluster, newObject } from '../../lib/builders.js'
+import { shopService } from '../../lib/ways-out.js'
+import { root, userApp } from '../routes/user-app.js'
+import { allFeatures } from '../../lib/features.js'
+
+for (const [role, stacks] of [
+  ['view', []],
+  ['deploy', ['shop']],
+] as const) {
+  test(`the role ${role} sees neither the receiver of notifications nor a key`, async (t) => {
+    const { app, store, control, callers } = await userApp(t, role, allFeatures)
+    const origin = 'https://chat.hunter2.test'
+    await store.update((tx) => {
+      tx.update('users', 'ci', { stacks })
+      const cluster = aCluster({
+        spec: { Labels: { 'skep.notify': `${origin}/(hidden)` } },
+        notify: {
+          url: `${origin}/hook`,
+          count: 0,
+          announced: [],
+          error: `${origin} responded with status 500`,
+        },
+        acmeKeyPem: 'hunter2',
+        backupTarget: { url: origin, credentials: 'hunter2', key: 'hunter2', image: '' },
+        accessCa: { certPem: '', keyPem: 'hunter2' },
+      })
+      tx.create('clusters', newObject(cluster))
+      const times = { notBeforeMs: 0, notAfterMs: tx.nowMs + 1e9, renewAtMs: 0, reviewAtMs: 0 }
+      const issued = { chainPem: '', keyPem: 'hunter2', directory: '', ...times }
+      tx.create('certificates', { id: 'shop.test', issued })
+    })
+    await control.createService({
+      spec: shopService('shop_web', { Labels: { 'skep.http': 'shop.test:80' } }),
+    })
+    const operations = Object.values(operationsByRole).flat()
+    // The last two are streams, of objects that the lists show too.
+    for (const name of operations.filter((one) =>
+      /^GET (?!\/(ui|docs|openapi|events|skep\/v1\/watch))/.test(one),
+    )) {
+      const url = name.slice('GET '.length).replace(/:id|\*/, 'shop_web')
+      assert.doesNotMatch((await app.inject(url)).body, /hunter2/, url)
+    }
+    assert.match((await app.inject('/skep/v1/status')).body, /"certificate":"valid"/)
+    callers.caller = root
+    assert.match((await app.inject('/skep/v1/status')).body, /hunter2.test responded/)
+  })
+}
