@@ -363,6 +363,35 @@ history('a backup stops the services that write to a subfolder, or fails', async
   assert.match(shop.problems(), /site.1 failed: Skep cannot stop loose, which writes to \/srv\/site\/c/)
 })
 
+history(
+  'after a stop that has failed, the next replica stops only when the first one is back',
+  async (shop) => {
+    await shop.start([], { 'skep.backup': '@yearly' })
+    const { control, view } = shop.cluster.leader?.manager ?? assert.fail()
+    const Labels = { 'skep.backup': '@yearly', 'skep.backup.mode': 'stop', 'skep.backup.max-stop': '1s' }
+    const Mounts = [{ Type: 'volume', Source: 'pair-{{.Task.Slot}}', Target: '/data' }]
+    const ContainerSpec = {
+      Image: 'app:1',
+      Mounts,
+      Labels: { 'skep.sim.stop': '3s', 'skep.sim.start': '40s' },
+    }
+    const spec = {
+      Name: 'pair',
+      Labels,
+      Mode: { Replicated: { Replicas: 2 } },
+      TaskTemplate: { ContainerSpec },
+    }
+    const { id } = await control.createService({ spec })
+    const running = () => view.tasks.by('service', id).filter(isRunning).length
+    await shop.until('both replicas', () => running() === 2)
+    await shop.settle()
+    shop.cluster.observers.push(() => assert.ok(running() > 0, 'both replicas are down'))
+    await control.startBackup({ name: 'pair', check: false })
+    await shop.until('both failures', () => shop.problems().match(/max-stop/g)?.length === 2)
+    await shop.settle()
+  },
+)
+
 history('the status notices data whose backups have lapsed', async (shop) => {
   await shop.start([], { 'skep.backup': '@yearly' })
   await shop.backUp()

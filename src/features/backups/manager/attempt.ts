@@ -85,6 +85,11 @@ export class BackupAttempt {
     return result
   }
 
+  /** Waits a while for the replica that a failed attempt has stopped. Call it after releasing the holds. */
+  async awaitReturn(): Promise<void> {
+    if (this.hasStopped && this.#plan.kind === 'data') await this.#waitForReplica(this.#plan)
+  }
+
   async #saveSwarm() {
     const { view } = this.#context.store
     if (awaitsBackupKey(view))

@@ -1,6 +1,10 @@
 import { withAnySignal } from '../../../env/any-signal.js'
 import { backoffMs } from '../../../env/backoff.js'
 import type { WorkQueue } from '../../../env/work-queue.js'
+import { activeMoveOf } from '../../../manager/data/moves.js'
+import { wholeCluster, type Loop, type LoopFactory } from '../../../manager/loop/loop.js'
+import type { Work } from '../../../manager/loop/work.js'
+import { hasPlace, Turns, withinLimit, type CopyPlaces } from '../../../manager/transfer/turns.js'
 import { maxClockStepMs } from '../../../model/backups.js'
 import { clusterOf, existingCluster } from '../../../model/cluster-of.js'
 import { errorText } from '../../../model/errors.js'
@@ -9,8 +13,7 @@ import { timetableOf } from '../../../model/timetable.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Patch } from '../../../store/action.js'
 import type { Change, Tx, View } from '../../../store/store.js'
-import { wholeCluster, type Loop, type LoopFactory } from '../../../manager/loop/loop.js'
-import type { Work } from '../../../manager/loop/work.js'
+import { BackupAttempt, releaseHolds, type AttemptResult, type BackupContext } from './attempt.js'
 import {
   awaitsBackupKey,
   backupPlans,
@@ -20,9 +23,6 @@ import {
   swarmPlan,
   type BackupPlan,
 } from './plans.js'
-import { activeMoveOf } from '../../../manager/data/moves.js'
-import { hasPlace, Turns, withinLimit, type CopyPlaces } from '../../../manager/transfer/turns.js'
-import { BackupAttempt, releaseHolds, type AttemptResult, type BackupContext } from './attempt.js'
 
 const retryBackoff = { firstMs: 30_000, maxMs: 3600_000 }
 /** The wall clock can step, so the loop does not rely on one long timer. */
@@ -152,9 +152,11 @@ class BackupLoop implements Loop {
       if (signal.aborted) return
       env.log.warn({ job: id, err: error }, 'backup failed')
       // A retry could stop the service again and again, so the job then waits for its schedule.
-      return write((tx) =>
+      await write((tx) =>
         endRun(tx, id, { failure: failureOf(tx, id, errorText(error), !attempt.hasStopped) }),
       )
+      // The next replica of the service must not stop before this one is back.
+      return attempt.awaitReturn()
     }
     env.log.info({ job: id, ...result }, 'backup finished')
     await write((tx) => succeed(tx, plan, result))

@@ -1,4 +1,17 @@
 import { newId } from '../../../env/id.js'
+import type { ControlContext } from '../../../manager/control/context.js'
+import type { Control } from '../../../manager/control/interface.js'
+import { findNode } from '../../../manager/control/lookup.js'
+import { checkTarget, createMove } from '../../../manager/control/volume-moves.js'
+import {
+  copiesOf,
+  copyOn,
+  copyUsedBy,
+  hostnameOfCopy,
+  serviceOfReplica,
+} from '../../../manager/data/copies.js'
+import { activeMoveOf, mustNotBeMoving } from '../../../manager/data/moves.js'
+import { cutOffNodeIds } from '../../../manager/policy/broken-networks.js'
 import { snapshotPath } from '../../../model/backups.js'
 import { existingCluster } from '../../../model/cluster-of.js'
 import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
@@ -26,19 +39,6 @@ import {
   requiredTarget,
   swarmPlan,
 } from './plans.js'
-import {
-  copiesOf,
-  copyOn,
-  copyUsedBy,
-  hostnameOfCopy,
-  serviceOfReplica,
-} from '../../../manager/data/copies.js'
-import { activeMoveOf, mustNotBeMoving } from '../../../manager/data/moves.js'
-import { cutOffNodeIds } from '../../../manager/policy/broken-networks.js'
-import type { ControlContext } from '../../../manager/control/context.js'
-import type { Control } from '../../../manager/control/interface.js'
-import { findNode } from '../../../manager/control/lookup.js'
-import { checkTarget, createMove } from '../../../manager/control/volume-moves.js'
 
 type TargetArgs = Parameters<Control['setBackupTarget']>[0]
 
@@ -108,7 +108,7 @@ export function restoreVolume(
     const used = names.flatMap((name) => copyUsedBy(tx, replica, volumeKey(parseVolumeName(name))) ?? [])
     const replaced = as === '' ? names : []
     const target = node === '' ? chooseNode(tx, replica, replaced, used[0]) : findNode(tx, node)
-    checkTarget(target)
+    checkTarget(tx, target)
     const to = { nodeId: target.id, hostname: hostnameOf(target) }
     const [source] = as === '' ? used : []
     if (source !== undefined) checkWholeReplica(tx, replica, used, source, target)
