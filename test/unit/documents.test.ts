@@ -47,6 +47,15 @@ test('every link in the documentation has a valid target', () => {
   assert.deepEqual(broken, [])
 })
 
+test('the documentation names only source files that exist', () => {
+  const missing = pages.flatMap((page) =>
+    (readFileSync(page, 'utf8').match(/(?<=`)(src|test)\/[a-z\d/.-]+\.ts(?=`)/g) ?? []).filter(
+      (path) => !existsSync(path),
+    ),
+  )
+  assert.deepEqual(missing, [])
+})
+
 test('docs/README.md lists every page for users', () => {
   const index = readFileSync('docs/README.md', 'utf8')
   const missing = readdirSync('docs').filter((name) => name.endsWith('.md') && !index.includes(`(${name}`))
