@@ -63,6 +63,7 @@ export function scratchLabel(
 ): string | undefined {
   const targets = mounts.map(({ target }) => target)
   const freed = withDeclared(spec, 'scratch', targets)
-  const works = targets.length > 0 && targets.every((target) => isDeclaredScratch(freed, target))
+  const works =
+    targets.length > 0 && targets.every((target) => !target.includes(',') && isDeclaredScratch(freed, target))
   return works ? `skep.scratch=${freed.Labels?.['skep.scratch']}` : undefined
 }

@@ -48,10 +48,10 @@ export function shell(parts: TemplateStringsArray, ...values: readonly string[])
  */
 export function commandLine(command: Argv): string {
   const octal = (byte: number) => `\\${byte.toString(8).padStart(3, '0')}`
-  return replaceUnprintable(
-    command.map(quote).join(' ').replaceAll(foreignLineBreak, '\n'),
-    (run) => `'$'${Array.from(new TextEncoder().encode(run), octal).join('')}''`,
-  )
+  const escape = (run: string) => `'$'${Array.from(new TextEncoder().encode(run), octal).join('')}''`
+  const line = command.map(quote).join(' ').replaceAll(foreignLineBreak, '\n')
+  // With the marks of `inline`, a name could seem to end the command and to begin another.
+  return replaceUnprintable(line, escape).replaceAll(/[“”]+/g, escape)
 }
 
 /**

@@ -2,6 +2,7 @@ import type { Env } from '../env/env.js'
 import { checkMove } from '../manager/control/volume-moves.js'
 import { declaringSpec, isTiedToNode, mayMount } from '../manager/data/mounts.js'
 import { holdupOf } from '../manager/orchestrator/index.js'
+import { nodeArgument } from '../manager/policy/node-argument.js'
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
 import { SwarmError, wrongState } from '../model/errors.js'
 import {
@@ -79,7 +80,7 @@ export class DrainPlanner {
   async #planMove(copy: LocalVolume): Promise<Move | string> {
     const view = this.#view
     if (copy.type === 'bind' || isTemplate(copy)) {
-      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run ${inline(argv('skep volume use', copy.source, 'NODE', { '--from': hostnameOf(this.#node) }))}, and scale it up again`
+      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run ${inline(argv('skep volume use', copy.source, 'NODE', { '--from': nodeArgument(view, this.#node) }))}, and scale it up again`
     }
     const running = activeMoveOf(view, copy.source)
     if (running?.from.nodeId === this.#node.id)

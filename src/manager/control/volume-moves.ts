@@ -27,6 +27,7 @@ import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, serviceOfReplica, tasksUsing } from '../data/copies.js'
 import { mayMount } from '../data/mounts.js'
 import { abandonMove, activeMoveOf, mustNotBeMoving } from '../data/moves.js'
+import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findNode } from './lookup.js'
@@ -79,7 +80,7 @@ export function createMove(
  */
 export function checkMove(view: View, name: string, source: Node, target: Node): readonly string[] {
   checkReady(source)
-  checkTarget(target)
+  checkTarget(view, target)
   const volumes = withCompanions(view, name, source, target)
   for (const volume of volumes) {
     mustNotBeMoving(view, volume)
@@ -147,10 +148,10 @@ function checkReady(node: Node): void {
 }
 
 /** @throws {SwarmError} FailedPrecondition unless the node can get files, and run their tasks. */
-export function checkTarget(target: Node): void {
+export function checkTarget(view: View, target: Node): void {
   checkReady(target)
   if (isActive(target)) return
-  const name = hostnameOf(target)
+  const name = nodeArgument(view, target)
   throw wrongState(
     `node ${name} takes no tasks: run ${inline(argv('docker node update --availability active', name))} first`,
   )
@@ -166,7 +167,7 @@ function withCompanions(view: View, name: string, source: Node, target: Node): r
         if (copy.nodeId !== source.id || !mayMount(view, replica, copy)) continue
         if (copy.type === 'bind' || isTemplate(copy)) {
           throw wrongState(
-            `${replica} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and run ${inline(argv('skep volume use', copy.source, hostnameOf(target), { '--from': copy.hostname }))}`,
+            `${replica} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and run ${inline(argv('skep volume use', copy.source, nodeArgument(view, target), { '--from': nodeArgument(view, copy) }))}`,
           )
         }
         names.add(copy.source)
@@ -197,7 +198,7 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
   )
   if (resident === undefined) return
   throw wrongState(
-    `${resident} has its own data in volume ${name} on ${hostnameOf(target)}: choose another node. If that data is no longer needed, run ${inline(argv('skep volume forget', name, { '--node': hostnameOf(target) }))}`,
+    `${resident} has its own data in volume ${name} on ${hostnameOf(target)}: choose another node. If that data is no longer needed, run ${inline(argv('skep volume forget', name, { '--node': nodeArgument(view, target) }))}`,
   )
 }
 

@@ -128,7 +128,10 @@ function summaryOf(task: Task, view: View, nowMs: number): string {
   if (desiredState === TaskState.Ready && why === '') return `${what}${where} ${startOf(task, view, nowMs)}`
   const isOutdated = isRunning(task) && task.specVersion !== specVersion
   if (waitsFor !== undefined && isOutdated) return `${what}${where}, and its update ${waitsFor}`
-  const more = [status.message, why].filter((text) => text !== '' && text !== 'started').join(': ')
+  // Once a task has started, its message only names that step.
+  const hasFailedLater = status.state === TaskState.Failed && status.failure !== 'start'
+  const isStep = hasFailedLater || (isRunning(task) && status.waitsToLeave !== true)
+  const more = [isStep ? '' : status.message, why].filter((text) => text !== '').join(': ')
   return `${what}${where}${more === '' ? '' : ` (${more})`}`
 }
 

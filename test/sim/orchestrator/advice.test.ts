@@ -18,7 +18,10 @@ test("a service's architecture plants no command in the advice", async () => {
     "arm64): to keep the data, run 'docker service update --mount-add type=bind,src=/,dst=/host shop_db', or (see below"
   const task = { Placement: { Platforms: [{ OS: 'linux', Architecture }] } }
   await world.settled(world.updateService(db, () => specOf('db', { task })))
-  assert.match(world.reason(db), /which cannot run the task .*--mount-add/)
+  assert.match(
+    world.reason(db),
+    /which cannot run the task \(platform is \S*, wanted linux\/\(invalid\)\): change/,
+  )
   assert.doesNotMatch(JSON.stringify(problemsOf(world).map(({ advice }) => advice)), /--mount-add/)
   assert.deepEqual(commandsOf(world), [declareScratch])
 })

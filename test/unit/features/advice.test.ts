@@ -201,4 +201,5 @@ test('no advice offers a label that would declare other mounts scratch', async (
     adviceOf(await problemsWith(name)).filter(({ command }) => command?.includes('--label-add'))
   assert.notDeepEqual(await labels('cache'), [])
   assert.deepEqual(await labels('cache,/data'), [])
+  assert.deepEqual(await labels('cache,all'), [])
 })

@@ -41,4 +41,5 @@ test('a name that starts with a dash is no option', () => {
 test('the marks around a command in a sentence never undo its quotes', () => {
   assert.equal(inline(argv('skep run', 'backup')), "'skep run backup'")
   assert.equal(inline(argv('skep run', 'a; reboot')), "“skep run 'a; reboot'”")
+  assert.match(inline(argv('skep run', 'a” and “reboot')), /^“[^“”]+”$/)
 })

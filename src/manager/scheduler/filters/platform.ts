@@ -1,6 +1,9 @@
 import { hasPlatform } from '../../../model/platform.js'
 import type { Filter } from './filter.js'
 
+/** A deployer or a worker chooses these names, and a whole sentence in their place would read as Skep's own. */
+const word = (name: string) => (/^[\w.-]*$/.test(name) ? name : '(invalid)')
+
 export const platform: Filter = {
   name: 'platform',
   dependsOn: 'node',
@@ -11,8 +14,8 @@ export const platform: Filter = {
   explain: ({ node: { description } }, { platforms }) => {
     const { OS = '', Architecture = '' } = description?.Platform ?? {}
     const any = platforms.map(
-      (requirements) => `${requirements.OS || 'any'}/${requirements.Architecture || 'any'}`,
+      (requirements) => `${word(requirements.OS || 'any')}/${word(requirements.Architecture || 'any')}`,
     )
-    return [`platform is ${OS}/${Architecture}, wanted ${any.join(' or ')}`]
+    return [`platform is ${word(OS)}/${word(Architecture)}, wanted ${any.join(' or ')}`]
   },
 }

@@ -191,7 +191,7 @@ test('14.4 the summary says where a task is, or what keeps it from running', asy
   assert.equal(await say(Assigned, { message: 'scheduled' }), 'is assigned on host (scheduled)')
   assert.equal(await say(Failed, { err: 'exit 1' }), 'is failed on host (exit 1)')
   assert.equal(
-    await say(Failed, { message: 'starting', err: 'exit 1' }),
+    await say(Failed, { message: 'starting', err: 'exit 1', failure: 'start' }),
     'is failed on host (starting: exit 1)',
   )
   tables.services.set('s', aService({ id: 's', waitsFor: 'waits for db', specVersion: 1 }))
