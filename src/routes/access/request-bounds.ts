@@ -29,7 +29,10 @@ export const requestBounds = {
   path: 1024,
   query: {
     ...each(word, 'details follow insertDefaults prune replace size status stderr stdout timestamps verbose'),
-    ...each(word, 'h w limit revision since tail timeout until version registryAuthFrom rollback scope'),
+    ...each(
+      word,
+      'h w limit noticeStream revision since tail timeout until version registryAuthFrom rollback scope',
+    ),
     ...each(name, 'author basis name node stack url user'),
     filters: 12 * kilobytes,
     leaveData: 8 * kilobytes,
