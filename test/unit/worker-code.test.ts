@@ -17,7 +17,7 @@ const shared = [
   /^src\/manager\/orchestrator\/(status\/|(equal|node|slot|spec|restart-policy|dirty)\.)/,
   /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
-  /^src\/manager\/policy\/(cluster-volumes|completion|local-images|revisions|stop-task)\./,
+  /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|revisions|stop-task)\./,
   /^src\/manager\/data\/(copies|mounts|moves)\./,
   /^src\/features\/backups\/manager\/plans\./,
 ]
