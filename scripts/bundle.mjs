@@ -2,7 +2,7 @@
 // loading a thousand modules takes most of a daemon's startup time.
 import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
-import { resolve } from 'node:path'
+import { basename, resolve } from 'node:path'
 import { argv, getBuiltinModule } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
@@ -78,6 +78,12 @@ function joinFeatureParts(loaded) {
   }
 }
 
+/** Returns the sources of the features' own programs, by name. */
+function featurePrograms() {
+  const paths = readdirSync('src/features', { recursive: true }).filter((path) => path.endsWith('-main.ts'))
+  return Object.fromEntries(paths.map((path) => [basename(path, '.ts'), `src/features/${path}`]))
+}
+
 /** @param {string} out the programs go into its folder `bin`. */
 export async function bundle(out) {
   const folder = `${out}/bin`
@@ -99,6 +105,7 @@ export async function bundle(out) {
     'dns-server': 'src/worker/dataplane/dns/dns-server.ts',
     // Forwards IPv6 clients of published ports while skepd restarts.
     'ipv6-proxy-main': 'src/worker/dataplane/ports/ipv6-proxy-main.ts',
+    ...featurePrograms(),
   }
   const bundled = Object.entries(programs).map(([name, source]) => bundleProgram(folder, name, source))
   const inputs = await Promise.all([...bundled, bundleDashboard(`${folder}/ui`)])

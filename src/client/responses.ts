@@ -143,6 +143,7 @@ export const containerShape = new Shape(
       Health: orNull(
         Type.Object({
           Status: Type.String(),
+          FailingStreak: number,
           Log: orNull(Type.Array(Type.Object({ End: text, Output: text }))),
         }),
       ),

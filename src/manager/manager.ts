@@ -84,6 +84,7 @@ export class Manager implements ManagerContext {
   readonly parts: readonly ManagerPart[]
   readonly workerParts: ManagerContext['workerParts']
   readonly calleeOf: CalleeOf
+  readonly probeOf: ManagerContext['probeOf']
   readonly changes: ChangeFeed
   readonly env: Env
   readonly web: Web
@@ -145,6 +146,7 @@ export class Manager implements ManagerContext {
     this.events = options.events
     this.nodeId = options.node.id
     this.parts = options.parts
+    this.probeOf = options.probeOf
     this.workerParts = options.workerParts
     this.calleeOf = options.calleeOf
     this.changes = new ChangeFeed(store)

@@ -8,6 +8,7 @@ import type { Store, View } from '../store/store.js'
 import type { Call, CalleeOf, Caller, Handler } from '../wire/rpc/index.js'
 import type { ControlPart } from './control/context.js'
 import type { Control } from './control/interface.js'
+import type { HostProbe } from './dispatcher/index.js'
 import type { SiteSource } from './dispatcher/session.js'
 import type { ChangeFeed } from './events/change-feed.js'
 import type { LoopFactory } from './loop/loop.js'
@@ -37,6 +38,8 @@ export interface ManagerContext {
   readonly changes: ChangeFeed
   readonly nodeId: string
   readonly calleeOf: CalleeOf
+  /** Undefined if the node's host cannot be probed. */
+  readonly probeOf: (nodeId: string) => HostProbe | undefined
   readonly parts: readonly ManagerPart[]
   /** The features' parts on the worker of this node. */
   readonly workerParts: readonly { readonly shared?: object }[]

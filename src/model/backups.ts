@@ -22,11 +22,15 @@ export const maxClockStepMs = 3600_000
 /** The backup settings of a service, from its labels. */
 export interface BackupRules {
   readonly schedule: string
-  readonly mode: 'live' | 'stop'
+  readonly mode: 'live' | 'pause' | 'stop'
   /** A shell command for the task's container. */
   readonly before: string | undefined
   readonly maxStopMs: number
+  readonly failoverMs: number | undefined
 }
+
+/** Clients wait during a pause, so it must end before they give up. */
+const defaultMaxStopMs = { live: 0, pause: 10_000, stop: 600_000 } as const
 
 /**
  * Parses the backup labels of a service. `checkTimetable` checks the schedule.
@@ -36,7 +40,9 @@ export interface BackupRules {
 export function backupRulesOf(labels: Readonly<Record<string, string>> = {}): BackupRules | undefined {
   const schedule = labels[backupLabel]
   if (schedule === undefined) {
-    const stray = Object.keys(labels).find((name) => name.startsWith(`${backupLabel}.`))
+    const stray = Object.keys(labels).find(
+      (name) => name.startsWith(`${backupLabel}.`) || name === 'skep.failover',
+    )
     if (stray === undefined) return undefined
     throw badLabel(stray, `label ${stray} needs a schedule, such as ${backupLabel}=@daily`)
   }
@@ -44,11 +50,12 @@ export function backupRulesOf(labels: Readonly<Record<string, string>> = {}): Ba
   if (mode === undefined) {
     throw badLabel(
       backupLabel,
-      `label ${backupLabel} needs a mode: set skep.backup.mode=stop to stop the service while its last changes are copied, as databases need, or skep.backup.mode=live to copy files while they change`,
+      `label ${backupLabel} needs a mode: set skep.backup.mode=pause or stop to halt the service while its last changes are copied, as databases need, or skep.backup.mode=live to copy files while they change`,
     )
   }
-  const [before, maxStopMs] = [labels['skep.backup.before'], readLabel(labels, 'skep.backup.max-stop')]
-  return { schedule, mode, before, maxStopMs }
+  const before = labels['skep.backup.before']
+  const maxStopMs = readLabel(labels, 'skep.backup.max-stop') ?? defaultMaxStopMs[mode]
+  return { schedule, mode, before, maxStopMs, failoverMs: readLabel(labels, 'skep.failover') }
 }
 
 /** Returns the repository of a service's data. The result is a safe path, whatever the stack's name is. */

@@ -336,6 +336,8 @@ export interface Node extends Meta {
     readonly tasksHeldUntilUnixMs?: number
     /** Indicates whether the node's containers are still running. Set only while it is `disconnected`. */
     readonly evidence?: Evidence
+    /** Set if the node is down because it has said so: it has left, or its host or its engine has stopped. */
+    readonly wasAnnounced?: true
   }
   readonly certificate?: NodeCertificate
   /** The address of a manager's cluster port, such as `10.0.0.1:2377`. Absent on workers. */
@@ -476,6 +478,8 @@ export interface LocalVolume extends Meta {
   /** The newest stamp that the node has reported. Absent if the data may never have existed. */
   readonly stamp?: Stamp
   readonly hold?: Hold
+  /** The node has confirmed that it ends the copy's tasks within this time after it loses the leader (`skep.failover`). */
+  readonly leaseMs?: number
 }
 
 /** A mount through which a task has used a copy. A service has one for each subpath. */
@@ -544,6 +548,11 @@ export interface VolumeMove extends Meta {
   readonly isCleanedUp: boolean
   /** Set if the files come from a backup. `volumes` may then be host paths, and `from` may be `to`, or gone. */
   readonly restore?: VolumeRestore
+  /**
+   * Set if `skep.failover` has begun the restore, until a person has acknowledged the lost writes. Both times say when
+   * `from` went down. `downSinceMs` is in cluster time.
+   */
+  readonly failover?: { readonly downSinceMs: number; readonly lostAtMs: number }
 }
 
 export interface VolumeRestore {
@@ -601,10 +610,27 @@ export interface BackupJob extends Meta {
   /** Set from a failure until the next success. `retryAtMs` is in cluster time. */
   readonly failure?: { readonly error: string; readonly count: number; readonly retryAtMs?: number }
   /** The last success. `stoppedMs` is the time from the stop request until the replica ran again. */
-  readonly last?: { readonly atMs: number; readonly bytes: number; readonly stoppedMs?: number }
+  readonly last?: {
+    readonly atMs: number
+    readonly bytes: number
+    readonly stoppedMs?: number
+    readonly snapshot?: SavedSnapshot
+  }
+  /** Why the replica does not fail over, although its node is down. Only for display. */
+  readonly failoverObstacle?: string
 }
 
-/** The steps of a running job, in their order. Only `skep.backup.mode=stop` has the third and the fourth. */
+/** A published snapshot of a replica. It has all writes before `atMs`, which is `clusterMs` in cluster time. */
+export interface SavedSnapshot {
+  readonly id: string
+  /** See `accessTo`. */
+  readonly generation: number
+  readonly volumes: readonly string[]
+  readonly atMs: number
+  readonly clusterMs: number
+}
+
+/** The steps of a running job, in their order. Only `mode=stop` has the third, and `mode=live` lacks the fourth. */
 export const backupSteps = ['preparing', 'copying', 'stopping', 'copying changes', 'finishing'] as const
 
 export interface BackupRun extends CopyProgress {

@@ -60,13 +60,23 @@ const recipes = {
     fill(root, scratch) {
       const tree = unpackDebs(['postgresql-15', 'postgresql-client-15'], scratch)
       const home = '/usr/lib/postgresql/15'
-      const programs = ['postgres', 'initdb', 'pg_ctl', 'psql', 'pg_isready', 'pg_basebackup', 'pg_dump']
+      const programs = [
+        'postgres',
+        'initdb',
+        'pg_ctl',
+        'psql',
+        'pg_isready',
+        'pg_basebackup',
+        'pg_dump',
+        'pgbench',
+        'pg_amcheck',
+      ]
       addPrograms(
         root,
         tree,
         programs.map((name) => `${home}/bin/${name}`),
       )
-      for (const name of ['plpgsql', 'dict_snowball', 'libpqwalreceiver'])
+      for (const name of ['plpgsql', 'dict_snowball', 'libpqwalreceiver', 'amcheck'])
         root.addFrom(tree, `${home}/lib/${name}.so`)
       cpSync(join(tree, 'usr/share/postgresql'), join(root.path, 'usr/share/postgresql'), { recursive: true })
       mkdirSync(join(root.path, 'usr/share/zoneinfo'))
@@ -74,6 +84,21 @@ const recipes = {
       addUser(root, 'postgres', ['/var/lib/postgresql/data', '/var/run/postgresql'])
       root.add(join(sources, 'postgres.sh'), '/bin/docker-entrypoint.sh')
     },
+  },
+  mariadb: {
+    config: { Entrypoint: ['docker-entrypoint.sh'], Cmd: ['mariadbd'], Volumes: { '/var/lib/mysql': {} } },
+    fill(root, scratch) {
+      const tree = unpackDebs(['mariadb-server-core', 'mariadb-client-core'], scratch)
+      const programs = ['mariadb', 'mariadb-install-db', 'my_print_defaults', 'resolveip']
+      addPrograms(root, tree, ['/usr/sbin/mariadbd', ...programs.map((name) => `/usr/bin/${name}`)])
+      cpSync(join(tree, 'usr/share/mysql'), join(root.path, 'usr/share/mysql'), { recursive: true })
+      addUser(root, 'mysql', ['/var/lib/mysql', '/run/mysqld'])
+      root.add(join(sources, 'mariadb.sh'), '/bin/docker-entrypoint.sh')
+    },
+  },
+  sqlite: {
+    config: { Cmd: ['sleep', '1000000'], StopSignal: 'SIGKILL' },
+    fill: (root, scratch) => addPrograms(root, unpackDebs(['sqlite3'], scratch), ['/usr/bin/sqlite3']),
   },
   redis: {
     config: {

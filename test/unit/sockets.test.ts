@@ -30,6 +30,7 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   ],
   'src/features/images/worker/registry.ts': [['registry for the engine']],
   'src/features/https/worker/challenge-server.ts': [['challenge port']],
+  'src/features/backups/worker/watchdog-main.ts': [['watchdog']],
   'src/routes/web-sockets.ts': [['API over a unix socket']],
   // This server never listens. Its one connection is in memory.
   'src/worker/agent/engine-proxy.ts': [[]],

@@ -98,8 +98,8 @@ function conclude(
     expected.some((one) => one.name === service) &&
     services.some(({ serviceName, cron }) => serviceName === service && cron === undefined)
   const left = problems.filter(({ kind, services: names }) => kind !== 'service' || !names.some(isWatched))
-  // No deployment can repair a bucket, so a failed backup is only shown.
-  if (left.every(({ kind }) => kind === 'backup')) {
+  // No deployment can repair a bucket or bring back lost writes, so these problems are only shown.
+  if (left.every(({ kind }) => kind === 'backup' || kind === 'failover')) {
     for (const problem of left) console.error(warningLine(problem))
     return 'converged'
   }

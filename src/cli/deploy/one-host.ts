@@ -67,12 +67,10 @@ export function onOneHost(
     services: services.map((spec) =>
       members.includes(spec) && isMovable(spec) ? withPin(spec, causeOf(spec), [constraint]) : spec,
     ),
-    notes: members
-      .filter(isMovable)
-      .map((spec) => ({
-        serviceName: spec.Name ?? '',
-        text: `stays on the manager that first deployed it, because ${reasonOf(spec)}`,
-      })),
+    notes: members.filter(isMovable).map((spec) => ({
+      serviceName: spec.Name ?? '',
+      text: `stays on the manager that first deployed it, because ${reasonOf(spec)}`,
+    })),
     warnings: members
       .filter((spec) => !isMovable(spec))
       .map(

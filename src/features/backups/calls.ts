@@ -1,12 +1,13 @@
 import { Type } from 'typebox'
 import type { Spec } from '../../model/spec/index.js'
 import { Time, WholeNumber } from '../../wire/bounds.js'
-import { defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
+import { defineCall, defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
 import { Bytes, DataName, maxCopyMs, moveCopy } from '../../wire/calls/volume-calls.js'
 
 const Text = Type.String()
 const Nothing = Type.Null()
-const SnapshotId = Type.String({ pattern: '^[0-9a-f]{64}$' })
+/** restic accepts a prefix, and prints only that when it publishes a snapshot. */
+const SnapshotId = Type.String({ pattern: '^[0-9a-f]{8,64}$' })
 
 /** The result of `accessTo`. */
 const repository = Type.Object({ url: Text, path: Text, password: Text, credentials: Text, image: Text })
@@ -24,6 +25,22 @@ export const maxSnapshots = 15_000
 const Draft = Type.Object({ id: SnapshotId, bytes: Bytes })
 /** A call ends an earlier one with the same `job`, which may come from a leader that has died. */
 const task = { job: Text, repository }
+const dataCopy = {
+  ...task,
+  /** `path` is the place in the snapshot. */
+  volumes: Type.Array(Type.Object({ ...DataName.properties, path: Text })),
+  tags: Type.Array(Text),
+}
+
+/** `keys` are the `volumeKey`s of the data whose tasks must pause. */
+const pause = Type.Object({ keys: Type.Array(Text), maxMs: WholeNumber })
+export type PauseRequest = Spec<typeof pause>
+
+/** A lease lets a node's tasks use data with `skep.failover`. `key` is its `volumeKey`, and `delayMs` that label. */
+export const LeasesSchema = Type.Array(
+  Type.Object({ key: Type.String({ maxLength: 8192 }), delayMs: WholeNumber }),
+)
+export type Lease = Spec<typeof LeasesSchema>[number]
 
 const long = {
   requestBytes: 512 * kilobytes,
@@ -62,18 +79,28 @@ export const backupCalls = {
   save: defineNodeCall({
     name: 'save-volumes',
     request: Type.Object({
-      ...task,
-      /** `path` is the place in the snapshot. */
-      volumes: Type.Array(Type.Object({ ...DataName.properties, path: Text })),
-      tags: Type.Array(Text),
+      ...dataCopy,
       mayCreate: Type.Boolean(),
-      /** Set for the first copy of `mode=stop`. */
+      /** Set for the first copy of `mode=stop` and `mode=pause`. */
       isBase: Type.Boolean(),
-      /** Set for its second copy: the time since the first one was requested. */
+      /** Set for the second copy: the time since the first one was requested. */
       baseAgeMs: Type.Optional(Type.Number({ minimum: 0 })),
     }),
     reply: Draft,
     limits: long,
+  }),
+  savePaused: defineNodeCall({
+    name: 'save-paused-volumes',
+    request: Type.Object({ ...dataCopy, baseAgeMs: Type.Number({ minimum: 0 }), pause }),
+    reply: Type.Object({ ...Draft.properties, stoppedMs: WholeNumber }),
+    limits: long,
+  }),
+  /** Makes the node call `renewLeasesCall`. */
+  offerLeases: defineNodeCall({
+    name: 'offer-leases',
+    request: Nothing,
+    reply: Nothing,
+    limits: { ...long, timeoutMs: 10_000 },
   }),
   saveSwarm: defineNodeCall({
     name: 'save-swarm',
@@ -84,7 +111,7 @@ export const backupCalls = {
   publish: defineNodeCall({
     name: 'publish-snapshot',
     request: Type.Object({ ...task, id: SnapshotId }),
-    reply: Nothing,
+    reply: Type.Object({ id: SnapshotId }),
     limits: short,
   }),
   tidy: defineNodeCall({ name: 'tidy-repository', request: Type.Object(task), reply: Nothing, limits: long }),
@@ -101,6 +128,16 @@ export const backupCalls = {
     limits: { ...long, timeoutMs: 30_000 },
   }),
 }
+
+/** A node reports the leases that it has secured, and gets those that it has from now on. */
+export const renewLeasesCall = defineCall({
+  name: 'renew-leases',
+  callers: ['manager', 'worker'],
+  servedBy: 'manager',
+  request: LeasesSchema,
+  reply: LeasesSchema,
+  limits: { requestBytes: 256 * kilobytes, replyBytes: 256 * kilobytes, timeoutMs: 4000, perPeer: 8 },
+})
 
 export type BackupArgs<Name extends keyof typeof backupCalls> = Spec<
   (typeof backupCalls)[Name]['request']['schema']

@@ -3,7 +3,7 @@ import type { Feature } from '../feature.js'
 /** Saves the services' data and the swarm's state with restic, and restores them. */
 export const backups: Feature = {
   manager: async () => (await import('./manager/index.js')).backupsOnManager,
-  worker: async () => (await import('./worker/node-backups.js')).backupsOnWorker,
+  worker: async () => (await import('./worker/index.js')).backupsOnWorker,
   routes: async () => (await import('./routes.js')).backupRoutes,
   metrics: async () => (await import('./metrics.js')).backupMetrics,
   commands: {

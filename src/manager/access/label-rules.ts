@@ -108,6 +108,7 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.devices': reachesHost,
   'skep.drain-delay': stops,
   'skep.files': long(),
+  'skep.failover': backsUp,
   'skep.gpus': reachesHost,
   'skep.http': long(grantedRoutes),
   'skep.http.proxy': never('gives the container the keys of all sites'),

@@ -234,7 +234,8 @@ function obstacleOf({ spec }: Service, volume: VolumeName, target: Node): string
 }
 
 function removeOldMoves(tx: Tx): void {
-  const ended = tx.volumeMoves.list().filter(({ isCleanedUp }) => isCleanedUp)
+  const isUnread = ({ state, failover }: VolumeMove) => state === 'done' && failover !== undefined
+  const ended = tx.volumeMoves.list().filter((move) => move.isCleanedUp && !isUnread(move))
   for (const { id } of ended.toSorted((a, b) => b.version - a.version).slice(keptMoves)) {
     tx.remove('volumeMoves', id)
   }

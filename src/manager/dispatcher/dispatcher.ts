@@ -306,8 +306,7 @@ class Term implements SessionHost {
         this.#logged(session, 'status report', this.#takeReport(session, message))
         break
       case 'leave':
-        if (message.reason === undefined) this.#liveness.left(session.nodeId, 'the node left the swarm')
-        else this.#liveness.restarts(session.nodeId, message.reason)
+        this.#liveness.left(session.nodeId, message.reason ?? 'the node left the swarm')
         break
       case 'stopping':
         this.#logged(session, 'notice of a stop', this.#takeStop(session, message.scope))

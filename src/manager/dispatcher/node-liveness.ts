@@ -207,20 +207,14 @@ export class NodeLiveness {
   /** Handles a graceful stop of the node's daemon or host. A node that is down stays down. */
   stopping(nodeId: string, scope: StopScope): void {
     if (!this.#watched.has(nodeId)) return
-    if (scope === 'host') this.restarts(nodeId, 'the host has shut down')
+    if (scope === 'host') this.left(nodeId, 'the host has shut down')
     else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: this.#timeoutMs, evidence: `${scope}-stopped` })
   }
 
-  /** Marks a node as down because its host or its engine has stopped. */
-  restarts(nodeId: string, reason: string): void {
-    this.forget(nodeId)
-    this.#down(nodeId, reason)
-  }
-
-  /** Marks a node as down because it is leaving. The node may still report task statuses. */
+  /** Marks a node as down because it is leaving, or its host or engine has stopped. It may still report statuses. */
   left(nodeId: string, reason: string): void {
     this.forget(nodeId)
-    this.#down(nodeId, reason)
+    this.#down(nodeId, reason, { wasAnnounced: true })
   }
 
   /** Cancels all timers and probes of the node. */
@@ -345,7 +339,11 @@ export class NodeLiveness {
     }
   }
 
-  #down(nodeId: string, message: string, more: Pick<Node['status'], 'tasksHeldUntilMs'> = {}): void {
+  #down(
+    nodeId: string,
+    message: string,
+    more: Pick<Node['status'], 'tasksHeldUntilMs' | 'wasAnnounced'>,
+  ): void {
     this.#env.log.warn({ node: nodeId, reason: message }, 'node is down')
     this.#write(nodeId, { state: 'down', message, ...more })
   }

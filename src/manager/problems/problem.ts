@@ -13,6 +13,8 @@ export const problemKinds = [
   'disk-pressure',
   'network-broken',
   'second-writer',
+  'failover',
+  'no-failover',
   'data-left-behind',
   'data-unreachable',
   'move-stuck',

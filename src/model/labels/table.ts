@@ -252,8 +252,8 @@ export const labelTable = {
   },
   'skep.backup.mode': {
     ...ofService,
-    value: oneOf('live', 'stop'),
-    doc: '[Whether the service stops for the last part of a backup](backups.md#back-up-a-service). Required',
+    value: oneOf('live', 'pause', 'stop'),
+    doc: '[Whether the service pauses or stops for the last part of a backup](backups.md#back-up-a-service). Required',
   },
   'skep.backup.before': {
     ...ofService,
@@ -263,8 +263,12 @@ export const labelTable = {
   'skep.backup.max-stop': {
     ...ofService,
     value: duration('1s', '24h'),
-    default: '10m',
-    doc: '[How long a backup may keep the service stopped](backups.md#back-up-a-service)',
+    doc: '[How long a backup may halt the service](backups.md#back-up-a-service). Without it, 10s for a pause and 10m for a stop',
+  },
+  'skep.failover': {
+    ...ofService,
+    value: duration('1m', '24h'),
+    doc: "[Starts the service elsewhere from its last backup](failover.md), when its data's node has been down this long",
   },
 
   'skep.cron': {

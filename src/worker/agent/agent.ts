@@ -128,6 +128,7 @@ export class Agent {
       images: parts.find((part) => part.images)?.images,
       clusterVolumes: parts.find((part) => part.clusterVolumes)?.clusterVolumes,
       proxies: parts.find((part) => part.proxies)?.proxies,
+      gate: parts.find((part) => part.gate)?.gate,
     }
     this.disk =
       options.ownDisk &&

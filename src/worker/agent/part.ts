@@ -8,12 +8,12 @@ import type { HostEngine } from '../engine/index.js'
 import type { Dependencies, Executor, ProxyContainer, ProxyLink } from '../executor/interface.js'
 import type { NodeVolumes } from '../transfer/volumes/node-volumes.js'
 import type { StoredImages } from './disk/cleaner.js'
-import type { TaskManager } from './task-manager.js'
+import type { TaskGate, TaskManager } from './task-manager.js'
 
 /** Creates a feature's part, each time the node starts as a member of a swarm. */
 export type NewWorkerPart = (context: WorkerContext) => WorkerPart
 
-/** What a feature adds to every node. The agent uses `images`, `clusterVolumes` and `proxies` of one feature only. */
+/** What a feature adds to every node. The agent uses `images`, `clusterVolumes`, `proxies` and `gate` of one feature only. */
 export interface WorkerPart {
   /** The handlers of calls from managers. */
   calls(volumes: NodeVolumes): readonly Handler[]
@@ -22,6 +22,7 @@ export interface WorkerPart {
   readonly images?: StoredImages & { readonly request: NonNullable<Dependencies['requestImage']> }
   readonly clusterVolumes?: ClusterVolumeMounts
   readonly proxies?: ProxyRoutes
+  readonly gate?: TaskGate
   /** An object for the feature's other parts on this node. The core only passes it on. */
   readonly shared?: object
 }

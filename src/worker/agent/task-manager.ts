@@ -6,7 +6,7 @@ import { sleep } from '../../env/env.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
 import { errorText } from '../../model/errors.js'
 import type { ContainerStatus, TaskStatus } from '../../model/objects.js'
-import { hasDialledPorts } from '../../model/task-predicates.js'
+import { hasDialledPorts, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
 import { DataError, type DataGuard } from '../data/guard.js'
@@ -15,8 +15,17 @@ import { failedState, isTransientState, isSameStep, nextStep, type Step } from '
 
 type Act = Extract<Step, { readonly kind: 'act' }>
 
+/** Lets a feature hold still the tasks that have local mounts. */
+export interface TaskGate {
+  /** Resolves when the task may take this step. Rejects if the signal aborts. */
+  pass(task: AssignedTask, step: 'start' | 'shutdown', signal: AbortSignal): Promise<void>
+  /** Whether the feature has paused the task's container. That needs no attention. */
+  hasPaused(task: AssignedTask): boolean
+}
+
 /** The functions that a task manager needs from the worker. */
 export interface TaskManagerHost {
+  readonly gate?: TaskGate | undefined
   /**
    * Creates the task's controller.
    * @throws any error of the executor. The task is then rejected.
@@ -51,6 +60,8 @@ export class TaskManager {
   #status: TaskStatus
   #controller: Controller | undefined
   #isUpdated = false
+  /** Set if the node has stopped the task by itself. */
+  #stopReason: string | undefined
   /** Counts the reports that the container runs which came after the task's start, and which no stop has followed. */
   #revivals = 0
   /** False until the secrets and configs of the ended task are deleted. */
@@ -125,6 +136,12 @@ export class TaskManager {
     if (isWaiting || waitedForVolumes || !isSameStep(this.#step, this.#nextStep()))
       this.#abort.abort(new Error('the task is to do something else'))
     this.#wake()
+  }
+
+  /** Stops the task without an order from the managers. It ends as failed, so that they replace it. */
+  stop(reason: string): void {
+    if (isDesired(this.#task)) this.#stopReason = reason
+    this.update({ ...this.#task, desiredState: TaskState.Shutdown })
   }
 
   /**
@@ -237,7 +254,11 @@ export class TaskManager {
       if (step.action === 'wait' && this.#isAdopted) this.#reportIsolation()
       const setsUp = step.action === 'prepare' || step.action === 'start'
       if (setsUp) await this.#host.whenReady(this.#task, signal)
-      if (this.#data !== undefined) await this.#guardData(this.#data, step, signal)
+      if (this.#data !== undefined) {
+        if (step.action === 'start' || step.action === 'shutdown')
+          await this.#host.gate?.pass(this.#task, step.action, signal)
+        await this.#guardData(this.#data, step, signal)
+      }
       if (setsUp) await this.#host.turn?.(this.#task, signal)
       const controller = this.resolve()
       // A task that was prepared while its predecessor had its cluster volumes has no container yet.
@@ -254,7 +275,9 @@ export class TaskManager {
       return
     }
     this.#retries = 0
-    await this.#reach(step)
+    if (step.action === 'shutdown' && this.#stopReason !== undefined)
+      await this.#fail(new TaskError(this.#stopReason))
+    else await this.#reach(step)
   }
 
   /**
@@ -292,7 +315,7 @@ export class TaskManager {
    */
   async #guardData(guard: DataGuard, { action }: Act, signal: AbortSignal): Promise<void> {
     if (action === 'shutdown') return
-    const { state, message, localMounts } = this.#status
+    const { state, message, localMounts, container } = this.#status
     if (action === 'prepare') {
       const mustCheck = this.#task.expectedData !== undefined && (await this.#container()) === undefined
       if (mustCheck) await guard.checkBeforePrepare(signal)
@@ -300,7 +323,12 @@ export class TaskManager {
       return
     }
     if (action === 'start' && localMounts === undefined)
-      this.#record({ state, message, ...(await guard.checkBeforeStart(signal)) })
+      this.#record({
+        state,
+        message,
+        ...(container && { container }),
+        ...(await guard.checkBeforeStart(signal)),
+      })
     guard.watch({
       status: () => this.#status,
       isRunning: async () => ((await this.#controller?.containerStatus())?.pid ?? 0) > 0,
@@ -343,6 +371,7 @@ export class TaskManager {
 
   /** A paused container keeps its task RUNNING, as in Docker, because a replacement would undo what the user meant. */
   #reportPause(isPaused: boolean): void {
+    if (isPaused && this.#host.gate?.hasPaused(this.#task) === true) return
     const { err, timestampMs, ...status } = this.#status
     if (err !== (isPaused ? pausedText : undefined))
       this.#record({ ...status, ...(isPaused && { err: pausedText }) }, timestampMs)

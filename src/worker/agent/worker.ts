@@ -30,7 +30,7 @@ const deployerTime = { each: { perSecond: 100, burst: 1000 }, all: { perSecond: 
 
 /** The features' parts that take part in the start of a task. */
 export type WorkerHelpers = {
-  readonly [Name in 'images' | 'clusterVolumes' | 'proxies']?: WorkerPart[Name] | undefined
+  readonly [Name in 'images' | 'clusterVolumes' | 'proxies' | 'gate']?: WorkerPart[Name] | undefined
 }
 
 export interface WorkerListener {
@@ -91,6 +91,10 @@ export class Worker implements TaskManagerHost {
     this.#listener = parts.listener
     this.#dependencies = new DependencyStore(parts.node)
     this.#synced = new Promise((resolve) => (this.#onSynced = resolve))
+  }
+
+  get gate(): WorkerHelpers['gate'] {
+    return this.#helpers.gate
   }
 
   get managers(): ReadonlyMap<string, TaskManager> {

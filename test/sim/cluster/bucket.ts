@@ -3,8 +3,8 @@ import { sleep } from '../../../src/env/env.js'
 import type { IoEnv } from '../../../src/env/io.js'
 import type { ResticPlace } from '../../../src/features/backups/worker/container.js'
 import { formatTime } from '../../../src/model/time.js'
-import type { SimWorld } from '../../../src/worker/engine/sim/world.js'
 import type { EngineMount } from '../../../src/worker/engine/types.js'
+import type { Machine } from './machine.js'
 import type { World } from './world.js'
 
 export interface SimulatedSnapshot {
@@ -32,6 +32,8 @@ export class SimulatedBucket {
   dataBytes = 1
   /** Gets each snapshot that becomes a backup. */
   onPublish: (snapshot: SimulatedSnapshot) => void = () => undefined
+  /** Gets the name of each machine that has fetched a snapshot. */
+  onRestore: (machine: string) => void = () => undefined
   readonly #world: World
   #serial = 0
 
@@ -43,18 +45,24 @@ export class SimulatedBucket {
     return this.repositories.get(repository)?.snapshots.filter(({ host }) => host === 'skep') ?? []
   }
 
-  placeOn(machine: { readonly name: string; readonly engine: SimWorld }, env: IoEnv): ResticPlace {
+  placeOn(machine: Pick<Machine, 'name' | 'engine' | 'tools'>, env: IoEnv): ResticPlace {
     const writersOf = (mounts: readonly EngineMount[]) =>
       machine.engine
         .containers()
         .filter(
           ({ spec, state }) =>
-            state === 'running' && mounts.some(({ Source = '' }) => spec.volumes.includes(Source)),
+            state === 'running' &&
+            !machine.tools.paused.has(spec.id) &&
+            mounts.some(({ Source = '' }) => spec.volumes.includes(Source)),
         )
+    /** The containers, by their mounts, in which restic may pass the pipes of `prepareSave`. */
+    const released = new WeakSet<object>()
     return ({ path, password }, { taskMounts: mounts = [] }, _signal, work) =>
       work(async (command, { signal, onOutput }) => {
         const print = (line: string) => onOutput?.(`${line}\n`)
         const [verb = '', ...args] = command.filter((word) => !['restic', '--json'].includes(word))
+        if (args.includes('echo >/proceed')) released.add(mounts)
+        while (args.includes('--exclude-file=/proceed') && !released.has(mounts)) await sleep(env, 10, signal)
         if (verb === 'sync' || verb === 'sh') return 0
         const option = (name: string) => args[args.indexOf(name) + 1] ?? ''
         const time = formatTime(env.nowMs())
@@ -107,6 +115,7 @@ export class SimulatedBucket {
           await env.files.write(archivePath, find(args[0]).archive ?? '', 0o600)
         } else if (verb === 'forget' && host !== 'skep')
           repository.snapshots = snapshots.filter((one) => one.host !== host)
+        if (verb === 'restore') this.onRestore(machine.name)
         this.#world.count(`restic ${verb}`)
         return 0
       })

@@ -46,7 +46,7 @@ export class Cluster {
 
   /** During a partition, this may be a leader that the others have replaced. */
   get leader(): Machine | undefined {
-    return this.machines.find(({ manager }) => manager?.isLeading)
+    return this.machines.find(({ manager, isSuspended }) => manager?.isLeading === true && !isSuspended)
   }
 
   /** Returns the open problems in the leader's status. */

@@ -14,6 +14,7 @@ import { written } from '../../lib/log-fields.js'
 import type { SimulatedBucket } from './bucket.js'
 import type { Build } from './builds.js'
 import { SimulatedDisk } from './disk.js'
+import { SimulatedHostTools } from './host-tools.js'
 import type { SimulatedNetwork } from './network.js'
 import type { Life, World } from './world.js'
 
@@ -22,7 +23,7 @@ export const epochMs = Date.UTC(2026, 0, 1)
 const never = new Promise<never>(() => undefined)
 
 interface Process {
-  readonly life: Life & { isAlive: boolean }
+  readonly life: Life & { isAlive: boolean; isSuspended: boolean; readonly overdue: (() => void)[] }
   /** Undefined on a witness. */
   readonly node?: Node
   readonly env: Env
@@ -36,6 +37,7 @@ export class Machine {
   readonly address: string
   readonly disk: SimulatedDisk
   readonly engine: SimWorld
+  readonly tools: SimulatedHostTools
   /** The release that the next start runs. */
   build: Build
   clockErrorMs = 0
@@ -68,6 +70,11 @@ export class Machine {
       memoryBytes: 8e9,
       eventLimit: 0,
     })
+    this.tools = new SimulatedHostTools(this.engine.env, this.engine)
+  }
+
+  get isSuspended(): boolean {
+    return this.#process?.life.isSuspended === true
   }
 
   get isRunning(): boolean {
@@ -134,24 +141,42 @@ export class Machine {
     this.#network.detach(this.address)
   }
 
+  /** As `kill -STOP`. @returns what continues the process. */
+  suspend(): () => void {
+    const { life } = this.#process ?? { life: this.#life() }
+    life.isSuspended = true
+    return () => {
+      life.isSuspended = false
+      for (const fn of life.overdue.splice(0)) life.after(0, fn)
+    }
+  }
+
   losePower(): void {
     this.#world.trace(this.name, 'loses power')
     this.#network.dark.add(this.address)
     this.kill()
     this.disk.losePower()
+    this.tools.killWatchdog()
+    this.tools.paused.clear()
     for (const container of this.engine.containers())
       this.engine.remove(container, { force: true, volumes: false })
   }
 
   #startNode(env: IoEnv, life: Process['life']): Promise<void> {
-    const { managerParts, csiOnWorker, NodeBackups, otherWorkerParts } = this.build
+    const { managerParts, csiOnWorker, backupsOnWorker, otherWorkerParts } = this.build
+    const freezer = whileAlive(life, this.tools)
     const listPlugins = () => Promise.resolve(this.csiPlugin ? [whileAlive(life, this.csiPlugin)] : [])
     const node = new this.build.Node(env, {
       dataRoot,
       defaultAdvertiseAddr: undefined,
       parts: {
         worker: [
-          (context) => new NodeBackups(context, this.bucket?.placeOn(this, env)),
+          (context) =>
+            backupsOnWorker(context, {
+              place: this.bucket?.placeOn(this, env),
+              freezer,
+              watchdog: (changes) => freezer.watchdog(changes),
+            }),
           (context) => csiOnWorker(context, listPlugins),
           ...otherWorkerParts,
         ],
@@ -198,9 +223,19 @@ export class Machine {
 
   #life(): Process['life'] {
     const { clock } = this.#world
-    const life = {
+    const life: Process['life'] = {
       isAlive: true,
-      after: (delayMs: number, fn: () => void) => clock.after(delayMs, () => life.isAlive && fn()),
+      isSuspended: false,
+      overdue: [],
+      after(delayMs, fn) {
+        let isCancelled = false
+        const run = () => life.isAlive && !isCancelled && fn()
+        const cancel = clock.after(delayMs, () => (life.isSuspended ? life.overdue.push(run) : run()))
+        return () => {
+          isCancelled = true
+          cancel()
+        }
+      },
       nowMs: () => epochMs + Math.floor(clock.nowMs) + this.clockErrorMs,
     }
     return life

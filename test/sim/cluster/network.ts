@@ -81,7 +81,11 @@ export class SimulatedNetwork implements Links {
     const client = this.#socket(own, to, false)
     const attempt = (retryMs: number) => {
       if (client.destroyed) return
-      if (!this.reaches(from, to) || !this.reaches(to, from)) {
+      if (
+        !this.reaches(from, to) ||
+        !this.reaches(to, from) ||
+        this.#attachments.get(to)?.life.isSuspended === true
+      ) {
         life.after(retryMs, () => attempt(2 * retryMs))
         return
       }

@@ -8,7 +8,7 @@ export { WitnessRole } from '../../../src/node/roles/witness.js'
 export { admit } from '../../../src/node/roles/witness-admission.js'
 export { WitnessDirectory } from '../../../src/node/roles/witness-directory.js'
 export { collectUsage } from '../../../src/features/usage/manager/collect.js'
-export { NodeBackups } from '../../../src/features/backups/worker/node-backups.js'
+export { backupsOnWorker } from '../../../src/features/backups/worker/index.js'
 export { csiOnWorker } from '../../../src/features/csi/worker/index.js'
 
 export const managerParts = await loadAll(Object.values(features).map(({ manager }) => manager))

@@ -142,6 +142,8 @@ export class SimulatedSocket extends Duplex {
     this.#world.clock.after(isCut ? retransmitMs : this.#links.latencyMs(from, to), () => {
       this.#isSending = false
       if (isCut || !this.#links.reaches(from, to)) this.#send(Math.min(2 * retransmitMs, maxRetransmitMs))
+      else if (peer.#isOpen && peer.#life.isSuspended === true)
+        this.#world.clock.after(firstRetransmitMs, () => this.#send())
       else if (peer.#isOpen) peer.#receive(this.#unsent.splice(0))
       else if (!this.#links.reaches(to, from)) this.#unsent = []
       else this.#reset()

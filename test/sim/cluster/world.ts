@@ -16,6 +16,8 @@ export interface World {
 /** The life of one process. After its end, none of its timers, sockets or disk operations calls back. */
 export interface Life {
   readonly isAlive: boolean
+  /** While true, its timers wait, and its sockets read nothing. */
+  readonly isSuspended?: boolean
   after(delayMs: number, fn: () => void): () => void
   /** The wall clock of the process's machine, in Unix milliseconds. */
   nowMs(): number

@@ -6,7 +6,7 @@ import type { MemberContext } from '../../../src/raft/index.js'
 import type { Frame } from '../../../src/raft/transport/frames.js'
 import type { Action } from '../../../src/store/action.js'
 import type { ArchiveRecord } from '../../../src/worker/transfer/archive/format.js'
-import type { backupCalls } from '../../../src/features/backups/calls.js'
+import type { backupCalls, renewLeasesCall } from '../../../src/features/backups/calls.js'
 import type { csiCalls } from '../../../src/features/csi/calls.js'
 import type { fetchBlobCall, imageCalls, requestImageCall } from '../../../src/features/images/calls.js'
 import type { rehearseCall } from '../../../src/wire/calls/rehearse-call.js'
@@ -54,7 +54,7 @@ export interface Roots {
       archive: ArchiveRecord
     }
     successors: NodeCalls<{ rehearse: typeof rehearseCall }>
-    backups: NodeCalls<typeof backupCalls>
+    backups: NodeCalls<typeof backupCalls & { renewLeases: typeof renewLeasesCall }>
     images: NodeCalls<
       typeof imageCalls & { fetchBlob: typeof fetchBlobCall; request: typeof requestImageCall }
     >

@@ -11,7 +11,7 @@ import { existingCluster } from '../../../model/cluster-of.js'
 import { faultOf } from '../../../model/data-check.js'
 import { formatDuration, nanosPerMs } from '../../../model/duration.js'
 import { serviceNameIn, replicaName, volumeKey, volumeOn } from '../../../model/local-volumes.js'
-import type { BackupRun, BackupTarget, LocalVolume, Task } from '../../../model/objects.js'
+import type { BackupRun, BackupTarget, LocalVolume, SavedSnapshot, Task } from '../../../model/objects.js'
 import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
 import type { Tx } from '../../../store/store.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
@@ -36,6 +36,7 @@ type DataPlan = Extract<BackupPlan, { kind: 'data' }>
 export interface AttemptResult {
   readonly bytes: number
   readonly stoppedMs?: number
+  readonly snapshot?: SavedSnapshot
   /** Set if the snapshot was published, but lacks something. */
   readonly error?: string
 }
@@ -48,7 +49,7 @@ export function releaseHolds(tx: Tx, jobId: string): void {
 
 /** One attempt of a backup job. It does not survive the leader: the next one releases its holds, and starts again. */
 export class BackupAttempt {
-  /** Whether this attempt has stopped tasks. */
+  /** Whether this attempt has stopped or paused tasks. */
   hasStopped = false
   readonly #context: BackupContext
   readonly #plan: BackupPlan
@@ -57,6 +58,8 @@ export class BackupAttempt {
   readonly #target: BackupTarget
   readonly #task: { readonly job: string; readonly repository: Repository }
   readonly #signal: AbortSignal
+  /** When the last copy of data began. It has all earlier writes. */
+  #copiedAt = { atMs: 0, clusterMs: 0 }
 
   constructor(
     context: BackupContext,
@@ -81,8 +84,10 @@ export class BackupAttempt {
     if (plan.kind === 'check')
       return this.#callee.call(backupCalls.tidy, this.#task, options).then(() => ({ bytes: 0 }))
     const { id, ...result } = await (plan.kind === 'data' ? this.#saveData(plan) : this.#saveSwarm())
-    await this.#callee.call(backupCalls.publish, { ...this.#task, id }, options)
-    return result
+    const published = await this.#callee.call(backupCalls.publish, { ...this.#task, id }, options)
+    if (plan.kind !== 'data') return result
+    const [volumes, generation] = [plan.copies.map(({ source }) => source), this.#target.former?.length ?? 0]
+    return { ...result, snapshot: { id: published.id, generation, volumes, ...this.#copiedAt } }
   }
 
   /** Waits a while for the replica that a failed attempt has stopped. Call it after releasing the holds. */
@@ -127,10 +132,11 @@ export class BackupAttempt {
     if (this.#activeTasks(plan).some((task) => isRunning(task) && task.nodeId !== this.#nodeId))
       throw new Error('it runs on another node than its recorded data')
     if (rules.before !== undefined) await this.#runBefore(plan, rules.before)
-    // With `stop`, this copy is only a base for the next one, which then has little to do.
+    // With `stop` and `pause`, this copy is only a base for the next one, which then has little to do.
     const firstAtMs = env.monotonicMs()
     const first = await this.#saveCopies(plan, this.#signal)
     if (rules.mode === 'live') return first
+    if (rules.mode === 'pause') return this.#saveCopies(plan, this.#signal, firstAtMs)
 
     // A missing backup does less harm than a service that stays stopped.
     const tasks = () => this.#tasksOn(copiesToHold(store.view, copies, this.#nodeId)).filter(isRunning)
@@ -185,7 +191,7 @@ export class BackupAttempt {
     const volumes = copies.map((copy, at) => {
       const found = facts[at] ?? { isLocal: true, exists: false }
       const fault =
-        rules.mode === 'stop' && found.writer !== undefined
+        rules.mode !== 'live' && found.writer !== undefined
           ? `is being written by container ${found.writer}`
           : faultOf(found, stamps[at] ?? { atMs: 0 })
       if (fault !== undefined) throw new Error(`${volumeKey(copy)} on ${copy.hostname} ${fault}`)
@@ -202,16 +208,19 @@ export class BackupAttempt {
     const mayCreate = !view.backups
       .unsorted()
       .some((job) => job.repository === repository && (job.last?.atMs ?? 0) > (this.#target.setAtMs ?? 0))
-    const args = {
-      ...this.#task,
-      volumes,
-      tags,
-      mayCreate,
-      isBase: rules.mode === 'stop' && step === 'copying',
-    }
+    const args = { ...this.#task, volumes, tags }
     const draft = await this.#copy(step, signal, (options) => {
+      this.#copiedAt = { atMs: env.nowMs(), clusterMs: store.clock.nowMs() }
       const age = baseAtMs !== undefined && { baseAgeMs: env.monotonicMs() - baseAtMs }
-      return this.#callee.call(backupCalls.save, { ...args, ...age }, options)
+      const isBase = rules.mode !== 'live' && !age
+      if (!age || rules.mode !== 'pause')
+        return this.#callee.call(backupCalls.save, { ...args, ...age, mayCreate, isBase }, options)
+      const pause = {
+        keys: copiesToHold(view, copies, this.#nodeId).map(volumeKey),
+        maxMs: Math.ceil(rules.maxStopMs),
+      }
+      this.hasStopped = true
+      return this.#callee.call(backupCalls.savePaused, { ...args, ...age, pause }, options)
     })
     if (draft.bytes > 0) return draft
     // The store forgets its successes when the target changes, so ask the repository.

@@ -1,20 +1,41 @@
+import { repeatable } from '../../../manager/leader-access.js'
 import type { ManagerPart } from '../../../manager/part.js'
 import { obstaclesOn } from '../../../manager/scheduler/explain-task.js'
+import { nodeOf } from '../../../node/manager/manager-calls.js'
+import { renewLeasesCall } from '../calls.js'
 import { backupLoop } from './backup-loop.js'
+import { FailoverLoop } from './failover-loop.js'
+import { failoverFindings } from './failover-problems.js'
+import { renewLeases } from './failover.js'
 import { fetchFiles } from './fetch-files.js'
 import { backupKeyPart } from './keys.js'
 import { backupProblems } from './problems.js'
 import { resticWarnings } from './unsafe-restic.js'
-import { restoreVolume, setBackupTarget, startBackup } from './writes.js'
+import { createRestore, setBackupTarget, startBackup } from './writes.js'
 
 export const backupsOnManager: ManagerPart = {
-  loops: ({ calleeOf, nodeId }) => [backupLoop(obstaclesOn, calleeOf, nodeId)],
+  loops: (manager) => [
+    backupLoop(obstaclesOn, manager.calleeOf, manager.nodeId),
+    (context) => new FailoverLoop(manager, context),
+  ],
+  calls: ({ onLeader }) => [
+    onLeader(renewLeasesCall, async (secured, manager, caller) => {
+      await manager.readBarrier()
+      return repeatable(() => renewLeases(manager.store, nodeOf(caller).nodeId, secured))
+    }),
+  ],
   writes: (context) => ({
     setBackupTarget: (args) => setBackupTarget(context, args),
     startBackup: (args) => startBackup(context, args),
-    restoreVolume: (args) => restoreVolume(context, args),
+    restoreVolume: (args) => context.store.update((tx) => createRestore(context.env, tx, args)),
   }),
-  findInSwarm: (facts) => ({ problems: backupProblems(facts), warnings: resticWarnings(facts.view) }),
+  findInSwarm: (facts) => {
+    const { problems, warnings } = failoverFindings(facts)
+    return {
+      problems: [...backupProblems(facts), ...problems],
+      warnings: [...resticWarnings(facts.view), ...warnings],
+    }
+  },
   fetchFiles,
   ...backupKeyPart,
 }

@@ -1,3 +1,4 @@
+import type { Env } from '../../../env/env.js'
 import { newId } from '../../../env/id.js'
 import type { ControlContext } from '../../../manager/control/context.js'
 import type { Control } from '../../../manager/control/interface.js'
@@ -25,6 +26,7 @@ import {
   serviceNameIn,
   volumeKey,
 } from '../../../model/local-volumes.js'
+import { acceptsTasks } from '../../../model/node-absence.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../../model/objects.js'
 import { stackOf } from '../../../model/stack.js'
 import { restoredNamePattern } from '../../../model/volume-move.js'
@@ -87,55 +89,60 @@ export function startBackup(
   })
 }
 
-export function restoreVolume(
-  { env, store }: ControlContext,
+/**
+ * Creates the volume move of a restore.
+ * @param failedOn the nodes on which it has failed before.
+ * @throws {SwarmError} if the store shows an obstacle.
+ */
+export function createRestore(
+  env: Env,
+  tx: Tx,
   { names, as, node, replica, snapshot }: Parameters<Control['restoreVolume']>[0],
-): ReturnType<Control['restoreVolume']> {
-  return store.update((tx) => {
-    const [first = ''] = names
-    const bad = (as === '' ? names : [as]).find((name) => !restoredNamePattern.test(name))
-    if (bad !== undefined)
-      throw badRequest(`"${bad}" is neither a volume's name nor a plain absolute path: set --as`)
-    const running = activeMoveOf(tx, as || first)
-    if (
-      running?.restore?.snapshot.id === snapshot.id &&
-      (node === '' || findNode(tx, node).id === running.to.nodeId)
-    )
-      return { id: running.id }
-    if (as !== '' && copiesOf(tx, parseVolumeName(as)).some(({ users }) => users.length > 0))
-      throw wrongState(`a service has its data in ${volumeKey(parseVolumeName(as))}: choose another name`)
+  failedOn: readonly string[] = [],
+): { id: string } {
+  const [first = ''] = names
+  const bad = (as === '' ? names : [as]).find((name) => !restoredNamePattern.test(name))
+  if (bad !== undefined)
+    throw badRequest(`"${bad}" is neither a volume's name nor a plain absolute path: set --as`)
+  const running = activeMoveOf(tx, as || first)
+  if (
+    running?.restore?.snapshot.id === snapshot.id &&
+    (node === '' || findNode(tx, node).id === running.to.nodeId)
+  )
+    return { id: running.id }
+  if (as !== '' && copiesOf(tx, parseVolumeName(as)).some(({ users }) => users.length > 0))
+    throw wrongState(`a service has its data in ${volumeKey(parseVolumeName(as))}: choose another name`)
 
-    const used = names.flatMap((name) => copyUsedBy(tx, replica, volumeKey(parseVolumeName(name))) ?? [])
-    const replaced = as === '' ? names : []
-    const target = node === '' ? chooseNode(tx, replica, replaced, used[0]) : findNode(tx, node)
-    checkTarget(tx, target)
-    const to = { nodeId: target.id, hostname: hostnameOf(target) }
-    const [source] = as === '' ? used : []
-    if (source !== undefined) checkWholeReplica(tx, replica, used, source, target)
-    const resident = residentOn(tx, replica, replaced, target)
-    if (resident !== undefined)
-      throw wrongState(`${resident} has its own data there on ${to.hostname}: choose another node`)
+  const used = names.flatMap((name) => copyUsedBy(tx, replica, volumeKey(parseVolumeName(name))) ?? [])
+  const replaced = as === '' ? names : []
+  const target = node === '' ? chooseNode(tx, replica, replaced, used[0], failedOn) : findNode(tx, node)
+  checkTarget(tx, target)
+  const to = { nodeId: target.id, hostname: hostnameOf(target) }
+  const [source] = as === '' ? used : []
+  if (source !== undefined) checkWholeReplica(tx, replica, used, source, target)
+  const resident = residentOn(tx, replica, replaced, target)
+  if (resident !== undefined)
+    throw wrongState(`${resident} has its own data there on ${to.hostname}: choose another node`)
 
-    const copied = names.filter((name) => !names.some((other) => isBelow(name, other)))
-    // A folder takes its subfolders along, so their tasks must stop too.
-    const below = tx.localVolumes
-      .unsorted()
-      .filter((copy) => copy.nodeId === target.id && replaced.some((name) => isBelow(copy.source, name)))
-    const volumes = as === '' ? [...new Set([...names, ...below.map((copy) => copy.source)])] : [as]
-    for (const name of volumes) mustNotBeMoving(tx, name)
-    const sources = copied.map((name) => ({
-      name: as || name,
-      path: snapshotPath(parseVolumeName(name)),
-      labels: labelsOfPlainVolume(tx, replica, as || name),
-    }))
-    return createMove(tx, {
-      id: newId(env),
-      volumes,
-      from: source === undefined ? to : { nodeId: source.nodeId, hostname: hostnameOfCopy(tx, source) },
-      to,
-      replace: as === '',
-      restore: { snapshot, sources, ...(as === '' && { replica, names }) },
-    })
+  const copied = names.filter((name) => !names.some((other) => isBelow(name, other)))
+  // A folder takes its subfolders along, so their tasks must stop too.
+  const below = tx.localVolumes
+    .unsorted()
+    .filter((copy) => copy.nodeId === target.id && replaced.some((name) => isBelow(copy.source, name)))
+  const volumes = as === '' ? [...new Set([...names, ...below.map((copy) => copy.source)])] : [as]
+  for (const name of volumes) mustNotBeMoving(tx, name)
+  const sources = copied.map((name) => ({
+    name: as || name,
+    path: snapshotPath(parseVolumeName(name)),
+    labels: labelsOfPlainVolume(tx, replica, as || name),
+  }))
+  return createMove(tx, {
+    id: newId(env),
+    volumes,
+    from: source === undefined ? to : { nodeId: source.nodeId, hostname: hostnameOfCopy(tx, source) },
+    to,
+    replace: as === '',
+    restore: { snapshot, sources, ...(as === '' && { replica, names }) },
   })
 }
 
@@ -184,6 +191,15 @@ function residentOn(view: View, replica: string, names: readonly string[], node:
   })[0]
 }
 
+/** Lists the nodes that could take a replica and its data. */
+export function fittingNodes(view: View, replica: string, names: readonly string[]): readonly Node[] {
+  const constraints = constraintsIn(serviceOfReplica(view, replica)?.spec?.TaskTemplate?.Placement)
+  return view.nodes
+    .list()
+    .filter(acceptsTasks)
+    .filter((node) => nodeMatches(constraints, node) && residentOn(view, replica, names, node) === undefined)
+}
+
 /**
  * Chooses where data is restored. It prefers, in this order: its own node, the node with the replica's other data or
  * with a folder above or below it, a node with the old host name, and the node with the least data. The last two must have
@@ -194,14 +210,14 @@ function chooseNode(
   replica: string,
   names: readonly string[],
   used: LocalVolume | undefined,
+  failedOn: readonly string[],
 ): Node {
   const own = view.nodes.get(used?.nodeId)
   if (own !== undefined && own.status.state !== 'down') return own
-  const constraints = constraintsIn(serviceOfReplica(view, replica)?.spec?.TaskTemplate?.Placement)
-  const fitting = view.nodes
-    .list()
-    .filter((node) => node.status.state === 'ready' && node.spec.Availability === 'active')
-    .filter((node) => nodeMatches(constraints, node) && residentOn(view, replica, names, node) === undefined)
+  const all = fittingNodes(view, replica, names)
+  const failures = ({ id }: Node) => failedOn.filter((other) => other === id).length
+  const fewest = Math.min(...all.map(failures))
+  const fitting = all.filter((node) => failures(node) === fewest)
   const current = view.localVolumes.unsorted().filter(isCurrent)
   const isNested = (copy: LocalVolume) =>
     used !== undefined && copy.source !== used.source && overlaps(copy, used)

@@ -119,11 +119,11 @@ export function resticContainers(env: Env, engine: HostEngine): ResticPlace {
       specOf(name, repository, [...sealed, ...ownMounts], owner, memoryBytes),
       new AbortController().signal,
     )
-    let isBusy = false
+    let running = 0
     const run: RunCommand = async (Cmd, options) => {
-      isBusy = true
+      running++
       const exitCode = await execIn(env, api, id, { Cmd, Env }, options)
-      isBusy = false
+      running--
       return exitCode
     }
     try {
@@ -134,7 +134,7 @@ export function resticContainers(env: Env, engine: HostEngine): ResticPlace {
         throw wrongState(`cannot store the SSH key in a container of ${image}`)
       return await work(run)
     } finally {
-      await remove(id, isBusy)
+      await remove(id, running > 0)
     }
   }
 }

@@ -7,12 +7,13 @@ import { SwarmError, wrongState } from '../../../model/errors.js'
 import { parseVolumeName, type VolumeName } from '../../../model/local-volumes.js'
 import { maxCopyMs } from '../../../wire/calls/volume-calls.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
-import type { NewWorkerPart, PartHost, WorkerPart } from '../../../worker/agent/part.js'
+import type { PartHost } from '../../../worker/agent/part.js'
 import { EngineApi } from '../../../worker/engine/api.js'
 import type { EngineMount } from '../../../worker/engine/types.js'
 import type { NodeVolumes } from '../../../worker/transfer/volumes/node-volumes.js'
 import { backupCalls, type BackupArgs, type Repository } from '../calls.js'
 import { execIn, resticContainers, type ResticNeeds, type ResticPlace } from './container.js'
+import type { Pauses } from './pauses.js'
 import { isMissingRepository, Restic } from './restic.js'
 
 /** The folders of the swarm's snapshot, below `/swarm`. They have the same names in `DATA_ROOT/swarm`. */
@@ -32,10 +33,8 @@ function mountOf({ type, source }: VolumeName, Target: string, ReadOnly: boolean
   }
 }
 
-export const backupsOnWorker: NewWorkerPart = (context) => new NodeBackups(context)
-
 /** Handles the calls about backups. The leader decides what counts as a backup, so this class keeps no records. */
-export class NodeBackups implements WorkerPart {
+export class NodeBackups {
   readonly #env: IoEnv
   readonly #host: PartHost
   readonly #place: ResticPlace
@@ -65,7 +64,7 @@ export class NodeBackups implements WorkerPart {
       handle(backupCalls.save, (args, { signal }) => this.#save(args, signal)),
       handle(backupCalls.saveSwarm, (args, { signal }) => this.#saveSwarm(args, signal)),
       handle(backupCalls.publish, (args, { signal }) =>
-        this.#with(args, {}, signal, (restic) => restic.publish(args.id)).then(() => null),
+        this.#with(args, {}, signal, (restic) => restic.publish(args.id)),
       ),
       handle(backupCalls.tidy, (args, { signal }) =>
         this.#with(args, {}, signal, (restic) => restic.tidy()).then(() => null),
@@ -101,6 +100,21 @@ export class NodeBackups implements WorkerPart {
     } finally {
       await this.#env.files.remove(archive)
     }
+  }
+
+  /** Saves the second copy of `mode=pause`. The pause begins only when restic has opened the repository. */
+  savePaused(pauses: Pauses, args: BackupArgs<'savePaused'>, signal: AbortSignal) {
+    const sinceMs = this.#env.nowMs() - args.baseAgeMs
+    const taskMounts = args.volumes.map((volume) => mountOf(volume, volume.path, false))
+    const paths = args.volumes.map(({ path }) => path)
+    return this.#with(args, { taskMounts }, signal, async (restic) => {
+      const { proceed, draft } = await restic.prepareSave(paths, args.tags)
+      const stoppedMs = await pauses.during(args.pause, signal, async () => {
+        await restic.markChanged(paths, sinceMs)
+        await Promise.all([proceed(), draft])
+      })
+      return { ...(await draft), stoppedMs }
+    })
   }
 
   /** Tries a new target. A new swarm must not hide the backups of a lost one behind its own. */

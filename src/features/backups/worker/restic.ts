@@ -132,9 +132,24 @@ export class Restic {
    * @param paths must be absolute, or restic drops the owner of their roots.
    * @param mayCreate false if the repository must exist, because it has had backups.
    */
-  async save(paths: readonly string[], tags: readonly string[], mayCreate: boolean) {
+  async save(
+    paths: readonly string[],
+    tags: readonly string[],
+    mayCreate: boolean,
+    flags: readonly string[] = [],
+  ) {
     const { url } = this.#repository
-    const args = ['backup', '--host', draftHost, '--group-by', 'paths,tags', '--tag', tags.join(), ...paths]
+    const args = [
+      'backup',
+      '--host',
+      draftHost,
+      '--group-by',
+      'paths,tags',
+      '--tag',
+      tags.join(),
+      ...flags,
+      ...paths,
+    ]
     const result = await this.#copy(args).catch(async (error: unknown) => {
       if (!mayCreate || !endedWith(error, exitCodes.noRepository)) throw error
       if (url.startsWith('/') && !(await this.#succeeds('test', '-e', `${targetFolder}/swarm/config`)))
@@ -145,13 +160,30 @@ export class Restic {
     return { id: result.snapshot_id ?? '', bytes: result.total_bytes_processed ?? 0 }
   }
 
-  async publish(draftId: string): Promise<void> {
-    let isSaved = false
-    const onOutput = (line: string) => (isSaved ||= line.includes('saved new snapshot'))
+  /**
+   * Begins a `save`, and resolves when restic has opened and locked the repository. It reads no file until `proceed`.
+   * Between these steps, restic reads its lists of exclusions. They are two pipes here, so it waits at each.
+   */
+  async prepareSave(paths: readonly string[], tags: readonly string[]) {
+    const script = async (line: string) => {
+      if (!(await this.#succeeds('sh', '-c', line)))
+        throw new ResticError(`'${line}' failed in restic's container`)
+    }
+    await script('mkfifo /opened /proceed')
+    const draft = this.save(paths, tags, false, ['--exclude-file=/opened', '--exclude-file=/proceed'])
+    await Promise.race([script('echo >/opened'), draft])
+    return { draft, proceed: () => script('echo >/proceed') }
+  }
+
+  /** @returns the beginning of the new snapshot's ID. */
+  async publish(draftId: string): Promise<{ readonly id: string }> {
+    let id: string | undefined
+    const onOutput = (line: string) => (id ??= /saved new snapshot ([0-9a-f]{8,64})/.exec(line)?.[1])
     await this.#restic(['rewrite', '--new-host', publishedHost, draftId], { onOutput })
     // restic exits with 0 even if it cannot load the draft.
-    if (!isSaved)
+    if (id === undefined)
       throw new ResticError(`${this.#repository.url} no longer has the copy that restic has just saved`)
+    return { id }
   }
 
   /**

@@ -64,6 +64,11 @@ function validateBackup(spec: ServiceSpec): void {
       backupLabel,
       `label ${backupLabel} needs a service that follows its data: it must not be global, or have skep.scratch=all`,
     )
+  if (rules.failoverMs !== undefined && spec.TaskTemplate?.RestartPolicy?.Condition === 'none')
+    throw badLabel(
+      'skep.failover',
+      'label skep.failover needs a service that restarts: set its restart condition to any or on-failure',
+    )
 }
 
 function validateCron(spec: ServiceSpec): void {

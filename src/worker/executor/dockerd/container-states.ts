@@ -14,10 +14,21 @@ export const hasEnded = ({ State }: ContainerInspect): boolean => !State.Running
 
 export const isInBetween = (status: string): boolean => ['removing', 'stopping', 'stopped'].includes(status)
 
-export const isHealthStarting = ({ State }: ContainerInspect): boolean => State.Health?.Status === 'starting'
+export const defaultRetries = 3
 
-export const isUnhealthy = ({ State }: ContainerInspect): boolean =>
-  State.Running && State.Health?.Status === 'unhealthy'
+/**
+ * True if Docker calls the container unhealthy only because it was paused. That lasts until a check succeeds, and no
+ * event reports if the checks fail instead. Behaviour: moby container/health.go, CloseMonitorChannel.
+ */
+export const isHealthUnknown = ({ State: { Health }, Config }: ContainerInspect): boolean =>
+  Health?.Status === 'unhealthy' &&
+  (Health.FailingStreak ?? Infinity) < (Config.Healthcheck?.Retries || defaultRetries)
+
+export const isHealthStarting = (container: ContainerInspect): boolean =>
+  container.State.Health?.Status === 'starting' || isHealthUnknown(container)
+
+export const isUnhealthy = (container: ContainerInspect): boolean =>
+  container.State.Running && container.State.Health?.Status === 'unhealthy' && !isHealthUnknown(container)
 
 /** True if the container has a health check, including one that its image defines. */
 export const hasHealthCheck = ({ Config }: ContainerInspect): boolean =>

@@ -6,7 +6,7 @@ import { TaskError } from '../interface.js'
 import { exitError, DestroyedError } from '../task-errors.js'
 import type { EngineApi } from '../../engine/api.js'
 import type { ContainerEvents, ContainerListener } from './container-events.js'
-import { hasEnded, isInBetween } from './container-states.js'
+import { hasEnded, isHealthUnknown, isInBetween } from './container-states.js'
 import { isUnavailable } from './engine-errors.js'
 import type { HealthRunner } from './health-runner.js'
 
@@ -85,7 +85,7 @@ export class ContainerWatch {
           const container = await this.#inspect(signal)
           if (!hasEnded(container)) this.#ranAtBreaks = breaks
           else this.#sawEnd ||= this.#ranAtBreaks === this.#host.events.breaks
-          if (isInBetween(container.State.Status)) waitMs = inBetweenMs
+          if (isInBetween(container.State.Status) || isHealthUnknown(container)) waitMs = inBetweenMs
           if (done(container)) return container
           if (off === undefined) {
             off = this.#listen(container.Id, onChange)

@@ -5,13 +5,12 @@ import { sleep, type Env } from '../../../env/env.js'
 import { hasCode } from '../../../model/errors.js'
 import { parseTime } from '../../../model/time.js'
 import type { EngineApi } from '../../engine/api.js'
-import { hasHealthCheck } from './container-states.js'
+import { defaultRetries, hasHealthCheck } from './container-states.js'
 
 /** How late Podman's systemd timer may be before we run the health check ourselves. Timers are accurate to a second. */
 const timerSlackMs = 1500
 const defaultIntervalMs = 30_000
 const defaultTimeoutMs = 30_000
-const defaultRetries = 3
 
 /** The next due time and the timing settings of a container's health check. */
 export interface CheckPlan {

@@ -64,7 +64,7 @@ async function setUp() {
 test('a bad label is refused with its way out', async () => {
   const { create, view } = await setUp()
   for (const [more, message] of [
-    [{ Labels: { 'skep.backup': '@daily' } }, /needs a mode: set skep.backup.mode=stop/],
+    [{ Labels: { 'skep.backup': '@daily' } }, /needs a mode: set skep.backup.mode=pause or stop/],
     [
       { Labels: { ...saved, 'skep.backup': 'nightly' } },
       /invalid label skep.backup=nightly: want minute, hour/,

@@ -1,0 +1,192 @@
+import { withDeadline } from '../../../env/deadline.js'
+import { sleep } from '../../../env/env.js'
+import type { WorkQueue } from '../../../env/work-queue.js'
+import { abandonMove, activeMoveOf } from '../../../manager/data/moves.js'
+import { probeIntervalMs } from '../../../manager/dispatcher/absence.js'
+import { wholeCluster, type Loop, type LoopContext } from '../../../manager/loop/loop.js'
+import type { ManagerContext } from '../../../manager/part.js'
+import { clusterOf } from '../../../model/cluster-of.js'
+import { SwarmError, wrongState } from '../../../model/errors.js'
+import type { Node } from '../../../model/objects.js'
+import { hasEnded } from '../../../model/volume-move.js'
+import type { Change, Tx } from '../../../store/store.js'
+import { backupCalls } from '../calls.js'
+import { lostWritesId } from './failover-problems.js'
+import { attemptsOf, failoverPlans, obstacleOf, wantedLeases, type FailoverPlan } from './failover.js'
+import { createRestore } from './writes.js'
+
+const recheckMs = 5000
+const retryMs = 60_000
+/** A host that has answered within this time counts as alive in the status. */
+const aliveMs = 10_000
+
+/** One period in which a node is down. Times are this leader's monotonic ones, so no clock step shortens a wait. */
+interface Outage {
+  /** The node's `status.sinceMs`. */
+  readonly id: number | undefined
+  readonly seenAtMs: number
+  answeredAtMs: number
+  /** When each replica's last restore began. */
+  readonly triedAtMs: Map<string, number>
+}
+
+/** Restores the data of replicas with `skep.failover` on another node, when theirs has been silent for long enough. */
+export class FailoverLoop implements Loop {
+  readonly name = 'failover'
+  readonly #manager: ManagerContext
+  readonly #queue: WorkQueue
+  /** The running probes and offers, by node ID. */
+  readonly #probes: WorkQueue
+  readonly #offers: WorkQueue
+  readonly #outages = new Map<string, Outage>()
+  /** The `status.sinceMs` of each node at its last offer. A node that returns may have lost its leases with its disk. */
+  readonly #offeredAt = new Map<string, number | undefined>()
+
+  constructor(manager: ManagerContext, { newQueue }: LoopContext) {
+    this.#manager = manager
+    this.#queue = newQueue()
+    this.#probes = newQueue()
+    this.#offers = newQueue()
+  }
+
+  onChange({ table, id, before, after }: Change): void {
+    if (table === 'nodes' && after === undefined) this.#offeredAt.delete(id)
+    const isRelevant =
+      (table === 'nodes' && before?.status.state !== after?.status.state) ||
+      (table === 'volumeMoves' && before?.state !== after?.state) ||
+      (table === 'localVolumes' && before?.users !== after?.users) ||
+      (table === 'services' &&
+        before?.spec.Labels?.['skep.failover'] !== after?.spec.Labels?.['skep.failover']) ||
+      table === 'clusters'
+    if (isRelevant && this.#manager.view.backups.size > 0) this.#queue.add(wholeCluster)
+  }
+
+  async tick(): Promise<void> {
+    const { store, view } = this.#manager
+    for (const queue of [this.#queue, this.#offers]) queue.take()
+    if (view.backups.size === 0) return
+    const plans = failoverPlans(view)
+    if (plans.length > 0) this.#queue.addAfter(wholeCluster, recheckMs)
+    const nodes = plans.flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
+    this.#watchOutages(nodes.filter(({ status }) => status.state === 'down'))
+    this.#offerLeases(plans)
+    await store.update(settleMoves)
+    for (const plan of plans) {
+      const failoverObstacle = await this.#tryFailover(plan)
+      const job = view.backups.get(plan.id)
+      if (job !== undefined && job.failoverObstacle !== failoverObstacle)
+        await store.update((tx) => tx.update('backups', plan.id, { failoverObstacle }))
+    }
+  }
+
+  #offerLeases(plans: readonly FailoverPlan[]): void {
+    const { view, calleeOf } = this.#manager
+    const wanted = wantedLeases(plans)
+    for (const { id, nodeId, leaseMs } of plans.flatMap(({ copies }) => copies)) {
+      const { state, sinceMs } = view.nodes.get(nodeId)?.status ?? {}
+      const hasLease = leaseMs === wanted.get(id) && this.#offeredAt.get(nodeId) === sinceMs
+      if (hasLease || state !== 'ready' || this.#offers.isRunning(nodeId)) continue
+      this.#offers.run(nodeId, async (signal) => {
+        await calleeOf(nodeId).call(backupCalls.offerLeases, null, { signal })
+        this.#offeredAt.set(nodeId, sinceMs)
+      })
+    }
+  }
+
+  #watchOutages(down: readonly Node[]): void {
+    const { env, probeOf } = this.#manager
+    for (const [nodeId, outage] of this.#outages) {
+      if (down.some(({ id, status }) => id === nodeId && status.sinceMs === outage.id)) continue
+      this.#outages.delete(nodeId)
+      this.#probes.forget(nodeId)
+    }
+    for (const { id, status } of down) {
+      if (this.#outages.has(id)) continue
+      const outage: Outage = {
+        id: status.sinceMs,
+        seenAtMs: env.monotonicMs(),
+        answeredAtMs: -Infinity,
+        triedAtMs: new Map(),
+      }
+      this.#outages.set(id, outage)
+      const probe = probeOf(id)
+      if (probe === undefined) continue
+      this.#probes.run(id, async (signal) => {
+        for (; ; await sleep(env, probeIntervalMs, signal))
+          if (await withDeadline(env, 2 * probeIntervalMs, probe)) outage.answeredAtMs = env.monotonicMs()
+      })
+    }
+  }
+
+  /** Begins a replica's restore if it is due. @returns the obstacle, if there is one. */
+  async #tryFailover(plan: FailoverPlan): Promise<string | undefined> {
+    const { env, store, view } = this.#manager
+    const [node, outage, nowMs] = [
+      view.nodes.get(plan.nodeId),
+      this.#outages.get(plan.nodeId),
+      env.monotonicMs(),
+    ]
+    if (node === undefined)
+      return `${plan.hostname} was removed, so Skep cannot check that its host is silent`
+    if (outage === undefined || plan.copies.some(({ source }) => activeMoveOf(view, source)?.restore))
+      return undefined
+    if (nowMs - outage.answeredAtMs < aliveMs)
+      return `the host of ${plan.hostname} still answers, so check its skepd, its engine and its firewall`
+    const obstacle = obstacleOf(view, plan, node)
+    if (obstacle !== undefined) return obstacle
+    // The node may not have heard of a shorter delay.
+    const delayMs = Math.max(plan.delayMs, ...plan.copies.map(({ leaseMs = 0 }) => leaseMs))
+    const dueAtMs = Math.max(
+      Math.max(outage.seenAtMs, outage.answeredAtMs) + delayMs,
+      (outage.triedAtMs.get(plan.id) ?? -Infinity) + retryMs,
+    )
+    if (nowMs < dueAtMs) return void this.#queue.addAfter(wholeCluster, dueAtMs - nowMs)
+    try {
+      await store.update((tx) => this.#begin(tx, plan, outage))
+    } catch (error) {
+      if (error instanceof SwarmError) return error.message
+      throw error
+    }
+    outage.triedAtMs.set(plan.id, nowMs)
+    env.log.warn(
+      { replica: plan.id, node: plan.hostname },
+      'failing over: restoring the last backup on another node',
+    )
+    return undefined
+  }
+
+  /** @throws {SwarmError} as `createRestore`. */
+  #begin(tx: Tx, plan: FailoverPlan, outage: Outage): void {
+    const { id: replica, copies, nodeId } = plan
+    const { repository = '', last } = tx.backups.get(replica) ?? {}
+    const { sinceMs: downSinceMs = 0 } = tx.nodes.get(nodeId)?.status ?? {}
+    const hasChanged = copies.some((copy) => tx.localVolumes.get(copy.id)?.version !== copy.version)
+    if (downSinceMs !== outage.id || hasChanged || last?.snapshot === undefined)
+      throw wrongState('its node or its data has just changed')
+    const { id, generation, atMs } = last.snapshot
+    const snapshot = { repository, generation, id, atMs, bytes: last.bytes }
+    const args = { names: copies.map(({ source }) => source), as: '', node: '', replica, snapshot }
+    const failedOn = attemptsOf(tx, plan).map(({ to }) => to.nodeId)
+    const move = createRestore(this.#manager.env, tx, args, failedOn)
+    const lostAtMs = tx.nowMs - (tx.clusterMs - downSinceMs)
+    tx.update('volumeMoves', move.id, { failover: { downSinceMs, lostAtMs } })
+  }
+}
+
+/** Gives up the failovers whose old node is back or whose new one is lost, and closes those that a person has read. */
+function settleMoves(tx: Tx): void {
+  const acknowledged = new Set(clusterOf(tx)?.acknowledgements?.map(({ id }) => id))
+  for (const move of tx.volumeMoves.list()) {
+    const { id, failover, from, to, state, isCleanedUp } = move
+    if (failover === undefined) continue
+    const isBack =
+      (tx.nodes.get(from.nodeId)?.status.sinceMs ?? failover.downSinceMs) !== failover.downSinceMs
+    if (state === 'done') {
+      if (acknowledged.has(lostWritesId(move))) tx.update('volumeMoves', id, { failover: undefined })
+    } else if (hasEnded(move)) {
+      if (isBack && isCleanedUp) tx.remove('volumeMoves', id)
+    } else if (isBack) abandonMove(tx, move)
+    else if (tx.nodes.get(to.nodeId)?.status.state === 'down')
+      abandonMove(tx, move, `${to.hostname} went down`)
+  }
+}

@@ -1,0 +1,80 @@
+import { activeMoveOf } from '../../../manager/data/moves.js'
+import { nodeArgument } from '../../../manager/policy/node-argument.js'
+import {
+  problemId,
+  type Findings,
+  type Problem,
+  type ProblemFacts,
+} from '../../../manager/problems/problem.js'
+import { secondOf } from '../../../model/data-check.js'
+import { serviceNameIn } from '../../../model/local-volumes.js'
+import type { VolumeMove } from '../../../model/objects.js'
+import { argv, commandLine } from '../../../model/shell.js'
+import type { View } from '../../../store/schema.js'
+import { delayText, failoverPlans, unreadiness, type FailoverPlan } from './failover.js'
+import { fittingNodes } from './writes.js'
+
+export const lostWritesId = ({ id }: VolumeMove): string => problemId('failover', id)
+
+/** Finds the failovers that have happened, are due or are refused, and warns of those that would be refused. */
+export function failoverFindings({ view, nowMs }: ProblemFacts): Required<Findings> {
+  const findings = failoverPlans(view).map((plan) => prospectsOf(view, plan, nowMs))
+  return {
+    problems: [
+      ...view.volumeMoves.unsorted().flatMap((move) => lostWrites(view, move)),
+      ...findings.flatMap(({ problems = [] }) => problems),
+    ],
+    warnings: findings.flatMap(({ warnings = [] }) => warnings),
+  }
+}
+
+function lostWrites(view: View, move: VolumeMove): Problem | readonly [] {
+  const { failover, restore, state, from, to } = move
+  if (failover === undefined || restore === undefined || state !== 'done') return []
+  const { replica = '', names = [], snapshot } = restore
+  const id = lostWritesId(move)
+  return {
+    id,
+    kind: 'failover',
+    text: `${replica} has failed over from ${from.hostname} to ${to.hostname}, with its backup of ${secondOf(snapshot.atMs)}. It lacks the later writes on ${from.hostname}, which went down at ${secondOf(failover.lostAtMs)}`,
+    advice: [
+      {
+        text: `These writes may still be in ${names.map((name) => commandLine([name])).join(' and ')} on ${nodeArgument(view, from)}, which Skep keeps. Confirm that you have read this.`,
+        command: argv('skep status', { '--acknowledge': id }),
+      },
+    ],
+    services: [serviceNameIn(replica)],
+  }
+}
+
+function prospectsOf(view: View, plan: FailoverPlan, nowMs: number): Findings {
+  const { id, nodeId, hostname, delayMs } = plan
+  const [services, names] = [[serviceNameIn(id)], plan.copies.map(({ source }) => source)]
+  const warn = (text: string) => ({ warnings: [{ text, services }] })
+  const { state = 'down', sinceMs } = view.nodes.get(nodeId)?.status ?? {}
+  if (state !== 'down') {
+    const hasSpare = fittingNodes(view, id, names).some((node) => node.id !== nodeId)
+    const reason = hasSpare ? unreadiness(view, plan, nowMs) : 'no other node can take it'
+    return reason === undefined ? {} : warn(`${id} could not fail over now: ${reason}`)
+  }
+  const move = activeMoveOf(view, names[0] ?? '')
+  if (move?.restore) return move.failover ? warn(`${id} is failing over to ${move.to.hostname}`) : {}
+  const obstacle = view.backups.get(id)?.failoverObstacle
+  if (obstacle === undefined)
+    return warn(`${id} fails over when ${hostname} has been silent for ${delayText(delayMs)}`)
+  const node = nodeArgument(view, plan)
+  const problem: Problem = {
+    id: problemId('no-failover', id, sinceMs),
+    kind: 'no-failover',
+    text: `${id} does not fail over: ${obstacle}`,
+    advice: [
+      { text: `Bring ${node} back. That loses no write.` },
+      {
+        text: `Or make sure that ${node} is off, and restore the last backup.`,
+        command: argv('skep volume restore', ...names, { '--replica': id }),
+      },
+    ],
+    services,
+  }
+  return { problems: [problem] }
+}

@@ -1,0 +1,16 @@
+import type { AssignedTask } from '../../../model/assigned-task.js'
+import { localMountsOf, readsPath, volumeKey } from '../../../model/local-volumes.js'
+import type { TaskManager } from '../../../worker/agent/task-manager.js'
+
+/** Whether a task mounts one of these volumes, or writes to one of these paths. @param keys from `volumeKey`. */
+export function usesData(task: AssignedTask, keys: readonly string[]): boolean {
+  return localMountsOf(task).some((mount) => !readsPath(mount) && keys.includes(volumeKey(mount)))
+}
+
+export function dataUsers(tasks: Iterable<TaskManager>, keys: readonly string[]): readonly TaskManager[] {
+  return [...tasks].filter(({ task }) => usesData(task, keys))
+}
+
+export function containerIdsOf(tasks: readonly TaskManager[]): readonly string[] {
+  return tasks.flatMap(({ status }) => status.container?.containerId || [])
+}

@@ -1,0 +1,46 @@
+import { handle } from '../../../wire/rpc/index.js'
+import type { WorkerContext, WorkerPart } from '../../../worker/agent/part.js'
+import { backupCalls } from '../calls.js'
+import type { Watchdog } from './alarms.js'
+import type { ResticPlace } from './container.js'
+import { engineFreezer, type Freezer } from './freezer.js'
+import { Leases } from './leases.js'
+import { NodeBackups } from './node-backups.js'
+import { Pauses } from './pauses.js'
+import { processWatchdog } from './watchdog.js'
+
+/** The parts of a host that a simulation replaces. */
+interface HostTools {
+  readonly place?: ResticPlace | undefined
+  readonly freezer?: Freezer
+  readonly watchdog?: Watchdog
+}
+
+export function backupsOnWorker(context: WorkerContext, tools: HostTools = {}): WorkerPart {
+  const { place, freezer = engineFreezer(context.engine), watchdog = processWatchdog(context) } = tools
+  const pauses = new Pauses(context, freezer, watchdog)
+  const leases = new Leases(context, watchdog)
+  const backups = new NodeBackups(context, place)
+  return {
+    calls: (volumes) => [
+      ...backups.calls(volumes),
+      handle(backupCalls.savePaused, (args, { signal }) => backups.savePaused(pauses, args, signal)),
+      handle(backupCalls.offerLeases, () => {
+        leases.renewSoon()
+        return null
+      }),
+    ],
+    start() {
+      pauses.start()
+      leases.start()
+    },
+    gate: {
+      async pass(task, step, signal) {
+        await pauses.outwait(task, signal)
+        if (step === 'start') await leases.admit(task, signal)
+        signal.throwIfAborted()
+      },
+      hasPaused: (task) => pauses.covers(task),
+    },
+  }
+}

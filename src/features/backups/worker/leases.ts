@@ -1,0 +1,162 @@
+import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { Condition } from '../../../env/condition.js'
+import { replaceFile } from '../../../env/io.js'
+import { WorkQueue } from '../../../env/work-queue.js'
+import type { AssignedTask } from '../../../model/assigned-task.js'
+import { Shape } from '../../../model/shape.js'
+import { TaskState } from '../../../model/task-state.js'
+import type { WorkerContext } from '../../../worker/agent/part.js'
+import { LeasesSchema, renewLeasesCall, type Lease } from '../calls.js'
+import type { Alarm, NamedAlarms, Watchdog } from './alarms.js'
+import { containerIdsOf, dataUsers, usesData } from './data-users.js'
+
+/**
+ * Shares of a lease's `delayMs`, counted from the last request that the leader has answered. skepd stops the tasks at
+ * `stop`, and the watchdog kills them at `kill`. The leader waits for the whole delay. If skepd and the watchdog have both
+ * lost that moment, they take it to be `unknown` ago, which leaves time for a renewal.
+ */
+const shares = { unknown: 1 / 4, stop: 1 / 2, kill: 3 / 4 } as const
+const renewEveryMs = 5000
+const renewBackoff = { firstMs: 250, maxMs: 2000 }
+const renewal = 'renewal'
+const leasesShape = new Shape(LeasesSchema)
+const expiredText = 'its node had lost the leader for half the time of skep.failover'
+
+interface HeldLease extends Lease {
+  /** Monotonic time. */
+  readonly sinceMs: number
+  /** False if it comes from an earlier process. Running tasks may then go on, but none starts. */
+  readonly isRenewed: boolean
+}
+
+/** The node's half of `skep.failover`: a task uses such data only while the leader renews its lease. */
+export class Leases {
+  readonly #context: WorkerContext
+  readonly #watchdog: Watchdog
+  readonly #path: string
+  /** Has the next `renewal`, and the key of each lease at its expiry. */
+  readonly #queue: WorkQueue
+  readonly #change = new Condition()
+  #held: readonly HeldLease[]
+  /** The leases that the file and the watchdog have too. The leader relies only on these. */
+  #secured: readonly Lease[]
+  #resumed: Promise<void> | undefined
+
+  constructor(context: WorkerContext, watchdog: Watchdog) {
+    const { env, swarmFolder, stopping } = context
+    this.#context = context
+    this.#watchdog = watchdog
+    this.#path = join(swarmFolder, 'leases.json')
+    this.#queue = new WorkQueue(env, () => this.#handleDue(), renewBackoff)
+    stopping.addEventListener('abort', () => this.#queue.stop())
+    this.#secured = leasesShape.parse(env.files.read(this.#path) ?? '') ?? []
+    this.#held = this.#secured.map((lease) => ({
+      ...lease,
+      sinceMs: env.monotonicMs() - shares.unknown * lease.delayMs,
+      isRenewed: false,
+    }))
+  }
+
+  /** Continues the leases of an earlier process, with the deadlines that the watchdog has kept. */
+  start(): void {
+    if (this.#held.length === 0) return
+    this.#resumed = this.#tell({}).then(async (alarms) => {
+      const resume = (lease: HeldLease) => {
+        const alarm = alarms?.[lease.key]
+        return alarm ? { ...lease, sinceMs: alarm.atMs - shares.kill * lease.delayMs } : lease
+      }
+      await this.#hold(this.#held.map(resume))
+    })
+    this.renewSoon()
+  }
+
+  renewSoon(): void {
+    this.#queue.add(renewal)
+  }
+
+  /** Resolves when the task's container may start, or `signal` aborts. */
+  async admit(task: AssignedTask, signal: AbortSignal): Promise<void> {
+    const needed = () => this.#held.filter(({ key }) => usesData(task, [key]))
+    const mayStart = () => needed().every((lease) => this.#isValid(lease))
+    if (needed().length === 0) return
+    if (!mayStart()) this.renewSoon()
+    await this.#change.until(mayStart, signal)
+    if (!signal.aborted) await this.#tell(this.#alarmsOf(needed()))
+  }
+
+  #isValid({ isRenewed, sinceMs, delayMs }: HeldLease): boolean {
+    return isRenewed && this.#context.env.monotonicMs() < sinceMs + shares.stop * delayMs
+  }
+
+  #handleDue(): void {
+    for (const key of this.#queue.take()) {
+      if (key === renewal) this.#queue.run(key, (signal) => this.#renew(signal))
+      else this.#expire(key)
+    }
+  }
+
+  #expire(key: string): void {
+    const { env, tasks } = this.#context
+    env.log.warn({ data: key }, 'the leader has not renewed a lease; stopping the tasks that use its data')
+    for (const user of dataUsers(tasks(), [key]))
+      if (user.status.state >= TaskState.Starting) user.stop(expiredText)
+  }
+
+  async #renew(signal: AbortSignal): Promise<void> {
+    const { env, managers } = this.#context
+    await this.#resumed
+    const [sinceMs, reported] = [env.monotonicMs(), this.#secured]
+    const granted = await managers.call(renewLeasesCall, reported, { signal })
+    const isWatched = await this.#hold(granted.map((lease) => ({ ...lease, sinceMs, isRenewed: true })))
+    const isSaved = isDeepStrictEqual(granted, reported) || (await this.#save(granted))
+    this.#secured = isWatched && isSaved ? granted : []
+    if (!isDeepStrictEqual(this.#secured, reported)) this.renewSoon()
+    else if (granted.length > 0) this.#queue.addAfter(renewal, renewEveryMs)
+  }
+
+  /** Replaces the leases. @returns whether the watchdog knows them. */
+  async #hold(leases: readonly HeldLease[]): Promise<boolean> {
+    const { env, tasks } = this.#context
+    const ended = this.#held.filter(({ key }) => !leases.some((lease) => lease.key === key))
+    // The data may have failed over, and the assignments that say so may come later.
+    const doubted = ended.flatMap((lease) => (this.#isValid(lease) ? [] : lease.key))
+    for (const user of dataUsers(tasks(), doubted))
+      if (user.status.state < TaskState.Running) user.stop(expiredText)
+    for (const { key } of this.#held) this.#queue.forget(key)
+    for (const { key, sinceMs, delayMs } of leases)
+      this.#queue.addAfter(key, sinceMs + shares.stop * delayMs - env.monotonicMs())
+    this.#held = leases
+    this.#change.notify()
+    const removals = Object.fromEntries(ended.map(({ key }) => [key, null]))
+    return (await this.#tell({ ...removals, ...this.#alarmsOf(leases) })) !== undefined
+  }
+
+  #alarmsOf(leases: readonly HeldLease[]): NamedAlarms {
+    const alarmOf = ({ key, sinceMs, delayMs }: HeldLease): Alarm => ({
+      action: 'kill',
+      containerIds: containerIdsOf(dataUsers(this.#context.tasks(), [key])),
+      atMs: sinceMs + shares.kill * delayMs,
+    })
+    return Object.fromEntries(leases.map((lease) => [lease.key, alarmOf(lease)]))
+  }
+
+  /** A failure stops no task. The next renewal reports it, and so turns the failover off. */
+  #tell(changes: NamedAlarms): Promise<NamedAlarms | undefined> {
+    return this.#watchdog(changes).catch((err: unknown) => {
+      this.#context.env.log.error({ err }, 'could not reach the watchdog, so no data here can fail over')
+      return undefined
+    })
+  }
+
+  async #save(leases: readonly Lease[]): Promise<boolean> {
+    const { files, log } = this.#context.env
+    try {
+      await replaceFile(files, this.#path, JSON.stringify(leases), 0o600)
+      return true
+    } catch (err) {
+      log.error({ err }, 'could not store the leases, so no data here can fail over')
+      return false
+    }
+  }
+}

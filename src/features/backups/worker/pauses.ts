@@ -1,0 +1,128 @@
+import { join } from 'node:path'
+import { abortable } from '../../../env/abortable.js'
+import { withAnySignal } from '../../../env/any-signal.js'
+import { Condition } from '../../../env/condition.js'
+import { withDeadline } from '../../../env/deadline.js'
+import { sleep } from '../../../env/env.js'
+import type { AssignedTask } from '../../../model/assigned-task.js'
+import { formatDuration, nanosPerMs } from '../../../model/duration.js'
+import { wrongState } from '../../../model/errors.js'
+import { replicaName } from '../../../model/local-volumes.js'
+import { isDesired, isRunning } from '../../../model/task-predicates.js'
+import { TaskState } from '../../../model/task-state.js'
+import type { WorkerContext } from '../../../worker/agent/part.js'
+import type { TaskManager } from '../../../worker/agent/task-manager.js'
+import type { PauseRequest } from '../calls.js'
+import type { Watchdog } from './alarms.js'
+import { containerIdsOf, dataUsers, usesData } from './data-users.js'
+import type { Freezer } from './freezer.js'
+
+const pollMs = 100
+/** The longest wait for tasks that are starting or stopping. */
+const patienceMs = 120_000
+/** The watchdog gives skepd this long to end a pause itself. */
+const watchdogDelayMs = 1000
+
+/** Freezes tasks for `skep.backup.mode=pause`. No fault of a manager, the bucket or skepd leaves them frozen. */
+export class Pauses {
+  readonly #context: WorkerContext
+  readonly #freezer: Freezer
+  readonly #watchdog: Watchdog
+  /** Has a file for each container that may be paused, in case the watchdog dies with skepd. */
+  readonly #folder: string
+  readonly #current = new Set<PauseRequest>()
+  readonly #ended = new Condition()
+
+  constructor(context: WorkerContext, freezer: Freezer, watchdog: Watchdog) {
+    this.#context = context
+    this.#freezer = freezer
+    this.#watchdog = watchdog
+    this.#folder = join(context.swarmFolder, 'paused')
+  }
+
+  /** Ends the pauses of an earlier process. */
+  start(): void {
+    const { files, log } = this.#context.env
+    for (const id of files.list(this.#folder))
+      this.#unpause(id).catch((err: unknown) => log.error({ container: id, err }, 'could not end a pause'))
+  }
+
+  covers(task: AssignedTask): boolean {
+    return [...this.#current].some(({ keys }) => usesData(task, keys))
+  }
+
+  /** Resolves when no pause covers the task, or `signal` aborts. A start or a stop would change the files. */
+  outwait(task: AssignedTask, signal: AbortSignal): Promise<void> {
+    return this.#ended.until(() => !this.covers(task), signal)
+  }
+
+  /**
+   * Runs `work` while no task can change the data. It does not abort `work`.
+   * @returns the length of the pause in milliseconds.
+   * @throws {SwarmError} FailedPrecondition if the pause could not begin, took too long, or was ended by someone else.
+   */
+  async during(request: PauseRequest, signal: AbortSignal, work: () => Promise<unknown>): Promise<number> {
+    const { env } = this.#context
+    const tasks = await this.#claim(request, signal)
+    const paused: string[] = []
+    const beganAtMs = env.monotonicMs()
+    const [outcome] = await Promise.allSettled([
+      withDeadline(env, request.maxMs, async (late) => {
+        for (const id of containerIdsOf(tasks)) {
+          if (!(await this.#freezer.isActive(id))) continue
+          paused.push(id)
+          await this.#pause(id, beganAtMs + request.maxMs + watchdogDelayMs)
+        }
+        await withAnySignal([signal, late], (either) => abortable(either, work())).catch((error: unknown) => {
+          throw late.aborted ? tooLong(request) : error
+        })
+      }),
+    ])
+    const werePaused = await Promise.all(paused.map((id) => this.#unpause(id))).finally(() => {
+      this.#current.delete(request)
+      this.#ended.notify()
+    })
+    if (outcome.status === 'rejected') throw outcome.reason
+    if (werePaused.includes(false)) throw wrongState('a container was unpaused or stopped during the copy')
+    return Math.round(env.monotonicMs() - beganAtMs)
+  }
+
+  /** Waits until the data's tasks are at rest, and keeps them so. A pause would end a health check's start period. */
+  async #claim(request: PauseRequest, signal: AbortSignal): Promise<readonly TaskManager[]> {
+    const { env, tasks } = this.#context
+    const isBusy = ({ task, status }: TaskManager) =>
+      status.state === TaskState.Starting || (isRunning({ status }) && !isDesired(task)) || this.covers(task)
+    for (const untilMs = env.monotonicMs() + patienceMs; ; await sleep(env, pollMs, signal)) {
+      const users = dataUsers(tasks(), request.keys)
+      const busy = users.find(isBusy)
+      if (busy === undefined) {
+        this.#current.add(request)
+        return users.filter(isRunning)
+      }
+      if (env.monotonicMs() > untilMs)
+        throw wrongState(`${replicaName(busy.task)} is still starting or stopping, so it cannot pause`)
+    }
+  }
+
+  async #pause(id: string, atMs: number): Promise<void> {
+    const { files } = this.#context.env
+    files.makeFolder(this.#folder)
+    await files.write(join(this.#folder, id), '', 0o600)
+    await this.#watchdog({ [id]: { action: 'unpause', containerIds: [id], atMs } })
+    await this.#freezer.pause(id)
+  }
+
+  /** If the engine fails, the alarm stays, and the watchdog keeps trying. */
+  async #unpause(id: string): Promise<boolean> {
+    const wasPaused = await this.#freezer.unpause(id)
+    await this.#context.env.files.remove(join(this.#folder, id))
+    await this.#watchdog({ [id]: null })
+    return wasPaused
+  }
+}
+
+function tooLong({ maxMs }: PauseRequest): Error {
+  return wrongState(
+    `the copy needs a longer pause than ${formatDuration(maxMs * nanosPerMs)}: check the target, or raise skep.backup.max-stop`,
+  )
+}

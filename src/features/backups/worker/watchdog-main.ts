@@ -1,0 +1,63 @@
+/**
+ * The watchdog: `watchdog-main.js ENGINE_SOCKET`, in the swarm's folder. It ends pauses and expired leases if skepd
+ * cannot. Each connection brings changes of its alarms, and gets all of them back. It exits when its socket is deleted,
+ * or after a while without alarms.
+ */
+import { once } from 'node:events'
+import { lstatSync, rmSync } from 'node:fs'
+import { readdir, readFile } from 'node:fs/promises'
+import { createServer, type Socket } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { engineConnection } from '../../../client/connection.js'
+import { Alarms, alarmsShape, watchdogSocket } from './alarms.js'
+import { engineFreezer } from './freezer.js'
+import { hostMonotonicMs } from './watchdog.js'
+
+const checkEveryMs = 1000
+const idleMs = 10 * 60_000
+
+/** Kills the processes in a container's cgroup. This needs no engine, because containers can outlive theirs. */
+async function kill(containerId: string): Promise<void> {
+  const cgroup = new RegExp(`/(docker-|libpod-)?${containerId}`)
+  for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {
+    const check = async () => {
+      if (cgroup.test(await readFile(`/proc/${pid}/cgroup`, 'utf8'))) process.kill(Number(pid), 'SIGKILL')
+    }
+    // The process may have ended since the listing.
+    await Promise.allSettled([check()])
+  }
+}
+
+function after(delayMs: number, fn: () => void): () => void {
+  const timer = setTimeout(fn, delayMs)
+  return () => clearTimeout(timer)
+}
+
+const freezer = engineFreezer(engineConnection(process.argv[2] ?? ''))
+const alarms = new Alarms(
+  { after, monotonicMs: hostMonotonicMs },
+  { kill, unpause: async (id) => void (await freezer.unpause(id)) },
+)
+let usedAtMs = hostMonotonicMs()
+
+async function respond(skepd: Socket): Promise<void> {
+  usedAtMs = hostMonotonicMs()
+  const changes = alarmsShape.parse(await text(skepd.iterator({ destroyOnReturn: false })))
+  skepd.end(changes === undefined ? '' : JSON.stringify(alarms.change(changes)))
+}
+
+const server = createServer({ allowHalfOpen: true }, (skepd) => {
+  const drop = () => skepd.destroy()
+  respond(skepd.on('error', drop)).catch(drop)
+})
+process.umask(0o177)
+rmSync(watchdogSocket, { force: true })
+await once(server.listen(watchdogSocket), 'listening')
+const { ino } = lstatSync(watchdogSocket)
+process.stdout.write('ready\n')
+
+const isNeeded = () => alarms.size > 0 || hostMonotonicMs() - usedAtMs < idleMs
+while (isNeeded() && lstatSync(watchdogSocket, { throwIfNoEntry: false })?.ino === ino)
+  await sleep(checkEveryMs)
+process.exit(0)

@@ -1,0 +1,154 @@
+import assert from 'node:assert/strict'
+import { formatUnlockKey } from '../../../src/ca/index.js'
+import { backupCalls } from '../../../src/features/backups/calls.js'
+import { accessTo, swarmRepository } from '../../../src/model/backups.js'
+import { existingCluster } from '../../../src/model/cluster-of.js'
+import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { SimulatedBucket } from './bucket.js'
+import type { Build } from './builds.js'
+import type { Cluster } from './cluster.js'
+import { unfinishedWork } from './convergence.js'
+import { Invariants } from './invariants.js'
+import type { Machine } from './machine.js'
+import { Operator } from './operator.js'
+import * as program from './program.js'
+import { pause } from './world.js'
+
+export const delayMs = 60_000
+const target = {
+  url: 's3:https://s3/backups',
+  credentials: '',
+  key: formatUnlockKey(Buffer.alloc(32, 1)),
+  image: 'restic',
+}
+const labels = { 'skep.backup': '@yearly', 'skep.backup.mode': 'pause', 'skep.failover': `${delayMs}ms` }
+
+/**
+ * Three managers, a worker, and a database with `skep.failover`. The seed fails if the database has two writers, if it
+ * starts on a copy that a failover has left, or if a published copy was made while it could write.
+ */
+export class FailoverShop {
+  readonly cluster: Cluster
+  readonly bucket: SimulatedBucket
+  /** The machine of each start of the database. */
+  readonly starts: Machine[] = []
+  /** The machines on which a restore has read the bucket, and that have not handed the database on since. */
+  readonly #restored = new Set<string>()
+
+  constructor(cluster: Cluster) {
+    const fail = (text: string) => cluster.world.fail(new Error(text))
+    this.cluster = cluster
+    this.bucket = new SimulatedBucket(cluster.world)
+    this.bucket.onPublish = ({ isTorn }) => isTorn && fail('a torn copy was published')
+    this.bucket.onRestore = (name) => this.#restored.add(name)
+    cluster.equip = (machine) => {
+      machine.bucket = this.bucket
+      machine.engine.onStart(() => {
+        if (this.writers.length > 1)
+          fail(`two writers: ${this.writers.map(({ name }) => name).join(' and ')}`)
+        if ((this.starts.at(-1) ?? machine) !== machine && !this.#restored.delete(machine.name))
+          fail(`the database starts on old files on ${machine.name}`)
+        this.starts.push(machine)
+      })
+    }
+  }
+
+  /** The machine of each running container, as the engines know them. */
+  get writers(): readonly Machine[] {
+    return this.cluster.machines.flatMap((machine) =>
+      machine.engine.containers().flatMap(({ state }) => (state === 'running' ? machine : [])),
+    )
+  }
+
+  get home(): Machine {
+    return this.starts.at(-1) ?? assert.fail('the database has not started')
+  }
+
+  get manager() {
+    return this.cluster.leader?.manager ?? assert.fail('no leader')
+  }
+
+  get job() {
+    return this.cluster.leader?.manager?.view.backups.get('db.1')
+  }
+
+  get moves() {
+    return this.cluster.leader?.manager?.view.volumeMoves.list() ?? []
+  }
+
+  async start(build: Build = { ...program, clusterVersion: latestClusterVersion }): Promise<void> {
+    const operator = new Operator(this.cluster, new Invariants(this.cluster))
+    await operator.init(build)
+    for (const role of ['manager', 'manager', 'worker'] as const) assert.ok(await operator.join(build, role))
+    const { control, view, calleeOf, nodeId } = this.manager
+    await calleeOf(nodeId).call(backupCalls.open, {
+      repository: accessTo(target, swarmRepository),
+      swarmId: existingCluster(view).id,
+    })
+    await control.setBackupTarget({ target })
+    const TaskTemplate = {
+      ContainerSpec: { Image: 'app:1', Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] },
+      RestartPolicy: { Condition: 'on-failure' },
+    }
+    await control.createService({
+      spec: { Name: 'db', Labels: labels, Mode: { Replicated: { Replicas: 1 } }, TaskTemplate },
+    })
+    await this.settle()
+    await this.backUp()
+    assert.equal(this.job?.failure, undefined)
+  }
+
+  /** Changes the labels of `start`. An empty value removes one. */
+  async relabel(changes: Readonly<Record<string, string>>): Promise<void> {
+    const [{ id, version, spec } = assert.fail()] = this.manager.view.services.list()
+    const Labels = Object.fromEntries(Object.entries({ ...labels, ...changes }).filter(([, value]) => value))
+    await this.manager.control.updateService({
+      id,
+      version,
+      spec: { ...spec, Labels },
+      registryAuthFrom: 'spec',
+      rollback: 'none',
+    })
+  }
+
+  async requestBackup(): Promise<void> {
+    await this.manager.control.startBackup({ name: 'db', check: false })
+  }
+
+  async backUp(): Promise<void> {
+    await this.requestBackup()
+    await this.settle()
+  }
+
+  problems(kind: string): string {
+    return this.cluster
+      .problems()
+      .flatMap((problem) => (problem.kind === kind ? problem.text : []))
+      .join('\n')
+  }
+
+  wait(durationMs: number): Promise<void> {
+    return pause(this.cluster.world, durationMs)
+  }
+
+  async until(what: string, condition: () => boolean, everyMs = 100): Promise<void> {
+    const isMet = await this.cluster.until(5 * delayMs, condition, everyMs)
+    assert.ok(
+      isMet,
+      `waited in vain for ${what}: ${unfinishedWork(this.cluster).join()} ${JSON.stringify([this.job, this.moves])}`,
+    )
+  }
+
+  untilLeft(machine: Machine): Promise<void> {
+    return this.until('the failover', () => this.home !== machine)
+  }
+
+  async settle(): Promise<void> {
+    const isIdle = () =>
+      this.manager.view.backups.list().every(({ run, isRequested }) => !run && !isRequested)
+    await this.until(
+      'the swarm to rest',
+      () => unfinishedWork(this.cluster).length === 0 && isIdle() && this.writers.length === 1,
+    )
+  }
+}

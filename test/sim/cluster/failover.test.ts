@@ -1,0 +1,261 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { invented } from '../../lib/builds.js'
+import { seeds } from '../seeds.js'
+import { loadBuild, type Build } from './builds.js'
+import { delayMs, FailoverShop } from './failover-shop.js'
+import { faults } from './faults.js'
+import type { Machine } from './machine.js'
+import { simulateHistory } from './simulation.js'
+
+type Play = (shop: FailoverShop) => Promise<void>
+
+async function failureOf(seed: number, play: Play, build?: Build): Promise<string | undefined> {
+  const { failure } = await simulateHistory(seed, async (cluster) => {
+    const shop = new FailoverShop(cluster)
+    await shop.start(build)
+    await play(shop)
+  })
+  return failure
+}
+
+function history(name: string, play: Play): void {
+  test(name, async () => {
+    for (const seed of seeds(1, 3)) {
+      const failure = await failureOf(seed, play)
+      assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
+    }
+  })
+}
+
+/** @returns what repairs the fault. */
+function harm({ cluster }: FailoverShop, name: string, victim: Machine): () => unknown {
+  return name === 'suspension' ? victim.suspend() : (faults[name] ?? assert.fail(name))(cluster, victim)
+}
+
+/** No host answers probes in the simulation, so each of these faults leads to a failover. */
+const outages = [
+  'power loss',
+  'isolation',
+  'no incoming packets',
+  'no outgoing packets',
+  'kill',
+  'suspension',
+]
+
+async function failOver(shop: FailoverShop, fault: string): Promise<void> {
+  const old = shop.home
+  const repair = harm(shop, fault, old)
+  await shop.wait(delayMs)
+  assert.equal(shop.home, old, `${fault}: it has failed over too early`)
+  await shop.untilLeft(old)
+  await repair()
+  await shop.settle()
+  assert.notEqual(shop.home, old)
+}
+
+history('each kind of outage ends in a failover, and never in two writers', async (shop) => {
+  for (const fault of outages) await failOver(shop, fault)
+})
+
+test('the checker notices a watchdog that comes too late', async () => {
+  const build = await loadBuild(invented.since, [
+    ['features/backups/worker/leases.js', 'kill: 3 / 4', 'kill: 3'],
+  ])
+  assert.match((await failureOf(1, (shop) => failOver(shop, 'suspension'), build)) ?? '', /two writers/)
+})
+
+history('the status fails until a person has read which writes may be lost', async (shop) => {
+  const old = shop.home
+  await failOver(shop, 'power loss')
+  assert.match(
+    shop.problems('failover'),
+    new RegExp(`^db.1 has failed over from ${old.name} to ${shop.home.name}, with its backup of 2026`),
+  )
+  assert.ok(
+    shop.manager.view.localVolumes
+      .list()
+      .some(({ hostname, oldSinceMs }) => hostname === old.name && oldSinceMs),
+  )
+  await shop.manager.control.acknowledgeProblem(
+    shop.cluster.problems().find(({ kind }) => kind === 'failover') ?? assert.fail(),
+  )
+  await shop.until(
+    'the end of the problem',
+    () => shop.manager.view.clusters.list()[0]?.acknowledgements === undefined,
+  )
+  assert.equal(shop.problems('failover'), '')
+})
+
+history('a host that returns in any step keeps its data, unless the restore is done first', async (shop) => {
+  const steps = ['checking', 'copying', 'stopping', 'installing']
+  for (const [at, step] of steps.entries()) {
+    const old = shop.home
+    const repair = harm(shop, shop.cluster.world.chance.pick(['power loss', 'kill']), old)
+    await shop.wait(delayMs)
+    await shop.until(step, () => shop.moves.some(({ state }) => steps.indexOf(state) >= at), 1)
+    // A slow target keeps the restore in its step.
+    const { to } = shop.moves.find(({ state }) => steps.includes(state)) ?? assert.fail()
+    const { address = '' } = shop.cluster.machines.find(({ name }) => name === to.hostname) ?? {}
+    shop.cluster.network.delaysMs.set(address, 300)
+    shop.bucket.isDown = true
+    await repair()
+    await shop.until('the end of the restore', () => !shop.moves.some(({ state }) => steps.includes(state)))
+    shop.bucket.isDown = false
+    shop.cluster.network.delaysMs.clear()
+    await shop.settle()
+    if (at < 2) assert.deepEqual([shop.home.name, shop.problems('failover')], [old.name, ''])
+  }
+})
+
+history('a lost quorum stops the database, which then starts on its own data', async (shop) => {
+  const { home, cluster } = shop
+  const others = cluster.machines.filter((machine) => machine !== home && machine.manager).slice(0, 2)
+  const repairs = others.map((machine) => harm(shop, 'power loss', machine))
+  await shop.wait(0.6 * delayMs)
+  assert.equal(shop.writers.length, 0)
+  await shop.wait(delayMs)
+  await Promise.all(repairs.map((repair) => repair()))
+  await shop.settle()
+  assert.deepEqual([shop.home.name, shop.moves], [home.name, []])
+  assert.ok(shop.manager.view.tasks.list().some(({ status }) => status.err?.includes('skep.failover')))
+})
+
+history(
+  'restarts, elections and clock steps stop nothing, and neither does a removed label',
+  async (shop) => {
+    const { home, cluster } = shop
+    for (const machine of cluster.machines) {
+      const repairs = ['clock step', machine === home ? 'kill' : 'power loss'].map((fault) =>
+        harm(shop, fault, machine),
+      )
+      await shop.wait(machine === home ? 2000 : 0.6 * delayMs)
+      for (const repair of repairs) await repair()
+      await shop.settle()
+    }
+    await shop.relabel({ 'skep.failover': '' })
+    await shop.wait(10_000)
+    harm(shop, 'isolation', home)
+    await shop.wait(2 * delayMs)
+    assert.deepEqual([shop.starts.length, shop.writers.length], [1, 1])
+  },
+)
+
+history('a shorter delay that the node has not heard of does not count', async (shop) => {
+  await shop.relabel({ 'skep.failover': '4m' })
+  await shop.wait(10_000)
+  const old = shop.home
+  harm(shop, 'isolation', old)
+  await shop.wait(30_000)
+  await shop.relabel({})
+  await shop.untilLeft(old)
+})
+
+const refusals: Readonly<Record<string, Play>> = {
+  'has reported its own stop': async ({ home }) => {
+    await home.node?.stop('host')
+    home.losePower()
+  },
+  'has not confirmed that it stops the tasks': async (shop) => {
+    await shop.relabel({ 'skep.failover': '' })
+    await shop.wait(10_000)
+    harm(shop, 'isolation', shop.home)
+    await shop.wait(30_000)
+    await shop.relabel({})
+  },
+  'has missed 3 or more backups': async (shop) => {
+    shop.bucket.isDown = true
+    await shop.relabel({ 'skep.backup': '* * * * *' })
+    await shop.wait(180_000)
+    shop.home.losePower()
+    shop.bucket.isDown = false
+  },
+  'its restore was cancelled': async (shop) => {
+    shop.home.losePower()
+    await shop.until('the restore', () => shop.moves.length > 0)
+    await shop.manager.control.cancelVolumeMove({ ref: 'data' })
+  },
+}
+
+for (const [reason, play] of Object.entries(refusals)) {
+  history(`no failover, and the status says: ${reason}`, async (shop) => {
+    await play(shop)
+    await shop.wait(2 * delayMs)
+    assert.equal(shop.starts.length, 1)
+    assert.match(shop.problems('no-failover'), new RegExp(`^db.1 does not fail over: .*${reason}`))
+  })
+}
+
+history('random faults never give the database two writers', async (shop) => {
+  const {
+    machines,
+    world: { chance },
+  } = shop.cluster
+  await shop.relabel({ 'skep.backup': '* * * * *' })
+  for (let round = 0; round < 3; round++) {
+    const repairs = []
+    for (const [names, victim] of [
+      [outages, shop.home],
+      [['clock step', 'split', 'one cut direction', 'kill', 'power loss'], chance.pick(machines)],
+    ] as const) {
+      repairs.push(harm(shop, chance.pick(names), victim))
+      await shop.wait(chance.below(1.5 * delayMs))
+    }
+    await Promise.all(repairs.map((repair) => repair()))
+    await shop.settle()
+  }
+})
+
+history('no fault leaves a database frozen, and a pause restarts nothing', async (shop) => {
+  const { home, cluster, bucket } = shop
+  const breaks: readonly (() => () => unknown)[] = [
+    () => ((bucket.isDown = true), () => (bucket.isDown = false)),
+    () => harm(shop, 'isolation', cluster.leader ?? home),
+    () => harm(shop, 'kill', home),
+    () => harm(shop, 'suspension', home),
+    () => {
+      home.tools.killWatchdog()
+      home.kill()
+      const started = cluster.start(home)
+      return () => started
+    },
+  ]
+  await shop.relabel({ 'skep.backup.max-stop': '6s' })
+  for (const breakIt of breaks) {
+    await shop.requestBackup()
+    await shop.until('the pause', () => home.tools.paused.size > 0)
+    const repair = breakIt()
+    assert.ok(await cluster.until(7100, () => home.tools.paused.size === 0), String(breakIt))
+    await repair()
+    await shop.settle()
+  }
+  await shop.backUp()
+  assert.deepEqual([shop.starts.length, shop.job?.failure], [1, undefined])
+  assert.ok((shop.job?.last?.stoppedMs ?? 0) > 0)
+})
+
+history('an update waits for a pause, and a pause that someone ends makes no backup', async (shop) => {
+  const { paused } = shop.home.tools
+  const untilPaused = () =>
+    shop.requestBackup().then(() => shop.until('the pause', () => paused.size > 0, 10))
+  await untilPaused()
+  const [{ id, version, spec } = assert.fail()] = shop.manager.view.services.list()
+  const next = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 } }
+  shop.bucket.isDown = true
+  await shop.manager.control.updateService({
+    id,
+    version,
+    spec: next,
+    registryAuthFrom: 'spec',
+    rollback: 'none',
+  })
+  await shop.wait(4000)
+  shop.bucket.isDown = false
+  await shop.settle()
+  assert.deepEqual([shop.starts.length, shop.job?.failure], [2, undefined])
+
+  await untilPaused()
+  paused.clear()
+  await shop.settle()
+  assert.match(shop.job?.failure?.error ?? '', /was unpaused/)
+})
