@@ -19,6 +19,7 @@ import { measureNetworkControl } from './network-control.js'
 import { measureSimulatedNodes } from './simulated-nodes.js'
 import { measureStart } from './start.js'
 import { measureThroughput } from './throughput.js'
+import { measurePauses } from './pauses.js'
 import { measureUsers } from './users.js'
 import { measureWorkers, workerRows } from './workers.js'
 
@@ -58,6 +59,7 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
   images: () => measureImages(values, onRow),
   https: () => measureHttps(onRow),
   backups: () => measureBackups(values, onRow),
+  pauses: () => measurePauses(onRow),
   users: () => measureUsers(onRow),
   migrate: () => measureMigration(onRow),
   // This suite prints its own table.

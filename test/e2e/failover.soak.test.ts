@@ -51,7 +51,7 @@ const stack = {
     site: {
       image: 'postgres',
       command: ['sh', '-c', 'mkdir /cgi-bin; echo "$$PAGE" >/cgi-bin/page; chmod +x /cgi-bin/page; httpd -f'],
-      environment: { PAGE: page, PGPASSWORD: 'secret', PGCONNECT_TIMEOUT: '2' },
+      environment: { PAGE: page, PGDATABASE: 'postgres', PGPASSWORD: 'secret', PGCONNECT_TIMEOUT: '2' },
       ports: ['8080:80'],
       deploy: { placement: { constraints: ['node.hostname == node-1'] } },
     },

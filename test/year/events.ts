@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { cp, rm } from 'node:fs/promises'
 import { skepPath } from '../lib/programs.js'
+import { failoverEvents } from './failover-events.js'
 import type { Lab, Place } from './lab.js'
 import type { Server } from './server.js'
 import { cacheFolder, images, scripts, type Service, type Stack } from './stack.js'
@@ -258,7 +259,7 @@ export const events = {
   /** The leader or the node dies at some point of a backup. The next backup must work. */
   async 'interrupted-backup'(scene) {
     const { lab, pick } = scene
-    await labelForBackups(scene)
+    await scene.lab.labelForBackups(scene.service, 'stop')
     const backup = lab.run(`skep backup now ${scene.service.name}`)
     await lab.run(`sleep ${pick([1, 3, 5, 7])}`)
     await pick(lab.servers).skepd.restart('SIGKILL')
@@ -270,7 +271,7 @@ export const events = {
   /** Goes back to a backup, on any node. It must have every entry from before its start. */
   async 'restore-backup'(scene) {
     const { lab, service, pick } = scene
-    await labelForBackups(scene)
+    await scene.lab.labelForBackups(scene.service, 'stop')
     const kept = service.ledger.last?.n ?? 0
     await lab.ok(`skep backup now ${service.name}`)
     await lab.untilWrites(service)
@@ -282,7 +283,7 @@ export const events = {
   /** The disk loses the data of a stopped service. Its backup has all entries. */
   async 'restore-lost-data'(scene) {
     const { lab, service, home } = scene
-    await labelForBackups(scene)
+    await scene.lab.labelForBackups(scene.service, 'stop')
     await whileScaledTo0(scene, async () => {
       await lab.ok(`skep backup now ${service.name}`)
       await home.sh(`find ${service.folder} -mindepth 1 -delete`)
@@ -354,18 +355,13 @@ export const events = {
     }
     for (const worker of workers) worker.isUp = true
   },
+
+  ...failoverEvents,
 } satisfies Record<string, (scene: Scene) => Promise<void>>
 
 export type EventName = keyof typeof events
 
 const renamed = (name: string) => (name.endsWith('2') ? name.slice(0, -1) : `${name}2`)
-
-async function labelForBackups({ lab, service }: Scene): Promise<void> {
-  await lab.ensureBucket()
-  service.labels = { ...service.labels, 'skep.backup': '@yearly', 'skep.backup.mode': 'stop' }
-  const flags = Object.entries(service.labels).map(([key, value]) => `--label-add ${key}=${value}`)
-  await lab.ok(`docker service update --detach ${flags.join(' ')} ${service.name}`)
-}
 
 function untilStatusFails(lab: Lab): Promise<void> {
   return lab.until('skep status to fail', async () => (await lab.status())?.converged === false)

@@ -72,6 +72,13 @@ export class Lab {
     await Promise.all(this.stacks.map((stack) => this.deploy(stack)))
   }
 
+  async labelForBackups(service: Service, mode: 'pause' | 'stop'): Promise<void> {
+    await this.ensureBucket()
+    service.labels = { ...service.labels, 'skep.backup': '@yearly', 'skep.backup.mode': mode }
+    const flags = Object.entries(service.labels).map(([key, value]) => `--label-add ${key}=${value}`)
+    await this.ok(`docker service update --detach ${flags.join(' ')} ${service.name}`)
+  }
+
   /** Gives the swarm a target for backups, unless it has one. */
   async ensureBucket(): Promise<void> {
     if (this.#bucket !== undefined) return

@@ -25,12 +25,17 @@ export function parseEntries(text: string): Entry[] {
   return [...text.matchAll(/^(\d+) (\w+)$/gm)].map(([, n, writer = '']) => ({ n: Number(n), writer }))
 }
 
-/** The acknowledged entries of one service. No check depends on the order in which they arrive. */
+/** The acknowledged entries of one service. Only the check of a failover depends on the order in which they arrive. */
 export class Ledger {
   readonly name: string
   #entries: Acknowledged[] = []
   readonly #ignored = new Set<string>()
   #loss: Loss | undefined
+  /** The last entry that the coming failover must keep. */
+  #keptByFailover: number | undefined
+  /** The writers on the hosts that failovers have left, and an entry that one of them has written afterwards. */
+  readonly #fenced = new Set<string>()
+  #lateEntry: Acknowledged | undefined
 
   constructor(name: string) {
     this.name = name
@@ -48,12 +53,23 @@ export class Ledger {
 
   acknowledge(entry: Acknowledged): void {
     if (this.#ignored.has(entry.writer)) return
+    if (this.#fenced.has(entry.writer)) this.#lateEntry = entry
+    if (entry.n > (this.#keptByFailover ?? Infinity) && entry.host !== this.last?.host) {
+      for (const { writer } of this.#entries) this.#fenced.add(writer)
+      this.#entries = this.#entries.filter(({ n }) => n < entry.n)
+      this.#keptByFailover = undefined
+    }
     this.#entries.splice(this.#entries.findLastIndex(({ n }) => n <= entry.n) + 1, 0, entry)
   }
 
   /** Notes that an event has destroyed the entries after `kept`. No new writer may start until `acceptLoss`. */
   lose(kept: number): void {
     this.#loss = { kept, writers: new Set(this.#entries.map(({ writer }) => writer)) }
+  }
+
+  /** Lets one writer on another host continue anywhere after `kept`. From then on, no earlier writer may write. */
+  expectFailover(kept: number): void {
+    this.#keptByFailover = kept
   }
 
   acceptLoss(): void {
@@ -66,6 +82,8 @@ export class Ledger {
 
   /** @throws if a writer started on other data than the newest, or if two wrote at once. */
   check(): void {
+    if (this.#lateEntry)
+      assert.fail(`${this.name} has two writers after a failover: ${describe(this.#lateEntry)}`)
     const ended = new Set<string>()
     for (const [at, entry] of this.#entries.entries()) {
       if (this.#loss?.writers.has(entry.writer) === false)

@@ -140,7 +140,10 @@ export class FailoverLoop implements Loop {
       Math.max(outage.seenAtMs, outage.answeredAtMs) + delayMs,
       (outage.triedAtMs.get(plan.id) ?? -Infinity) + retryMs,
     )
-    if (nowMs < dueAtMs) return void this.#queue.addAfter(wholeCluster, dueAtMs - nowMs)
+    if (nowMs < dueAtMs) {
+      this.#queue.addAfter(wholeCluster, dueAtMs - nowMs)
+      return undefined
+    }
     try {
       await store.update((tx) => this.#begin(tx, plan, outage))
     } catch (error) {

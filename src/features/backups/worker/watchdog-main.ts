@@ -8,8 +8,10 @@ import { lstatSync, rmSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
 import { createServer, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { engineConnection } from '../../../client/connection.js'
+import { sleep } from '../../../env/env.js'
+import { silentLog } from '../../../env/log.js'
+import { systemEnv } from '../../../env/system.js'
 import { Alarms, alarmsShape, watchdogSocket } from './alarms.js'
 import { engineFreezer } from './freezer.js'
 import { hostMonotonicMs } from './watchdog.js'
@@ -29,14 +31,10 @@ async function kill(containerId: string): Promise<void> {
   }
 }
 
-function after(delayMs: number, fn: () => void): () => void {
-  const timer = setTimeout(fn, delayMs)
-  return () => clearTimeout(timer)
-}
-
+const env = systemEnv(silentLog)
 const freezer = engineFreezer(engineConnection(process.argv[2] ?? ''))
 const alarms = new Alarms(
-  { after, monotonicMs: hostMonotonicMs },
+  { ...env, monotonicMs: hostMonotonicMs },
   { kill, unpause: async (id) => void (await freezer.unpause(id)) },
 )
 let usedAtMs = hostMonotonicMs()
@@ -59,5 +57,5 @@ process.stdout.write('ready\n')
 
 const isNeeded = () => alarms.size > 0 || hostMonotonicMs() - usedAtMs < idleMs
 while (isNeeded() && lstatSync(watchdogSocket, { throwIfNoEntry: false })?.ino === ino)
-  await sleep(checkEveryMs)
+  await sleep(env, checkEveryMs)
 process.exit(0)
