@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { BackupLab } from '../lib/backup-lab.js'
+import { acknowledgeFailovers, BackupLab } from '../lib/backup-lab.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 
@@ -65,10 +65,11 @@ suite(
         assert.equal(await status(), 'exited')
         host.heal()
         skepd.signal('SIGCONT')
-        await lab.run(
-          /skep status --acknowledge[ =][0-9a-f]{10}/.exec(await lab.run('skep status', 1))?.[0] ?? 'false',
-        )
-        await eventually('a green status', () => lab.run('skep status'))
+        await lab.run(acknowledgeFailovers)
+        await Promise.race([
+          eventually('a green status', () => lab.run('skep status')),
+          skepd.exit().then((code) => assert.fail(`skepd has exited with ${code}:\n${skepd.log()}`)),
+        ])
       })
     }
   },

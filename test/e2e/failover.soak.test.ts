@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { importAppImage } from '../lib/app-images.js'
-import { BackupLab } from '../lib/backup-lab.js'
+import { acknowledgeFailovers, BackupLab } from '../lib/backup-lab.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 
@@ -156,7 +156,7 @@ suite(
       const status = await lab.run('skep status', 1)
       t.diagnostic(status)
       assert.equal(status.match(/has failed over from node-2 to node-3/g)?.length, 3)
-      for (const [line] of status.matchAll(/skep status --acknowledge[ =][0-9a-f]{10}/g)) await lab.run(line)
+      await lab.run(acknowledgeFailovers)
       await eventually('a green status', () => lab.run('skep status'))
       assert.equal((await lab.task('shop_postgres')).host.number, 3)
       assert.equal(await old.docker.ok('run --rm -v shop_postgres:/d busybox cat /d/PG_VERSION'), '15\n')

@@ -23,6 +23,9 @@ export async function fillData(root: string, randomMb: number): Promise<void> {
 /** Skep's stamp belongs to one folder, and is not part of a backup. */
 export const describeData = (root: string): Promise<string> => describeTree(root, 'trusted.*')
 
+/** A shell command that accepts the lost writes of all failovers, as `skep status` advises. */
+export const acknowledgeFailovers = `eval "$(skep status | sed -n '/^! .* has failed over/,/--acknowledge/p' | grep -e --acknowledge)"`
+
 /** Hosts with restic's image, a bucket, and a laptop with the bucket's credentials. The last two outlive the hosts. */
 export class BackupLab {
   readonly bucket = new Bucket()

@@ -1,4 +1,5 @@
 // The events of a service with `skep.failover`. It has that label only meanwhile, because other events must lose nothing.
+import { acknowledgeFailovers } from '../lib/backup-lab.js'
 import type { Scene } from './events.js'
 
 export const failoverEvents = {
@@ -14,6 +15,7 @@ export const failoverEvents = {
       if (fault === 'SIGKILL' || fault === 'SIGSTOP') home.skepd.signal(fault)
       await lab.until(`${service.name} to fail over`, () => lab.homeOf(service) !== home)
       for (let entries = 0; entries < 3; entries++) await lab.untilWrites(service)
+      await lab.ok(acknowledgeFailovers)
       home.host.heal()
       if (fault === 'power') await home.boot()
       if (fault === 'SIGKILL') await home.skepd.restart()

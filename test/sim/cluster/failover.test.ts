@@ -166,7 +166,7 @@ const refusals: Readonly<Record<string, Play>> = {
   'has missed 3 or more backups': async (shop) => {
     shop.bucket.isDown = true
     await shop.relabel({ 'skep.backup': '* * * * *' })
-    await shop.wait(180_000)
+    await shop.wait(300_000)
     shop.home.losePower()
     shop.bucket.isDown = false
   },

@@ -32,15 +32,13 @@ function lostWrites(view: View, move: VolumeMove): Problem | readonly [] {
   const { failover, restore, state, from, to } = move
   if (failover === undefined || restore === undefined || state !== 'done') return []
   const { replica = '', names = [], snapshot } = restore
-  const id = lostWritesId(move)
   return {
-    id,
+    id: lostWritesId(move),
     kind: 'failover',
     text: `${replica} has failed over from ${from.hostname} to ${to.hostname}, with its backup of ${secondOf(snapshot.atMs)}. It lacks the later writes on ${from.hostname}, which went down at ${secondOf(failover.lostAtMs)}`,
     advice: [
       {
-        text: `These writes may still be in ${names.map((name) => commandLine([name])).join(' and ')} on ${nodeArgument(view, from)}, which Skep keeps. Confirm that you have read this.`,
-        command: argv('skep status', { '--acknowledge': id }),
+        text: `To recover these writes, look in ${names.map((name) => commandLine([name])).join(' and ')} on ${nodeArgument(view, from)}, which Skep keeps.`,
       },
     ],
     services: [serviceNameIn(replica)],

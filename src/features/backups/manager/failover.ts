@@ -2,6 +2,7 @@ import { hostnameOfCopy } from '../../../manager/data/copies.js'
 import { formatDuration, nanosPerMs } from '../../../model/duration.js'
 import { SwarmError } from '../../../model/errors.js'
 import { volumeKey } from '../../../model/local-volumes.js'
+import { restartGraceMs } from '../../../model/node-absence.js'
 import type { LocalVolume, Node, VolumeMove } from '../../../model/objects.js'
 import { timetableOf } from '../../../model/timetable.js'
 import { hasEnded } from '../../../model/volume-move.js'
@@ -100,7 +101,8 @@ export function unreadiness(view: View, plan: FailoverPlan, lostAtMs: number): s
   const timetable = timetableOf({ schedule, timezone: 'UTC' })
   let staleAtMs = snapshot.atMs
   for (let runs = 0; runs < maxMissedRuns; runs++) staleAtMs = timetable.after(staleAtMs)
-  if (lostAtMs - snapshot.clusterMs > staleAtMs - snapshot.atMs)
+  // A node may have been away for this long before it is marked as down.
+  if (lostAtMs - restartGraceMs - snapshot.clusterMs > staleAtMs - snapshot.atMs)
     return `it has missed ${maxMissedRuns} or more backups in a row`
   if (copies.some(({ leaseMs }) => leaseMs === undefined))
     return `${hostname} has not confirmed that it stops the tasks when it is cut off`

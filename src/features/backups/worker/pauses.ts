@@ -63,6 +63,8 @@ export class Pauses {
    */
   async during(request: PauseRequest, signal: AbortSignal, work: () => Promise<unknown>): Promise<number> {
     const { env } = this.#context
+    // The watchdog's start must not use up the time of the pause.
+    await this.#watchdog({})
     const tasks = await this.#claim(request, signal)
     const paused: string[] = []
     const beganAtMs = env.monotonicMs()
