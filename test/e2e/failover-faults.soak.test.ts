@@ -53,6 +53,7 @@ suite(
       })
 
       test(`round ${round}: no failover while the host answers, and one writer once it is cut off too`, async () => {
+        await lab.run('skep backup now db')
         const { host, skepd, untilIs, status } = await home()
         skepd.signal('SIGSTOP')
         await untilIs('exited')
