@@ -23,7 +23,10 @@ export interface Recovery {
 export async function completeRecovery(store: Store, { isFromBackup, finish }: Recovery): Promise<void> {
   await store.update((tx) => {
     doubtVolumes(tx, isFromBackup)
-    if (isFromBackup) doubtLocalData(tx)
+    if (!isFromBackup) return
+    doubtLocalData(tx)
+    for (const { id, backupTarget } of tx.clusters.list())
+      if (backupTarget !== undefined) tx.update('clusters', id, { awaitsTakeOver: true })
   })
   await finish()
 }

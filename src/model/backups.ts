@@ -1,10 +1,18 @@
 import { createHash, createHmac } from 'node:crypto'
 import { posix } from 'node:path'
 import { badRequest, wrongState } from './errors.js'
-import { readLabel, badLabel } from './labels/index.js'
-import type { VolumeName } from './local-volumes.js'
-import type { BackupTarget } from './objects.js'
+import { badLabel, readLabel, readValidLabel } from './labels/index.js'
+import {
+  localMountsOf,
+  replicaOf,
+  slotIn,
+  volumeKey,
+  type LocalMount,
+  type VolumeName,
+} from './local-volumes.js'
+import type { BackupTarget, Service } from './objects.js'
 import { followedImage, programs } from './programs.js'
+import type { ServiceSpec } from './spec/index.js'
 import { formatTime } from './time.js'
 
 /** The names, settings and secrets of backups. See `src/features/backups/DESIGN.md`. */
@@ -58,6 +66,22 @@ export function backupRulesOf(labels: Readonly<Record<string, string>> = {}): Ba
   return { schedule, mode, before, maxStopMs, failoverMs: readLabel(labels, 'skep.failover') }
 }
 
+/** Whether `skep.backup.paths` lets a backup save the mount at this container path. */
+export function savesMount({ Labels }: ServiceSpec, { target }: Pick<LocalMount, 'target'>): boolean {
+  return (readValidLabel(Labels, 'skep.backup.paths') ?? ['all']).some(
+    (path) => path === 'all' || path === target,
+  )
+}
+
+/** Whether a replica mounts a volume or path, and `skep.backup.paths` leaves it out. */
+export function isLeftOut(service: Service | undefined, replica: string, volume: VolumeName): boolean {
+  if (service === undefined) return false
+  const mounts = localMountsOf(replicaOf(service, slotIn(replica) ?? 0)).filter(
+    (mount) => volumeKey(mount) === volumeKey(volume),
+  )
+  return mounts.length > 0 && !mounts.some((mount) => savesMount(service.spec, mount))
+}
+
 /** Returns the repository of a service's data. The result is a safe path, whatever the stack's name is. */
 export function repositoryOf(service: string, stack: string | undefined): string {
   const safe = (name: string) => name.replace(/[^\w-]/gu, (char) => `=${Buffer.from(char).toString('hex')}`)
@@ -80,6 +104,15 @@ export function accessTo(target: BackupTarget, path: string, generation = Infini
     credentials,
     image,
   }
+}
+
+/**
+ * Returns restic's name for a repository. A REST server allows two levels of folders, and may need one for the user. So
+ * dots join Skep's own folders there, as in `key-3fa2b1c4.stacks.shop`.
+ */
+export function locationOf({ url, path }: { readonly url: string; readonly path: string }): string {
+  if (!url.startsWith('rest:')) return `${url}/${path}`
+  return `${url}${/\/key-[0-9a-f]{8}$/.test(url) ? '.' : '/'}${path.replaceAll('/', '.')}`
 }
 
 /**
@@ -121,7 +154,8 @@ export const swarmTag = (swarmId: string): string => `swarm=${swarmId}`
 export const replicaTag = (jobId: string): string => `replica=${jobId}`
 
 /**
- * Converts a target's credentials to environment variables: `AWS_…` for S3, and `SSH_KEY` and `SSH_HOSTS` for SFTP.
+ * Converts a target's credentials to environment variables: `AWS_…` for S3, `RESTIC_REST_…` for a REST server, and
+ * `SSH_KEY` and `SSH_HOSTS` for SFTP.
  * @throws {SwarmError} InvalidArgument if the URL is not supported, or the credentials do not fit it.
  */
 export function variablesOf({ url, credentials }: Pick<BackupTarget, 'url' | 'credentials'>): string[] {
@@ -134,6 +168,14 @@ export function variablesOf({ url, credentials }: Pick<BackupTarget, 'url' | 'cr
     if (credentials === '' || keys.length === 1) return variables
     throw badRequest('the credentials must set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, each once')
   }
+  if (/^rest:https?:\/\/[^@\s?#]*[^@\s?#/]$/.test(url)) {
+    const settings = [
+      ...credentials.matchAll(/^(?:export )?(RESTIC_REST_(?:USERNAME|PASSWORD)) *= *(["']?)(.+?)\2 *$/gm),
+    ]
+    if (credentials === '' || (settings.length === 2 && settings[0]?.[1] !== settings[1]?.[1]))
+      return settings.map(([, name, , value]) => `${name}=${value}`)
+    throw badRequest('the credentials must set RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD, each once')
+  }
   if (/^sftp:\w\S*[^/]$|^sftp:\/\/\w\S*[^/]$/.test(url)) {
     const [key = ''] = /-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]+-----/s.exec(credentials) ?? []
     const hosts = credentials.replace(key, '').trim()
@@ -141,6 +183,6 @@ export function variablesOf({ url, credentials }: Pick<BackupTarget, 'url' | 'cr
     throw badRequest("the credentials must hold a private SSH key, and the output of 'ssh-keyscan HOST'")
   }
   throw badRequest(
-    'invalid backup target: want s3:https://HOST/BUCKET, sftp:USER@HOST:/FOLDER or /FOLDER, without a password and without a final slash',
+    'invalid backup target: want s3:https://HOST/BUCKET, rest:https://HOST, sftp:USER@HOST:/FOLDER or /FOLDER, without a password and without a final slash',
   )
 }

@@ -22,6 +22,7 @@ export const errorReasons = [
   'lost-leadership',
   'managers-only',
   'member-removed',
+  'packs-lost',
   'port-in-use',
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]

@@ -249,6 +249,11 @@ export interface TaskStatus {
 /** Names one node's copy of a volume or path. */
 export type Copy = Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'>
 
+/** A folder on a node, whose stamp shows that a task used it at `atMs` (Unix ms). */
+export interface Sighting extends MoveEnd {
+  readonly atMs: number
+}
+
 export interface HeldVolume {
   readonly volume: Pick<LocalVolume, 'type' | 'source'>
   readonly hold: Hold
@@ -275,7 +280,12 @@ export type DataWait =
   /** Another service runs the same program on the volume. */
   | { readonly kind: 'twin'; readonly volume: Pick<Copy, 'type' | 'source'>; readonly serviceName: string }
   /** A restored swarm has not found the copy's files, or has found newer ones on another node. */
-  | { readonly kind: 'unconfirmed'; readonly copy: Copy; readonly newerOn?: MoveEnd }
+  | {
+      readonly kind: 'unconfirmed'
+      readonly copy: Copy
+      readonly newerOn?: MoveEnd
+      readonly seenOn?: Sighting
+    }
   /** The task needs two copies on different nodes. `oldSinceMs` is set if `stays` is beside an old copy of `moves`. */
   | { readonly kind: 'apart'; readonly stays: Copy; readonly moves: Copy; readonly oldSinceMs?: number }
   /** The copy's node is down or removed. A ready node with its hostname may be the same host, but only the user knows. */
@@ -475,6 +485,8 @@ export interface LocalVolume extends Meta {
   readonly isUnconfirmed?: true
   /** For an unconfirmed copy: a node with other, newer files under this name. A user must choose. */
   readonly newerOn?: MoveEnd
+  /** For an unconfirmed copy: another node has its folder. That is its host after a new join, or only has a clone. */
+  readonly seenOn?: Sighting
   /** The newest stamp that the node has reported. Absent if the data may never have existed. */
   readonly stamp?: Stamp
   readonly hold?: Hold
@@ -556,7 +568,7 @@ export interface VolumeMove extends Meta {
 }
 
 export interface VolumeRestore {
-  /** `bytes` is the size of the requested files, or 0 if they are only a part of the snapshot. */
+  /** `bytes` is the size of the requested files. */
   readonly snapshot: {
     readonly repository: string
     /** See `accessTo`. */
@@ -615,7 +627,11 @@ export interface BackupJob extends Meta {
     readonly bytes: number
     readonly stoppedMs?: number
     readonly snapshot?: SavedSnapshot
+    /** Set for a check if the target did not let it delete. */
+    readonly isAppendOnly?: boolean
   }
+  /** The number of its successes. */
+  readonly successes?: number
   /** Why the replica does not fail over, although its node is down. Only for display. */
   readonly failoverObstacle?: string
 }
@@ -697,6 +713,8 @@ export interface Cluster extends Meta {
   readonly lastBackupMs?: number
   /** Not in Docker's API. */
   readonly backupTarget?: BackupTarget
+  /** Set from the restore of a swarm with a target until `skep backup take-over`. Its original may still run. */
+  readonly awaitsTakeOver?: true
   /** The problems that a user has accepted. Never empty. Not in Docker's API. */
   readonly acknowledgements?: readonly Acknowledgement[]
   /** Present while the swarm has the label `skep.notify`. Not in Docker's API. */

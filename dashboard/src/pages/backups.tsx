@@ -26,7 +26,11 @@ function statusOf({
 
 const columns: readonly Column<BackupState>[] = [
   { title: 'What', cell: ({ name }) => name },
-  { title: 'Data', cell: ({ volumes }) => volumes.join(', ') },
+  {
+    title: 'Data',
+    cell: ({ volumes, leftOut }) =>
+      volumes.map((name) => (leftOut?.includes(name) ? `${name} (not saved)` : name)).join(', '),
+  },
   { title: 'Node', kind: 'unbroken', cell: ({ hostname }) => hostname },
   { title: 'Schedule (UTC)', kind: 'unbroken', cell: ({ schedule }) => schedule },
   {

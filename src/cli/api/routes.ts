@@ -76,6 +76,7 @@ export const routes = {
   'POST /skep/v1/backups/target': backupOperations.setTarget,
   'DELETE /skep/v1/backups/target': backupOperations.removeTarget,
   'POST /skep/v1/backups/image': backupOperations.setImage,
+  'POST /skep/v1/backups/take-over': backupOperations.takeOver,
   'POST /skep/v1/backups/run': backupOperations.run,
   'GET /skep/v1/backups/snapshots': backupOperations.snapshots,
   'POST /skep/v1/backups/restore-volumes': backupOperations.restoreVolumes,

@@ -17,7 +17,7 @@ every problem with its ways out. The first way out keeps the data. Exits with 0 
   )
   .argument('[SERVICE|STACK]')
   .option('-w, --watch', 'Stay, and print the status again whenever it changes')
-  .option('--acknowledge <ID>', 'Accept a problem until it ends, instead of printing the status')
+  .option('--acknowledge <ID>', 'Only accept a problem until it ends, or a failed backup for a day')
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or what /skep/v1/status answers'))
   .action(async (name = '', { watch, acknowledge, host, format }) => {

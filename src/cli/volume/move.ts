@@ -74,7 +74,8 @@ export async function watchMove(
     const response = await readPatiently(() => call(client, 'GET /skep/v1/volume-moves/{id}', { id }), show)
     if (hasEnded(response)) {
       doneAtMs ??= env.monotonicMs()
-      const isStarting = response.state === 'done' && response.waiting.length > 0
+      const isStarting =
+        response.state === 'done' && response.waiting.length > 0 && response.lacking === undefined
       if (!isStarting || env.monotonicMs() - doneAtMs > startTimeoutMs) {
         show('')
         return response

@@ -19,7 +19,7 @@ const SnapshotSchema = Type.Object({
   bytes: Bytes,
   pathCount: WholeNumber,
 })
-/** The longest list. A backup each minute stays below it, because each week's check keeps only two days of them. */
+/** The longest list. A backup each minute stays below it, because frequent backups bring frequent checks. */
 export const maxSnapshots = 15_000
 
 const Draft = Type.Object({ id: SnapshotId, bytes: Bytes })
@@ -114,7 +114,18 @@ export const backupCalls = {
     reply: Type.Object({ id: SnapshotId }),
     limits: short,
   }),
-  tidy: defineNodeCall({ name: 'tidy-repository', request: Type.Object(task), reply: Nothing, limits: long }),
+  tidy: defineNodeCall({
+    name: 'tidy-repository',
+    request: Type.Object(task),
+    reply: Type.Object({ isAppendOnly: Type.Boolean() }),
+    limits: long,
+  }),
+  measure: defineNodeCall({
+    name: 'measure-snapshot',
+    request: Type.Object({ repository, id: SnapshotId, paths: Type.Array(Text) }),
+    reply: Type.Object({ bytes: Bytes }),
+    limits: { ...short, perPeer: 4 },
+  }),
   fetch: defineNodeCall({
     name: 'fetch-snapshot',
     request: Type.Object({ ...task, ...moveCopy, id: SnapshotId, path: Text }),

@@ -13,10 +13,11 @@ export const backupMetrics: Collector = (gauge) => {
   return (_env, { swarm }) => {
     const manager = swarm.localManager()
     if (manager === undefined) return
-    for (const { id: name } of backupPlans(manager.view)) {
+    for (const plan of backupPlans(manager.view)) {
+      const { id: name } = plan
       const job = manager.view.backups.get(name)
       success.set({ name }, (job?.last?.atMs ?? 0) / 1000)
-      failing.set({ name }, Number(backupFault(job, manager.clock.nowMs()) !== undefined))
+      failing.set({ name }, Number(backupFault(manager.view, plan, manager.clock.nowMs()) !== undefined))
     }
   }
 }

@@ -1,10 +1,11 @@
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { parseUnlockKey } from '../../ca/index.js'
-import { hostnameOfCopy } from '../../manager/data/copies.js'
+import { hostnameOfCopy, isMissing, isRestorable, serviceOfReplica } from '../../manager/data/copies.js'
 import {
   accessTo,
   chooseSnapshot,
   defaultResticImage,
+  isLeftOut,
   replicaTag,
   snapshotPath,
   swarmRepository,
@@ -34,16 +35,21 @@ import {
   type VolumeRestoreRequestSchema,
 } from '../../routes/schema/backups.js'
 import type { View } from '../../store/schema.js'
+import { inspectThrough } from '../../wire/calls/inspect-data.js'
 import { backupCalls } from './calls.js'
 import {
   backupFault,
   backupPlans,
+  checkTakeOver,
   findBackup,
+  isRebuilding,
+  outermost,
   replicaData,
   requiredTarget,
   swarmPlan,
   type BackupPlan,
 } from './manager/plans.js'
+import { mustBeLost } from './manager/survivors.js'
 import { restoreSwarm } from './worker/restore-swarm.js'
 
 const path = '/skep/v1/backups'
@@ -52,11 +58,37 @@ const path = '/skep/v1/backups'
 export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, events }: RouteContext): void {
   const ownNode = () => swarm.calleeOf(swarm.status().nodeId ?? '')
 
-  const tryTarget = (view: View, target: BackupTarget) =>
+  const openTarget = (view: View, target: BackupTarget) =>
     ownNode().call(backupCalls.open, {
       repository: accessTo(target, swarmRepository),
       swarmId: existingCluster(view).id,
     })
+
+  /** Like `openTarget`, but a restored swarm writes not even a lock among the backups of its original. */
+  async function tryTarget(view: View, target: BackupTarget) {
+    const query = {
+      repository: accessTo(target, swarmRepository),
+      tag: swarmTag(existingCluster(view).id),
+      paths: [],
+      mayBeMissing: true,
+    }
+    const isOriginal = isRebuilding(view) && (await ownNode().call(backupCalls.list, query)).length > 0
+    return isOriginal ? { isEmpty: false } : openTarget(view, target)
+  }
+
+  /** Tries the swarm's target, and stores it again with a change. */
+  async function renewTarget(
+    access: FastifyRequest['access'],
+    change: Partial<BackupTarget>,
+    takesOver = false,
+  ) {
+    const targetIn = (view: View) => ({ ...requiredTarget(view), ...change })
+    const before = (await access.manager()).view
+    const { isEmpty } = await (takesOver ? openTarget : tryTarget)(before, targetIn(before))
+    // The trial takes time, so the target may have changed.
+    const { view, control } = await access.manager()
+    await control.setBackupTarget({ target: targetIn(view), isEmpty, takesOver })
+  }
 
   /** Lists the snapshots that have all these volumes and paths, oldest first. */
   async function snapshotsOf(view: View, names: readonly string[], replica = '') {
@@ -82,7 +114,12 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     const backups = backupStates(manager).filter(
       ({ name }) => access.restriction?.seesLocalVolume(name) ?? true,
     )
-    return sendJson(reply, { target, image, backups })
+    return sendJson(reply, {
+      target,
+      image,
+      backups,
+      ...(isRebuilding(manager.view) && { isReadOnly: true }),
+    })
   })
 
   app.post<{ Body: Spec<typeof BackupTargetSchema> }>(
@@ -100,15 +137,18 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     `${path}/image`,
     { schema: operations.setImage },
     async ({ access, body: { image } }, reply) => {
-      const targetIn = (view: View) => ({ ...requiredTarget(view), image: imageOf(image) })
-      const before = (await access.manager()).view
-      const { isEmpty } = await tryTarget(before, targetIn(before))
-      // The pull takes time, so the target may have changed.
-      const { view, control } = await access.manager()
-      await control.setBackupTarget({ target: targetIn(view), isEmpty })
+      await renewTarget(access, { image: imageOf(image) })
       return sendNothing(reply, 204)
     },
   )
+
+  app.post(`${path}/take-over`, { schema: operations.takeOver }, async ({ access }, reply) => {
+    const { view, control } = await access.manager()
+    checkTakeOver(view)
+    if (existingCluster(view).backupTarget === undefined) await control.setBackupTarget({ takesOver: true })
+    else await renewTarget(access, {}, true)
+    return sendNothing(reply, 204)
+  })
 
   app.delete(`${path}/target`, { schema: operations.removeTarget }, async ({ access }, reply) => {
     await (await access.manager()).control.setBackupTarget({})
@@ -156,7 +196,17 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
           'NotFound',
           `no backup${at && ` until ${at}`} has ${names.join(' and ')}: see ${inline(argv('skep backup ls', ...names.slice(0, 1)))}`,
         )
-      const bytes = found.pathCount === names.length ? found.bytes : 0
+      if (as === '' && body.replace !== true) {
+        const inspect = inspectThrough(env, (id) => swarm.calleeOf(id))
+        await mustBeLost(view, inspect, { replica, names, atMs: found.timeMs })
+      }
+      const part = {
+        repository: accessTo(requiredTarget(view), repository, found.generation),
+        id: found.id,
+        paths: outermost(names).map((name) => snapshotPath(parseVolumeName(name))),
+      }
+      const { bytes } =
+        found.pathCount === names.length ? found : await ownNode().call(backupCalls.measure, part)
       const snapshot = { repository, generation: found.generation, id: found.id, atMs: found.timeMs, bytes }
       const { id } = await control.restoreVolume({
         names,
@@ -186,9 +236,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
 /** Lists each replica's data with the state of its backup, and then the swarm's own jobs. */
 function backupStates({ view, clock }: ManagerReader): readonly BackupState[] {
   const plans = new Map(backupPlans(view).map((plan) => [plan.id, plan]))
-  const isLost = ({ nodeId, isUnconfirmed, newerOn }: LocalVolume) =>
-    newerOn === undefined &&
-    (isUnconfirmed === true || (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down')
+  const isLost = (copy: LocalVolume) => copy.newerOn === undefined && isMissing(view, copy)
   const stateOf = (
     name: string,
     copies: readonly LocalVolume[],
@@ -196,17 +244,21 @@ function backupStates({ view, clock }: ManagerReader): readonly BackupState[] {
   ): BackupState => {
     const job = view.backups.get(name)
     const { run, last, isRequested } = job ?? {}
+    const leftOut = copies
+      .flatMap((copy) => (isLeftOut(serviceOfReplica(view, name), name, copy) ? copy.source : []))
+      .toSorted()
     return {
       name,
       volumes: copies.map(({ source }) => source).toSorted(),
       lost: copies.flatMap((copy) => (isLost(copy) ? copy.source : [])).toSorted(),
-      saved: copies.flatMap(({ source }) => (job?.volumes.includes(source) ? source : [])).toSorted(),
+      saved: copies.flatMap((copy) => (isRestorable(view, name, copy) ? copy.source : [])).toSorted(),
+      ...(leftOut.length > 0 && { leftOut }),
       hostname: copies[0] === undefined ? '' : hostnameOfCopy(view, copies[0]),
       schedule: plan?.schedule ?? '',
       activity: run?.step ?? (isRequested ? 'waiting' : 'idle'),
       doneBytes: run?.doneBytes ?? 0,
       totalBytes: run?.totalBytes ?? 0,
-      problem: backupFault(job, clock.nowMs()) ?? '',
+      problem: (plan && backupFault(view, plan, clock.nowMs())) ?? '',
       ...(job?.failure && { hasFailed: true }),
       ...(last && { lastSuccessAt: formatTime(last.atMs) }),
       ...(last && plan?.kind !== 'check' && { sizeBytes: last.bytes }),

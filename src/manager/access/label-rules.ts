@@ -96,6 +96,7 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.backup.before': long(backsUp),
   'skep.backup.max-stop': all(backsUp, waits),
   'skep.backup.mode': backsUp,
+  'skep.backup.paths': backsUp,
   'skep.confined': only('true'),
   // `spec-rules.ts` checks the name if the service joins a network of others.
   'skep.container-name': free,

@@ -327,8 +327,13 @@ export interface Control {
   /**
    * Sets the target of backups, and requests one of the swarm. Without `target`, ends all backups. The caller must have
    * tried the target. `isEmpty` says whether it has no backups. It is undefined if the swarm was just restored from it.
+   * `takesOver` lets a restored swarm write to it.
    */
-  setBackupTarget(args: { readonly target?: BackupTarget; readonly isEmpty?: boolean }): Promise<void>
+  setBackupTarget(args: {
+    readonly target?: BackupTarget
+    readonly isEmpty?: boolean
+    readonly takesOver?: boolean
+  }): Promise<void>
   /**
    * Requests the backups of a service or stack, or all if `name` is empty. With `check`, requests the checks of their
    * repositories instead.

@@ -179,10 +179,7 @@ function chooseCopy(task: Task, homes: readonly Home[], context: ChoiceContext):
   const [first] = [...complete, ...copies]
   if (first === undefined) return undefined
   const doubted = copies.find(({ isUnconfirmed }) => isUnconfirmed)
-  if (doubted !== undefined) {
-    const { newerOn } = doubted
-    return wait({ kind: 'unconfirmed', copy: copyName(view, doubted), ...(newerOn && { newerOn }) })
-  }
+  if (doubted !== undefined) return wait(whyUnconfirmed(view, doubted))
   const [apart] = missingOn(homes, first.nodeId)
   if (apart !== undefined) return wait(whyApart(first, apart, context))
   const hostnames = new Map(complete.map((copy) => [copy.nodeId, hostnameOfCopy(view, copy)]))
@@ -190,6 +187,16 @@ function chooseCopy(task: Task, homes: readonly Home[], context: ChoiceContext):
   if (complete.every(({ isFound }) => isFound) && hostnames.size > copiesNeededBy(spec))
     return wait({ kind: 'ambiguous', volume: volumeName(first), hostnames: [...hostnames.values()] })
   return firstUsable(task, complete, context) ?? wait(whyUnusable(first, context))
+}
+
+export function whyUnconfirmed(view: View, copy: LocalVolume): DataWait {
+  const { newerOn, seenOn } = copy
+  return {
+    kind: 'unconfirmed',
+    copy: copyName(view, copy),
+    ...(newerOn && { newerOn }),
+    ...(seenOn && { seenOn }),
+  }
 }
 
 function whyApart(a: LocalVolume, b: LocalVolume, context: ChoiceContext): DataWait {

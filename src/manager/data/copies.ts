@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { isLeftOut } from '../../model/backups.js'
 import {
   isChosen,
   localMountsOf,
@@ -34,7 +35,7 @@ export const inUse = {
   isFound: undefined,
   formerUsers: undefined,
 }
-export const confirmed = { isUnconfirmed: undefined, newerOn: undefined }
+export const confirmed = { isUnconfirmed: undefined, newerOn: undefined, seenOn: undefined }
 
 /** Returns a local volume's records, one for each node that has a copy of the volume. */
 export function copiesOf(view: Pick<View, 'localVolumes'>, volume: VolumeName): readonly LocalVolume[] {
@@ -227,4 +228,19 @@ export function takesTasks(view: View, { nodeId }: LocalVolume): boolean {
 export function backupsOf(view: View, name: string): readonly BackupJob[] {
   const jobs = view.backups.list().filter(({ volumes }) => volumes.includes(name))
   return jobs.toSorted((a, b) => (b.last?.atMs ?? 0) - (a.last?.atMs ?? 0))
+}
+
+/** Whether a replica may start on its backup of a volume or path. */
+export function isRestorable(view: View, replica: string, volume: VolumeName): boolean {
+  const isSaved = view.backups.get(replica)?.volumes.includes(volume.source) === true
+  return isSaved && !isLeftOut(serviceOfReplica(view, replica), replica, volume)
+}
+
+export function hasBackup(view: View, volume: VolumeName): boolean {
+  return backupsOf(view, volume.source).some(({ id }) => isRestorable(view, id, volume))
+}
+
+/** Whether a copy's node is down or removed, or has not shown the files since the swarm was restored. */
+export function isMissing(view: View, { nodeId, isUnconfirmed }: LocalVolume): boolean {
+  return isUnconfirmed === true || (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down'
 }

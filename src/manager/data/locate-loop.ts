@@ -78,6 +78,8 @@ function record(tx: Tx, id: string, answers: readonly Answer[], isPatient: boole
   }
   const newerOn = result.kind === 'contested' ? result.node : undefined
   if (newerOn?.nodeId !== copy.newerOn?.nodeId) tx.update('localVolumes', id, { newerOn })
+  const seenOn = result.kind === 'missing' ? result.seenOn : undefined
+  if (seenOn?.nodeId !== copy.seenOn?.nodeId) tx.update('localVolumes', id, { seenOn })
   // Nobody waits for the data of a removed service.
   return copy.isUnconfirmed !== true || !copy.users.some((replica) => serviceOfReplica(tx, replica))
 }

@@ -1,5 +1,5 @@
 import { faultOf, stampOf } from '../../model/data-check.js'
-import { hostnameOf, type LocalVolume, type MoveEnd, type Stamp } from '../../model/objects.js'
+import { hostnameOf, type LocalVolume, type MoveEnd, type Sighting, type Stamp } from '../../model/objects.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copyOn, serviceOfReplica } from './copies.js'
@@ -24,7 +24,8 @@ export type Whereabouts =
   | { readonly kind: 'found'; readonly nodeId: string; readonly stamp: Stamp }
   /** The recorded folder may still be the right one, but this host has used another one of that name since. */
   | { readonly kind: 'contested'; readonly node: MoveEnd }
-  | { readonly kind: 'missing' }
+  /** Only the user knows whether `seenOn` is the same host, which has joined again. */
+  | { readonly kind: 'missing'; readonly seenOn?: Sighting }
   /** A node that may have newer files has not answered yet. */
   | { readonly kind: 'unanswered' }
 
@@ -68,7 +69,10 @@ export function locate(
   if (heir !== undefined) return { kind: 'found', nodeId: heir.node.id, stamp: heir.stamp }
   if (rival !== undefined)
     return { kind: 'contested', node: { nodeId: rival.node.id, hostname: hostnameOf(rival.node) } }
-  return isIntact ? { kind: 'found', nodeId: copy.nodeId, stamp: recorded } : { kind: 'missing' }
+  if (isIntact) return { kind: 'found', nodeId: copy.nodeId, stamp: recorded }
+  const seen = newer.find(({ stamp }) => stamp.id === recorded.id)
+  const seenOn = seen && { nodeId: seen.node.id, hostname: hostnameOf(seen.node), atMs: seen.stamp.atMs }
+  return { kind: 'missing', ...(seenOn && { seenOn }) }
 }
 
 /** Whether another folder of the same name cannot belong to a further replica. */

@@ -6,7 +6,7 @@ import type { Copy, DataWait } from '../../model/objects.js'
 import { argv, inline, type Argv } from '../../model/shell.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { serviceOfReplica } from './copies.js'
+import { hasBackup, serviceOfReplica } from './copies.js'
 import { locationText } from './homes.js'
 
 export interface WayOut {
@@ -58,7 +58,16 @@ export function describeWait(view: View, wait: DataWait): readonly [cause: strin
       return [`service ${serviceName} runs the same program on ${volumeKey(volume)}`, ...ways]
     }
     case 'unconfirmed': {
-      const { copy, newerOn } = wait
+      const { copy, newerOn, seenOn } = wait
+      if (seenOn !== undefined)
+        return [
+          `${volumeKey(copy)} was on ${copy.hostname} before the swarm was restored, and a node named ${seenOn.hostname} has that folder now`,
+          {
+            goal: `keep these files, which were in use at ${secondOf(seenOn.atMs)} or later`,
+            command: useCommand(view, copy, nodeArgument(view, seenOn)),
+          },
+          ...withoutCopy(view, copy),
+        ]
       return newerOn === undefined
         ? [
             `${volumeKey(copy)} was on ${copy.hostname} before the swarm was restored, and no node has shown it since`,
@@ -67,8 +76,8 @@ export function describeWait(view: View, wait: DataWait): readonly [cause: strin
           ]
         : [
             `${location}, but the restored swarm has found newer files on ${newerOn.hostname}`,
-            { goal: 'take the newer files', command: use(view, copy, nodeArgument(view, newerOn)) },
-            { goal: 'keep the older ones', command: use(view, copy, nodeArgument(view, copy)) },
+            { goal: 'take the newer files', command: useCommand(view, copy, nodeArgument(view, newerOn)) },
+            { goal: 'keep the older ones', command: useCommand(view, copy, nodeArgument(view, copy)) },
           ]
     }
     case 'apart': {
@@ -78,7 +87,10 @@ export function describeWait(view: View, wait: DataWait): readonly [cause: strin
       if (oldSinceMs === undefined) return [cause, relocate(view, moves, target)]
       return [
         cause,
-        { goal: `take the old copy there, from ${secondOf(oldSinceMs)}`, command: use(view, moves, target) },
+        {
+          goal: `take the old copy there, from ${secondOf(oldSinceMs)}`,
+          command: useCommand(view, moves, target),
+        },
         relocate(view, moves, target, { replace: true }),
       ]
     }
@@ -89,7 +101,7 @@ export function describeWait(view: View, wait: DataWait): readonly [cause: strin
           `${location}, which is gone, but another node has its name`,
           {
             goal: 'use the data there, if that is the same host',
-            command: use(view, wait.copy, wait.namesakeId),
+            command: useCommand(view, wait.copy, wait.namesakeId),
           },
         ]
       return wait.kind === 'down'
@@ -129,14 +141,14 @@ function relocate(view: View, copy: Copy, target?: string, { replace = false } =
   if (copy.type === 'bind')
     return {
       goal: `switch to ${node}, after you have copied the files there`,
-      command: use(view, copy, node),
+      command: useCommand(view, copy, node),
       needsNode,
     }
   const options = { '--from': hasOtherCopies(view, copy) && nodeArgument(view, copy), '--replace': replace }
   return { goal: 'move the data', command: argv('skep volume move', copy.source, node, options), needsNode }
 }
 
-function use(view: View, copy: Copy, node: string): Argv {
+export function useCommand(view: View, copy: Copy, node: string): Argv {
   return argv('skep volume use', copy.source, node, { '--from': hasOtherCopies(view, copy) && copy.nodeId })
 }
 
@@ -145,7 +157,7 @@ function withoutCopy(view: View, copy: Copy): readonly WayOut[] {
   const restore = { goal: 'restore its last backup', command: argv('skep volume restore', source) }
   const node = hasOtherCopies(view, copy) && nodeArgument(view, copy)
   return [
-    ...(view.backups.list().some(({ volumes }) => volumes.includes(source)) ? [restore] : []),
+    ...(hasBackup(view, copy) ? [restore] : []),
     { goal: 'start without the data', command: argv('skep volume forget', source, { '--node': node }) },
   ]
 }

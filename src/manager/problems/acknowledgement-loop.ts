@@ -2,12 +2,12 @@ import { clusterOf } from '../../model/cluster-of.js'
 import { wholeCluster, type LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import { findProblems } from './index.js'
-import { leaderFacts, type ProblemSource } from './problem.js'
+import { acknowledgedForMs, leaderFacts, worseningKinds, type ProblemSource } from './problem.js'
 
 /** A problem can end without a commit, for example when a manager responds again. */
 const recheckMs = 1000
 
-/** Deletes an acknowledgement as soon as its problem has ended, so that it never hides a later occurrence. */
+/** Deletes an acknowledgement when it expires, or as soon as its problem has ended, so that it hides no later one. */
 export function acknowledgementLoop(manager: ProblemSource): LoopFactory {
   return ({ store, newQueue }) => {
     const queue = newQueue()
@@ -35,7 +35,12 @@ function dropEnded(tx: Tx, manager: ProblemSource): void {
     hasService: (name) => names.has(name),
     hasSwarm: true,
   })
-  const lasting = new Set(acknowledged.map(({ id }) => id))
+  // A clock that steps back must not prolong an acknowledgement.
+  const valid = acknowledged.filter(
+    ({ kind, acknowledgedAtMs }) =>
+      !worseningKinds.includes(kind) || Math.abs(tx.nowMs - acknowledgedAtMs) < acknowledgedForMs,
+  )
+  const lasting = new Set(valid.map(({ id }) => id))
   const kept = cluster.acknowledgements.filter(({ id }) => lasting.has(id))
   if (kept.length === cluster.acknowledgements.length) return
   tx.update('clusters', cluster.id, { acknowledgements: kept.length === 0 ? undefined : kept })

@@ -10,7 +10,14 @@ import {
   volumeKey,
 } from '../../model/local-volumes.js'
 import { scratchLabel } from '../../model/mount-kinds.js'
-import { hostnameOf, type Copy, type Service, type Task, type VolumeMove } from '../../model/objects.js'
+import {
+  hostnameOf,
+  type Copy,
+  type DataWait,
+  type Service,
+  type Task,
+  type VolumeMove,
+} from '../../model/objects.js'
 import { mountAt } from '../../model/service-data.js'
 import { argv, commandLine, inline } from '../../model/shell.js'
 import { stackOf } from '../../model/stack.js'
@@ -21,7 +28,7 @@ import { homesOf, requiredCopies } from '../data/homes.js'
 import { dataMountsOf, declaringSpec, mayMount } from '../data/mounts.js'
 import { droppedMounts } from '../data/services.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { copiesOf, hostnameOfCopy, readyNamesake, serviceOfReplica, backupsOf } from '../data/copies.js'
+import { copiesOf, hasBackup, hostnameOfCopy, readyNamesake, serviceOfReplica } from '../data/copies.js'
 import { describeWait, wayText } from '../data/waits.js'
 import type { View } from '../../store/schema.js'
 import { problemId, type Advice, type Problem, type Warning } from './problem.js'
@@ -112,8 +119,8 @@ export function secondWriterProblems(view: View, { id, spec }: Service): readonl
   })
 }
 
-/** Returns the ways out if the task has no node because of its data. */
-export function dataWaitAdvice(view: View, { status: { dataWait } }: Task): readonly Advice[] {
+/** Returns the ways out if a task has no node because of its data. */
+export function dataWaitAdvice(view: View, dataWait: DataWait | undefined): readonly Advice[] {
   const [, ...ways] = dataWait === undefined ? [] : describeWait(view, dataWait)
   const sentence = (clause: string) => `${clause.charAt(0).toUpperCase()}${clause.slice(1)}.`
   return ways.map((way) =>
@@ -195,9 +202,9 @@ function rejoin(view: View, copy: Copy): Advice {
   }
 }
 
-function restoreBackup(view: View, { source }: Copy): readonly Advice[] {
-  if (backupsOf(view, source).length === 0) return []
-  return [{ text: 'Restore its last backup.', command: argv('skep volume restore', source) }]
+function restoreBackup(view: View, copy: Copy): readonly Advice[] {
+  if (!hasBackup(view, copy)) return []
+  return [{ text: 'Restore its last backup.', command: argv('skep volume restore', copy.source) }]
 }
 
 function forget(view: View, copy: Copy): Advice {

@@ -33,6 +33,10 @@ export const problemKinds = [
   'notify-failed',
 ] as const
 
+/** These problems get worse with time, so their acknowledgement expires after `acknowledgedForMs`. */
+export const worseningKinds: readonly Problem['kind'][] = ['backup', 'notify-failed']
+export const acknowledgedForMs = 24 * 3600_000
+
 export interface Advice {
   /** One sentence. It names nodes by `nodeArgument`, and quotes paths, so that nobody can add words to it. */
   readonly text: string

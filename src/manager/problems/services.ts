@@ -69,7 +69,10 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
     .by('service', id)
     .filter(isActiveTask)
     .map((task) => {
-      const advice = [...dataWaitAdvice(facts.view, task), ...dataFaultAdvice(facts.view, task)]
+      const advice = [
+        ...dataWaitAdvice(facts.view, task.status.dataWait),
+        ...dataFaultAdvice(facts.view, task),
+      ]
       return advice.length === 0 ? advice : [...advice, ...scratchAdvice(facts.view, task)]
     })
     .find((advice) => advice.length > 0)

@@ -255,6 +255,12 @@ export const labelTable = {
     value: oneOf('live', 'pause', 'stop'),
     doc: '[Whether the service pauses or stops for the last part of a backup](backups.md#back-up-a-service). Required',
   },
+  'skep.backup.paths': {
+    ...ofService,
+    value: mountPaths,
+    default: 'all',
+    doc: '[The mounts that a backup saves](backups.md#back-up-a-dump), by their paths in the container',
+  },
   'skep.backup.before': {
     ...ofService,
     value: matching(/\S/, 'a shell command'),

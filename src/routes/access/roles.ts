@@ -43,7 +43,7 @@ export const operationsByRole: Readonly<Record<ApiRole, readonly string[]>> = {
     POST /skep/v1/volumes/use, POST /skep/v1/volumes/forget,
     POST /skep/v1/volume-moves, GET /skep/v1/volume-moves/:id, POST /skep/v1/volume-moves/:id/cancel,
     POST /skep/v1/backups/target, DELETE /skep/v1/backups/target, POST /skep/v1/backups/run,
-    POST /skep/v1/backups/image,
+    POST /skep/v1/backups/image, POST /skep/v1/backups/take-over,
     GET /skep/v1/backups/snapshots, POST /skep/v1/backups/restore-volumes, POST /skep/v1/backups/restore-swarm,
     GET /skep/v1/doctor, GET /skep/v1/path, GET /skep/v1/paths, POST /skep/v1/prune, POST /skep/v1/rebalance,
     POST /skep/v1/problems/:id/acknowledge, POST /skep/v1/notify/test, POST /skep/v1/images/store,

@@ -8,7 +8,7 @@ import { hostnameOf, type Node, type Stamp } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
 import { TaskState } from '../../model/task-state.js'
 import { volumeNamePattern } from '../../model/volume-move.js'
-import { copiesOf } from '../../manager/data/copies.js'
+import { copiesOf, isMissing } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { RequestAccess } from '../access/request-access.js'
@@ -146,6 +146,12 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
       ({ desiredState, status }) => desiredState <= TaskState.Running && status.state !== TaskState.Running,
     )
   const waiting = [...new Set(tasks.map(replicaName))].toSorted()
-  const restored = restore && { restoredFrom: secondOf(restore.snapshot.atMs) }
+  const lacking = view.localVolumes
+    .by('replica', restore?.replica ?? '')
+    .flatMap((copy) => (isMissing(view, copy) && !volumes.includes(copy.source) ? copy.source : []))
+  const restored = restore && {
+    restoredFrom: secondOf(restore.snapshot.atMs),
+    ...(lacking.length > 0 && { lacking }),
+  }
   return { id, volumes, from, to, state, totalBytes, copiedBytes, error, backups, waiting, ...restored }
 }

@@ -6,9 +6,11 @@ import { BackupManifestSchema, restoreAddresses } from './recovery.js'
 import { oneOf, optional, responseStruct, time } from './response.js'
 
 const target = {
-  url: text('`s3:https://HOST/BUCKET`, `sftp:USER@HOST:/FOLDER`, or a folder that all nodes share.'),
+  url: text(
+    '`s3:https://HOST/BUCKET`, `rest:https://HOST`, `sftp:USER@HOST:/FOLDER`, or a folder that all nodes share.',
+  ),
   credentials: text(
-    'For S3, lines such as `AWS_ACCESS_KEY_ID=…`. For SFTP, a private key and the host’s keys.',
+    'For S3, lines such as `AWS_ACCESS_KEY_ID=…`. For a REST server, `RESTIC_REST_USERNAME=…` and `RESTIC_REST_PASSWORD=…`. For SFTP, a private key and the host’s keys.',
   ),
   key: text('The main key, in the form `SWMKEY-1-…`.'),
   image: text('An image with restic 0.18 or newer and a shell. If empty, restic’s own.'),
@@ -40,6 +42,7 @@ export const VolumeRestoreRequestSchema = struct(
     ),
     as: text('Restores the only name into this new volume or path, and stops no task.'),
     replica,
+    replace: flag('Restores lost data even if a node still has files of it.'),
   },
   { description: 'What to restore, and where.' },
 )
@@ -50,7 +53,8 @@ const BackupStateSchema = responseStruct(
     name: example('db.1', text('A replica, `(swarm)`, or `(check of REPOSITORY)`.')),
     volumes: texts('The replica’s volumes and host paths.'),
     lost: texts('Those of `volumes` whose node is gone, or lacks them after a restore of the swarm.'),
-    saved: texts('Those of `volumes` that have had a backup.'),
+    saved: texts('Those of `volumes` that have a backup on which the replica may start.'),
+    leftOut: optional(texts('Those of `volumes` that the label `skep.backup.paths` leaves out.')),
     hostname: text('The node with the replica’s data. Otherwise empty.'),
     schedule: text('A cron schedule in UTC. Empty if this data has no backup.'),
     activity: oneOf(['idle', 'waiting', ...backupSteps], 'The current step.'),
@@ -71,6 +75,7 @@ const BackupListSchema = responseStruct(
   {
     target: text('URL of the target. Empty if there is none. Only administrators see it.'),
     image: text('The image with restic. Empty if there is no target. Only administrators see it.'),
+    isReadOnly: optional(flag('Present from a restore of the swarm until `BackupTakeOver`.')),
     backups: list(BackupStateSchema, 'The replicas by name, then the swarm and the checks.'),
   },
   'All local data, and the state of its backups.',
@@ -123,6 +128,15 @@ export const backupOperations = {
     responses: { 204: 'The image is set, and a backup of the swarm will start.' },
     errors: [400, 500, 503],
   }),
+  takeOver: operation({
+    tag: 'Skep',
+    id: 'BackupTakeOver',
+    summary: 'Let a restored swarm make backups',
+    description:
+      'The original swarm must be gone. Refused while data is missing that has a backup, and if this manager cannot write to the target.',
+    responses: { 204: 'The swarm writes to its target, and a backup of the swarm will start.' },
+    errors: [400, 500, 503],
+  }),
   removeTarget: operation({
     tag: 'Skep',
     id: 'BackupTargetDelete',
@@ -170,7 +184,7 @@ export const backupOperations = {
     id: 'BackupRestoreSwarm',
     summary: 'Restore a swarm from its target',
     description:
-      'This node becomes the only manager of the swarm, with its built images. Tasks wait for their data. Refused if the node is in a swarm.',
+      'This node becomes the only manager of the swarm, with its built images. Tasks wait for their data. The swarm only reads the target until `BackupTakeOver`. Refused if the node is in a swarm.',
     body: SwarmRestoreRequestSchema,
     responses: { 200: { description: 'The swarm has been restored.', schema: BackupManifestSchema } },
     errors: [400, 500, 503],

@@ -55,6 +55,9 @@ export const VolumeMoveSchema = responseStruct(
     error: text('Why the move failed, or why its step is being retried. Otherwise empty.'),
     backups: names('Volumes on the target that keep the replaced files.'),
     waiting: names('Users of the volumes that should run, but do not run yet.'),
+    lacking: optional(
+      names('Lost data of the replica that this restore does not bring back. The replica waits for it.'),
+    ),
     restoredFrom: optional(
       time('Set for a restore: the time of the backup. `from` is the node that had the data.'),
     ),

@@ -186,7 +186,7 @@ export const statusOperations = {
     id: 'ProblemAcknowledge',
     summary: 'Accept a problem',
     description:
-      'Moves a problem from `problems` to `acknowledged` in the status, until it ends. If it occurs again, it is a new problem.',
+      'Moves a problem from `problems` to `acknowledged` in the status, until it ends. If it occurs again, it is a new problem. The kinds `backup` and `notify-failed` return after a day.',
     params: Type.Object({ id: Type.String({ description: 'ID of the problem.' }) }),
     responses: { 200: { description: 'The accepted problem.', schema: ProblemSchema } },
     errors: [404, 500, 503],

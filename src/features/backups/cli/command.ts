@@ -5,7 +5,7 @@ import { silentLog } from '../../../env/log.js'
 import { systemEnv } from '../../../env/system.js'
 import { swarmJobId } from '../../../model/backups.js'
 import { byteText } from '../../../model/units.js'
-import type { BackupState } from '../../../routes/schema/backups.js'
+import type { BackupList, BackupState } from '../../../routes/schema/backups.js'
 import { call } from '../../../cli/api/call.js'
 import { timeText } from '../../../cli/change-text.js'
 import { formatOption, hostOption } from '../../../cli/flags.js'
@@ -36,8 +36,9 @@ backupCommand
   .command('target')
   .summary('Set the place for backups, and try it')
   .description(
-    `URL is s3:https://HOST/BUCKET, sftp:USER@HOST:/FOLDER, or a folder that all nodes share. From now on, the swarm and
-the services with the label skep.backup are saved there. The URL "off" ends all backups, and deletes none.`,
+    `URL is s3:https://HOST/BUCKET, rest:https://HOST, sftp:USER@HOST:/FOLDER, or a folder that all nodes share. From now
+on, the swarm and the services with the label skep.backup are saved there. The URL "off" ends all backups, and deletes
+none.`,
   )
   .argument('<URL>')
   .option('--key-file <FILE>', 'File with the key of all backups. If it does not exist, it is created')
@@ -60,7 +61,20 @@ the services with the label skep.backup are saved there. The URL "off" ends all 
     console.error(
       `The target works. Keep ${keyFile} outside the swarm: without it, nobody can read the backups.`,
     )
-    await watch(client, [swarmJobId])
+    await watchSwarm(client)
+  })
+
+backupCommand
+  .command('take-over')
+  .summary('Let a restored swarm make backups')
+  .description(
+    `A restored swarm only reads its target. Run this when the original swarm is gone for good. Never run it in a
+rehearsal, because the original would then restore the rehearsal's data.`,
+  )
+  .action(async () => {
+    const client = connect()
+    await call(client, 'POST /skep/v1/backups/take-over')
+    await watchSwarm(client)
   })
 
 backupCommand
@@ -75,10 +89,7 @@ backupCommand
   .action(async (name, { replica }) => {
     if (name === undefined) {
       const response = await call(connect(), 'GET /skep/v1/backups')
-      const target = response.target
-        ? `Target: ${response.target}`
-        : "No target: set one with 'skep backup target'."
-      return print(response, [target, '', ...stateTable(response.backups)])
+      return print(response, [targetText(response), '', ...stateTable(response.backups)])
     }
     const snapshots = await call(connect(), 'GET /skep/v1/backups/snapshots', { query: { name, replica } })
     const rows = snapshots.map(({ time, sizeBytes, repository, id }) => [
@@ -118,6 +129,18 @@ new key. That key is printed, or written to --key-file.`,
   .option('--stale', 'Continue without a leader. This manager may lack changes', false)
   .action((flags) => backUpToFile(connect(), flags, backupCommand.opts().format))
 
+function targetText({ target, isReadOnly }: BackupList): string {
+  if (target === '') return "No target: set one with 'skep backup target'."
+  return `Target: ${target}${isReadOnly ? ", read-only until 'skep backup take-over'" : ''}`
+}
+
+/** Follows the backup of the swarm that a change of the target requests, or says why there is none. */
+async function watchSwarm(client: DaemonClient): Promise<void> {
+  const response = await call(client, 'GET /skep/v1/backups')
+  if (response.target === '' || response.isReadOnly) print(response, [targetText(response)])
+  else await watch(client, [swarmJobId])
+}
+
 /** Shows the progress of requested backups until all have ended, and then their results. */
 async function watch(client: DaemonClient, names: readonly string[]): Promise<void> {
   const show = backupCommand.opts().format === 'text' ? statusLine(process.stdout) : () => undefined
@@ -140,7 +163,9 @@ async function watch(client: DaemonClient, names: readonly string[]): Promise<vo
 function stateTable(backups: readonly BackupState[]): readonly string[] {
   const rows = backups.map((backup) => [
     backup.name,
-    backup.volumes.join(', ') || '-',
+    backup.volumes
+      .map((name) => (backup.leftOut?.includes(name) ? `${name} (not saved)` : name))
+      .join(', ') || '-',
     backup.hostname || '-',
     backup.lastSuccessAt ? timeText(backup.lastSuccessAt) : 'never',
     backup.sizeBytes === undefined ? '-' : byteText(backup.sizeBytes),

@@ -46,6 +46,10 @@ of the old swarm first, because workers could follow either.`,
         `! The backup has these users: ${names}. Run 'skep user rm' for those that you have removed since`,
       )
     }
+    if (!isLocked && (await call(daemon, 'GET /skep/v1/backups')).isReadOnly)
+      console.error(
+        "! This swarm makes no backups yet. Unless this is a rehearsal, run 'skep backup take-over' when it has its data",
+      )
     console.log(
       format === 'json' ? JSON.stringify({ ...manifest, locked: isLocked }) : describe(manifest, isLocked),
     )

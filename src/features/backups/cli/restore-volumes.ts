@@ -20,6 +20,7 @@ name. NAME can also be the path of a bind mount. Several names of one replica ar
   )
   .option('--as <NAME>', 'Restore into this new volume or path, and stop nothing', '')
   .option('--replica <REPLICA>', 'The replica, such as db.2, if several have their own copy', '')
+  .option('--replace', 'Restore lost data even if a node still has files of it')
   .addOption(
     new Option('--lost', 'Restore all data that was lost with its node').conflicts(['as', 'replica']),
   )
@@ -39,6 +40,7 @@ interface RestoreOptions {
   readonly node: string
   readonly as: string
   readonly replica: string
+  readonly replace?: boolean
   readonly format: 'text' | 'json'
 }
 

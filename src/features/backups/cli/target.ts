@@ -9,7 +9,7 @@ import { defaultResticImage } from '../../../model/backups.js'
 export const credentialsOption = () =>
   new Option(
     '--credentials <FILE>',
-    "For S3, a file with AWS's variables. For SFTP, one with a private key and host keys",
+    'For S3 or REST, a file with variables. For SFTP, one with a private key and host keys',
   )
 export const imageOption = () =>
   new Option('--image <IMAGE>', `The image with restic (default: ${defaultResticImage})`)

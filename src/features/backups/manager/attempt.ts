@@ -37,6 +37,7 @@ export interface AttemptResult {
   readonly bytes: number
   readonly stoppedMs?: number
   readonly snapshot?: SavedSnapshot
+  readonly isAppendOnly?: boolean
   /** Set if the snapshot was published, but lacks something. */
   readonly error?: string
 }
@@ -82,7 +83,9 @@ export class BackupAttempt {
     const plan = this.#plan
     const options = { signal: this.#signal }
     if (plan.kind === 'check')
-      return this.#callee.call(backupCalls.tidy, this.#task, options).then(() => ({ bytes: 0 }))
+      return this.#callee
+        .call(backupCalls.tidy, this.#task, options)
+        .then(({ isAppendOnly }) => ({ bytes: 0, isAppendOnly }))
     const { id, ...result } = await (plan.kind === 'data' ? this.#saveData(plan) : this.#saveSwarm())
     const published = await this.#callee.call(backupCalls.publish, { ...this.#task, id }, options)
     if (plan.kind !== 'data') return result

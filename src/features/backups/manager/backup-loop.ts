@@ -7,7 +7,7 @@ import type { Work } from '../../../manager/loop/work.js'
 import { hasPlace, Turns, withinLimit, type CopyPlaces } from '../../../manager/transfer/turns.js'
 import { maxClockStepMs } from '../../../model/backups.js'
 import { clusterOf, existingCluster } from '../../../model/cluster-of.js'
-import { errorText } from '../../../model/errors.js'
+import { errorText, hasReason } from '../../../model/errors.js'
 import type { BackupJob, BackupTarget } from '../../../model/objects.js'
 import { timetableOf } from '../../../model/timetable.js'
 import { hasEnded } from '../../../model/volume-move.js'
@@ -17,6 +17,7 @@ import { BackupAttempt, releaseHolds, type AttemptResult, type BackupContext } f
 import {
   awaitsBackupKey,
   backupPlans,
+  checkPlan,
   ensureBackupJob,
   isRebuilding,
   requestBackup,
@@ -29,6 +30,10 @@ const retryBackoff = { firstMs: 30_000, maxMs: 3600_000 }
 const recheckMs = 10_000
 /** The places of each node for backups of data, and those of the leader for checks. */
 const places: CopyPlaces = { count: 1, turnMs: 60_000 }
+/** A frequent job has its repository checked after this many backups, because only a check deletes old ones. */
+const backupsPerCheck = 288
+/** A backup of data requests one of the swarm after this time, even if `outlineOf` is the same. */
+const swarmEveryMs = 3600_000
 
 interface RunningAttempt {
   /** The attempt ends when its `basisOf` changes. */
@@ -49,6 +54,8 @@ class BackupLoop implements Loop {
   /** By job ID. */
   readonly #running = new Map<string, RunningAttempt>()
   readonly #turns = new Turns()
+  /** The `outlineOf` the swarm when its last backup began. */
+  #savedOutline = ''
 
   constructor(context: BackupContext, queue: WorkQueue) {
     this.#context = context
@@ -71,8 +78,7 @@ class BackupLoop implements Loop {
     if (view.backups.size === 0) return
     const target = clusterOf(view)?.backupTarget
     if (target !== undefined) this.#queue.addAfter(wholeCluster, recheckMs)
-    const all = backupPlans(view)
-    const plans = new Map((isRebuilding(view, all) ? [] : all).map((plan) => [plan.id, plan]))
+    const plans = new Map((isRebuilding(view) ? [] : backupPlans(view)).map((plan) => [plan.id, plan]))
     for (const [id, { basis }] of this.#running) {
       const plan = plans.get(id)
       if (plan === undefined || this.#basisOf(plan) !== basis) this.#queue.forget(id)
@@ -144,6 +150,7 @@ class BackupLoop implements Loop {
       })
     const run = { step: 'preparing', doneBytes: 0, totalBytes: 0 } as const
     await write((tx) => tx.update('backups', id, { isRequested: undefined, run }))
+    if (plan.kind === 'swarm') this.#savedOutline = outlineOf(store.view)
     const attempt = new BackupAttempt(this.#context, plan, this.#nodeOf(plan), target, signal)
     let result: AttemptResult
     try {
@@ -152,14 +159,27 @@ class BackupLoop implements Loop {
       if (signal.aborted) return
       env.log.warn({ job: id, err: error }, 'backup failed')
       // A retry could stop the service again and again, so the job then waits for its schedule.
-      await write((tx) =>
-        endRun(tx, id, { failure: failureOf(tx, id, errorText(error), !attempt.hasStopped) }),
-      )
+      await write((tx) => {
+        endRun(tx, id, { failure: failureOf(tx, id, errorText(error), !attempt.hasStopped) })
+        // The next backup will be whole again, and must not hide the damage of the earlier ones.
+        if (hasReason(error, 'packs-lost')) requestBackup(tx, checkPlan(plan.repository))
+      })
       // The next replica of the service must not stop before this one is back.
       return attempt.awaitReturn()
     }
     env.log.info({ job: id, ...result }, 'backup finished')
-    await write((tx) => succeed(tx, plan, result))
+    await write((tx) => {
+      succeed(tx, plan, result)
+      if (plan.kind === 'data' && this.#isSwarmStale(tx)) requestBackup(tx, swarmPlan)
+    })
+  }
+
+  #isSwarmStale(tx: Tx): boolean {
+    const { isRequested, scheduledAfterMs } = ensureBackupJob(tx, swarmPlan)
+    return (
+      isRequested !== true &&
+      (tx.nowMs - scheduledAfterMs >= swarmEveryMs || outlineOf(tx) !== this.#savedOutline)
+    )
   }
 
   #nodeOf(plan: BackupPlan): string {
@@ -173,6 +193,19 @@ class BackupLoop implements Loop {
     const yields = yieldsToMove(view, plan) || (plan.kind === 'swarm' && awaitsBackupKey(view))
     return [clusterOf(view)?.backupTarget?.setAtMs, state, yields, ...copies].join()
   }
+}
+
+/** Sums up what a rebuilt swarm must know to use the newest data: the specs that wrote it, and where it is. */
+function outlineOf(view: View): string {
+  return JSON.stringify([
+    view.services.list().map(({ id, specVersion }) => [id, specVersion]),
+    view.localVolumes.list().map(({ id, users, stamp }) => [id, users, stamp?.id]),
+    view.backups
+      .list()
+      .flatMap(({ id, repository, volumes, last }) =>
+        last && volumes.length > 0 ? [id, repository, volumes] : [],
+      ),
+  ])
 }
 
 /** A move changes the data's node, and a restore reads files that a check could delete. */
@@ -209,19 +242,20 @@ function failureOf(tx: Tx, id: string, error: string, retries: boolean): BackupJ
 
 function succeed(tx: Tx, plan: BackupPlan, { error, ...result }: AttemptResult): void {
   const { id, repository } = plan
-  const { volumes, isRequested } = ensureBackupJob(tx, plan)
+  const { volumes, isRequested, successes = 0 } = ensureBackupJob(tx, plan)
   endRun(tx, id, {
     repository,
     volumes: [
       ...new Set([...volumes, ...(plan.kind === 'data' ? plan.copies.map(({ source }) => source) : [])]),
     ],
     last: { atMs: tx.nowMs, ...result },
+    successes: successes + 1,
     ...(error === undefined
       ? { failure: undefined, dueSinceMs: isRequested && tx.clusterMs }
       : { failure: failureOf(tx, id, error, true) }),
   })
-  // A rebuilt swarm must know the service as it was when it wrote the data, so the state follows each copy of data.
-  if (plan.kind === 'data' && tx.backups.get(swarmPlan.id)?.isRequested !== true) requestBackup(tx, swarmPlan)
+  if (plan.kind !== 'check' && (successes + 1) % backupsPerCheck === 0)
+    requestBackup(tx, checkPlan(repository))
   if (plan.kind === 'swarm') tx.update('clusters', existingCluster(tx).id, { lastBackupMs: tx.nowMs })
 }
 

@@ -92,7 +92,7 @@ export async function renewLeases(
 /** Says why a replica could not fail over if its node went down at `lostAtMs`, in cluster time. */
 export function unreadiness(view: View, plan: FailoverPlan, lostAtMs: number): string | undefined {
   const { id, copies, schedule, hostname } = plan
-  if (isRebuilding(view, backupPlans(view)) || copies.some(({ isUnconfirmed }) => isUnconfirmed))
+  if (isRebuilding(view) || copies.some(({ isUnconfirmed }) => isUnconfirmed))
     return 'the swarm is being rebuilt'
   const snapshot = view.backups.get(id)?.last?.snapshot
   if (snapshot === undefined) return 'it has no backup yet'

@@ -9,7 +9,7 @@ import { failoverFindings } from './failover-problems.js'
 import { renewLeases } from './failover.js'
 import { fetchFiles } from './fetch-files.js'
 import { backupKeyPart } from './keys.js'
-import { backupProblems } from './problems.js'
+import { backupProblems, growthWarnings } from './problems.js'
 import { resticWarnings } from './unsafe-restic.js'
 import { createRestore, setBackupTarget, startBackup } from './writes.js'
 
@@ -33,7 +33,7 @@ export const backupsOnManager: ManagerPart = {
     const { problems, warnings } = failoverFindings(facts)
     return {
       problems: [...backupProblems(facts), ...problems],
-      warnings: [...resticWarnings(facts.view), ...warnings],
+      warnings: [...resticWarnings(facts.view), ...growthWarnings(facts.view), ...warnings],
     }
   },
   fetchFiles,

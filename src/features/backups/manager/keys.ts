@@ -2,12 +2,12 @@ import { posix } from 'node:path'
 import { sorted, withReason, type KeyFinder, type KeyPart } from '../../../manager/keys/key-state.js'
 import { accessTo, swarmJobId, swarmRepository, withNewKey } from '../../../model/backups.js'
 import { existingCluster } from '../../../model/cluster-of.js'
-import { badRequest } from '../../../model/errors.js'
+import { badRequest, wrongState } from '../../../model/errors.js'
 import { argv } from '../../../model/shell.js'
 import type { View } from '../../../store/schema.js'
 import type { Callee } from '../../../wire/rpc/client.js'
 import { backupCalls } from '../calls.js'
-import { backupPlans, isRebuilding } from './plans.js'
+import { backupPlans, isRebuilding, rebuildingText } from './plans.js'
 import { writeBackupTarget } from './writes.js'
 
 const findBackupKey: KeyFinder = ({ view, cluster: { backupTarget: target } }) => {
@@ -15,9 +15,7 @@ const findBackupKey: KeyFinder = ({ view, cluster: { backupTarget: target } }) =
   const { last, failure, run, isRequested } = view.backups.get(swarmJobId) ?? {}
   const error = run === undefined && !isRequested ? failure?.error : undefined
   const plans = backupPlans(view)
-  const pause = isRebuilding(view, plans)
-    ? "backups are paused until all data is restored: see 'skep status'"
-    : undefined
+  const pause = isRebuilding(view) ? rebuildingText : undefined
   const unsaved = plans.filter(({ id, kind }) => kind === 'data' && !view.backups.get(id)?.last)
   const saveAgain = {
     text: `Save ${sorted(unsaved.map(({ id }) => id)).join(', ')} with the new key, or wait for the schedule.`,
@@ -42,11 +40,12 @@ const findBackupKey: KeyFinder = ({ view, cluster: { backupTarget: target } }) =
 
 /**
  * Returns the backup target with the new key, or undefined if the swarm has none.
- * @throws {SwarmError} InvalidArgument if the key is missing, or not new.
+ * @throws {SwarmError} InvalidArgument if the key is missing, or not new; FailedPrecondition before a take-over.
  */
 function rekeyedTarget(view: View, key: string | undefined) {
   const target = existingCluster(view).backupTarget
   if (target === undefined) return undefined
+  if (isRebuilding(view)) throw wrongState(rebuildingText)
   if (key === undefined || [target, ...(target.former ?? [])].some((used) => used.key === key))
     throw badRequest(
       'the backups need a key that they have never had: name a new file with --backup-key-file',

@@ -1,8 +1,9 @@
 import { groupBy } from '../../../env/group-by.js'
-import { backupsOf, copyOn, copyUsedBy } from '../../../manager/data/copies.js'
+import { backupsOf, copyOn, copyUsedBy, isRestorable } from '../../../manager/data/copies.js'
 import { declaringSpec } from '../../../manager/data/mounts.js'
 import {
   backupRulesOf,
+  isLeftOut,
   repositoryOf,
   swarmJobId,
   swarmRepository,
@@ -27,6 +28,7 @@ import type { BackupJob, BackupTarget, LocalVolume, Service } from '../../../mod
 import type { Mount } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { mayRun } from '../../../model/task-predicates.js'
+import { timetableOf } from '../../../model/timetable.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
 
@@ -37,12 +39,20 @@ export const swarmPlan = {
   schedule: '0 0,12 * * *',
 } as const
 const checkSchedule = '0 5 * * 0'
-/** A job that has neither succeeded nor failed this long after it was due is overdue. */
-const overdueMs = 6 * 3600_000
+/** A job that has neither succeeded nor failed is overdue after this many periods of its schedule, within these limits. */
+const overdue = { periods: 3, minMs: 30 * 60_000, maxMs: 6 * 3600_000 } as const
+
+export const checkPlan = (repository: string): BackupPlan => ({
+  kind: 'check',
+  id: `(check of ${repository})`,
+  repository,
+  schedule: checkSchedule,
+})
 
 /** The work that the `BackupJob` with the same ID must do. */
 export type BackupPlan = Pick<BackupJob, 'id' | 'repository'> & { readonly schedule: string } & (
     | { readonly kind: 'swarm' | 'check' }
+    /** `copies` are those that the backup saves. */
     | { readonly kind: 'data'; readonly rules: BackupRules; readonly copies: readonly LocalVolume[] }
   )
 
@@ -110,39 +120,44 @@ export function copiesToHold(
 /** Lists the jobs that the swarm needs: one for each labelled replica, one for itself, and a check of each repository. */
 export function backupPlans(view: View): readonly BackupPlan[] {
   if (clusterOf(view)?.backupTarget === undefined) return []
-  const data = replicaData(view).flatMap(({ replica: id, service, copies }): BackupPlan | readonly [] => {
-    const rules = backupRulesOf(service.spec.Labels)
-    const repository = repositoryOf(service.spec.Name ?? '', stackOf(service))
-    return rules === undefined
-      ? []
-      : { kind: 'data', id, repository, schedule: rules.schedule, rules, copies }
-  })
+  const data = replicaData(view).flatMap(
+    ({ replica: id, service, copies: all }): BackupPlan | readonly [] => {
+      const rules = backupRulesOf(service.spec.Labels)
+      const repository = repositoryOf(service.spec.Name ?? '', stackOf(service))
+      const copies = all.filter((copy) => !isLeftOut(service, id, copy))
+      return rules === undefined || copies.length === 0
+        ? []
+        : { kind: 'data', id, repository, schedule: rules.schedule, rules, copies }
+    },
+  )
   const saves = [...data, swarmPlan]
   const filled = saves.filter(({ id, repository }) => {
     const job = view.backups.get(id)
     return job?.last !== undefined && job.repository === repository
   })
-  const checks = Array.from(new Set(filled.map(({ repository }) => repository)), (repository): BackupPlan => {
-    return { kind: 'check', id: `(check of ${repository})`, repository, schedule: checkSchedule }
-  })
+  const checks = Array.from(new Set(filled.map(({ repository }) => repository)), checkPlan)
   return [...saves, ...checks]
 }
 
-/** Lists the names of a replica's data that has a backup, and that a restore of the swarm has not found again. */
-export function awaitedRestores(view: View, plan: BackupPlan): readonly string[] {
-  const saved = view.backups.get(plan.id)?.volumes ?? []
+/** Lists a replica's data that has a backup, and that a restore of the swarm has not found again. */
+export function awaitedRestores(view: View, plan: BackupPlan): readonly LocalVolume[] {
   const copies = plan.kind === 'data' ? plan.copies : []
-  return copies.flatMap(({ isUnconfirmed, source }) =>
-    isUnconfirmed && saved.includes(source) ? source : [],
-  )
+  return copies.filter((copy) => copy.isUnconfirmed === true && isRestorable(view, plan.id, copy))
 }
 
-/**
- * Whether no job may run, because the swarm is being rebuilt. So a rebuild that is given up leaves the repositories as
- * they are.
- */
-export function isRebuilding(view: View, plans: readonly BackupPlan[]): boolean {
-  return plans.some((plan) => awaitedRestores(view, plan).length > 0)
+/** Whether the swarm was restored, and has not taken over. It may be a rehearsal, so it only reads the target. */
+export function isRebuilding(view: View): boolean {
+  return clusterOf(view)?.awaitsTakeOver === true
+}
+
+export const rebuildingText =
+  "the swarm was restored, and only reads its backups until 'skep backup take-over'"
+
+/** @throws {SwarmError} FailedPrecondition while a restored swarm lacks data. Its state must not become the newest. */
+export function checkTakeOver(view: View): void {
+  const [copy] = backupPlans(view).flatMap((plan) => awaitedRestores(view, plan))
+  if (copy !== undefined)
+    throw wrongState(`the swarm cannot take over before it has ${volumeKey(copy)} again: see 'skep status'`)
 }
 
 /** Whether the swarm's state has new keys, while the target still has the key that a thief may know. */
@@ -152,12 +167,16 @@ export function awaitsBackupKey(view: View): boolean {
 }
 
 /** Says why a job has failed or is overdue, if it is either. @param nowMs cluster time. */
-export function backupFault(
-  { failure, run, dueSinceMs }: Partial<BackupJob> = {},
-  nowMs: number,
-): string | undefined {
+export function backupFault(view: View, { id, schedule }: BackupPlan, nowMs: number): string | undefined {
+  if (isRebuilding(view)) return rebuildingText
+  const { failure, run, dueSinceMs = nowMs, last } = view.backups.get(id) ?? {}
   if (failure !== undefined) return failure.error
-  if (nowMs - (dueSinceMs ?? nowMs) < overdueMs) return undefined
+  if (nowMs - dueSinceMs < overdue.minMs) return undefined
+  const timetable = timetableOf({ schedule, timezone: 'UTC' })
+  const nextMs = timetable.after(last?.atMs ?? 0)
+  // The first copy takes much longer than the others.
+  const periodMs = last === undefined ? Infinity : timetable.after(nextMs) - nextMs
+  if (nowMs - dueSinceMs < Math.min(overdue.periods * periodMs, overdue.maxMs)) return undefined
   return run === undefined ? 'it waits for its node, a move or another backup' : `it is still ${run.step}`
 }
 
@@ -180,9 +199,18 @@ export function findBackup(view: View, name: string, replica: string): BackupJob
     const names = owners.map(({ id }) => id).toSorted()
     throw wrongState(`${names.join(', ')} each have their own ${key}: choose one with --replica`)
   }
-  const [job] = [...owners, ...jobs]
+  const [job] = [
+    ...owners.filter(({ id }) => isRestorable(view, id, parseVolumeName(name))),
+    ...owners,
+    ...jobs,
+  ]
   if (job !== undefined) return job
   throw new SwarmError('NotFound', `${key} has no backup${replica && ` of ${replica}`}: see 'skep backup ls'`)
+}
+
+/** Leaves out the paths that another one contains. */
+export function outermost(names: readonly string[]): readonly string[] {
+  return names.filter((name) => !names.some((other) => isBelow(name, other)))
 }
 
 /** Makes a job run as soon as possible, and once more if it is running. */

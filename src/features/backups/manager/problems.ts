@@ -1,6 +1,13 @@
+import { groupBy } from '../../../env/group-by.js'
+import { whyUnconfirmed } from '../../../manager/data/choose.js'
+import { nodeArgument } from '../../../manager/policy/node-argument.js'
+import { dataWaitAdvice } from '../../../manager/problems/data.js'
 import { backupLabel } from '../../../model/backups.js'
 import { clusterOf } from '../../../model/cluster-of.js'
-import { serviceNameIn } from '../../../model/local-volumes.js'
+import { secondOf } from '../../../model/data-check.js'
+import { readLabel } from '../../../model/labels/index.js'
+import { localMountsOf, replicaOf, serviceNameIn, slotIn, volumeKey } from '../../../model/local-volumes.js'
+import type { Service } from '../../../model/objects.js'
 import { argv } from '../../../model/shell.js'
 import { isRunning } from '../../../model/task-predicates.js'
 import type { View } from '../../../store/schema.js'
@@ -13,12 +20,20 @@ import {
   type BackupPlan,
 } from './plans.js'
 import { isUnrecorded } from '../../../manager/data/mounts.js'
-import { problemId, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
+import {
+  problemId,
+  type Problem,
+  type ProblemFacts,
+  type Warning,
+} from '../../../manager/problems/problem.js'
 
 /** Finds the backups that have failed, are overdue, cannot run at all, or wait for the end of a rebuild. */
 export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[] {
   const plans = backupPlans(view)
-  if (isRebuilding(view, plans)) return plans.flatMap((plan) => missingRestore(view, plan))
+  if (isRebuilding(view)) {
+    const missing = plans.flatMap((plan) => missingRestore(view, plan))
+    return missing.length > 0 ? missing : [awaitedTakeOver]
+  }
   return [
     ...idleLabels(view, plans),
     ...lapsedBackups(view, plans),
@@ -26,34 +41,65 @@ export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[
   ]
 }
 
+/** Notes the repositories that only grow. */
+export function growthWarnings(view: View): readonly Warning[] {
+  const names = view.backups.list().flatMap(({ repository, last }) => (last?.isAppendOnly ? repository : []))
+  const text = `the backup target does not let Skep delete old backups in ${names.toSorted().join(', ')}: see "A target that refuses deletions" in docs/backups.md`
+  return names.length === 0 ? [] : [{ text, services: [] }]
+}
+
+const awaitedTakeOver: Problem = {
+  id: problemId('take-over'),
+  kind: 'backup',
+  text: 'the swarm was restored, and makes no backups until it takes over',
+  advice: [
+    { text: 'If this is a rehearsal, and the original swarm still runs, change nothing.' },
+    {
+      text: 'If the original is gone for good, let this swarm write to its backups.',
+      command: argv('skep backup take-over'),
+    },
+  ],
+  services: [],
+}
+
 function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
-  return awaitedRestores(view, plan).map((name) => ({
-    id: problemId('restore', plan.id, name),
-    kind: 'no-backup',
-    text: `the swarm was restored, and all backups are paused until ${plan.id} has ${name} again`,
-    advice: [
-      { text: 'Restore all data that was lost with its node.', command: argv('skep volume restore --lost') },
-      { text: "If a node still has the files, start it, or name it with 'skep volume use'." },
-    ],
+  return awaitedRestores(view, plan).map((copy) => ({
+    id: problemId('restore', plan.id, copy.source),
+    kind: 'backup',
+    text: `the swarm was restored, and all backups are paused until ${plan.id} has ${copy.source} again`,
+    advice:
+      (copy.seenOn ?? copy.newerOn)
+        ? dataWaitAdvice(view, whyUnconfirmed(view, copy))
+        : [
+            {
+              text: `If the host ${nodeArgument(view, copy)} still has the files, start it or join it again. They may be newer than the backup.`,
+            },
+            {
+              text: 'Otherwise, restore all data that was lost with its node.',
+              command: argv('skep volume restore --lost'),
+            },
+          ],
     services: [serviceNameIn(plan.id)],
   }))
 }
 
-function faultOfJob(view: View, { id, kind, repository }: BackupPlan, nowMs: number): readonly Problem[] {
+function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Problem[] {
+  const { id, kind, repository } = plan
   const job = view.backups.get(id)
-  const fault = backupFault(job, nowMs)
+  const fault = backupFault(view, plan, nowMs)
   if (fault === undefined) return []
   const [subject, command] = {
     data: [`backup of ${id}`, argv('skep backup now', serviceNameIn(id))] as const,
     swarm: ['backup of the swarm', argv('skep backup now')] as const,
     check: [`check of the repository ${repository}`, argv('skep backup now --check')] as const,
   }[kind]
+  const age = job?.last === undefined ? 'no success yet' : `no success since ${secondOf(job.last.atMs)}`
   return [
     {
       id: problemId('backup', id, job?.dueSinceMs),
       topic: problemId('backup', id),
       kind: 'backup',
-      text: `the ${subject} ${job?.failure ? 'failed' : 'is overdue'}: ${fault}`,
+      text: `${age}: the ${subject} ${job?.failure ? 'failed' : 'is overdue'}: ${fault}`,
       advice: [{ text: 'Remove the cause, and try again.', command }],
       services: kind === 'data' ? [serviceNameIn(id)] : [],
     },
@@ -85,10 +131,16 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
 
 /** Finds the services whose label promises a backup that nothing will make. */
 function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
-  const planned = new Set(plans.map(({ id }) => serviceNameIn(id)))
+  const planned = groupBy(plans, ({ id }) => serviceNameIn(id))
   const hasTarget = clusterOf(view)?.backupTarget !== undefined
-  return view.services.unsorted().flatMap(({ id, spec: { Name = '', Labels } }): Problem | readonly [] => {
-    if (Labels?.[backupLabel] === undefined || planned.has(Name)) return []
+  return view.services.unsorted().flatMap((service): Problem | readonly [] => {
+    const {
+      id,
+      spec: { Name = '', Labels },
+    } = service
+    if (Labels?.[backupLabel] === undefined) return []
+    const path = unsavedPath(service, planned.get(Name) ?? [])
+    if (planned.has(Name) && path === undefined) return []
     if (
       hasTarget &&
       !view.tasks.by('service', id).some((task) => isRunning(task) && !isUnrecorded(view, task))
@@ -96,7 +148,7 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
       return []
     const [reason, advice] = hasTarget
       ? [
-          'Skep knows no local data of it',
+          `Skep knows no local data of it${path === undefined ? '' : ` at ${path}`}`,
           'Declare its mounts with skep.data. Data on a network file system needs another backup.',
         ]
       : ['the swarm has no backup target', "Set one with 'skep backup target'."]
@@ -108,4 +160,17 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
       services: [Name],
     }
   })
+}
+
+/** Finds a path in `skep.backup.paths` that none of the service's plans saves, for example because it is on NFS. */
+function unsavedPath(service: Service, plans: readonly BackupPlan[]): string | undefined {
+  const saved = plans.flatMap((plan) => {
+    const keys = plan.kind === 'data' ? plan.copies.map(volumeKey) : []
+    return localMountsOf(replicaOf(service, slotIn(plan.id) ?? 0)).filter((mount) =>
+      keys.includes(volumeKey(mount)),
+    )
+  })
+  return readLabel(service.spec.Labels, 'skep.backup.paths').find(
+    (path) => path !== 'all' && !saved.some(({ target }) => target === path),
+  )
 }

@@ -9,11 +9,13 @@ import {
   copyOn,
   copyUsedBy,
   hostnameOfCopy,
+  isMissing,
+  isRestorable,
   serviceOfReplica,
 } from '../../../manager/data/copies.js'
 import { activeMoveOf, mustNotBeMoving } from '../../../manager/data/moves.js'
 import { cutOffNodeIds } from '../../../manager/policy/broken-networks.js'
-import { snapshotPath } from '../../../model/backups.js'
+import { isLeftOut, snapshotPath } from '../../../model/backups.js'
 import { existingCluster } from '../../../model/cluster-of.js'
 import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
 import { badRequest, SwarmError, wrongState } from '../../../model/errors.js'
@@ -34,8 +36,11 @@ import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/store.js'
 import {
   backupPlans,
+  checkTakeOver,
   isRebuilding,
   mountOf,
+  outermost,
+  rebuildingText,
   replicaData,
   requestBackup,
   requiredTarget,
@@ -48,7 +53,7 @@ export function setBackupTarget({ store }: ControlContext, args: TargetArgs): Pr
   return store.update((tx) => writeBackupTarget(tx, args))
 }
 
-export function writeBackupTarget(tx: Tx, { target, isEmpty }: TargetArgs): void {
+export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: TargetArgs): void {
   const { id: swarmId, backupTarget: before } = existingCluster(tx)
   if (before?.former?.some(({ key }) => key === target?.key))
     throw wrongState(`'skep keys rotate' has replaced this key: use the new one, with ${before.url}`)
@@ -60,7 +65,16 @@ export function writeBackupTarget(tx: Tx, { target, isEmpty }: TargetArgs): void
   // The recorded successes belong to the former target, even if this one has older backups.
   if (isEmpty || (isEmpty === false && target?.url !== before?.url))
     for (const { id } of tx.backups.list()) tx.update('backups', id, { last: undefined })
+  if (takesOver === true && isRebuilding(tx)) takeOver(tx)
   if (target !== undefined) requestBackup(tx, swarmPlan)
+}
+
+function takeOver(tx: Tx): void {
+  checkTakeOver(tx)
+  tx.update('clusters', existingCluster(tx).id, { awaitsTakeOver: undefined })
+  // No job could run until now, so none is overdue.
+  for (const { id, dueSinceMs } of tx.backups.list())
+    if (dueSinceMs !== undefined) tx.update('backups', id, { dueSinceMs: tx.clusterMs })
 }
 
 export function startBackup(
@@ -70,8 +84,7 @@ export function startBackup(
   return store.update((tx) => {
     requiredTarget(tx)
     const all = backupPlans(tx)
-    if (isRebuilding(tx, all))
-      throw wrongState("backups are paused until all data is restored: see 'skep status'")
+    if (isRebuilding(tx)) throw wrongState(rebuildingText)
     const named = all.filter(({ id, kind }) => {
       const spec = kind === 'data' ? serviceOfReplica(tx, id)?.spec : undefined
       return name === '' || (spec !== undefined && [serviceNameIn(id), stackOf({ spec })].includes(name))
@@ -82,10 +95,10 @@ export function startBackup(
       ? all.filter(
           ({ kind, repository }) => kind === 'check' && named.some((one) => one.repository === repository),
         )
-      : named.filter(({ kind }) => kind !== 'check')
+      : [...named.filter(({ kind }) => kind === 'data'), swarmPlan]
     if (plans.length === 0) throw wrongState("there is no backup to check yet: run 'skep backup now' first")
     for (const plan of plans) requestBackup(tx, plan)
-    return { ids: [...new Set([...plans, ...(check ? [] : [swarmPlan])].map(({ id }) => id))] }
+    return { ids: plans.map(({ id }) => id) }
   })
 }
 
@@ -115,6 +128,13 @@ export function createRestore(
 
   const used = names.flatMap((name) => copyUsedBy(tx, replica, volumeKey(parseVolumeName(name))) ?? [])
   const replaced = as === '' ? names : []
+  const unsaved = replaced
+    .map(parseVolumeName)
+    .find((volume) => isLeftOut(serviceOfReplica(tx, replica), replica, volume))
+  if (unsaved !== undefined)
+    throw wrongState(
+      `skep.backup.paths leaves out ${volumeKey(unsaved)}, so ${replica} must not start on an earlier backup of it: restore that with --as`,
+    )
   const target = node === '' ? chooseNode(tx, replica, replaced, used[0], failedOn) : findNode(tx, node)
   checkTarget(tx, target)
   const to = { nodeId: target.id, hostname: hostnameOf(target) }
@@ -124,14 +144,13 @@ export function createRestore(
   if (resident !== undefined)
     throw wrongState(`${resident} has its own data there on ${to.hostname}: choose another node`)
 
-  const copied = names.filter((name) => !names.some((other) => isBelow(name, other)))
   // A folder takes its subfolders along, so their tasks must stop too.
   const below = tx.localVolumes
     .unsorted()
     .filter((copy) => copy.nodeId === target.id && replaced.some((name) => isBelow(copy.source, name)))
   const volumes = as === '' ? [...new Set([...names, ...below.map((copy) => copy.source)])] : [as]
   for (const name of volumes) mustNotBeMoving(tx, name)
-  const sources = copied.map((name) => ({
+  const sources = outermost(names).map((name) => ({
     name: as || name,
     path: snapshotPath(parseVolumeName(name)),
     labels: labelsOfPlainVolume(tx, replica, as || name),
@@ -172,12 +191,17 @@ function checkWholeReplica(
   const apart = used.find(({ nodeId }) => nodeId !== source.nodeId)
   if (apart !== undefined)
     throw wrongState(`${volumeKey(apart)} is on another node than ${source.source}: restore each alone`)
-  const saved = view.backups.get(replica)?.volumes ?? []
-  const left = (replicaData(view).find((data) => data.replica === replica)?.copies ?? [])
-    .filter((copy) => copy.nodeId === source.nodeId && !used.includes(copy) && saved.includes(copy.source))
-    .map((copy) => copy.source)
-  if (left.length > 0 && source.nodeId !== target.id)
-    throw wrongState(`${replica} needs all its data on ${hostnameOf(target)}: also name ${left.join(' ')}`)
+  if (source.nodeId === target.id) return
+  const left = (replicaData(view).find((data) => data.replica === replica)?.copies ?? []).filter(
+    (copy) => copy.nodeId === source.nodeId && !used.includes(copy),
+  )
+  const need = `${replica} needs all its data on ${hostnameOf(target)}`
+  const saved = left.flatMap((copy) => (isRestorable(view, replica, copy) ? copy.source : []))
+  if (saved.length > 0) throw wrongState(`${need}: also name ${saved.join(' ')}`)
+  // Lost data without a backup keeps its record. So the task waits until a user gives that data up.
+  const intact = left.find((copy) => !isMissing(view, copy))
+  if (intact !== undefined)
+    throw wrongState(`${need}, but ${volumeKey(intact)} has no backup: leave out --node, or add --as`)
 }
 
 /** Finds another replica whose files the restore would replace, although it does not share them with `replica`. */

@@ -4,7 +4,7 @@ import { Budget } from '../../../env/budget.js'
 import { withDeadline } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { newId } from '../../../env/id.js'
-import { variablesOf } from '../../../model/backups.js'
+import { locationOf, variablesOf } from '../../../model/backups.js'
 import { errorText, wrongState } from '../../../model/errors.js'
 import { Shape } from '../../../model/shape.js'
 import type { Repository } from '../calls.js'
@@ -97,7 +97,7 @@ export function resticContainers(env: Env, engine: HostEngine): ResticPlace {
       throw wrongState('backups need a real engine, but this node simulates one')
     const { url, path, password, image } = repository
     const Env = [
-      `RESTIC_REPOSITORY=${url.startsWith('/') ? targetFolder : url}/${path}`,
+      `RESTIC_REPOSITORY=${locationOf({ url: url.startsWith('/') ? targetFolder : url, path })}`,
       `RESTIC_PASSWORD=${password}`,
       ...variablesOf(repository),
     ]

@@ -66,8 +66,9 @@ export class NodeBackups {
       handle(backupCalls.publish, (args, { signal }) =>
         this.#with(args, {}, signal, (restic) => restic.publish(args.id)),
       ),
-      handle(backupCalls.tidy, (args, { signal }) =>
-        this.#with(args, {}, signal, (restic) => restic.tidy()).then(() => null),
+      handle(backupCalls.tidy, (args, { signal }) => this.#with(args, {}, signal, (restic) => restic.tidy())),
+      handle(backupCalls.measure, (args, { signal }) =>
+        this.#with(args, {}, signal, (restic) => restic.measure(args.id, args.paths)),
       ),
       handle(backupCalls.fetch, (args, { signal }) => this.#fetch(volumes, args, signal)),
       handle(backupCalls.progress, ({ job }) => {

@@ -1,12 +1,14 @@
 import { posix } from 'node:path'
 import Type, { type Static } from 'typebox'
-import { SwarmError } from '../../../model/errors.js'
+import { locationOf } from '../../../model/backups.js'
+import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import type { CopyProgress } from '../../../model/objects.js'
 import { Shape } from '../../../model/shape.js'
 import { lastTimeMs, parseTime } from '../../../model/time.js'
 import { maxSnapshots, type Repository } from '../calls.js'
 import { Bytes } from '../../../wire/calls/volume-calls.js'
 import { targetFolder, type RunCommand } from './container.js'
+import { judgeCopyError, type CopyError } from './copy-errors.js'
 import { Splitter } from './splitter.js'
 
 /**
@@ -14,10 +16,21 @@ import { Splitter } from './splitter.js'
  * can change it beside other backups, while a change of tags needs an exclusive lock.
  */
 const [draftHost, publishedHost] = ['unfinished', 'skep']
-const retention = '--keep-within 48h --keep-daily 7 --keep-weekly 4 --keep-monthly 6'
+const retention = '--keep-within 6h --keep-within-hourly 48h --keep-daily 7 --keep-weekly 4 --keep-monthly 6'
 const exitCodes = { incomplete: 3, noRepository: 10, locked: 11, wrongPassword: 12, killed: 137 } as const
-/** The error lines of a copy that lacks only files that were deleted meanwhile. */
-const harmless = /: no such file or directory"\},"during":"\w+",|^\{"message_type":"exit_error","code":3,/
+/** How often a copy runs while files keep changing their type under it. */
+const maxCopies = 5
+/**
+ * Runs `restic check` until it has compared the index with the target's list of packs. The rest would read the trees of
+ * all snapshots, and would blame a whole backup for the damage of an earlier one.
+ */
+const listPacksScript = `restic check --no-lock --with-cache 2>&1 | {
+  while read -r line; do
+    case $line in 'check snapshots'* | 'no errors were found') killall -KILL restic; exit 0 ;; esac
+    printf '%s\\n' "$line" >&2
+  done
+  exit 1
+}`
 /** restic retries a request for 15 minutes, with growing pauses. Skep gives up at a pause of this many seconds. */
 const patience = { brief: 2, usual: 20 } as const
 
@@ -29,6 +42,7 @@ const maxChars = { part: 64 * 1024, list: 24 * 2 ** 20, error: 500 } as const
 /** restic prints all snapshots in one line. Each begins like this, and no JSON string can contain it. */
 const snapshotStart = '{"time":'
 const cleaningAdvice = 'see "If a repository is refused" in docs/backups.md'
+const damageAdvice = 'see "If the target loses files" in docs/backups.md'
 
 const count = Type.Optional(Bytes)
 const messageShape = new Shape(
@@ -36,10 +50,12 @@ const messageShape = new Shape(
     total_bytes: count,
     bytes_done: count,
     bytes_restored: count,
+    bytes_skipped: count,
     total_bytes_processed: count,
     snapshot_id: Type.Optional(Type.String()),
   }),
 )
+type Summary = Static<typeof messageShape.schema>
 const snapshotShape = new Shape(
   Type.Object({
     id: Type.String({ pattern: '^[0-9a-f]{64}$' }),
@@ -78,6 +94,10 @@ interface ResticOptions {
   /** The separator between the parts of the output. Default: a newline. */
   readonly separator?: string
   readonly onOutput?: (part: string) => void
+  /** Gets each error line, and returns whether it is harmless. Only such lines may precede the code `incomplete`. */
+  readonly excuses?: (line: string) => boolean
+  /** A shell script that runs in place of the plain command. */
+  readonly script?: string
 }
 
 /** Restic's commands for one repository. Methods throw `SwarmError`: FailedPrecondition if restic fails. */
@@ -150,12 +170,14 @@ export class Restic {
       ...flags,
       ...paths,
     ]
-    const result = await this.#copy(args).catch(async (error: unknown) => {
+    // The pipes of `prepareSave` open only once.
+    const copy = () => this.#backUp(args, flags.length === 0 ? maxCopies : 1)
+    const result = await copy().catch(async (error: unknown) => {
       if (!mayCreate || !endedWith(error, exitCodes.noRepository)) throw error
       if (url.startsWith('/') && !(await this.#succeeds('test', '-e', `${targetFolder}/swarm/config`)))
         throw new ResticError(`${url} is not the folder that the managers use: mount it on all nodes`)
       await this.#restic(['init'])
-      return this.#copy(args)
+      return copy()
     })
     return { id: result.snapshot_id ?? '', bytes: result.total_bytes_processed ?? 0 }
   }
@@ -175,8 +197,12 @@ export class Restic {
     return { draft, proceed: () => script('echo >/proceed') }
   }
 
-  /** @returns the beginning of the new snapshot's ID. */
+  /**
+   * Makes a draft count as a backup, if the target has its packs.
+   * @returns the beginning of the new snapshot's ID.
+   */
   async publish(draftId: string): Promise<{ readonly id: string }> {
+    await this.#checkPacks()
     let id: string | undefined
     const onOutput = (line: string) => (id ??= /saved new snapshot ([0-9a-f]{8,64})/.exec(line)?.[1])
     await this.#restic(['rewrite', '--new-host', publishedHost, draftId], { onOutput })
@@ -191,12 +217,16 @@ export class Restic {
    * @returns its size in bytes.
    */
   async restore(id: string, path: string, folder: string): Promise<number> {
-    // As the root of a restore, the folder would lose its owner.
-    const [parent, pattern] = [posix.dirname(path), posix.basename(path).replace(/[[\]*?\\]/g, '\\$&')]
-    const flags = ['--no-lock', '--sparse', '--verify', '--include', `/${pattern}`, '--target', folder]
-    const { total_bytes: bytes = 0 } = await this.#copy(['restore', `${id}:${parent}`, ...flags])
+    const bytes = await this.#extract(id, path, ['--sparse', '--verify', '--target', folder])
     await this.flush([folder])
     return bytes
+  }
+
+  /** Returns the size of some files and folders of a snapshot. */
+  async measure(id: string, paths: readonly string[]): Promise<{ readonly bytes: number }> {
+    let bytes = 0
+    for (const path of paths) bytes += await this.#extract(id, path, ['--dry-run', '--target', '/nowhere'])
+    return { bytes }
   }
 
   async flush(paths: readonly string[]): Promise<void> {
@@ -215,19 +245,99 @@ export class Restic {
       throw new ResticError('cannot mark the files that have changed: check the disk')
   }
 
-  /** Checks the repository, and then deletes the drafts and the snapshots that are too old. */
-  async tidy(): Promise<void> {
-    for (const line of [
-      'check --read-data-subset 5%',
-      `forget --host ${draftHost} --unsafe-allow-remove-all`,
-      `forget --host ${publishedHost} --group-by paths,tags ${retention}`,
-      'prune',
-    ])
-      await this.#restic(line.split(' '))
+  /** Deletes the drafts, checks the repository, and then deletes the snapshots that are too old, if the target allows. */
+  async tidy(): Promise<{ readonly isAppendOnly: boolean }> {
+    const keptDrafts = await this.#forget(`--host ${draftHost} --unsafe-allow-remove-all`)
+    let isDamaged = false
+    const onOutput = (line: string) => (isDamaged ||= /"num_errors":[1-9]/.test(line))
+    await this.#restic(['check', '--read-data-subset', '5%'], { onOutput }).catch((error: unknown) => {
+      throw isDamaged
+        ? wrongState(
+            `${this.#name} is damaged, so some of its backups cannot be restored: ${damageAdvice}`,
+            error,
+          )
+        : error
+    })
+    const kept = await this.#forget(`--host ${publishedHost} --group-by paths,tags ${retention}`)
+    if (kept > maxSnapshots / 2)
+      throw new ResticError(
+        `${this.#name} keeps ${kept} old backups, and Skep cannot restore from more than ${maxSnapshots}: see "A target that refuses deletions" in docs/backups.md`,
+      )
+    const isAppendOnly = keptDrafts + kept > 0
+    // Without deletions, pruning would only add packs.
+    if (!isAppendOnly) await this.#restic(['prune'])
+    return { isAppendOnly }
+  }
+
+  /** @returns the number of snapshots that the target has refused to delete. */
+  async #forget(flags: string): Promise<number> {
+    let refused = 0
+    const excuses = (line: string) => {
+      if (line.startsWith('unable to remove snapshot')) refused++
+      return /^(unable to remove snapshot|Remove\(<snapshot|\{"message_type":"exit_error","code":3,)/.test(
+        line,
+      )
+    }
+    await this.#restic(['forget', ...flags.split(' ')], { excuses })
+    return refused
+  }
+
+  async #backUp(args: readonly string[], copies: number): Promise<Summary> {
+    const seen = new Set<CopyError>()
+    const excuses = (line: string) => {
+      const kind = judgeCopyError(line)
+      seen.add(kind)
+      return kind === 'harmless'
+    }
+    try {
+      return await this.#copy(args, { excuses })
+    } catch (error) {
+      if (!endedWith(error, exitCodes.incomplete)) throw error
+      if (!seen.has('flaw') && copies > 1) return this.#backUp(args, copies - 1)
+      // restic also ends like this if the pack with its last copy's folders is gone.
+      await this.#checkPacks()
+      throw error
+    }
+  }
+
+  /**
+   * restic stores nothing that its index lists, even if the pack is gone. So this checks that each pack exists with its
+   * size, and takes the others out of the index.
+   * @throws {SwarmError} with the reason `packs-lost`.
+   */
+  async #checkPacks(): Promise<void> {
+    let lost = 0
+    const excuses = (line: string) => {
+      if (/^pack [0-9a-f]+: /.test(line)) lost++
+      return false
+    }
+    await this.#restic(['check'], { script: listPacksScript, excuses })
+    if (lost === 0) return
+    const outlook = await this.#restic(['repair', 'index']).then(
+      () => 'The next backup stores their data again',
+      (error: unknown) => `Skep cannot repair its index (${errorText(error)})`,
+    )
+    throw new SwarmError(
+      'FailedPrecondition',
+      `${this.#name} has lost ${lost} of its packs. ${outlook}: ${damageAdvice}`,
+      {
+        details: { reason: 'packs-lost' },
+      },
+    )
+  }
+
+  /** Runs `restic restore` for one file or folder. @returns its size in bytes. */
+  async #extract(id: string, path: string, flags: readonly string[]): Promise<number> {
+    // As the root of a restore, the folder would lose its owner.
+    const [parent, pattern] = [posix.dirname(path), posix.basename(path).replace(/[[\]*?\\]/g, '\\$&')]
+    const args = ['restore', `${id}:${parent}`, '--no-lock', '--include', `/${pattern}`, ...flags]
+    // restic skips the files of an earlier attempt once it has compared their contents, and counts them apart.
+    const { total_bytes: fetched = 0, bytes_skipped: skipped = 0 } = await this.#copy(args)
+    return fetched + skipped
   }
 
   get #name(): string {
-    return `${this.#repository.url}/${this.#repository.path}`
+    return locationOf(this.#repository)
   }
 
   async #succeeds(...command: readonly string[]): Promise<boolean> {
@@ -235,15 +345,15 @@ export class Restic {
   }
 
   /** Runs a command that reports its progress, and returns its summary. */
-  async #copy(args: readonly string[]) {
-    let last: Static<typeof messageShape.schema> = {}
+  async #copy(args: readonly string[], options: ResticOptions = {}): Promise<Summary> {
+    let last: Summary = {}
     const onOutput = (line: string) => {
       last = messageShape.parse(line) ?? last
       const { total_bytes: totalBytes, bytes_done, bytes_restored } = last
       if (totalBytes !== undefined)
         this.progress = { doneBytes: bytes_done ?? bytes_restored ?? 0, totalBytes }
     }
-    await this.#restic(args, { onOutput })
+    await this.#restic(args, { ...options, onOutput })
     return last
   }
 
@@ -257,14 +367,14 @@ export class Restic {
   }
 
   async #once(args: readonly string[], options: ResticOptions) {
-    const { patienceS = patience.usual, separator = '\n', onOutput } = options
+    const { patienceS = patience.usual, separator = '\n', onOutput, excuses, script } = options
     const name = this.#name
     let errors: readonly string[] = []
     const onError = (line: string) => {
       const [, minutes, seconds, reason = ''] = /retrying after (\d+m)?([\d.]+)s: (.*)/.exec(line) ?? []
       if (minutes !== undefined || Number(seconds) >= patienceS)
         throw new ResticError(`cannot use ${name}: ${reason.slice(0, maxChars.error)}`)
-      if (args[0] === 'backup' && harmless.test(line)) return
+      if (excuses?.(line) === true) return
       const [, message = line] = /"message":"((?:[^"\\]|\\.)*)"/.exec(line) ?? []
       const text = message.slice(0, maxChars.error).replaceAll('\\n', ' ').trim()
       if (text !== '') errors = [...errors.slice(-2), text]
@@ -272,7 +382,8 @@ export class Restic {
     const stdout = new Splitter(separator, maxChars.part, (part) => onOutput?.(part))
     const stderr = new Splitter('\n', maxChars.part, onError)
     const streams = { onOutput: stdout.write, onError: stderr.write }
-    const exitCode = await this.#run(['restic', '--json', ...args], { signal: this.#signal, ...streams })
+    const command = script === undefined ? ['restic', '--json', ...args] : ['sh', '-c', script]
+    const exitCode = await this.#run(command, { signal: this.#signal, ...streams })
     stderr.end()
     // A command that was killed has cut off its last part.
     if (exitCode !== exitCodes.killed) stdout.end()

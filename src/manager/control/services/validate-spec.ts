@@ -1,12 +1,13 @@
-import { backupLabel, backupRulesOf } from '../../../model/backups.js'
+import { backupLabel, backupRulesOf, savesMount, type BackupRules } from '../../../model/backups.js'
 import { checkDiscovery } from '../../../model/discovery.js'
 import { cronLabel, cronRulesOf } from '../../../model/cron.js'
 import { badSpec } from '../../../model/errors.js'
+import { isBelow, readsPath } from '../../../model/local-volumes.js'
 import { dataMountsIn } from '../../../model/mount-kinds.js'
 import { checkServiceOrNetworkName } from '../../../model/names.js'
 import { mountAt } from '../../../model/service-data.js'
 import { isGlobal, isJob } from '../../../model/service-mode.js'
-import { checkLabels, readValidLabel, badLabel } from '../../../model/labels/index.js'
+import { badLabel, checkLabels, readLabel, readValidLabel } from '../../../model/labels/index.js'
 import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
 import { checkTimetable } from '../../../model/timetable.js'
 import { validateTaskSpec } from './validate-task.js'
@@ -69,6 +70,36 @@ function validateBackup(spec: ServiceSpec): void {
       'skep.failover',
       'label skep.failover needs a service that restarts: set its restart condition to any or on-failure',
     )
+  validateBackupPaths(spec, rules)
+}
+
+function validateBackupPaths(spec: ServiceSpec, { before, failoverMs }: BackupRules): void {
+  const label = 'skep.backup.paths'
+  if (before !== undefined && spec.Labels?.[label] === undefined)
+    throw badLabel(
+      'skep.backup.before',
+      `label skep.backup.before needs ${label}: name the mount that gets the dump, such as ${label}=/dumps, or set it to all if the service can start on the copy of all its files`,
+    )
+  const mounts = dataMountsIn(spec).filter((mount) => !readsPath(mount))
+  const unknown = readLabel(spec.Labels, label).find(
+    (path) => path !== 'all' && !mounts.some(({ target }) => target === path),
+  )
+  if (unknown !== undefined)
+    throw badLabel(
+      label,
+      `label ${label} names ${unknown}, but the service mounts no data there: write the path of a named volume or a writable bind mount in the container`,
+    )
+  const saved = mounts.filter((mount) => savesMount(spec, mount))
+  for (const { source, target } of mounts.filter((mount) => !saved.includes(mount))) {
+    const outer = saved.find((mount) => source === mount.source || isBelow(source, mount.source))
+    if (outer !== undefined)
+      throw badLabel(
+        label,
+        `label ${label} leaves out ${target}, but a backup of ${outer.target} has its files: mount separate volumes or folders`,
+      )
+    if (failoverMs !== undefined)
+      throw badLabel(label, `label skep.failover needs a backup of all data: add ${target} to ${label}`)
+  }
 }
 
 function validateCron(spec: ServiceSpec): void {

@@ -33,5 +33,6 @@ export const backupExamples: Examples = {
     response: { ...aMove, to: aMove.from, restoredFrom: at('09:30:02') },
   },
   BackupRestoreSwarm: { body: target, response: aManifest },
+  BackupTakeOver: {},
   BackupTargetDelete: {},
 }

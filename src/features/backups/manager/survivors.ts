@@ -1,0 +1,68 @@
+import { copyOn, copyUsedBy, isMissing } from '../../../manager/data/copies.js'
+import { askNodes, type Answer } from '../../../manager/data/search.js'
+import { useCommand } from '../../../manager/data/waits.js'
+import { nodeArgument } from '../../../manager/policy/node-argument.js'
+import { secondOf } from '../../../model/data-check.js'
+import { wrongState } from '../../../model/errors.js'
+import { parseVolumeName, volumeKey } from '../../../model/local-volumes.js'
+import { hostnameOf, type LocalVolume } from '../../../model/objects.js'
+import { inline } from '../../../model/shell.js'
+import type { View } from '../../../store/schema.js'
+import type { InspectData } from '../../../wire/calls/inspect-data.js'
+
+/**
+ * Asks the disks before a backup replaces data that counts as lost. Its host may have joined again as a new node.
+ * @param restore `atMs` is the time of the backup.
+ * @throws {SwarmError} FailedPrecondition if a node still has such files, or may have them and does not answer.
+ */
+export async function mustBeLost(
+  view: View,
+  inspect: InspectData,
+  {
+    replica,
+    names,
+    atMs,
+  }: { readonly replica: string; readonly names: readonly string[]; readonly atMs: number },
+): Promise<void> {
+  const copies = names
+    .flatMap((name) => copyUsedBy(view, replica, volumeKey(parseVolumeName(name))) ?? [])
+    .filter((copy) => isMissing(view, copy))
+  const nodes = view.nodes.list().filter(({ status, witness }) => status.state !== 'down' && witness !== true)
+  const answers = await askNodes(
+    inspect,
+    copies.map((volume) => ({ volume, nodes })),
+  )
+  const [objection] = copies.flatMap(
+    (copy) => objectionTo(view, copy, answers.get(volumeKey(copy)) ?? []) ?? [],
+  )
+  if (objection !== undefined)
+    throw wrongState(
+      `the backup is from ${secondOf(atMs)}, and ${objection}, or add --replace to restore the backup anyway`,
+    )
+}
+
+/** A stamp is renewed only every few minutes. So files count even if their stamp is older than the backup. */
+function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]): string | undefined {
+  const mayBeItsHost = ({ node }: Answer) => node.id === copy.nodeId || hostnameOf(node) === copy.hostname
+  const survivors = answers.filter((answer) => {
+    const { hasFiles, stamp } = answer.facts ?? {}
+    const record = copyOn(view, copy, answer.node.id)
+    const isTaken = record !== undefined && record.id !== copy.id && record.users.length > 0
+    if (hasFiles !== true || isTaken) return false
+    if (stamp === undefined) return copy.stamp?.id === undefined && mayBeItsHost(answer)
+    return stamp.retiredAtMs === undefined && stamp.atMs > (record?.oldSinceMs ?? 0)
+  })
+  const own = survivors.find(({ facts }) => facts?.stamp?.id === copy.stamp?.id)
+  const found = own ?? survivors[0]
+  if (found === undefined) {
+    const silent = answers.find((answer) => answer.facts === undefined && mayBeItsHost(answer))
+    return (
+      silent &&
+      `${nodeArgument(view, silent.node)} has not said whether it still has ${volumeKey(copy)}: wait for that node`
+    )
+  }
+  const { node, facts: { stamp } = {} } = found
+  const age = stamp === undefined ? 'of unknown age' : `in use at ${secondOf(stamp.atMs)} or later`
+  const use = inline(useCommand(view, copy, nodeArgument(view, node)))
+  return `${hostnameOf(node)} ${own ? 'still has' : 'has another'} ${volumeKey(copy)}, ${age}: run ${use} to keep these files`
+}

@@ -1,0 +1,28 @@
+/** Judges the error lines of `restic backup`, which ends with the same code whatever its copy lacks. */
+
+/** A file has changed between two of restic's looks at it. A link without its target would fail each restore. */
+const races = [
+  /: readlink .*: (no such file or directory|invalid argument)"\},"during":"archival",/,
+  /(changed type, refusing to archive|: not a directory|not ordered or duplicate)"\},"during":"archival",/,
+]
+
+const harmless = [
+  // The file is gone.
+  /: no such file or directory"\},"during":"archival",/,
+  /^can not obtain extended attribute /,
+  // The scan only feeds the progress.
+  /"\},"during":"scan",/,
+  // The repository had lost data, and restic has stored it again.
+  /(storing the file again|run `repair index` to try to repair it)"\},"during":"archival",/,
+  // These are about the connection, and about no file.
+  /^\w+\(\S*( \d+,?)*\) (returned error, retrying|operation successful) after |^subprocess ssh: /,
+  /^\{"message_type":"exit_error","code":3,/,
+]
+
+/** `race`: another copy will probably be whole. `flaw`: the copy lacks a file that exists. */
+export type CopyError = 'harmless' | 'race' | 'flaw'
+
+export function judgeCopyError(line: string): CopyError {
+  if (races.some((pattern) => pattern.test(line))) return 'race'
+  return harmless.some((pattern) => pattern.test(line)) ? 'harmless' : 'flaw'
+}
