@@ -719,6 +719,8 @@ export interface Cluster extends Meta {
   readonly acknowledgements?: readonly Acknowledgement[]
   /** Present while the swarm has the label `skep.notify`. Not in Docker's API. */
   readonly notify?: NotifyState
+  /** Present with the label `skep.notify.heartbeat`. `url` is a secret. `error` says why its calls fail. */
+  readonly heartbeat?: { readonly url: string; readonly error?: string }
 }
 
 export interface AcmeAccount {
@@ -744,8 +746,8 @@ export interface NotifyState {
   readonly url: string
   /** The number of messages that it has accepted. */
   readonly count: number
-  /** The problems whose end it has not heard of. */
-  readonly announced: readonly { readonly topic: string; readonly text: string }[]
+  /** The problems whose end it has not heard of. `atMs` is when it last heard of each, in Unix ms. */
+  readonly announced: readonly { readonly topic: string; readonly text: string; readonly atMs: number }[]
   /** Why the last message failed. */
   readonly error?: string
 }

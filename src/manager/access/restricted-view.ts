@@ -81,6 +81,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
         accessCa: _ca,
         backupTarget,
         notify: _url,
+        heartbeat: _heartbeat,
         acmeKeyPem: _account,
         acmeAccounts: _accounts,
         ...cluster

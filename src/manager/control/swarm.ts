@@ -41,6 +41,7 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
     if (!isDeepStrictEqual(cluster.rootCa, before)) return false
     tx.update('clusters', cluster.id, {
       notify: undefined,
+      heartbeat: undefined,
       ...withHiddenUrl(spec, cluster),
       ...args.addressing,
       ...(rootCa !== before && { rootCa }),

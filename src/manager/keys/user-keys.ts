@@ -92,15 +92,18 @@ export const bucketCredentials: KeyFinder = ({ cluster: { backupTarget: target }
         ],
       }
 
-export const webhook: KeyFinder = ({ cluster: { notify } }) =>
-  notify && {
-    names: [new URL(notify.url).host],
-    advice: [
-      {
-        text: `Delete the webhook at ${new URL(notify.url).host}, and set a new one with 'skep label skep.notify=URL'.`,
-      },
-    ],
+export const webhook: KeyFinder = ({ cluster: { notify, heartbeat } }) => {
+  const hooks = Object.entries({ 'skep.notify': notify, 'skep.notify.heartbeat': heartbeat }).flatMap(
+    ([label, state]) => (state === undefined ? [] : { label, host: new URL(state.url).host }),
+  )
+  if (hooks.length === 0) return undefined
+  return {
+    names: hooks.map(({ host }) => host),
+    advice: hooks.map(({ label, host }) => ({
+      text: `Delete the webhook at ${host}, and set a new one with ${inline(argv('skep label', `${label}=URL`))}.`,
+    })),
   }
+}
 
 export const configs: KeyFinder = ({ view }) =>
   held(namesOf(view.configs.list()), (list) => `Change any passwords in the configs ${list}.`)

@@ -102,6 +102,11 @@ export const labelTable = {
     value: webUrl,
     doc: 'Where the swarm [posts its problems](status.md#be-notified)',
   },
+  'skep.notify.heartbeat': {
+    ...ofSwarm,
+    value: webUrl,
+    doc: 'What the swarm [calls each minute while it has no problem](status.md#hear-of-a-dead-swarm)',
+  },
   'skep.remote-access': {
     ...ofSwarm,
     value: oneOf('on', 'off'),

@@ -7,7 +7,7 @@ import { problemId } from '../../../manager/problems/problem.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { hostnameOf } from '../../../model/objects.js'
 import type { View } from '../../../store/store.js'
-import { lastsMs, postBackoff, postNotification } from './post.js'
+import { lastsMs, postBackoff, postNotification, remindAfterMs } from './post.js'
 
 const key = 'leader'
 
@@ -23,6 +23,7 @@ export class LeaderLossNotifier implements LeaderWatch {
   /** Undefined until the first call of `onLeadership`. */
   #isLost: boolean | undefined
   #changedAtMs = 0
+  #posts = 0
 
   constructor(env: Pick<IoEnv, 'web'> & Env, node: WatchingNode) {
     this.#env = env
@@ -38,6 +39,7 @@ export class LeaderLossNotifier implements LeaderWatch {
     this.#changedAtMs = this.#env.nowMs()
     this.#queue.forget(key)
     if (this.#isLost !== this.#node.isAnnounced()) this.#queue.addAfter(key, lastsMs)
+    else if (this.#isLost) this.#queue.addAfter(key, remindAfterMs)
   }
 
   stop(): void {
@@ -49,10 +51,12 @@ export class LeaderLossNotifier implements LeaderWatch {
     const [cluster, node] = [this.#view && clusterOf(this.#view), this.#view?.nodes.get(nodeId)]
     if (!this.#queue.delete(key) || cluster?.notify === undefined || node === undefined) return
     const isLost = this.#isLost === true
+    const isReminder = isLost && this.#node.isAnnounced()
     const notification = {
-      id: problemId(nodeId, this.#changedAtMs),
+      id: problemId(nodeId, this.#changedAtMs, this.#posts),
       remark: `This is the view of manager ${hostnameOf(node)}. ${pauseReason()}`.trim(),
-      begun: isLost ? [noLeader] : [],
+      begun: isLost && !isReminder ? [noLeader] : [],
+      lasting: isReminder ? [noLeader] : [],
       ended: isLost ? [] : [noLeader],
     }
     this.#queue.run(key, async () => {
@@ -60,7 +64,9 @@ export class LeaderLossNotifier implements LeaderWatch {
         this.#env.log.warn({ err: error }, 'could not send a notification; retrying')
         throw error
       })
+      this.#posts++
       if (this.#isLost !== isLost) this.#queue.addAfter(key, lastsMs)
+      else if (isLost) this.#queue.addAfter(key, remindAfterMs)
       await remember(isLost).catch((error: unknown) =>
         this.#env.log.warn({ err: error }, 'could not save that a notification was sent'),
       )

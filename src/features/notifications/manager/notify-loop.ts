@@ -11,9 +11,9 @@ import { clusterOf } from '../../../model/cluster-of.js'
 import { errorText } from '../../../model/errors.js'
 import type { Cluster, NotifyState } from '../../../model/objects.js'
 import { cutText } from '../../../wire/index.js'
-import { lastsMs, postBackoff, postNotification } from './post.js'
+import { lastsMs, lookEveryMs, postBackoff, postNotification, remindAfterMs } from './post.js'
+import { undeliveredId } from './problems.js'
 
-const lookEveryMs = 10_000
 /** These two limit the size of the cluster object. */
 const maxAnnounced = 1000
 const maxTextLength = 200
@@ -21,13 +21,14 @@ const delivery = 'delivery'
 
 interface Changes {
   readonly begun: readonly Problem[]
+  readonly lasting: readonly Problem[]
   readonly ended: NotifyState['announced']
 }
 
 const topicOf = ({ id, topic }: Problem) => topic ?? id
 
 /**
- * Posts the problems that begin and end to the URL of `skep.notify`. The store has the announced ones, so a new leader
+ * Posts the problems that begin, last and end to the URL of `skep.notify`. The store has the announced ones, so a new leader
  * repeats none, unless the old one died between a post and its record. Such a message has the same `id`.
  */
 export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
@@ -38,21 +39,27 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
     /** The changes of the last message that failed. They are news even if their problems have ended since. */
     let unsent: Changes | undefined
 
-    function lastingChanges({ announced }: NotifyState): Changes {
+    function lastingChanges({ announced, count }: NotifyState): Changes {
       const facts = leaderFacts(manager, store.view, { nowMs: store.clock.nowMs(), unixMs: env.nowMs() })
       const { open, acknowledged } = findProblems(facts)
       const present = new Set([...open, ...acknowledged].map(topicOf))
       const known = new Set(announced.map(({ topic }) => topic))
-      const begun = open.filter((problem) => !known.has(topicOf(problem)) && problem.kind !== 'notify-failed')
+      const begun = open.filter(
+        (problem) => !known.has(topicOf(problem)) && problem.id !== undeliveredId(count),
+      )
       const ended = announced.filter(({ topic }) => !present.has(topic))
       const nowMs = env.monotonicMs()
       const topics = [...begun.map(topicOf), ...ended.map(({ topic }) => topic)]
       changedAtMs = new Map(topics.map((topic) => [topic, changedAtMs.get(topic) ?? nowMs]))
       const hasLasted = (topic: string) => nowMs - (changedAtMs.get(topic) ?? nowMs) >= lastsMs
+      const due = new Set(
+        announced.flatMap(({ topic, atMs }) => (Math.abs(env.nowMs() - atMs) < remindAfterMs ? [] : topic)),
+      )
       return {
         begun: begun
           .filter((problem) => hasLasted(topicOf(problem)))
           .slice(0, maxAnnounced - announced.length),
+        lasting: open.filter((problem) => due.has(topicOf(problem))),
         ended: ended.filter(({ topic }) => hasLasted(topic)),
       }
     }
@@ -64,11 +71,12 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
         if (cluster?.notify?.url === notify.url) tx.update('clusters', cluster.id, { notify })
       })
 
-    async function deliver(cluster: Cluster, state: NotifyState, { begun, ended }: Changes): Promise<void> {
-      const topics = [...begun.map(topicOf), ...ended.map(({ topic }) => topic)]
+    async function deliver(cluster: Cluster, state: NotifyState, changes: Changes): Promise<void> {
+      const posted = [...changes.begun, ...changes.lasting]
+      const topics = [...posted.map(topicOf), ...changes.ended.map(({ topic }) => topic)]
       const id = problemId(state.url, state.count, topics.join())
       try {
-        await postNotification(env, web, cluster, { id, begun, ended })
+        await postNotification(env, web, cluster, { id, ...changes })
       } catch (cause) {
         const error = errorText(cause)
         env.log.warn({ err: error }, 'could not send a notification; retrying')
@@ -77,7 +85,11 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
       }
       const announced = [
         ...state.announced.filter(({ topic }) => !topics.includes(topic)),
-        ...begun.map((problem) => ({ topic: topicOf(problem), text: cutText(problem.text, maxTextLength) })),
+        ...posted.map((problem) => ({
+          topic: topicOf(problem),
+          text: cutText(problem.text, maxTextLength),
+          atMs: env.nowMs(),
+        })),
       ]
       await record({ url: state.url, count: state.count + 1, announced })
       for (const topic of topics) changedAtMs.delete(topic)
@@ -98,10 +110,10 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
         if (cluster?.notify === undefined) return
         const state = cluster.notify
         queue.addAfter(wholeCluster, lookEveryMs)
-        const lasting = lastingChanges(state)
+        const current = lastingChanges(state)
         if (queue.isRunning(delivery) || queue.isWaiting(delivery)) return
-        const changes = unsent ?? lasting
-        if (changes.begun.length + changes.ended.length > 0) {
+        const changes = unsent ?? current
+        if (changes.begun.length + changes.lasting.length + changes.ended.length > 0) {
           unsent = changes
           queue.run(delivery, async (signal) => {
             await deliver(cluster, state, changes)

@@ -1,6 +1,6 @@
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
-import type { Web } from '../../../env/web.js'
+import type { Web, WebRequest } from '../../../env/web.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import type { Cluster } from '../../../model/objects.js'
 import type { Advice, Problem } from '../../../manager/problems/problem.js'
@@ -9,6 +9,9 @@ import { commandLine } from '../../../model/shell.js'
 
 /** A problem is announced after it has lasted this long. It must also be gone this long, so that none flaps. */
 export const lastsMs = 60_000
+/** A problem that nobody has acknowledged is posted again after this time. */
+export const remindAfterMs = 24 * 3600_000
+export const lookEveryMs = 10_000
 export const postBackoff = { firstMs: 5000, maxMs: 300_000 }
 
 const timeoutMs = 10_000
@@ -29,6 +32,8 @@ export interface Notification {
   /** A sentence for the start of the text. */
   readonly remark?: string
   readonly begun: readonly Problem[]
+  /** The problems that were posted `remindAfterMs` ago. */
+  readonly lasting?: readonly Problem[]
   readonly ended: readonly Pick<Problem, 'text'>[]
 }
 
@@ -40,24 +45,37 @@ export interface Notification {
 export async function postNotification(
   env: Env,
   web: Web,
-  { id: swarmId, notify }: Cluster,
+  { id: swarmId, notify, awaitsTakeOver }: Cluster,
   notification: Notification,
 ): Promise<string> {
   if (notify === undefined) throw wrongState("the swarm notifies nobody: run 'skep label skep.notify=URL'")
-  const { id, begun, ended } = notification
+  const { id, begun, lasting = [], ended } = notification
   const body = JSON.stringify({
-    text: textOf(swarmId, notification),
+    // A rehearsal has the ID and the URL of its original.
+    text: textOf(`${awaitsTakeOver ? 'Restored swarm' : 'Swarm'} ${swarmId.slice(0, 12)}`, notification),
     id,
     swarmId,
     begun: begun.map(printableProblem),
+    ...(lasting.length > 0 && { lasting: lasting.map(printableProblem) }),
     ended: ended.map(({ text }) => ({ text: printable(text, ' ') })),
   })
   const request = { method: 'POST', url: notify.url, headers: { 'Content-Type': 'application/json' }, body }
-  const { origin } = new URL(notify.url)
+  return send(env, web, request)
+}
+
+/**
+ * Sends a request to a secret URL, and returns the URL's origin.
+ * @throws {SwarmError} Unknown unless the receiver accepts it.
+ */
+export async function send(env: Env, web: Web, request: WebRequest): Promise<string> {
+  const { origin } = new URL(request.url)
   const { status } = await withDeadline(env, timeoutMs, (signal) =>
     web.request(request, signal).catch((error: unknown) => {
       const reason = errorText(signal.aborted ? signal.reason : error)
-      throw new SwarmError('Unknown', `could not post to ${origin}: ${reason}`)
+      throw new SwarmError(
+        'Unknown',
+        `could not ${request.method === 'POST' ? 'post to' : 'call'} ${origin}: ${reason}`,
+      )
     }),
   )
   if (status < 200 || status > 299)
@@ -77,18 +95,21 @@ function printableProblem(problem: Problem): unknown {
   )
 }
 
-function textOf(swarmId: string, { remark, begun, ended }: Notification): string {
+function lineOf(heading: string, { text, advice }: Problem): string {
+  const [first] = advice.map(withIntactCommand)
+  return [`${heading}: ${text}.`, first?.text, first?.command && commandLine(first.command)]
+    .filter(Boolean)
+    .join(' ')
+}
+
+function textOf(sender: string, { remark, begun, lasting = [], ended }: Notification): string {
   const lines = [
-    ...begun.map(({ text, advice }) => {
-      const [first] = advice.map(withIntactCommand)
-      return [`Problem: ${text}.`, first?.text, first?.command && commandLine(first.command)]
-        .filter(Boolean)
-        .join(' ')
-    }),
+    ...begun.map((problem) => lineOf('Problem', problem)),
+    ...lasting.map((problem) => lineOf('Still', problem)),
     ...ended.map(({ text }) => `Ended: ${text}`),
   ]
   return [
-    `Swarm ${swarmId.slice(0, 12)}:${remark === undefined ? '' : ` ${remark}`}`,
+    `${sender}:${remark === undefined ? '' : ` ${remark}`}`,
     ...lines.slice(0, maxLines),
     ...(lines.length > maxLines
       ? [`There are ${lines.length - maxLines} more changes. See 'skep status'.`]

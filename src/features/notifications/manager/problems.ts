@@ -3,12 +3,32 @@ import { argv } from '../../../model/shell.js'
 import type { View } from '../../../store/schema.js'
 import { problemId, type Problem } from '../../../manager/problems/problem.js'
 
+export const undeliveredId = (count: number | undefined): string => problemId('notify', count)
+export const heartbeatProblemId = problemId('heartbeat')
+
+export function heartbeatProblems(view: View): readonly Problem[] {
+  const error = clusterOf(view)?.heartbeat?.error
+  if (error === undefined) return []
+  const advice = [
+    { text: "Repair the monitor, or set another URL with 'skep label skep.notify.heartbeat=URL'." },
+  ]
+  return [
+    {
+      id: heartbeatProblemId,
+      kind: 'notify-failed',
+      text: `the heartbeat fails: ${error}`,
+      advice,
+      services: [],
+    },
+  ]
+}
+
 export function notifyProblems(view: View): readonly Problem[] {
   const { error, count } = clusterOf(view)?.notify ?? {}
   if (error === undefined) return []
   return [
     {
-      id: problemId('notify', count),
+      id: undeliveredId(count),
       kind: 'notify-failed',
       text: `nobody has heard of the latest problems: ${error}`,
       advice: [

@@ -1,0 +1,62 @@
+import type { Web } from '../../../env/web.js'
+import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
+import { findProblems } from '../../../manager/problems/index.js'
+import { leaderFacts, type ProblemSource } from '../../../manager/problems/problem.js'
+import { clusterOf } from '../../../model/cluster-of.js'
+import { errorText } from '../../../model/errors.js'
+import { lookEveryMs, send } from './post.js'
+import { heartbeatProblemId } from './problems.js'
+
+const beatEveryMs = 60_000
+/** The heartbeat becomes a problem when this many calls in a row have failed. */
+const maxFailures = 3
+const beat = 'beat'
+
+/** Calls the URL of `skep.notify.heartbeat` while the swarm has no problem. A monitor there notices the silence. */
+export function heartbeatLoop(manager: ProblemSource, web: Web): LoopFactory {
+  return ({ env, store, newQueue }) => {
+    const queue = newQueue()
+    /** Monotonic time. */
+    let dueAtMs = -Infinity
+    let failures = 0
+
+    async function call(url: string, signal: AbortSignal): Promise<void> {
+      const startMs = env.monotonicMs()
+      const error = await send(env, web, { method: 'GET', url, headers: {} }).then(() => undefined, errorText)
+      if (signal.aborted) return
+      failures = error === undefined ? 0 : failures + 1
+      if (error !== undefined && failures < maxFailures) return
+      dueAtMs = startMs + beatEveryMs
+      await store.update((tx) => {
+        const cluster = clusterOf(tx)
+        if (cluster?.heartbeat?.url === url && cluster.heartbeat.error !== error)
+          tx.update('clusters', cluster.id, { heartbeat: { url, ...(error !== undefined && { error }) } })
+      })
+    }
+
+    queue.add(wholeCluster)
+    return {
+      name: 'heartbeat',
+      onChange({ table, before, after }) {
+        if (table !== 'clusters' || before?.heartbeat?.url === after?.heartbeat?.url) return
+        dueAtMs = -Infinity
+        failures = 0
+        queue.forget(beat)
+        queue.add(wholeCluster)
+      },
+      tick() {
+        queue.take()
+        const { heartbeat, awaitsTakeOver } = clusterOf(store.view) ?? {}
+        if (heartbeat === undefined) return
+        queue.addAfter(wholeCluster, lookEveryMs)
+        // A rehearsal must not hide the death of its original.
+        if (awaitsTakeOver || env.monotonicMs() < dueAtMs || queue.isRunning(beat)) return
+        const { open } = findProblems(
+          leaderFacts(manager, store.view, { nowMs: store.clock.nowMs(), unixMs: env.nowMs() }),
+        )
+        if (open.every(({ id }) => id === heartbeatProblemId))
+          queue.run(beat, (signal) => call(heartbeat.url, signal))
+      },
+    }
+  }
+}
