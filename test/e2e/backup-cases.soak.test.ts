@@ -91,7 +91,9 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
 
   test('neither a failed command nor empty data makes a backup', async () => {
     const listed = await lab.run('skep backup ls data')
-    await lab.run(`docker service update -d --label-add 'skep.backup.before=echo no dump >&2; exit 3' db`)
+    await lab.run(
+      `docker service update -d --label-add skep.backup.paths=all --label-add 'skep.backup.before=echo no dump >&2; exit 3' db`,
+    )
     assert.match(
       await lab.run('skep backup now db', 1),
       /skep.backup.before ended with code 3: see skepd's log/,

@@ -62,7 +62,7 @@ suite(
       await lab.cluster.init()
       for (const number of [2, 3]) await lab.cluster.join(number, 'manager')
       await lab.follow('skep backup target')
-      const labels = `-l skep.backup=@yearly -l skep.backup.mode=stop -l skep.backup.max-stop=${maxStopMs}ms -l 'skep.backup.before=sleep 0.3'`
+      const labels = `-l skep.backup=@yearly -l skep.backup.mode=stop -l skep.backup.max-stop=${maxStopMs}ms -l skep.backup.paths=all -l 'skep.backup.before=sleep 0.3'`
       const flags = `-d --no-resolve-image --name db --constraint node.hostname==node-${home} --mount src=data,dst=/d`
       await lab.run(`docker service create ${flags} ${labels} busybox sh -c '${server}'`)
       await eventually('the record', () => lab.state('db.1'))

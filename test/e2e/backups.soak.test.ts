@@ -25,7 +25,7 @@ suite('backups with real restic and S3', { skip: needs('cli', 'engine', 'nftable
     await fillData(await dataPath(), 1)
     tree = await describeData(await dataPath())
     mkdirSync(site)
-    const labels = `-l com.docker.stack.namespace=shop -l skep.backup=@yearly -l skep.backup.mode=stop -l 'skep.backup.before=echo dumped >/site/dump'`
+    const labels = `-l com.docker.stack.namespace=shop -l skep.backup=@yearly -l skep.backup.mode=stop -l skep.backup.paths=all -l 'skep.backup.before=echo dumped >/site/dump'`
     const mounts = `--mount src=shop_data,dst=/data --mount type=bind,src=${site},dst=/site`
     await lab.run(
       `docker service create -d --no-resolve-image --name shop_db --stop-signal KILL ${labels} ${mounts} busybox sleep 9999`,
@@ -57,8 +57,9 @@ suite('backups with real restic and S3', { skip: needs('cli', 'engine', 'nftable
     mkdirSync(site)
     writeFileSync(join(site, 'other'), '')
     await lab.follow('skep restore --from')
-    assert.match(await lab.run('skep backup now', 1), /paused until all data is restored/)
-    const output = await lab.run('skep volume restore --lost')
+    assert.match(await lab.run('skep backup now', 1), /only reads its backups/)
+    assert.match(await lab.run('skep backup take-over', 1), /cannot take over before it has/)
+    const output = await lab.run('skep volume restore --lost && skep backup take-over')
     assert.equal(await describeData(await dataPath()), tree)
     assert.equal(await lab.inTask('shop_db', 'ls /site'), 'dump')
     const [, kept = ''] = /had before are in path (\S+)\.$/m.exec(output) ?? []
@@ -108,7 +109,7 @@ suite('backups with real restic and S3', { skip: needs('cli', 'engine', 'nftable
     await lab.run(
       `skep restore --from ${url}/${folder} --credentials aws.ini --key-file new.key --advertise-addr 10.201.0.1`,
     )
-    await lab.run('skep volume restore --lost')
+    await lab.run('skep volume restore --lost && skep backup take-over')
     assert.equal(await describeData(await dataPath()), tree)
     await lab.run('skep backup now')
     assert.equal((await lab.run('skep backup ls shop_data')).match(/stacks\/shop/g)?.length, 2)

@@ -153,6 +153,8 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
     "docker node ls --format '{{if not .Self}}",
     'export $(cat aws.ini)',
   ],
+  'e2e/backup-targets': ['restic forget --host', 'restic repair snapshots'],
+  'sim/cluster/notifications': ['skep label skep.notify.heartbeat'],
   'e2e/backups': ['restic list snapshots'],
   'e2e/deploy-example': ['skep deploy hello', 'sed -i s/Hello/', 'skep history hello'],
   'e2e/users-engines': ['DOCKER_CONTEXT=prod', 'curl --cacert'],

@@ -25,6 +25,8 @@ test('the examples of backups work', { skip }, async (t) => {
       await eventually('the backups', async () => (await isIdle('db.1')) && isIdle('(swarm)'))
     if (id === 'BackupRun') await eventually('the first backup', () => isIdle('(swarm)'))
     if (id === 'BackupRestoreSwarm') await lab.run('docker swarm leave --force')
+    if (id === 'BackupTakeOver')
+      await eventually('the data', async () => (await lab.state('db.1')).lost.length === 0)
     return run(skepd, id, ['/mnt/backups', lab.bucket.folder])
   })
   assert.deepEqual(promisedTooMuch, {})

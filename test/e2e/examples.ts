@@ -22,7 +22,8 @@ export const words = (text: string): readonly string[] => text.trim().split(/\s+
 /** The operations that need restic, in the order in which they run. */
 export const backupSession = words(`
   BackupTargetSet BackupImageSet
-  BackupRun BackupList BackupSnapshotList BackupRestoreVolumes BackupRestoreSwarm BackupTargetDelete
+  BackupRun BackupList BackupSnapshotList BackupRestoreVolumes BackupRestoreSwarm BackupTakeOver
+  BackupTargetDelete
 `)
 
 export async function operationsOf(skepd: Skepd): Promise<ReadonlyMap<string, Operation>> {

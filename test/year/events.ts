@@ -354,6 +354,8 @@ export const events = {
       await changeRole(lab, worker, 'promote')
     }
     for (const worker of workers) worker.isUp = true
+    // The swarm refuses until the nodes have shown its data.
+    await lab.until('the take-over', async () => (await lab.run('skep backup take-over')).code === 0)
   },
 
   ...failoverEvents,

@@ -23,6 +23,7 @@ for (const [role, stacks] of [
           announced: [],
           error: `${origin} responded with status 500`,
         },
+        heartbeat: { url: `${origin}/ping`, error: `${origin} responded with status 404` },
         acmeKeyPem: 'hunter2',
         backupTarget: { url: origin, credentials: 'hunter2', key: 'hunter2', image: '' },
         accessCa: { certPem: '', keyPem: 'hunter2' },

@@ -22,7 +22,7 @@ const verdicts: readonly (readonly [RegExp, KeyKind | 'no secret'])[] = [
   [/^secrets\.spec\.Data$/, 'secrets'],
   [/^volumes\.spec\.Secrets\.(Key|Secret)$/, 'storage secrets'],
   [/^(services|tasks)\.(previousR|r)egistryAuth$/, 'registry logins'],
-  [/^clusters\.notify\.url$/, 'webhook'],
+  [/^clusters\.(notify|heartbeat)\.url$/, 'webhook'],
   [/^configs\.spec\.Data$/, 'configs'],
   [/\.(ContainerSpec\.Env|PluginSpec\.env)$/, 'variables and options'],
   // Certificates, public keys, addresses and references.
@@ -83,6 +83,7 @@ test('the list names the credentials that the swarm has, and shows none of them'
   await f.write((tx) =>
     tx.update('clusters', id, {
       notify: { url: `https://chat.test/${secret}`, count: 0, announced: [] },
+      heartbeat: { url: `https://monitor.test/${secret}` },
       backupTarget: { url: 's3:b.test/x', credentials: secret, key: secret, image: 'restic' },
       spec: { CAConfig: { ExternalCAs: [{ URL: 'https://ca.test' }] } },
     }),
@@ -118,9 +119,7 @@ test('after a restore of the swarm, the backup key says that it waits for the lo
   assert.deepEqual(waitsFor(), ['the swarm needs a backup with the new key'])
 
   await f.write((tx) => {
-    const place = { type: 'volume', source: 'data', nodeId: 'lost', hostname: 'lost' } as const
-    tx.create('localVolumes', { id: 'copy', ...place, users: ['db.1'], mountedBy: [], isUnconfirmed: true })
-    tx.create('backups', { id: 'db.1', repository: 'services/db', volumes: ['data'], scheduledAfterMs: 0 })
+    for (const { id } of tx.clusters.list()) tx.update('clusters', id, { awaitsTakeOver: true })
   })
-  assert.match(waitsFor()?.join() ?? '', /new key: backups are paused until all data is restored/)
+  assert.match(waitsFor()?.join() ?? '', /new key: the swarm was restored, and only reads its backups/)
 })

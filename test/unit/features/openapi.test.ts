@@ -153,6 +153,7 @@ describe('the OpenAPI document', async () => {
       'POST /skep/v1/backups/restore-swarm',
       'POST /skep/v1/backups/restore-volumes',
       'POST /skep/v1/backups/run',
+      'POST /skep/v1/backups/take-over',
       'POST /skep/v1/backups/target',
       'POST /skep/v1/images/store',
       'POST /skep/v1/keys/rotate',

@@ -84,6 +84,7 @@ const refused: Readonly<Record<string, readonly string[]>> = {
 const backup: Labels = {
   'skep.backup': '@daily',
   'skep.backup.before': 'sync',
+  'skep.backup.paths': 'all',
   'skep.backup.max-stop': '1m',
   'skep.backup.mode': 'stop',
 }
