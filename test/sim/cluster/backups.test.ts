@@ -111,7 +111,7 @@ class Shop {
     })
   }
 
-  problems(): string {
+  openProblems() {
     const manager = this.cluster.leader?.manager ?? assert.fail('no leader')
     const facts = { view: manager.view, nowMs: manager.clock.nowMs(), unixMs: 0, hasLeader: true }
     const { open } = findProblems({
@@ -119,7 +119,13 @@ class Shop {
       parts: manager.parts,
       managerStatus: (node) => manager.managerStatus(node),
     })
-    return open.flatMap(({ kind, text }) => (kind.endsWith('backup') ? `${kind}: ${text}` : [])).join('\n')
+    return open
+  }
+
+  problems(): string {
+    return this.openProblems()
+      .flatMap(({ kind, text }) => (kind.endsWith('backup') ? `${kind}: ${text}` : []))
+      .join('\n')
   }
 
   async until(what: string, condition: () => boolean, timeoutMs = 300_000, everyMs = 100): Promise<void> {
@@ -304,7 +310,7 @@ history('schedules run by themselves, and the status notices a backup that hangs
   cluster.skip(7 * hourMs)
   await cluster.start(manager)
   await pause(cluster.world, 20_000)
-  assert.match(shop.problems(), /^backup: the backup of shop_db.1 is overdue/)
+  assert.match(shop.problems(), /^backup: no success since \S+: the backup of shop_db.1 is overdue/)
   bucket.isDown = false
   await shop.settle()
   assert.equal(shop.problems(), '')
@@ -420,7 +426,7 @@ history('the status notices data whose backups have lapsed', async (shop) => {
   assert.match(shop.problems(), /^no-backup: shop_db has the label skep.backup, but .* no backup target$/)
 })
 
-history('a rebuilt swarm starts nothing and saves nothing until its data is back', async (shop) => {
+history('a rebuilt swarm waits for its data, and saves nothing until it takes over', async (shop) => {
   const { cluster, bucket } = shop
   await shop.start(['worker'], { 'skep.backup': '* * * * *' })
   await shop.backUp()
@@ -445,11 +451,58 @@ history('a rebuilt swarm starts nothing and saves nothing until its data is back
   const saved = JSON.stringify([...bucket.repositories])
   await pause(cluster.world, 150_000)
   assert.equal(JSON.stringify([...bucket.repositories]), saved)
-  assert.match(shop.problems(), /^no-backup: .*all backups are paused until shop_db.1 has shop_data again/)
+  assert.match(shop.problems(), /^backup: .*all backups are paused until shop_db.1 has shop_data again/)
+  const { control, view } = fresh.manager ?? assert.fail()
+  const takeOver = () => control.setBackupTarget({ target, isEmpty: false, takesOver: true })
+  await assert.rejects(takeOver(), /cannot take over before it has volume shop_data again/)
   await shop.operator.tidy()
   await shop.restore()
-  await shop.settle()
+  await control.setBackupTarget({})
+  await control.setBackupTarget({ target })
+  await pause(cluster.world, 150_000)
   assert.equal(shop.home, fresh)
+  assert.ok(view.tasks.list().some(isRunning))
+  assert.equal(JSON.stringify([...bucket.repositories]), saved)
+  assert.equal(shop.problems(), 'backup: the swarm was restored, and makes no backups until it takes over')
+  await takeOver()
   await shop.backUp()
   assert.equal(shop.view?.backups.get(swarmJobId)?.failure, undefined)
+})
+
+history(
+  'a bucket that fails for a day stops no task, and its problem outlasts an acknowledgement',
+  async (shop) => {
+    const { cluster, bucket } = shop
+    await shop.start([], { 'skep.backup': '@hourly' })
+    await shop.backUp()
+    const { control, view } = cluster.leader?.manager ?? assert.fail()
+    const running = () => view.tasks.list().flatMap((task) => (isRunning(task) ? task.id : []))
+    const before = running()
+    const problemsAfter = async (hours: number) => {
+      cluster.skip(hours * hourMs)
+      await pause(cluster.world, 20_000)
+      return shop.openProblems().filter(({ services }) => services.includes('shop_db'))
+    }
+    bucket.refusal = 'Fatal: no space left on device'
+    const [{ id, services, text } = assert.fail()] = await problemsAfter(1)
+    assert.match(text, /^no success since \S+Z: the backup of shop_db.1 failed: .*no space left/)
+    await control.acknowledgeProblem({ id, services })
+    assert.deepEqual(await problemsAfter(23), [])
+    assert.equal((await problemsAfter(1))[0]?.text, text)
+    assert.deepEqual(running(), before)
+    bucket.refusal = undefined
+    await shop.backUp()
+  },
+)
+
+history('a lost pack fails the backup, and has the earlier ones checked', async (shop) => {
+  await shop.start([], { 'skep.backup': '@yearly' })
+  await shop.backUp()
+  shop.bucket.lacksPackIn = repository
+  await shop.request()
+  await shop.settle()
+  assert.match(shop.problems(), /shop_db.1 failed: .* has lost 1 of its packs/)
+  assert.equal(shop.bucket.published(repository).length, 1)
+  assert.equal(shop.view?.backups.get(`(check of ${repository})`)?.successes, 1)
+  await shop.backUp()
 })

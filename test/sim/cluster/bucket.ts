@@ -28,6 +28,10 @@ export class SimulatedBucket {
   readonly repositories = new Map<string, { readonly password: string; snapshots: SimulatedSnapshot[] }>()
   /** While true, restic hangs. */
   isDown = false
+  /** While set, restic fails with this error. */
+  refusal: string | undefined
+  /** Set until restic repairs the index of this repository. */
+  lacksPackIn: string | undefined
   /** The size that restic finds in each further copy. */
   dataBytes = 1
   /** Gets each snapshot that becomes a backup. */
@@ -58,11 +62,13 @@ export class SimulatedBucket {
     /** The containers, by their mounts, in which restic may pass the pipes of `prepareSave`. */
     const released = new WeakSet<object>()
     return ({ path, password }, { taskMounts: mounts = [] }, _signal, work) =>
-      work(async (command, { signal, onOutput }) => {
+      work(async (command, { signal, onOutput, onError }) => {
         const print = (line: string) => onOutput?.(`${line}\n`)
         const [verb = '', ...args] = command.filter((word) => !['restic', '--json'].includes(word))
         if (args.includes('echo >/proceed')) released.add(mounts)
         while (args.includes('--exclude-file=/proceed') && !released.has(mounts)) await sleep(env, 10, signal)
+        if (this.lacksPackIn === path && args[1]?.startsWith('restic check'))
+          onError?.('pack 0a: does not exist\n')
         if (verb === 'sync' || verb === 'sh') return 0
         const option = (name: string) => args[args.indexOf(name) + 1] ?? ''
         const time = formatTime(env.nowMs())
@@ -77,6 +83,11 @@ export class SimulatedBucket {
           if (verb === 'restore') print('{"total_bytes":9,"bytes_restored":5}')
           await sleep(env, 100, signal)
         }
+        if (this.refusal !== undefined) {
+          onError?.(this.refusal)
+          return 1
+        }
+        if (verb === 'repair') this.lacksPackIn = undefined
         if (verb === 'init') this.repositories.set(path, { password, snapshots: [] })
         const repository = this.repositories.get(path)
         if (repository === undefined) return exitCodes.noRepository

@@ -21,7 +21,12 @@ async function start(cluster: Cluster, managers: number) {
   for (let joined = 1; joined < managers; joined++) await operator.join(build, 'manager')
 
   const chat = { status: 200, lines: [] as string[], ids: [] as string[] }
+  const monitor = { url: 'https://monitor.example.org/ping/KEY', status: 200, beats: 0 }
   cluster.network.web.request = ({ url, body = '' }) => {
+    if (url === monitor.url) {
+      monitor.beats++
+      return Promise.resolve({ status: monitor.status, headers: {}, body: '' })
+    }
     assert.equal(url, 'https://chat.example.org/hooks/KEY')
     const { text, id } = JSON.parse(body) as { text: string; id: string }
     chat.ids.push(id)
@@ -36,10 +41,13 @@ async function start(cluster: Cluster, managers: number) {
   await cluster.call('label', ({ view, control }) => {
     const { version, spec } = existingCluster(view)
     const rotation = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
-    const Labels = { 'skep.notify': 'https://chat.example.org/hooks/KEY' }
+    const Labels = {
+      'skep.notify': 'https://chat.example.org/hooks/KEY',
+      'skep.notify.heartbeat': monitor.url,
+    }
     return control.updateSwarm({ version, spec: { ...spec, Labels }, ...rotation })
   })
-  return { chat, heardIn }
+  return { chat, monitor, heardIn }
 }
 
 async function lastingProblems(cluster: Cluster): Promise<void> {
@@ -117,7 +125,40 @@ async function fullDisk(cluster: Cluster): Promise<void> {
   assert.deepEqual(await heardIn(75), ['Ended: the swarm has'])
 }
 
+async function heartbeat(cluster: Cluster): Promise<void> {
+  const { chat, monitor, heardIn } = await start(cluster, 1)
+  const { control, view } = cluster.leader?.manager ?? assert.fail()
+  const beatsIn = async (seconds: number) => {
+    monitor.beats = 0
+    await heardIn(seconds)
+    return monitor.beats
+  }
+  assert.equal(
+    existingCluster(view).spec.Labels?.['skep.notify.heartbeat'],
+    'https://monitor.example.org/(hidden)',
+  )
+  await heardIn(30)
+  assert.equal(await beatsIn(120), 2)
+  monitor.status = 404
+  assert.deepEqual(await heardIn(150), ['Problem: the heartbeat fails:'])
+  monitor.status = 200
+  assert.deepEqual(await heardIn(150), ['Ended: the heartbeat fails:'])
+
+  const TaskTemplate = { ContainerSpec: { Image: 'app' }, Placement: { Constraints: ['node.labels.a==b'] } }
+  const { id } = await control.createService({ spec: { Name: 'big', TaskTemplate } })
+  assert.equal(await beatsIn(90), 0)
+  for (const heard of [[], ['Still: service big is'], [], ['Still: service big is']]) {
+    cluster.skip(12 * 3600_000)
+    assert.deepEqual(await heardIn(30), heard)
+  }
+  chat.status = 503
+  await control.removeService({ id })
+  await heardIn(80)
+  assert.equal(await beatsIn(90), 0, 'the heartbeat hides the death of the webhook')
+}
+
 for (const [name, play] of [
+  ['the heartbeat stops for each problem, and the chat hears of it again each day', heartbeat],
   ['the chat hears once of each lasting problem, while leaders and the chat fail', lastingProblems],
   ['the chat hears that the only manager has paused for a full disk', fullDisk],
 ] as const) {

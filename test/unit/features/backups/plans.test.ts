@@ -1,11 +1,25 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { backupsOnManager } from '../../../../src/features/backups/manager/index.js'
+import { mustBeLost } from '../../../../src/features/backups/manager/survivors.js'
 import { restrictedView } from '../../../../src/manager/access/restricted-view.js'
 import { createControl } from '../../../../src/manager/control/index.js'
-import { backupPlans, findBackup } from '../../../../src/features/backups/manager/plans.js'
+import {
+  backupFault,
+  backupPlans,
+  findBackup,
+  swarmPlan,
+} from '../../../../src/features/backups/manager/plans.js'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
-import { accessTo, chooseSnapshot, repositoryOf, variablesOf } from '../../../../src/model/backups.js'
+import {
+  accessTo,
+  chooseSnapshot,
+  locationOf,
+  repositoryOf,
+  variablesOf,
+  withNewKey,
+} from '../../../../src/model/backups.js'
+import type { DataFacts } from '../../../../src/model/data-check.js'
 import { parseVolumeName } from '../../../../src/model/local-volumes.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stack.js'
@@ -72,6 +86,8 @@ test('a bad label is refused with its way out', async () => {
     [{ Labels: { ...saved, 'skep.backup.mode': 'pause' } }, /want live or stop/],
     [{ Labels: { 'skep.backup.before': 'dump' } }, /skep.backup.before needs a schedule/],
     [{ Labels: { ...saved, 'skep.scratch': 'all' } }, /needs a service that follows its data/],
+    [{ Labels: { ...saved, 'skep.backup.before': 'dump' } }, /needs skep.backup.paths/],
+    [{ Labels: { ...saved, 'skep.backup.paths': '/typo' } }, /names \/typo, but the service mounts no data/],
     [{ Mode: { Global: {} } }, /must not be global/],
   ] as const)
     await assert.rejects(create('shop_db', ['data'], more), { code: 'InvalidArgument', message })
@@ -222,4 +238,90 @@ test("a deployer sees only its stack's backups, and nothing of the target", asyn
     JSON.stringify([seen.backups.list(), seen.clusters.list(), backupPlans(seen)]),
     /secret-|wiki/,
   )
+})
+
+test('a replica starts on no backup of the data that skep.backup.paths leaves out', async () => {
+  const { store, view, create, place, restore } = await setUp()
+  const Labels = { ...saved, 'skep.backup.paths': '/m1' }
+  await assert.rejects(
+    create('shop_db', ['/srv/db/data', '/srv/db'], { Labels }),
+    /a backup of \/m1 has its files/,
+  )
+  await assert.rejects(
+    create('shop_db', ['data', 'dumps'], { Labels: { ...Labels, 'skep.failover': '5m' } }),
+    /needs a backup of all data/,
+  )
+  await create('shop_db', ['data', 'dumps'], { Labels })
+  await place('shop_db.1', 'a', ['data', 'dumps'])
+  const copies = backupPlans(view).flatMap((plan) => (plan.kind === 'data' ? plan.copies : []))
+  assert.deepEqual(
+    copies.map(({ source }) => source),
+    ['dumps'],
+  )
+  await assert.rejects(restore(['data', 'dumps']), /leaves out volume data/)
+  await assert.rejects(restore(['dumps'], { node: 'b' }), /volume data has no backup/)
+  await restore(['data'], { as: 'copy' })
+  await store.update((tx) => tx.remove('nodes', 'a'))
+  assert.deepEqual((await restore(['dumps'])).volumes, ['dumps'])
+})
+
+test('a backup replaces lost data only if no node has its files', async () => {
+  const { store, view, place } = await setUp()
+  await place('shop_db.1', 'a', ['data'])
+  const stamp = { id: 'folder', atMs: 1000 }
+  const [nothing, files] = [
+    { isLocal: true, exists: false },
+    { isLocal: true, exists: true, hasFiles: true },
+  ]
+  const judge = (nodeId: string, facts?: DataFacts) =>
+    mustBeLost(view, ({ id }) => Promise.resolve(id === nodeId ? facts && [facts] : [nothing]), {
+      replica: 'shop_db.1',
+      names: ['data'],
+      atMs: 2000,
+    })
+  await judge('a', { ...files, stamp })
+  await store.update((tx) => {
+    for (const { id } of tx.localVolumes.list()) tx.update('localVolumes', id, { stamp, isUnconfirmed: true })
+  })
+  await assert.rejects(
+    judge('b', { ...files, stamp }),
+    /backup is from \S+02Z, and b still has volume data, in use at \S+01Z or later: run 'skep volume use data b'/,
+  )
+  await assert.rejects(
+    judge('b', { ...files, stamp: { id: 'other', atMs: 3000 } }),
+    /b has another volume data/,
+  )
+  await assert.rejects(judge('a'), /a has not said whether it still has volume data/)
+  for (const facts of [undefined, nothing, files, { ...files, stamp: { ...stamp, retiredAtMs: 1 } }])
+    await judge('b', facts)
+  await place('shop_db.2', 'b', ['data'])
+  await judge('b', { ...files, stamp })
+})
+
+test('a frequent backup is overdue sooner than a daily one', async () => {
+  const { store, view } = await setUp()
+  await store.update((tx) =>
+    tx.update('backups', swarmPlan.id, { dueSinceMs: 0, last: { atMs: 0, bytes: 1 } }),
+  )
+  const minutesFor = (schedule: string) =>
+    [29, 30, 179, 180, 359, 360].find((minutes) =>
+      backupFault(view, { ...swarmPlan, schedule }, minutes * 60_000),
+    )
+  assert.deepEqual(['* * * * *', '@hourly', '@daily'].map(minutesFor), [30, 180, 360])
+})
+
+test('a REST server gets only its own variables, and one folder for each repository', () => {
+  const url = 'rest:https://host/me'
+  const credentials =
+    'RESTIC_REST_USERNAME=me\r\nexport RESTIC_REST_PASSWORD="a b"\nRESTIC_PASSWORD_COMMAND=x'
+  assert.deepEqual(variablesOf({ url, credentials }), ['RESTIC_REST_USERNAME=me', 'RESTIC_REST_PASSWORD=a b'])
+  assert.throws(() => variablesOf({ url, credentials: 'RESTIC_REST_USERNAME=me' }), /each once/)
+  assert.throws(
+    () => variablesOf({ url: 'rest:https://me:secret@host', credentials }),
+    /invalid backup target/,
+  )
+  const second = withNewKey({ ...target, url }, 'second')
+  const location = locationOf(accessTo(second, 'stacks/shop'))
+  assert.match(location, /\/me\/key-\w{8}\.stacks\.shop$/)
+  assert.equal(locationOf(accessTo(withNewKey(second, 'third'), 'stacks/shop', 1)), location)
 })

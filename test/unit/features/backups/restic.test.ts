@@ -11,7 +11,8 @@ const repository = { url: '/backups', path: 'stacks/shop', password: '', credent
 function resticThat(exitCode: number, output: readonly string[], errors: readonly string[]): Restic {
   return new Restic(
     repository,
-    (_command, { onOutput, onError }) => {
+    ([program], { onOutput, onError }) => {
+      if (program === 'sh') return Promise.resolve(0)
       for (const line of output) onOutput?.(`${line}\n`)
       for (const line of errors) onError?.(`${line}\n`)
       return Promise.resolve(exitCode)
@@ -38,6 +39,14 @@ test('a copy may lack a file that was deleted meanwhile, but no other', async ()
     )
   const gone = error('/d/gone', 'no such file or directory')
   assert.deepEqual(await save(gone), { id: '1', bytes: 2 })
+  const beside = [
+    'can not obtain extended attribute user.a for /d/gone:',
+    'Load(<index/0a1b>, 0, 0) returned error, retrying after 552.3ms: EOF',
+    'Save(<data/0a1b>) operation successful after 1 retries',
+    error('/d/gone', 'not a directory').replace('archival', 'scan'),
+  ]
+  assert.equal((await save(gone, ...beside)).id, '1')
+  await assert.rejects(save('/d does not exist, skipping'), /skipping/)
   for (const item of ['/d/file', `/d/${gone}`])
     await assert.rejects(save(error(item, 'input/output error'), gone, gone, gone), /input\/output error/)
 })
@@ -114,4 +123,53 @@ test('a restic that was killed is no empty list', async () => {
     resticThat(137, ['[{"time":"'], []).list(),
     /was killed, probably for its use of memory/,
   )
+})
+
+/** A restic that answers each command with the next exit code and error line. */
+function resticAnswering(...answers: (readonly [exitCode: number, errors?: string])[]) {
+  const verbs: string[] = []
+  const run: RunCommand = ([program, , verb = ''], { onError }) => {
+    verbs.push(program === 'sh' ? 'script' : verb)
+    const [exitCode, errors = ''] = answers.shift() ?? [0]
+    onError?.(errors)
+    return Promise.resolve(exitCode)
+  }
+  return { restic: new Restic(repository, run, new AbortController().signal), verbs }
+}
+
+test('a copy is repeated if a link has vanished before restic could read its target', async () => {
+  const message = 'incomplete metadata for /d/l: readlink /d/l: no such file or directory'
+  const { restic, verbs } = resticAnswering([
+    3,
+    JSON.stringify({ error: { message }, during: 'archival', item: '/d/l' }),
+  ])
+  await restic.save(['/d'], [], false)
+  assert.deepEqual(verbs, ['backup', 'backup'])
+})
+
+test('a draft is not published if a pack is cut short, or if the packs cannot be listed', async () => {
+  const short = resticAnswering([0, 'pack 0a: unexpected file size: got 1, expected 2'], [1, '403 Forbidden'])
+  await assert.rejects(
+    short.restic.publish('1'),
+    /has lost 1 of its packs. Skep cannot repair its index .*403/,
+  )
+  const unlisted = resticAnswering([1, 'Fatal: Access Denied'])
+  await assert.rejects(unlisted.restic.publish('1'), /Access Denied/)
+  assert.deepEqual([short.verbs, unlisted.verbs], [['script', 'repair'], ['script']])
+})
+
+test('a target that refuses deletions is not pruned, and fails its check before it has too many backups', async () => {
+  const refusal = 'unable to remove snapshot/0a from the repository\n'
+  const { restic, verbs } = resticAnswering([0, refusal])
+  assert.deepEqual([await restic.tidy(), verbs], [{ isAppendOnly: true }, ['forget', 'check', 'forget']])
+  await assert.rejects(
+    resticAnswering([0], [0], [0, refusal.repeat(8000)]).restic.tidy(),
+    /keeps 8000 old backups/,
+  )
+})
+
+test('a restore counts the files that an earlier attempt has fetched', async () => {
+  const summary =
+    '{"message_type":"summary","total_files":1,"files_restored":1,"files_skipped":1,"bytes_skipped":5242880}'
+  assert.equal(await resticThat(0, [summary], []).restore('1', '/volumes/a', '/staging'), 5_242_880)
 })

@@ -162,3 +162,21 @@ test("the swarm's backup ends although a new image is deployed during each copy"
   assert.equal(copies, 3)
   assert.match(view.backups.get('(swarm)')?.failure?.error ?? '', /lacks the built image sha256:0+3,/)
 })
+
+test('a backup each minute brings frequent checks, and saves the swarm hourly or after a change', async (t) => {
+  const { view, control, pass } = await setUp(t)
+  const relabel = (labels: Readonly<Record<string, string>>) => {
+    const [{ id, version, spec } = assert.fail()] = view.services.by('name', 'shop_db')
+    const next = { ...spec, Labels: { ...spec.Labels, ...labels } }
+    return control.updateService({ id, version, spec: next, registryAuthFrom: 'spec', rollback: 'none' })
+  }
+  const counts = () =>
+    ['shop_db.1', '(swarm)', '(check of stacks/shop)'].map((id) => view.backups.get(id)?.successes)
+  await relabel({ 'skep.backup': '* * * * *' })
+  await control.setBackupTarget({ target })
+  await pass(290.5 * 60_000)
+  assert.deepEqual(counts(), [290, 6, 1])
+  await relabel({ release: '2' })
+  await pass(120_000)
+  assert.deepEqual(counts(), [292, 7, 1])
+})
