@@ -77,16 +77,16 @@ suite('targets that lose files, refuse deletions, fill up or vanish', { skip }, 
   })
 
   test('a backup fails if packs have vanished, and the next one is whole', async (t) => {
-    await lab.inTask('db', 'echo second >/b/file')
+    // No later backup brings back the old beginning of this file, so the first one stays damaged.
+    await lab.inTask('db', 'echo changed | dd of=/a/file conv=notrunc 2>&1')
     await lab.bucket.kill()
     await lab.run(`find ${lab.bucket.folder}/backups/services/db/data -size +1M -delete`)
     await lab.bucket.start(lab.hosts.outside)
-    const listed = await lab.run('skep backup ls one')
+    const { lastSuccessAt = assert.fail() } = await lab.state('db.1')
     const failure = await lab.run('skep backup now db', 1)
     t.diagnostic(failure)
     assert.match(failure, /has lost \d of its packs. The next backup stores their data again/)
-    assert.equal(await lab.run('skep backup ls one'), listed)
-    await lab.inTask('db', 'echo changed | dd of=/a/file conv=notrunc 2>&1')
+    assert.match(failure, new RegExp(`^db.1 .* ${lastSuccessAt.slice(0, 19)}Z `, 'm'))
     await lab.run('skep backup now db')
     await assertRestores()
 

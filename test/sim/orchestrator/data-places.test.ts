@@ -82,7 +82,12 @@ const restores: Readonly<
   'somebody has copied the folder of a missing disk': [
     'missing',
     { atMs: 200 },
-    /no node has shown it since/,
+    /has that folder now/,
+  ],
+  'the host has joined again as another node': [
+    'down',
+    { atMs: 2000 },
+    /has that folder now: run 'skep volume use data \S+' to keep these files, which were in use at \S+02Z/,
   ],
   'two folders were in use': [{}, { ...usedThere, id: 'new' }, /has found newer files on node/],
 }
