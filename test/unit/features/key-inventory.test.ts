@@ -93,7 +93,7 @@ test('the list names the credentials that the swarm has, and shows none of them'
     'backup credentials: s3:b.test/x',
     'secrets: db',
     'registry logins: ci at ghcr.io',
-    'webhook: chat.test',
+    'webhook: chat.test,monitor.test',
     'configs: site',
     'variables and options: web',
   ])

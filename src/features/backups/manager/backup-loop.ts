@@ -162,7 +162,8 @@ class BackupLoop implements Loop {
       await write((tx) => {
         endRun(tx, id, { failure: failureOf(tx, id, errorText(error), !attempt.hasStopped) })
         // The next backup will be whole again, and must not hide the damage of the earlier ones.
-        if (hasReason(error, 'packs-lost')) requestBackup(tx, checkPlan(plan.repository))
+        const check = checkPlan(plan.repository)
+        if (hasLostPacks(error) && tx.backups.get(check.id)?.failure === undefined) requestBackup(tx, check)
       })
       // The next replica of the service must not stop before this one is back.
       return attempt.awaitReturn()
@@ -228,6 +229,11 @@ function isDue(
     scheduledAfterMs > tx.nowMs + maxClockStepMs ||
     (failure?.retryAtMs ?? Infinity) <= tx.clusterMs
   )
+}
+
+/** A node's own error arrives as the cause. If the node lies, that costs a check of a repository that it can write to. */
+function hasLostPacks(error: unknown): boolean {
+  return error instanceof Error && hasReason(error.cause, 'packs-lost')
 }
 
 function endRun(tx: Tx, id: string, patch: Patch<BackupJob>): void {

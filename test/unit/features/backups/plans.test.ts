@@ -83,7 +83,7 @@ test('a bad label is refused with its way out', async () => {
       { Labels: { ...saved, 'skep.backup': 'nightly' } },
       /invalid label skep.backup=nightly: want minute, hour/,
     ],
-    [{ Labels: { ...saved, 'skep.backup.mode': 'pause' } }, /want live or stop/],
+    [{ Labels: { ...saved, 'skep.backup.mode': 'freeze' } }, /want live, pause,? or stop/],
     [{ Labels: { 'skep.backup.before': 'dump' } }, /skep.backup.before needs a schedule/],
     [{ Labels: { ...saved, 'skep.scratch': 'all' } }, /needs a service that follows its data/],
     [{ Labels: { ...saved, 'skep.backup.before': 'dump' } }, /needs skep.backup.paths/],
