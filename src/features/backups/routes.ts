@@ -49,7 +49,6 @@ import {
   swarmPlan,
   type BackupPlan,
 } from './manager/plans.js'
-import { mustBeLost } from './manager/survivors.js'
 import { restoreSwarm } from './worker/restore-swarm.js'
 
 const path = '/skep/v1/backups'
@@ -197,6 +196,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
           `no backup${at && ` until ${at}`} has ${names.join(' and ')}: see ${inline(argv('skep backup ls', ...names.slice(0, 1)))}`,
         )
       if (as === '' && body.replace !== true) {
+        const { mustBeLost } = await import('./manager/survivors.js')
         const inspect = inspectThrough(env, (id) => swarm.calleeOf(id))
         await mustBeLost(view, inspect, { replica, names, atMs: found.timeMs })
       }

@@ -79,11 +79,7 @@ const restores: Readonly<
   'the volume was moved there and back': [{ atMs: 300 }, { ...usedThere, ...retired }, 'home'],
   'a backup was restored elsewhere': [retired, { ...usedThere, id: 'new' }, 'other'],
   'the newest copy is on a dead node': [retired, 'down', /no node has shown it since/],
-  'somebody has copied the folder of a missing disk': [
-    'missing',
-    { atMs: 200 },
-    /has that folder now/,
-  ],
+  'somebody has copied the folder of a missing disk': ['missing', { atMs: 200 }, /has that folder now/],
   'the host has joined again as another node': [
     'down',
     { atMs: 2000 },
