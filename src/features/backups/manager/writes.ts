@@ -72,9 +72,9 @@ export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: Target
 function takeOver(tx: Tx): void {
   checkTakeOver(tx)
   tx.update('clusters', existingCluster(tx).id, { awaitsTakeOver: undefined })
-  // No job could run until now, so none is overdue.
-  for (const { id, dueSinceMs } of tx.backups.list())
-    if (dueSinceMs !== undefined) tx.update('backups', id, { dueSinceMs: tx.clusterMs })
+  // The saved state may have caught a run halfway. Repeating it would stop a service that has just come back.
+  for (const { id, failure } of tx.backups.list())
+    tx.update('backups', id, { isRequested: undefined, dueSinceMs: failure && tx.clusterMs })
 }
 
 export function startBackup(
