@@ -194,6 +194,30 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
   })
 })
 
+test('the socket of the watchdog withstands any input', { skip }, async (t) => {
+  const { folder, gaugeOf } = await installGauges(t)
+  const watchdog = new DaemonProcess('watchdog', 'env', [
+    '-C',
+    folder,
+    process.execPath,
+    program('watchdog-main'),
+    'engine.sock',
+  ])
+  t.after(() => watchdog.signal('SIGKILL'))
+  await eventually('the watchdog to listen', () => watchdog.log().includes('ready'))
+  const socket = { path: join(folder, 'watchdog.sock') }
+  const request = JSON.stringify({ db: { action: 'unpause', containerIds: ['0'.repeat(64)], atMs: 0 } })
+  await fuzz(t, 'watchdog', {
+    gauges: [await gaugeOf(watchdog.pid)],
+    log: () => watchdog.log(),
+    attacks: streamAttacks(dial(socket), {
+      grammar: () => Buffer.from(request),
+      endless: { name: ['{"', 'a'] },
+    }),
+    serves: async () => assert.match(await text(connect(socket).end(request)), /"db":/),
+  })
+})
+
 test('the sockets of the DNS server withstand any input', { skip }, async (t) => {
   const { folder, gaugeOf } = await installGauges(t)
   // The test process plays the container.

@@ -102,14 +102,23 @@ function writeTroubles(tx: Tx, name: string): void {
   addTask('faulty', { state: TaskState.Preparing, err: name, dataFault: { index: 0 } })
   addService('shared', one, 'up')
   addTask('shared', { dataFault: { index: 0, writer: name } })
-  addService('idle', { Labels: { 'skep.backup': '@daily', 'skep.backup.mode': 'live' } }, 'down')
+  addService(
+    'idle',
+    { Labels: { 'skep.backup': '@daily', 'skep.backup.mode': 'live', 'skep.failover': '1m' } },
+    'down',
+  )
   addService('dropped', { TaskTemplate: {} }, 'up')
   addService('built', { Labels: { 'skep.image': 'local' } })
 
   const job = { repository: name, volumes: [pathOf('idle').source], scheduledAfterMs: 0 }
-  tx.create('backups', { ...job, id: `${name}idle.1`, failure: { error: name, count: 1 } })
+  tx.create('backups', {
+    ...job,
+    id: `${name}idle.1`,
+    failure: { error: name, count: 1 },
+    failoverObstacle: name,
+  })
   const move = { from: up, to: down, replace: false, totalBytes: 0, copiedBytes: 0, error: name }
-  for (const state of ['copying', 'failed'] satisfies VolumeMove['state'][]) {
+  for (const state of ['copying', 'failed', 'done'] satisfies VolumeMove['state'][]) {
     const volumes = [name + state]
     tx.create('volumeMoves', {
       ...move,
@@ -119,6 +128,15 @@ function writeTroubles(tx: Tx, name: string): void {
       placeholders: [],
       backups: [],
       isCleanedUp: false,
+      ...(state === 'done' && {
+        failover: { downSinceMs: 0, lostAtMs: 0 },
+        restore: {
+          snapshot: { repository: name, id: '', atMs: 0, bytes: 0 },
+          sources: [],
+          replica: `${name}idle.1`,
+          names: volumes,
+        },
+      }),
     })
   }
   for (const Availability of ['active', 'pause'] as const) {

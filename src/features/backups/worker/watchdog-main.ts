@@ -7,7 +7,6 @@ import { once } from 'node:events'
 import { lstatSync, rmSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
 import { createServer, type Socket } from 'node:net'
-import { text } from 'node:stream/consumers'
 import { engineConnection } from '../../../client/connection.js'
 import { sleep } from '../../../env/env.js'
 import { silentLog } from '../../../env/log.js'
@@ -17,6 +16,7 @@ import { engineFreezer } from './freezer.js'
 import { hostMonotonicMs } from './watchdog.js'
 
 const checkEveryMs = 1000
+const maxRequestChars = 256 * 1024
 const idleMs = 10 * 60_000
 
 /** Kills the processes in a container's cgroup. This needs no engine, because containers can outlive theirs. */
@@ -41,7 +41,12 @@ let usedAtMs = hostMonotonicMs()
 
 async function respond(skepd: Socket): Promise<void> {
   usedAtMs = hostMonotonicMs()
-  const changes = alarmsShape.parse(await text(skepd.iterator({ destroyOnReturn: false })))
+  let request = ''
+  for await (const text of skepd.setEncoding('utf8').iterator({ destroyOnReturn: false })) {
+    request += String(text)
+    if (request.length > maxRequestChars) throw new Error('the request is too long')
+  }
+  const changes = alarmsShape.parse(request)
   skepd.end(changes === undefined ? '' : JSON.stringify(alarms.change(changes)))
 }
 

@@ -88,6 +88,14 @@ test('a bad label is refused with its way out', async () => {
     [{ Labels: { ...saved, 'skep.scratch': 'all' } }, /needs a service that follows its data/],
     [{ Labels: { ...saved, 'skep.backup.before': 'dump' } }, /needs skep.backup.paths/],
     [{ Labels: { ...saved, 'skep.backup.paths': '/typo' } }, /names \/typo, but the service mounts no data/],
+    [{ Labels: { 'skep.failover': '5m' } }, /skep.failover needs a schedule/],
+    [
+      {
+        Labels: { ...saved, 'skep.failover': '5m' },
+        TaskTemplate: { ContainerSpec: { Image: 'db' }, RestartPolicy: { Condition: 'none' } },
+      },
+      /needs a service that restarts/,
+    ],
     [{ Mode: { Global: {} } }, /must not be global/],
   ] as const)
     await assert.rejects(create('shop_db', ['data'], more), { code: 'InvalidArgument', message })
