@@ -1,3 +1,4 @@
+import { posix } from 'node:path'
 import { errorText } from './errors.js'
 import { taskName, type Task } from './objects.js'
 import type { ContainerSpec, Mount } from './spec/index.js'
@@ -28,6 +29,14 @@ const placeholder = new RegExp(
  */
 export function hasOnlyPlaceholders(template: string): boolean {
   return !template.replace(placeholder, '_').includes('{{')
+}
+
+/** Matches the start of `{{secret "name"}}`. */
+export const secretAction = /\{\{(?:- )? *secret +["`]/
+
+/** Returns the entries of `Env` that get a secret's value. */
+export function secretVariables({ Env = [] }: ContainerSpec = {}): readonly string[] {
+  return Env.filter((entry) => secretAction.test(entry))
 }
 
 /** The values available to Go templates in a task's spec, such as `{{.Service.Name}}`. */
@@ -83,15 +92,31 @@ export const dummyTemplateContext: TemplateContext = {
 /**
  * Expands the templates in a container spec: the host name, environment values, mount sources and targets, and the
  * labels and driver options of volumes.
+ * @param readSecret returns the text of a mounted secret, by its ID. Managers have no need for it.
  * @throws {TemplateError} with Go's message, prefixed with the field that failed.
  * Behaviour: moby/swarmkit template/expand.go.
  */
-export function expandContainerSpec(spec: ContainerSpec, context: TemplateContext): ContainerSpec {
-  const expand = expander(structOf(context, '*template.Context'), mostSteps.spec, functions)
+export function expandContainerSpec(
+  spec: ContainerSpec,
+  context: TemplateContext,
+  readSecret: (id: string) => string = () => '',
+): ContainerSpec {
+  const [struct, steps] = [structOf(context, '*template.Context'), new Steps(mostSteps.spec)]
+  const expand = expander(struct, steps, functions)
+  const expandValue: Expand = (source) => {
+    if (!secretAction.test(source)) return expand(source)
+    // Any other action could quote the value in an error, which viewers can read.
+    if (!hasOnlyPlaceholders(source))
+      throw new Error('a variable with a secret may have only plain placeholders, such as {{secret "key"}}')
+    return expander(struct, steps, { ...functions, secret: mountedSecret(spec, readSecret) })(source)
+  }
   return {
     ...spec,
     ...(spec.Env !== undefined && {
-      Env: within('expanding env failed', () => spec.Env?.map((entry) => expandEnv(entry, expand)) ?? []),
+      Env: within(
+        'expanding env failed',
+        () => spec.Env?.map((entry) => expandEnv(entry, expandValue)) ?? [],
+      ),
     }),
     ...(spec.Mounts !== undefined && {
       Mounts: within(
@@ -110,7 +135,7 @@ export function expandContainerSpec(spec: ContainerSpec, context: TemplateContex
  * It throws a `TemplateError`. Behaviour: moby/swarmkit template/expand.go.
  */
 export function payloadExpander(context: TemplateContext, sources: PayloadSources): Expand {
-  return expander(structOf(context, '*template.PayloadContext'), mostSteps.payloads, {
+  return expander(structOf(context, '*template.PayloadContext'), new Steps(mostSteps.payloads), {
     ...functions,
     secret: lookup('secret', sources.secrets),
     config: lookup('config', sources.configs),
@@ -140,8 +165,7 @@ const functions: Readonly<Record<string, TemplateFunction>> = {
 export type Expand = (source: string) => string
 
 /** All calls of the returned function share one budget. */
-function expander(struct: TemplateStruct, stepCount: number, callable: typeof functions): Expand {
-  const steps = new Steps(stepCount)
+function expander(struct: TemplateStruct, steps: Steps, callable: typeof functions): Expand {
   return (source) => expandTemplate('expansion', source, struct, callable, steps)
 }
 
@@ -206,6 +230,20 @@ function within<T>(where: string, run: () => T): T {
     return run()
   } catch (error) {
     throw new TemplateError(`${where}: ${errorText(error)}`, { cause: error })
+  }
+}
+
+/** Finds a secret by its target, as templated configs do. */
+function mountedSecret({ Secrets = [] }: ContainerSpec, read: (id: string) => string): TemplateFunction {
+  const pathOf = (target = '') => posix.resolve('/run/secrets', target)
+  return {
+    parameters: ['string'],
+    call: ([name]) => {
+      const target = asText(name)
+      const secret = Secrets.find(({ File }) => pathOf(File?.Name) === pathOf(target))
+      if (secret !== undefined) return read(secret.SecretID ?? '')
+      throw new Error(`the service has no secret with the target ${target}: add it to the service's secrets`)
+    },
   }
 }
 

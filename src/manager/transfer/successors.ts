@@ -7,6 +7,7 @@ import { errorText, hasCode, wrongState } from '../../model/errors.js'
 import { isWithin, localMountsIn, replicaName } from '../../model/local-volumes.js'
 import type { Service, Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
+import { secretAction } from '../../model/template.js'
 import { isPaused } from '../../model/update-state.js'
 import type { Store, View } from '../../store/store.js'
 import { rehearseCall } from '../../wire/calls/rehearse-call.js'
@@ -93,10 +94,11 @@ function standIn(
 ): Omit<AssignedTask, 'id'> {
   const { Secrets: _secrets, Configs: _configs, Mounts = [], ...container } = TaskTemplate.ContainerSpec ?? {}
   const present = Mounts.filter(({ Source = '' }) => !restoredPaths.some((path) => isWithin(Source, path)))
+  const Env = container.Env?.filter((entry) => !secretAction.test(entry))
   const spec = {
     Name,
     Labels,
-    TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...container, Mounts: present } },
+    TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...container, ...(Env && { Env }), Mounts: present } },
   }
   const logDriver = TaskTemplate.LogDriver ?? clusterOf(view)?.spec.TaskDefaults?.LogDriver
   return {

@@ -9,12 +9,18 @@ import { inspectRoutes } from './inspect.js'
 import { networkRewriter } from './networks.js'
 import { createContainer, needsEmulation } from './old-engines.js'
 import { rewrite, type ContainerRewriter } from './rewriter.js'
+import { secretVariableRewriter } from './secret-variables.js'
 import { socketMountRewriter } from './socket-mounts.js'
 
 /** Registers the container routes whose requests or responses Skep modifies. */
 export function containerRoutes(app: FastifyInstance, context: RouteContext): void {
   // Order matters: the host port rewriter needs the addresses that the network rewriter adds.
-  const rewriters = [networkRewriter(context), hostPortRewriter(context), socketMountRewriter(context)]
+  const rewriters = [
+    networkRewriter(context),
+    hostPortRewriter(context),
+    socketMountRewriter(context),
+    secretVariableRewriter(context),
+  ]
   createRoute(app, context, rewriters)
   inspectRoutes(app, context, rewriters)
   lifeCycleRoutes(app, context)

@@ -6,6 +6,7 @@ import { contentOf, relay } from '../http/engine.js'
 import { containerQuery } from '../swarm-filters.js'
 import { withTaskNetworking } from './remote-task.js'
 import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
+import { withoutSecretValues } from './secret-variables.js'
 import { withUserSources } from './socket-mounts.js'
 
 /** Handles `docker ps` and `docker inspect` by forwarding them to the engine and rewriting its responses. */
@@ -44,7 +45,7 @@ export function inspectRoutes(
       if (response.status !== 200) return relay(reply, response)
       // Clients use the ID for their next request, so the node must not choose it.
       const container = {
-        ...withUserSources(contentOf(response) as InspectedContainer),
+        ...withoutSecretValues(withUserSources(contentOf(response) as InspectedContainer)),
         Id: call.container.containerId,
       }
       return sendJson(

@@ -34,7 +34,7 @@ export interface ListedContainer extends Pick<WithMounts, 'Mounts'> {
 /** Response of `GET /containers/{id}/json`. */
 export interface InspectedContainer extends Pick<WithMounts, 'Mounts'> {
   readonly Id: string
-  readonly Config?: Pick<ContainerCreateBody, 'Labels'> | null
+  readonly Config?: Pick<ContainerCreateBody, 'Labels' | 'Env'> | null
   readonly HostConfig?: HostConfig | null
   readonly NetworkSettings?: NetworkSettings | null
 }

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import { withNamedVolumes } from '../../model/local-volumes.js'
 import type { ContainerCreateBody, EngineMount, HostConfig, PortBinding } from '../engine/types.js'
 import { parseContainerOptions } from '../../model/container-options.js'
@@ -5,7 +6,12 @@ import { localDigestOfTask, localImageTag } from '../../model/local-images.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import { predefinedNetworkLabel, taskName } from '../../model/objects.js'
 import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../../model/spec/index.js'
-import { expandContainerSpec, taskTemplateContext, type TemplateContext } from '../../model/template.js'
+import {
+  expandContainerSpec,
+  secretVariables,
+  taskTemplateContext,
+  type TemplateContext,
+} from '../../model/template.js'
 import {
   TaskError,
   type AssignedTask,
@@ -22,6 +28,8 @@ import { asTaskError, imageRequiredText } from './task-errors.js'
 
 export const taskIdLabel = 'com.docker.swarm.task.id'
 export const nodeIdLabel = 'com.docker.swarm.node.id'
+/** Lists the variables that have a secret's value, joined by `=`, which no name can contain. */
+export const secretVariablesLabel = 'com.docker.skep.secret-variables'
 
 /** @throws {TaskError} if the task has no image or no container spec (a plugin task, for example). */
 export function containerSpecOf(task: Pick<AssignedTask, 'spec' | 'migrated'>): ContainerSpec {
@@ -48,7 +56,9 @@ export function containerConfig(
   network: NetworkPlan = {},
 ): ContainerCreateBody {
   const written = containerSpecOf(task)
-  const expanded = asTaskError(() => expandContainerSpec(written, templateContext(task, dependencies)))
+  const expanded = asTaskError(() =>
+    expandContainerSpec(written, templateContext(task, dependencies), (id) => secretText(id, dependencies)),
+  )
   const spec = withClusterVolumes(expanded, task, dependencies)
   const ports = hostPorts(task)
   const hasCommand = (spec.Command ?? []).length > 0
@@ -79,6 +89,16 @@ export function containerConfig(
     },
     ...(NetworkingConfig !== undefined && { NetworkingConfig }),
   }
+}
+
+/** Returns a secret as a variable's value, without the final newline that `echo` adds. No error quotes it. */
+function secretText(id: string, dependencies: Dependencies): string {
+  const secret = dependencies.secret(id)
+  if (secret === undefined) throw new Error(`the node has not received secret ${id}`)
+  const { name, data, templating } = secret
+  if (templating === 'golang') throw new Error(`secret ${name} is a template: read it from its file`)
+  if (data.includes(0) || !isUtf8(data)) throw new Error(`secret ${name} is not text: read it from its file`)
+  return data.toString().replace(/\r?\n$/, '')
 }
 
 /** Turns cluster volume mounts into bind mounts. The task's `volumes` list is in the same order as those mounts. */
@@ -149,7 +169,9 @@ function orNull(list: readonly string[] | undefined): readonly string[] | null {
 }
 
 function systemLabels(task: AssignedTask): Record<string, string> {
+  const secretNames = secretVariables(task.spec.ContainerSpec).map((entry) => entry.split('=')[0])
   return {
+    ...(secretNames.length > 0 && { [secretVariablesLabel]: secretNames.join('=') }),
     'com.docker.swarm.task': '',
     [taskIdLabel]: task.id,
     'com.docker.swarm.task.name': taskName(task),

@@ -1,11 +1,16 @@
-import { dummyTemplateContext, expandContainerSpec, TemplateError } from '../../../../model/template.js'
+import {
+  dummyTemplateContext,
+  expandContainerSpec,
+  secretAction,
+  TemplateError,
+} from '../../../../model/template.js'
 import { mapServices, type Adaptation } from '../report.js'
 
 /**
  * Matches the start of a Go template that is meant for Swarm, and so must not be escaped. That is one which uses
- * `.Service`, `.Node` or `.Task`, or one which is already escaped, like `{{"{{"}}`.
+ * `.Service`, `.Node`, `.Task` or a secret, or one which is already escaped, like `{{"{{"}}`.
  */
-const swarmAction = String.raw`\{\{(?:(?:(?!\}\}).)*?(?<![\w)])\.(?:Service|Node|Task)\b|\s*["\x60]\{\{)`
+const swarmAction = String.raw`${secretAction.source}|\{\{(?:(?:(?!\}\}).)*?(?<![\w)])\.(?:Service|Node|Task)\b|\s*["\x60]\{\{)`
 const anySwarmAction = new RegExp(swarmAction, 's')
 const actionStart = new RegExp(`(${swarmAction})|\\{\\{`, 'gs')
 

@@ -1,0 +1,24 @@
+import { secretVariablesLabel } from '../../worker/executor/container-config.js'
+import type { RouteContext } from '../context.js'
+import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
+
+export function secretVariableRewriter({ backend: { swarm } }: RouteContext): ContainerRewriter {
+  return {
+    isActive: () => swarm.status().nodeId !== '',
+    inspect: withoutSecretValues,
+    list: (containers) => containers,
+  }
+}
+
+/** Hides the variables that have a secret's value, because people paste the output of `docker inspect`. */
+export function withoutSecretValues(container: InspectedContainer): InspectedContainer {
+  const { Labels, Env } = container.Config ?? {}
+  const label = Labels?.[secretVariablesLabel]
+  if (label === undefined || !Env) return container
+  const names = new Set(label.split('='))
+  const shown = Env.map((entry) => {
+    const [name = ''] = entry.split('=', 1)
+    return names.has(name) ? `${name}=(hidden)` : entry
+  })
+  return { ...container, Config: { ...container.Config, Env: shown } }
+}
