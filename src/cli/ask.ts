@@ -28,8 +28,12 @@ export async function ask(question: string, alternative: string, { isSecret = fa
   }
 }
 
+/** Asks a question whose default answer is no. @throws like `ask`. */
+export async function agrees(question: string): Promise<boolean> {
+  return /^y(es)?$/i.test(await ask(`\n${question} [y/N] `, 'add --yes'))
+}
+
 /** Asks whether to go on. @throws {Error} unless the user agrees. */
 export async function confirm(question: string): Promise<void> {
-  if (!/^y(es)?$/i.test(await ask(`\n${question} [y/N] `, 'add --yes')))
-    throw new Error('cancelled; nothing has changed')
+  if (!(await agrees(question))) throw new Error('cancelled; nothing has changed')
 }

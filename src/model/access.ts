@@ -34,9 +34,26 @@ export const grantForms = {
   port: /^\d{1,5}(-\d{1,5})?(\/(tcp|udp|sctp))?$/,
   host: /^[a-z\d-]+(\.[a-z\d-]+)*$/,
   label: /^[\w.-]+$/,
+  /** `SERVICE:PATH` or `SERVICE:PATH:ro`. The path is normalised, and is neither `/` nor a socket. */
+  mount: /^[\w-]+:(\/(?!\.\.?([/:]|$))[^/,:"'\\{\p{C}]+)+(?<!\.sock)(:ro)?$/u,
   tasks: /^\d{1,6}$/,
 } as const
 export type GrantKind = keyof typeof grantForms
+
+export function isValidGrant(grant: string): boolean {
+  return Object.entries(grantForms).some(
+    ([kind, form]) => grant.startsWith(`${kind}=`) && form.test(grant.slice(kind.length + 1)),
+  )
+}
+
+/** These lead to the host and to other containers. */
+export const forbiddenGrants: readonly string[] = ['network=host', 'network=bridge']
+
+/** Parses the value of a valid grant `mount`. */
+export function parseMountGrant(value: string) {
+  const [service = '', path = '', mode] = value.split(':')
+  return { service, path, isReadOnly: mode === 'ro' }
+}
 
 /** Returns the values of one kind among grants such as `port=443`. */
 export function grantsOfKind(grants: readonly string[] = [], kind: GrantKind): readonly string[] {

@@ -1,4 +1,5 @@
 import { posix } from 'node:path'
+import { tryParseJson } from './json.js'
 import { localMountsIn, targetOf } from './local-volumes.js'
 import { isDeclaredScratch } from './mount-kinds.js'
 import { commandLine } from './shell.js'
@@ -9,6 +10,13 @@ import type { Mount, ServiceSpec } from './spec/index.js'
  * `{"./data":"/home/ann/shop/data"}`. A deployment from another folder reads it, and so mounts the same data.
  */
 export const projectPathsLabel = 'skep.project-paths'
+
+/** Parses the value of `projectPathsLabel`. Returns undefined if it is malformed. */
+export function parseProjectPaths(text = '{}'): Readonly<Record<string, string>> | undefined {
+  const paths = tryParseJson(text)
+  const isMap = typeof paths === 'object' && paths !== null && !Array.isArray(paths)
+  return isMap && Object.values(paths).every((path) => typeof path === 'string') ? { ...paths } : undefined
+}
 
 /** A mount in which a service has stored data. */
 export interface StoredData {

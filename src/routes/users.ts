@@ -52,13 +52,15 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
         view,
         stacks.filter((stack) => !view.users.get(name)?.stacks.includes(stack)),
       )
+      const { stackNeeds } = await import('../manager/access/needs.js')
+      const needs = role === 'deploy' ? stacks.map((stack) => stackNeeds(view, stack)) : []
       const lifetimeMs = lifetimeSeconds * 1000
       const added = await control.addUser({ name, role, stacks, lifetimeMs, csrPem, replace })
       const user = toUser({ id: name, role, stacks, expiresAtMs: added.expiresAtMs })
       const host = portAddress(view, swarm.status().nodeAddr)
       return sendJson(
         reply,
-        { user, certificate: added.certificatePem, ca: added.caPem, host, ...inherited },
+        { user, certificate: added.certificatePem, ca: added.caPem, host, needs, ...inherited },
         201,
       )
     },

@@ -74,11 +74,18 @@ export function bindFacts(
   }
 }
 
-/** Replaces the facts about the nodes' files for a deployer, whose mounts of them the swarm refuses anyway. */
-export function withoutNodePaths(nodeId: string): Pick<BindFacts, 'compare' | 'findPaths'> {
+/** Replaces the facts about the nodes' files for a deployer, who may not ask for them. Earlier decisions then stay. */
+export function withoutNodePaths(
+  api: DaemonClient,
+  nodeId: string,
+): Pick<BindFacts, 'compare' | 'findPaths'> {
   return {
     compare: () => Promise.resolve({ nodeId, hostname: 'the manager', same: false }),
-    findPaths: () => Promise.resolve([]),
+    findPaths: async () =>
+      (await call(api, 'GET /nodes')).map(({ ID, Description }) => ({
+        nodeId: ID,
+        hostname: Description?.Hostname ?? ID,
+      })),
   }
 }
 

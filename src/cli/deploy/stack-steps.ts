@@ -76,5 +76,8 @@ export const chooseUpdateOrder: DeployStep = ({ services }, { written }) => ({
 })
 
 function filesOf({ api, known, options, isDeployer, managerId }: DeployContext) {
-  return { ...bindFacts(api, known, options.leaveData ?? []), ...(isDeployer && withoutNodePaths(managerId)) }
+  return {
+    ...bindFacts(api, known, options.leaveData ?? []),
+    ...(isDeployer && withoutNodePaths(api, managerId)),
+  }
 }

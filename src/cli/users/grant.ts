@@ -3,6 +3,7 @@ import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../api/call.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 import { table } from '../table.js'
+import { warnOfMounts } from './offer.js'
 
 export const grantCommand = new Command('grant')
   .summary('Open a port, a network or a host name to a stack')
@@ -13,6 +14,7 @@ export const grantCommand = new Command('grant')
   network=NAME, secret=NAME, config=NAME, volume=NAME
   host=shop.example.org   in the rules of a proxy
   label=traefik           all labels of a proxy that start so
+  mount=shop_db:/srv/db   a path of the host, for one service. Add :ro if it only reads
   tasks=500               the number of tasks`,
   )
   .argument('[STACK]')
@@ -25,6 +27,7 @@ export const grantCommand = new Command('grant')
     if (stack === undefined && remove.length > 0) throw new Error('--rm needs a stack')
     if (stack !== undefined && add.length + remove.length > 0)
       await call(api, 'POST /skep/v1/stacks/{id}/grants', { id: stack, json: { add, remove } })
+    warnOfMounts(add)
     const all = await call(api, 'GET /skep/v1/grants')
     const shown = all.filter((one) => stack === undefined || one.stack === stack)
     const rows = shown.map((one) => [one.stack, one.grants.join(' ')])

@@ -12,13 +12,15 @@ import { timeText } from '../change-text.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 import { table } from '../table.js'
 import { checkOutput, isContextFile, probe, writeCredential } from './credential.js'
+import { offerGrants } from './offer.js'
 
 const addCommand = new Command('add')
   .summary('Create a user, and write its credential')
   .description(
     `Creates a user, and writes its credential. The private key is made on this machine, and the swarm never sees it.
 
-The role view reads state and logs. deploy also changes its stacks, and runs commands in them. admin may do everything.`,
+The role view reads state and logs. deploy also changes its stacks, and runs commands in them. admin may do everything.
+If a deployer's stack already runs, the command offers the grants that its services need.`,
   )
   .argument('<NAME>')
   .addOption(
@@ -40,9 +42,10 @@ The role view reads state and logs. deploy also changes its stacks, and runs com
     "A file NAME.dockercontext for 'docker context import', or a folder for ca.pem, cert.pem and key.pem",
   )
   .option('--replace', 'Replace the user with this name, whose old credential then ends', false)
+  .option('-y, --yes', 'Grant what the running stacks need, without asking', false)
   .addOption(hostOption())
   .addOption(formatOption('What to print'))
-  .action(async (name, { role, stack: stacks, expires, output, replace, host, format }) => {
+  .action(async (name, { role, stack: stacks, expires, output, replace, yes, host, format }) => {
     checkOutput(output, replace)
     const key = generateKey({ randomBytes })
     const json = { name, role, stacks, lifetimeSeconds: expires, csr: createCsr(key), replace }
@@ -54,6 +57,9 @@ The role view reads state and logs. deploy also changes its stacks, and runs com
     writeCredential(output, credential)
     const failure = await probe(credential)
     if (failure !== undefined) console.error(`! This machine cannot reach ${added.host}: ${failure}`)
+    for (const line of inheritanceLines(added)) console.error(line)
+    const needs = []
+    for (const ofStack of added.needs) needs.push(await offerGrants(client, ofStack, yes))
     const usage = isContextFile(output)
       ? commandLine(argv('docker context import prod', output))
       : commandLine([
@@ -64,10 +70,9 @@ The role view reads state and logs. deploy also changes its stacks, and runs com
         ])
     console.log(
       format === 'json'
-        ? JSON.stringify({ ...added.user, host: added.host, existing: added.existing })
+        ? JSON.stringify({ ...added.user, host: added.host, existing: added.existing, needs })
         : `User ${name} may connect to ${added.host} until ${timeText(added.user.expiresAt)}. Keep ${output} secret. To use it, run:\n  ${usage}`,
     )
-    for (const line of inheritanceLines(added)) console.error(line)
   })
 
 const listCommand = new Command('ls')

@@ -1,3 +1,4 @@
+import { groupBy } from '../../env/group-by.js'
 import { confinedLabel, isNamedAfter, refusalError, type ApiCaller } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Task, User } from '../../model/objects.js'
@@ -6,8 +7,17 @@ import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/inde
 import { stackLabel, stackOf } from '../../model/stack.js'
 import { formatTime } from '../../model/time.js'
 import type { View } from '../../store/store.js'
-import { below, ownName, type Rule, type StackScope } from './rule.js'
-import { fileRule, networkRule, serviceRule } from './spec-rules.js'
+import {
+  below,
+  grantAdvice,
+  listed,
+  maxObjections,
+  ownName,
+  type Objection,
+  type Rule,
+  type StackScope,
+} from './rule.js'
+import { fileRule, networkRule, serviceRule, withoutAutomaticNames } from './spec-rules.js'
 
 /** Decides who a caller is, and which objects a deployer may have. All functions are pure. */
 
@@ -51,12 +61,51 @@ export function mustDeploy(user: User, kind: string, name: string, stack: string
   throw refusalError(user.id, { kind, name, field: `Labels[${stackLabel}]`, text })
 }
 
+/** An objection to one object. */
+export interface SpecObjection extends Objection {
+  readonly kind: SpecKind
+  readonly name: string
+}
+
 /**
- * Checks a spec that a deployer wants an object to have.
+ * Judges a spec that a deployer wants an object to have.
  * @param scope has the stack of the spec.
  * @param isNew whether the stack has no object with this name yet.
- * @throws {SwarmError} PermissionDenied, with the field, the reason and the way out.
  */
+export function objectionsTo<K extends SpecKind>(
+  scope: StackScope,
+  kind: K,
+  spec: Specs[K],
+  isNew: boolean,
+): readonly SpecObjection[] {
+  const { Name: name = '' } = spec
+  // A name without the stack's could take the place of another object's name or short ID.
+  const objection = (isNew ? below('.Name', ownName(name, scope)) : undefined) ?? rules[kind](spec, scope)
+  return listed(objection).map((one) => ({ ...one, kind, name, field: one.field.slice(1) }))
+}
+
+export function grantsFor(objections: readonly Objection[]): readonly string[] {
+  return [...new Set(objections.flatMap(({ grant }) => grant ?? []))]
+}
+
+/** @throws {SwarmError} PermissionDenied, with a line for each objection, and one command for all grants. */
+export function mustHaveNoObjection(user: User, stack: string, objections: readonly SpecObjection[]): void {
+  const alike = groupBy(objections, ({ kind, name, field, grant }) => `${kind} ${name} ${grant ?? field}`)
+  const shown = [...alike.values()].flatMap((group) => group.slice(0, 1)).slice(0, maxObjections)
+  const [first, ...further] = shown
+  if (first === undefined) return
+  const grants = further.length === 0 ? [] : grantsFor(shown)
+  const textOf = ({ reason, wayOut, grant = '' }: Objection) =>
+    grants.includes(grant) ? reason : `${reason}. ${wayOut}`
+  const lines = [
+    textOf(first),
+    ...further.map((one) => `${one.kind} ${one.name}: ${one.field}: ${textOf(one)}`),
+    ...(grants.length === 0 ? [] : [grantAdvice(stack, grants)]),
+  ]
+  throw refusalError(user.id, { ...first, text: lines.join('\n') })
+}
+
+/** @throws {SwarmError} PermissionDenied if `objectionsTo` finds any. */
 export function mustAllowSpec<K extends SpecKind>(
   user: User,
   scope: StackScope,
@@ -64,32 +113,42 @@ export function mustAllowSpec<K extends SpecKind>(
   spec: Specs[K],
   isNew: boolean,
 ): void {
-  const { Name: name = '' } = spec
-  // A name without the stack's could take the place of another object's name or short ID.
-  const objection = (isNew ? below('.Name', ownName(name, scope)) : undefined) ?? rules[kind](spec, scope)
-  if (objection === undefined) return
-  const { field, reason, wayOut } = objection
-  throw refusalError(user.id, { kind, name, field: field.slice(1), text: `${reason}. ${wayOut}` })
+  mustHaveNoObjection(user, scope.stack, objectionsTo(scope, kind, spec, isNew))
+}
+
+/** Judges a spec that a service has or had. The names that a deployer's first update drops do not count. */
+export function objectionsToStored(ofStack: StackScope, spec: ServiceSpec): readonly SpecObjection[] {
+  const scope = { ...ofStack, isStored: true } as const
+  return objectionsTo(scope, 'service', withoutAutomaticNames(spec, scope), false)
 }
 
 /**
  * Checks a spec that a service has or had. If it has more than the deployer could give it, a new image, a rollback or
  * a command in its container would hand that to the deployer.
+ * @returns the stack.
  * @throws {SwarmError} PermissionDenied.
  */
-export function mustOwnService(user: User, view: View, spec: ServiceSpec): void {
+export function mustOwnService(user: User, view: View, spec: ServiceSpec): string {
   const { Name: name = '' } = spec
   const stack = mustDeploy(user, 'service', name, stackOf({ spec }))
-  const objection = serviceRule(spec, { view, stack, isStored: true })
-  if (objection === undefined) return
-  const text = `an administrator has set this (${objection.reason}), so only an administrator can change the service, or run commands in it`
-  throw refusalError(user.id, { kind: 'service', name, field: objection.field.slice(1), text })
+  const objections = objectionsToStored({ view, stack }, spec)
+  const [first] = objections
+  if (first === undefined) return stack
+  const reasons = [...new Set(objections.map(({ reason }) => reason))].join('; ')
+  const advice = objections.every(({ grant }) => grant)
+    ? `. ${grantAdvice(stack, grantsFor(objections))}`
+    : ''
+  const text = `an administrator has set this (${reasons}), so only an administrator can change the service, or run commands in it${advice}`
+  throw refusalError(user.id, { ...first, text })
 }
 
 /** @throws {SwarmError} PermissionDenied unless the user may run commands in the task's container. */
 export function mustAllowExec(user: User, view: View, task: Task): void {
   const { name, labels } = task.serviceAnnotations
-  mustOwnService(user, view, { Name: name, Labels: labels, TaskTemplate: task.spec })
+  const spec = { Name: name, Labels: labels, TaskTemplate: task.spec }
+  const stack = mustOwnService(user, view, spec)
+  // A running container still has its short name in a shared network.
+  mustAllowSpec(user, { view, stack, isStored: true }, 'service', spec, false)
   const service = view.services.get(task.serviceId)
   if (service !== undefined) mustOwnService(user, view, service.spec)
   const hasVolume = task.spec.ContainerSpec?.Mounts?.some(({ Source = '' }) =>

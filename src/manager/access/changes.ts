@@ -7,6 +7,7 @@ import { proxyNetwork } from '../../model/sites.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
 import type { Change, Tx, View } from '../../store/store.js'
+import { originOf } from '../control/services/create.js'
 import { checkNoOverlap, stacksOfUsers } from '../control/users.js'
 import { mustAllowSpec, mustDeploy, mustOwnService, type SpecKind } from './admission.js'
 import { exceededQuota, isSpecChange } from './quotas.js'
@@ -126,6 +127,9 @@ function checkService(write: UserWrite, before?: Service, after?: Service): void
   for (const spec of before === undefined ? [] : [after.spec, after.previousSpec ?? after.spec])
     mustOwnService(user, tx, spec)
   checkObject(write, 'service', before, after)
+  // A one-off task gets the registry login and the grants of its service.
+  const origin = originOf(tx, after.spec)
+  if (origin !== undefined) mustOwnService(user, tx, origin.spec)
 }
 
 /**

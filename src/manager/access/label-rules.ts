@@ -8,6 +8,7 @@ import type { LabelName, labelTable } from '../../model/labels/table.js'
 import { stackImageLabel, stackLabel } from '../../model/stack.js'
 import { parseBytes } from '../../model/units.js'
 import { certificateInSecret } from '../policy/certificate-secret.js'
+import { keptProjectPaths } from './host-path-rules.js'
 import {
   all,
   byGrant,
@@ -15,6 +16,7 @@ import {
   free,
   granted,
   howToGrant,
+  judgeAll,
   lasting,
   long,
   never,
@@ -24,9 +26,9 @@ import {
   ownOrGranted,
   parsed,
   quantity,
+  refuse,
   stoppingTime,
   waitingTime,
-  refuse,
   type Rule,
 } from './rule.js'
 
@@ -48,7 +50,7 @@ const ownServices: Rule<string> = (text, scope) =>
 const grantedHost = byGrant('host')
 
 const grantedRoutes: Rule<string> = (text, scope) =>
-  (routes.parse(text) ?? []).map(({ host }) => grantedHost(host, scope)).find(Boolean)
+  judgeAll(routes.parse(text) ?? [], ({ host }) => grantedHost(host, scope))
 
 /** A proxy presents a certificate for every name in it. So a stack's own may not name the hosts of others. */
 const ownCertificate: Rule<string> = (text, scope) => {
@@ -120,11 +122,13 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.ipc': only('none', 'private'),
   'skep.lb': free,
   'skep.lb.idle': waits,
+  // `changes.ts` checks that the deployer owns that service.
+  'skep.one-off': ownName,
   'skep.pid': reachesHost,
   'skep.pinned': free,
   'skep.placement.strategy': free,
   'skep.privileged': only('false'),
-  'skep.project-paths': never("chooses the paths that an administrator's next deployment mounts"),
+  'skep.project-paths': long(keptProjectPaths),
   'skep.publish-addr': long(free, 4096),
   'skep.rebalance': free,
   'skep.security-opt': only('no-new-privileges', 'no-new-privileges=true'),
@@ -148,7 +152,7 @@ const traefikRule: Rule<string> = (rule, scope) =>
     ...rule.split('||').map((term) => {
       const host = /^Host\(`([^`]*)`\)( *&& *Path(Prefix)?\(`[^`]*`\))?$/.exec(term.trim())?.[1]
       return host === undefined
-        ? never('may match any host', `Write Host(\`NAME\`). ${howToGrant(scope, 'label', 'traefik')}`)
+        ? never('may match any host', `Write Host(\`NAME\`). ${howToGrant(scope, 'label', 'traefik').wayOut}`)
         : () => grantedHost(host, scope)
     }),
   )(undefined, scope)

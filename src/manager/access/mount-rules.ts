@@ -1,8 +1,10 @@
 import { isNamedAfter } from '../../model/access.js'
 import type { Mount } from '../../model/spec/index.js'
+import { grantedPath } from './host-path-rules.js'
 import { objectLabels } from './label-rules.js'
 import {
   all,
+  below,
   between,
   byGrant,
   each,
@@ -40,14 +42,15 @@ const volumeName: Rule<string> = (name, scope) => {
   return isNamedAfter(scope.stack, name) ? undefined : byGrant('volume')(name, scope)
 }
 
-const source: Rule<Mount> = ({ Type, Source = '' }, scope) => {
+const source: Rule<Mount> = (mount, scope) => {
+  const { Type, Source = '' } = mount
   const type = Type?.toLowerCase() || 'bind'
   if (type === 'tmpfs') return undefined
   if (type === 'volume') return Source === '' ? undefined : volumeName(Source, scope)
   if (type === 'cluster') return byGrant('volume')(Source, scope)
   return type === 'image'
     ? refuse(`it mounts the image ${Source} from the node's cache`, `Copy the files into the service's image`)
-    : refuse(`it mounts ${Source} of the host`, 'Use a named volume, or a read-only file of the project')
+    : grantedPath(mount, scope)
 }
 
 const tmpfsOption: Rule<readonly string[]> = (option) =>
@@ -55,15 +58,27 @@ const tmpfsOption: Rule<readonly string[]> = (option) =>
     ? undefined
     : refuse(`${option.join('=')} is not a harmless option of tmpfs`, 'Remove it')
 
+const bindOptions: Rule<Mount> = ({ Type, BindOptions = {} }, scope) =>
+  (Type?.toLowerCase() || 'bind') === 'bind' || Object.keys(BindOptions).length === 0
+    ? undefined
+    : below('.BindOptions', never('belongs to a mount of the host')(BindOptions, scope))
+
 export const mountRule = all<Mount>(
   source,
+  bindOptions,
   fields<Mount>({
     Type: free,
     Source: all((name, scope) => plainPath(name.replace(placeholders, ''), scope), fewPlaceholders),
     Target: plainPath,
     ReadOnly: free,
     Consistency: free,
-    BindOptions: never('belongs to a mount of the host'),
+    BindOptions: fields<Part<'BindOptions'>>({
+      Propagation: only('private', 'rprivate'),
+      NonRecursive: free,
+      CreateMountpoint: free,
+      ReadOnlyNonRecursive: never('leaves the mounts below the path writable'),
+      ReadOnlyForceRecursive: free,
+    }),
     ImageOptions: never('belongs to a mount of an image'),
     ClusterOptions: fields<Part<'ClusterOptions'>>({}),
     TmpfsOptions: fields<Part<'TmpfsOptions'>>({

@@ -6,7 +6,16 @@ import { stackOf } from '../../model/stack.js'
 import type { View } from '../../store/store.js'
 import type { Control } from '../control/interface.js'
 import { findConfig, findNetwork, findSecret, findService } from '../control/lookup.js'
-import { mustAllowSpec, mustDeploy, mustOwnService, type SpecKind } from './admission.js'
+import {
+  mustAllowSpec,
+  mustDeploy,
+  mustHaveNoObjection,
+  mustOwnService,
+  objectionsTo,
+  type SpecKind,
+  type SpecObjection,
+} from './admission.js'
+import { maxObjections } from './rule.js'
 import { withoutAutomaticNames } from './spec-rules.js'
 
 type Args<Name extends keyof Control> = Parameters<Control[Name]>[0]
@@ -33,16 +42,13 @@ function confinersOf(user: User, view: View): Confiners {
     declared,
   })
   const isNew = (kind: SpecKind, { Name = '' }) => view[`${kind}s`].countBy('name', Name.toLowerCase()) === 0
-  const checked = <S extends NetworkSpec | SecretSpec>(kind: 'network' | 'secret' | 'config', spec: S) => {
+  const checked = <S extends NetworkSpec | SecretSpec | ServiceSpec>(kind: SpecKind, spec: S) => {
     mustAllowSpec(user, scopeOf(kind, spec), kind, spec, isNew(kind, spec))
     return spec
   }
-  const service = (sent: ServiceSpec, declared?: Set<string>) => {
-    const scope = scopeOf('service', sent, declared)
-    const spec = withoutAutomaticNames(confined(sent), scope)
-    mustAllowSpec(user, scope, 'service', spec, isNew('service', spec))
-    return spec
-  }
+  const prepared = (sent: ServiceSpec, declared?: Set<string>) =>
+    withoutAutomaticNames(confined(sent), scopeOf('service', sent, declared))
+  const service = (sent: ServiceSpec) => checked('service', prepared(sent))
   const ownServiceId = (ref: string) => {
     const { id, spec } = findService(view, ref)
     mustOwnService(user, view, spec)
@@ -82,11 +88,18 @@ function confinersOf(user: User, view: View): Confiners {
       mustBeNamed([name], 'leaveData', leaveData)
       const related = stack.dependencies.flatMap(({ serviceName, dependsOn }) => [serviceName, dependsOn])
       mustBeNamed([name], 'dependencies', related)
-      const declared = (['network', 'secret', 'config'] as const).flatMap((kind) =>
-        stack[`${kind}s`].map((spec) => `${kind} ${checked(kind, spec).Name}`),
+      const kinds = ['network', 'secret', 'config'] as const
+      const declared = new Set(
+        kinds.flatMap((kind) => stack[`${kind}s`].map(({ Name }) => `${kind} ${Name}`)),
       )
-      const known = new Set(declared)
-      return { ...args, stack: { ...stack, services: stack.services.map((spec) => service(spec, known)) } }
+      const wanted = { ...stack, services: stack.services.map((spec) => prepared(spec, declared)) }
+      const objections: SpecObjection[] = []
+      for (const kind of [...kinds, 'service'] as const)
+        for (const spec of wanted[`${kind}s`])
+          if (objections.length < maxObjections)
+            objections.push(...objectionsTo(scopeOf(kind, spec, declared), kind, spec, isNew(kind, spec)))
+      mustHaveNoObjection(user, name, objections)
+      return { ...args, stack: wanted }
     },
   }
 }

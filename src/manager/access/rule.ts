@@ -1,7 +1,14 @@
 import { memoize } from '../../env/memoize.js'
-import { grantsOfKind, isNamedAfter, type GrantKind } from '../../model/access.js'
+import {
+  forbiddenGrants,
+  grantsOfKind,
+  isNamedAfter,
+  isValidGrant,
+  type GrantKind,
+} from '../../model/access.js'
 import { formatDuration, parseDuration } from '../../model/duration.js'
 import { argv, inline } from '../../model/shell.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
 import { hasOnlyPlaceholders } from '../../model/template.js'
 import { byteText } from '../../model/units.js'
@@ -26,18 +33,41 @@ export interface StackScope {
   readonly committed?: View
   /** Set for a spec that a service has or had. What it names may be gone by now. */
   readonly isStored?: true
+  /** Grants that count although the stack lacks them. */
+  readonly assumed?: readonly string[]
+  /** The service whose spec is being checked. */
+  readonly service?: ServiceSpec
+}
+
+interface WayOut {
+  readonly wayOut: string
+  /** The grant that would allow the value, such as `port=443`. */
+  readonly grant?: string
 }
 
 /** Why a value is refused. */
-export interface Objection {
+export interface Objection extends WayOut {
   /** The path below the value, such as `.Mounts[0]`. */
   readonly field: string
   readonly reason: string
-  readonly wayOut: string
+  /** The objections to later parts of the same value. */
+  readonly further?: readonly Objection[]
 }
 
+/** A check ends after this many objections, so that a hostile spec cannot make its refusal large. */
+export const maxObjections = 50
+
 /** Objects to the judged value as a whole. */
-export const refuse = (reason: string, wayOut: string): Objection => ({ field: '', reason, wayOut })
+export function refuse(reason: string, way: string | WayOut): Objection {
+  return { field: '', reason, ...(typeof way === 'string' ? { wayOut: way } : way) }
+}
+
+/** Returns an objection and its further ones as one list. */
+export function listed(objection: Objection | undefined): readonly Objection[] {
+  if (objection === undefined) return []
+  const { further = [], ...first } = objection
+  return [first, ...further]
+}
 
 /** Judges a value. Returns undefined to allow it. */
 export interface Rule<T> {
@@ -143,7 +173,7 @@ export function fields<T extends object>(rules: {
 }): Rule<T> {
   const known = new Map(Object.entries(rules as Readonly<Record<string, Rule<unknown>>>))
   return (object, scope) =>
-    firstObjection(Object.entries(object), ([name, value]) =>
+    judgeAll(Object.entries(object), ([name, value]) =>
       isUnset(value) ? undefined : below(`.${name}`, judge(known.get(name) ?? noVerdict, value, scope)),
     )
 }
@@ -151,7 +181,7 @@ export function fields<T extends object>(rules: {
 export function each<T>(rule: Rule<T>, maxItems = most.items): Rule<readonly T[]> {
   return (items, scope) =>
     tooMany(items.length, maxItems, 'items') ??
-    firstObjection(items.entries(), ([at, item]) => below(`[${at}]`, judge(rule, item, scope)))
+    judgeAll(items.entries(), ([at, item]) => below(`[${at}]`, judge(rule, item, scope)))
 }
 
 /** Judges each entry of a map. @param ruleOf returns the rule for a key. */
@@ -161,7 +191,7 @@ export function entries(
 ): Rule<Readonly<Record<string, string>>> {
   return (map, scope) =>
     tooMany(Object.keys(map).length, maxItems, 'entries') ??
-    firstObjection(
+    judgeAll(
       Object.entries(map),
       ([key, value]) =>
         tooMany(key.length, most.characters, 'characters in one name') ??
@@ -175,8 +205,9 @@ export function keys(rules: Readonly<Record<string, Rule<string>>>): Rule<Readon
   return entries((key) => known.get(key) ?? never(`is not one of ${[...known.keys()].join(', ')}`))
 }
 
+/** Stops at the first rule that objects, so a rule can rely on those before it. */
 export function all<T>(...rules: readonly Rule<T>[]): Rule<T> {
-  return (value, scope) => firstObjection(rules, (rule) => rule(value, scope))
+  return (value, scope) => judgeAll(rules, (rule) => rule(value, scope), 1)
 }
 
 export const noVerdict = never('has no verdict for deployers')
@@ -186,12 +217,18 @@ export const ownName: Rule<string> = (name, { stack }) =>
     ? undefined
     : refuse(`${name} is not a name of this stack`, `Start it with ${stack}_`)
 
-export function granted({ view, stack }: StackScope, kind: GrantKind): readonly string[] {
-  return grantsOfKind(view.stacks.get(stack)?.grants, kind)
+export function granted({ view, stack, assumed }: StackScope, kind: GrantKind): readonly string[] {
+  return [...grantsOfKind(view.stacks.get(stack)?.grants, kind), ...grantsOfKind(assumed, kind)]
 }
 
-export function howToGrant({ stack }: StackScope, kind: GrantKind, value: string | number): string {
-  return `An administrator can allow it with ${inline(argv('skep grant', stack, `${kind}=${value}`))}`
+export function howToGrant({ stack }: StackScope, kind: GrantKind, value: string | number): WayOut {
+  const grant = `${kind}=${value}`
+  const isPossible = isValidGrant(grant) && !forbiddenGrants.includes(grant)
+  return { wayOut: grantAdvice(stack, [grant]), ...(isPossible && { grant }) }
+}
+
+export function grantAdvice(stack: string, grants: readonly string[]): string {
+  return `An administrator can allow it with ${inline(argv('skep grant', stack, ...grants))}`
 }
 
 /** Allows a value that `skep grant` has opened to the stack. */
@@ -223,22 +260,27 @@ export function isOwn(
 export function ownOrGranted(kind: NamedKind): Rule<string> {
   return (ref, scope) => {
     const name = findNamed(scope.view, kind, ref)?.spec.Name ?? ref
+    // A stored spec has IDs, but a grant needs the name.
     return isOwn(scope, kind, ref) || granted(scope, kind).includes(name)
       ? undefined
-      : byGrant(kind)(ref, scope)
+      : byGrant(kind)(scope.isStored ? name : ref, scope)
   }
 }
 
 export function below(step: string, objection: Objection | undefined): Objection | undefined {
-  return objection && { ...objection, field: step + objection.field }
+  return objection && judgeAll(listed(objection), (one) => ({ ...one, field: step + one.field }))
 }
 
-function firstObjection<T, R>(items: Iterable<T>, judge: (item: T) => R | undefined): R | undefined {
-  for (const item of items) {
-    const objection = judge(item)
-    if (objection !== undefined) return objection
-  }
-  return undefined
+/** Joins the objections to several items. @param enough no further item is judged after this many objections. */
+export function judgeAll<T>(
+  items: Iterable<T>,
+  judge: (item: T) => Objection | undefined,
+  enough = maxObjections,
+): Objection | undefined {
+  const found: Objection[] = []
+  for (const item of items) if (found.push(...listed(judge(item))) >= enough) break
+  const [first, ...further] = found
+  return first && { ...first, further }
 }
 
 /** Clients send Go's zero values for the fields that a user has left out. */

@@ -39,6 +39,7 @@ import {
   granted,
   howToGrant,
   isOwn,
+  judgeAll,
   keys,
   lasting,
   long,
@@ -49,10 +50,10 @@ import {
   parsed,
   placeholdersOnly,
   quantity,
+  refuse,
   smallSpec,
   stoppingTime,
   waitingTime,
-  refuse,
   type Rule,
   type StackScope,
 } from './rule.js'
@@ -341,8 +342,7 @@ const builtImage: Rule<ServiceSpec> = (spec, scope) => {
   )
 }
 
-export const serviceRule = all<ServiceSpec>(
-  (spec, scope) => below('.Spec', smallSpec(spec, scope)),
+const serviceRules = [
   fields<ServiceSpec>({
     Name: free,
     TaskTemplate: task,
@@ -379,7 +379,11 @@ export const serviceRule = all<ServiceSpec>(
   hostName,
   containerName,
   builtImage,
-)
+]
+
+export const serviceRule: Rule<ServiceSpec> = (service, scope) =>
+  below('.Spec', smallSpec(service, scope)) ??
+  judgeAll(serviceRules, (rule) => rule(service, { ...scope, service }))
 
 const askForNetwork =
   "An administrator can create the network, and allow it with 'skep grant STACK network=NAME'"

@@ -1,6 +1,12 @@
 import { createRootCa, createSigner, fingerprintOf, issueApiCertificate, parseCsr } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
-import { grantForms, isNamedAfter, localCallerName } from '../../model/access.js'
+import {
+  forbiddenGrants,
+  grantForms,
+  isNamedAfter,
+  isValidGrant,
+  localCallerName,
+} from '../../model/access.js'
 import { existingCluster } from '../../model/cluster-of.js'
 import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
 import { readLabel } from '../../model/labels/index.js'
@@ -131,12 +137,9 @@ function checkStackName(tx: Tx, stack: string): void {
 const isTaskLimit = (grant: string) => grant.startsWith('tasks=')
 
 function checkGrant(grant: string): void {
-  const isValid = Object.entries(grantForms).some(
-    ([kind, form]) => grant.startsWith(`${kind}=`) && form.test(grant.slice(kind.length + 1)),
-  )
-  if (!isValid)
+  if (!isValidGrant(grant))
     throw invalid(`invalid grant "${grant}": want KIND=VALUE, of ${Object.keys(grantForms).join(', ')}`)
-  if (grant === 'network=host' || grant === 'network=bridge')
+  if (forbiddenGrants.includes(grant))
     throw invalid(`${grant} cannot be granted, because it leads to the host and to other containers`)
 }
 

@@ -12,6 +12,7 @@ import {
 import { isData, isDeclaredScratch } from '../../model/mount-kinds.js'
 import { isLostNode } from '../../model/node-absence.js'
 import type { LocalVolume, RecordedMount, Service, Task } from '../../model/objects.js'
+import { oneOffLabel } from '../../model/one-off.js'
 import { isGlobal } from '../../model/service-mode.js'
 import { isAssigned, isDesired, mayRun, newestTask } from '../../model/task-predicates.js'
 import { slotKey } from '../../store/schema.js'
@@ -64,7 +65,8 @@ export function recordTask(tx: Tx, task: Task): void {
 }
 
 function mountsToRecord(view: View, task: Task): readonly LocalMount[] {
-  if (isSuperseded(view, task)) return []
+  // A one-off task only visits the data of its service.
+  if (isSuperseded(view, task) || oneOffLabel in task.serviceAnnotations.labels) return []
   const mounts = dataMountsOf(view, task)
   const { localMounts } = task.status
   if (localMounts !== undefined) return mounts.filter(({ index }) => localMounts.includes(index))

@@ -227,6 +227,11 @@ export const labelTable = {
     value: oneOf('local'),
     doc: '[Nodes get the image from each other](images.md#without-a-registry), not from a registry',
   },
+  'skep.one-off': {
+    ...ofService,
+    value: matching(/^[\w-]+$/, 'the name of a service'),
+    doc: 'Set by `skep run`: the service whose [one-off task](cli.md#run-a-one-off-task) this job is',
+  },
   'skep.pinned': {
     ...ofService,
     value: pinCauses,

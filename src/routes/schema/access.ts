@@ -46,6 +46,16 @@ const StackContentSchema = responseStruct(
 )
 export type StackContent = Spec<typeof StackContentSchema>
 
+const StackNeedsSchema = responseStruct(
+  'StackNeeds',
+  {
+    stack: text('Name of the stack.'),
+    grants: example(['port=443'], texts('The grants that its services need, and that it lacks.')),
+    obstacles: texts('The settings that no grant allows, each with its object.'),
+  },
+  'What keeps a deployer from taking over a stack.',
+)
+
 const CredentialSchema = responseStruct(
   'UserCredential',
   {
@@ -53,6 +63,7 @@ const CredentialSchema = responseStruct(
     certificate: text('The certificate of the user, in PEM.'),
     ca: text('The CA of the port for users, in PEM.'),
     host: example('tcp://swarm.example.org:2376', text('An address of that port, as in `DOCKER_HOST`.')),
+    needs: list(StackNeedsSchema, 'For a deployer: what it lacks to deploy each stack as it runs now.'),
     existing: list(StackContentSchema, 'What the stacks already have that are new to this user.'),
     warnings: texts('The nodes whose volumes may be missing in `existing`, each with the reason.'),
   },
@@ -66,7 +77,7 @@ export const GrantRequestSchema = struct(
   'GrantRequest',
   {
     add: grants(
-      'Each is `KIND=VALUE`. The kinds are `port`, `network`, `host`, `secret`, `config`, `volume`, `label` and `tasks`.',
+      'Each is `KIND=VALUE`. The kinds are `port`, `network`, `host`, `secret`, `config`, `volume`, `mount`, `label` and `tasks`.',
     ),
     remove: grants('Grants to take back. Running services keep what they have.'),
   },

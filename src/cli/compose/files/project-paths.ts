@@ -1,7 +1,6 @@
 import { posix } from 'node:path'
-import { projectPathsLabel } from '../../../model/service-data.js'
+import { parseProjectPaths, projectPathsLabel } from '../../../model/service-data.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { isMapping, type Value } from '../tree.js'
 import { overlap, type ProjectBind } from './binds.js'
 import type { DeployedService } from './facts.js'
 
@@ -40,18 +39,9 @@ export function projectPathsLabels(
 
 /** @throws {Error} if somebody has damaged the label. */
 function projectPathsOf({ Name, Labels }: ServiceSpec): Readonly<Record<string, string>> {
-  const paths = parsed(Labels?.[projectPathsLabel] ?? '{}')
-  if (isMapping(paths) && Object.values(paths).every((path) => typeof path === 'string'))
-    return paths as Readonly<Record<string, string>>
+  const paths = parseProjectPaths(Labels?.[projectPathsLabel])
+  if (paths !== undefined) return paths
   throw new Error(
     `service ${Name} has an invalid label ${projectPathsLabel}: want JSON such as {"./data":"/srv/shop/data"}`,
   )
-}
-
-function parsed(text: string): Value {
-  try {
-    return JSON.parse(text) as Value
-  } catch {
-    return text
-  }
 }

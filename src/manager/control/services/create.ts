@@ -3,10 +3,11 @@ import { mustAllowOptions } from '../../../model/container-options.js'
 import { clusterError } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { Service } from '../../../model/objects.js'
+import { oneOffLabel } from '../../../model/one-off.js'
 import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { recordImages } from '../../policy/local-images.js'
-import type { Tx } from '../../../store/store.js'
+import type { Tx, View } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
 import type { Control } from '../interface.js'
 import { scheduleJob } from './cron.js'
@@ -39,10 +40,22 @@ export async function createService(
     const spec =
       named === resolved ? checked : { ...checked, Name: freeName(context, tx, checked.Name ?? '') }
     recordImages(tx, images)
-    addService(tx, { id, spec, ...(registryAuth !== undefined && { registryAuth }) })
+    addService(tx, { id, spec, registryAuth: registryAuth || inheritedLogin(tx, spec) })
     admitSite(tx, id)
   })
   return { id }
+}
+
+/** Returns the service whose one-off task a spec describes. */
+export function originOf(view: View, { Labels }: ServiceSpec): Service | undefined {
+  return view.services.by('name', Labels?.[oneOffLabel]?.toLowerCase())[0]
+}
+
+/** A one-off task pulls its service's image with that service's login, which no client can read. */
+function inheritedLogin(view: View, spec: ServiceSpec): string {
+  const origin = originOf(view, spec)
+  const imageOf = (one?: ServiceSpec) => one?.TaskTemplate?.ContainerSpec?.Image
+  return imageOf(origin?.spec) === imageOf(spec) ? (origin?.registryAuth ?? '') : ''
 }
 
 /**

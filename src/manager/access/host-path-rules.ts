@@ -1,0 +1,61 @@
+import { parseMountGrant } from '../../model/access.js'
+import { isBelow } from '../../model/local-volumes.js'
+import { oneOffLabel } from '../../model/one-off.js'
+import { parseProjectPaths, projectPathsLabel } from '../../model/service-data.js'
+import type { Mount, ServiceSpec } from '../../model/spec/index.js'
+import { stackOf } from '../../model/stack.js'
+import { askAdministrator, granted, howToGrant, refuse, type Rule, type StackScope } from './rule.js'
+
+/** The rules by which a deployer keeps the host paths that an administrator has given a service. */
+
+/** A one-off task has the mounts of its service. */
+const serviceName = ({ service }: StackScope) => service?.Labels?.[oneOffLabel] ?? service?.Name ?? ''
+
+const bindsOf = (spec: ServiceSpec | undefined, path: string) =>
+  (spec?.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(
+    ({ Type, Source }) => Type === 'bind' && Source === path,
+  )
+
+/** Returns the spec that the service has before this write, or had when it was removed. */
+function deployedSpec(scope: StackScope): ServiceSpec | undefined {
+  const { committed: view = scope.view } = scope
+  const name = serviceName(scope).toLowerCase()
+  const service = view.services.by('name', name)[0] ?? view.removedServices.get(name)
+  return service && stackOf(service) === scope.stack ? service.spec : undefined
+}
+
+export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scope) => {
+  const [name, path] = [serviceName(scope), Source.replace(/(?<=.)\/$/, '')]
+  const reason = `it mounts ${Source} of the host`
+  const mounts = granted(scope, 'mount').map(parseMountGrant)
+  const above = mounts.find((one) => !one.isReadOnly && isBelow(path, one.path))
+  // The engine would follow that link to any path of the host.
+  if (above !== undefined)
+    return refuse(`${reason}, which ${above.service} could replace with a link`, `Mount only ${above.path}`)
+  if (mounts.some((one) => one.service === name && one.path === path && (ReadOnly || !one.isReadOnly)))
+    return undefined
+  const way = howToGrant(scope, 'mount', `${name}:${path}${ReadOnly ? ':ro' : ''}`)
+  const isKept = bindsOf(deployedSpec(scope), Source).some((one) => ReadOnly || one.ReadOnly !== true)
+  return refuse(
+    reason,
+    isKept && way.grant !== undefined ? way : 'Use a named volume, or a read-only file of the project',
+  )
+}
+
+/** The label chooses the paths that an administrator's next deployment mounts. So a deployer may only keep its entries. */
+export const keptProjectPaths: Rule<string> = (text, scope) => {
+  if (scope.isStored) return undefined
+  const paths = parseProjectPaths(text)
+  if (paths === undefined) return refuse('it is malformed', askAdministrator)
+  const before = parseProjectPaths(deployedSpec(scope)?.Labels?.[projectPathsLabel])
+  const added = Object.entries(paths).find(([name, path]) => before?.[name] !== path)
+  if (added === undefined) return undefined
+  const [name, path] = added
+  const [mount] = bindsOf(scope.service, path)
+  // The user has written the mount, and not this label. So an objection to the mount is enough.
+  if (mount !== undefined && grantedPath(mount, scope) !== undefined) return undefined
+  return refuse(
+    `no administrator has given the service the folder ${name}`,
+    'Use a named volume, or have an administrator deploy the project once',
+  )
+}

@@ -1,0 +1,25 @@
+import type { View } from '../../store/store.js'
+import { grantsFor, objectionsTo, objectionsToStored } from './admission.js'
+
+/** Returns the grants that a deployer lacks to take over a running stack, and what no grant allows. */
+export function stackNeeds(view: View, stack: string) {
+  const judge = (assumed: readonly string[]) => {
+    const scope = { view, stack, assumed }
+    return [
+      ...view.networks.by('stack', stack).flatMap(({ spec }) => objectionsTo(scope, 'network', spec, false)),
+      ...view.services.by('stack', stack).flatMap(({ spec }) => objectionsToStored(scope, spec)),
+    ]
+  }
+  // A grant can reveal the next objection, or end several.
+  for (let grants: readonly string[] = []; ;) {
+    const objections = judge(grants)
+    const more = grantsFor(objections).filter((grant) => !grants.includes(grant))
+    if (more.length === 0) {
+      const obstacles = objections.map(
+        ({ kind, name, field, reason }) => `${kind} ${name}: ${field}: ${reason}`,
+      )
+      return { stack, grants: grants.toSorted(), obstacles }
+    }
+    grants = [...grants, ...more]
+  }
+}
