@@ -22,6 +22,7 @@ import { SwarmError } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
 import { hostnameOf, type Cluster, type Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
+import { firstFailureLoop } from './orchestrator/first-failure-loop.js'
 import type { ManagerContext, ManagerPart } from './part.js'
 import { obstaclesOn, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
 import { LoopRunner, type LoopFactory } from './loop/loop.js'
@@ -422,6 +423,7 @@ export class Manager implements ManagerContext {
       volumeMoverLoop(obstaclesOn, calleeOf, parts.find((part) => part.fetchFiles)?.fetchFiles),
       dataLocateLoop(inspectThrough(env, calleeOf)),
       dataMarkLoop(markThrough(calleeOf)),
+      firstFailureLoop((...request) => this.logs(...request)),
       versionLoop,
       acknowledgementLoop(this),
       ...parts.flatMap((part) => part.loops?.(this) ?? []),

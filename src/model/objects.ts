@@ -129,6 +129,8 @@ export interface Task extends Meta {
   readonly jobIteration?: number
   /** Set if the task replaces one that ended. Not in the API. */
   readonly restart?: TaskRestart
+  /** The end of the task's log, if it was the first to fail in a crash loop. Only the status shows it. */
+  readonly lastLines?: readonly string[]
   /**
    * Set if the task that this one replaces never listened on a port, and the service publishes none. The rolling update
    * then does not wait for this task to start listening. Not in the API.
@@ -196,6 +198,8 @@ export interface TaskRestart {
   readonly timesMs?: readonly number[]
   /** How many tasks in a row ended shortly after starting. */
   readonly quickFailures: number
+  /** The task whose end began this row of restarts. */
+  readonly firstFailureId?: string
   /** True if an earlier task of this slot already counted as a failure of the current update. */
   readonly failedUpdate?: boolean
 }

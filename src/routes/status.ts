@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { Env } from '../env/env.js'
 import { findService } from '../manager/control/lookup.js'
+import { firstFailureOf } from '../manager/orchestrator/restart-policy.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
 import { hasCode, SwarmError } from '../model/errors.js'
@@ -56,6 +57,7 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
         return {
           ...describe(view, service, state),
           ...stability,
+          ...((name !== '' || state.state === 'failing') && describeFirstFailure(view, service)),
           ...(cron && { cron }),
           ...(sites.length > 0 && { sites }),
         }
@@ -180,6 +182,15 @@ function describe(view: View, service: Service, state: ServiceState) {
         changes: last.changes,
       },
     }),
+  }
+}
+
+function describeFirstFailure(view: View, service: Service) {
+  const task = firstFailureOf(view.tasks.by('service', service.id))
+  if (task === undefined) return {}
+  const { id: taskId, status, lastLines = [] } = task
+  return {
+    firstFailure: { taskId, endedAt: formatTime(status.timestampMs), error: status.err ?? '', lastLines },
   }
 }
 

@@ -39,6 +39,7 @@ export function statusText(
   return [
     summary,
     ...(rows.length === 0 ? [] : ['', ...table([header, ...rows])]),
+    ...services.flatMap(firstFailureLines),
     ...cronLines(services),
     ...(sites.length === 0 ? [] : ['', ...siteLines(sites)]),
     ...(accepted.length === 0 ? [] : ['', ...table([['ACKNOWLEDGED', 'PROBLEM'], ...accepted])]),
@@ -61,6 +62,13 @@ export function problemLines(problems: readonly Problem[]): readonly string[] {
 
 export function adviceLines({ text, command }: Advice): string[] {
   return [`  ${text}`, ...(command === undefined ? [] : [`      ${commandLine(command)}`])]
+}
+
+function firstFailureLines({ serviceName, firstFailure }: SwarmState['services'][number]): readonly string[] {
+  if (firstFailure === undefined || firstFailure.lastLines.length === 0) return []
+  const { endedAt, error, lastLines } = firstFailure
+  const title = `${serviceName} first failed at ${timeText(endedAt)}: ${error || 'exit code 0'}`
+  return ['', title, ...lastLines.map((line) => `  | ${line}`)]
 }
 
 const verbs: Readonly<Record<string, string>> = {

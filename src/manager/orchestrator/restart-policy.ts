@@ -1,6 +1,6 @@
 import { cronLabel } from '../../model/cron.js'
 import { madeAtMs, type Service, type Task, type TaskRestart } from '../../model/objects.js'
-import { hasCompleted, isDead } from '../../model/task-predicates.js'
+import { endedByItself, hasCompleted, isDead } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { restartRules, statusTimeMs } from './spec.js'
 
@@ -78,12 +78,19 @@ export function nextRestart(
     restart: {
       attempts: (before?.attempts ?? 0) + 1,
       quickFailures,
+      ...(endedByItself(task) && { firstFailureId: (quick && before?.firstFailureId) || task.id }),
       ...(counted ? { timesMs } : {}),
       // `failedUpdate` ensures that a slot counts as a failure only once per rolling update. Reset it when the spec
       // changes, so that the slot can count again during a rollback.
       ...(sameSpec && (failedUpdate || before?.failedUpdate === true) ? { failedUpdate: true } : {}),
     },
   }
+}
+
+/** Returns the task that began the latest row of restarts among these tasks. Later failures often only follow from it. */
+export function firstFailureOf(tasks: readonly Task[]): Task | undefined {
+  const ids = new Set(tasks.map(({ restart }) => restart?.firstFailureId))
+  return tasks.filter(({ id }) => ids.has(id)).sort((a, b) => statusTimeMs(b) - statusTimeMs(a))[0]
 }
 
 /**

@@ -9,6 +9,20 @@ import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
 import { SiteStateSchema } from './sites.js'
 
+const FirstFailureSchema = responseStruct(
+  'FirstFailure',
+  {
+    taskId: text('ID of the task.'),
+    endedAt: time('When the task ended.'),
+    error: text('The error of the task. Empty if it exited with 0.'),
+    lastLines: list(
+      text('A line, without control characters.'),
+      'The end of its log. Empty until the leader has read it.',
+    ),
+  },
+  'The task that began the latest row of restarts. Only with `name`, or while the service is failing.',
+)
+
 const LastChangeSchema = responseStruct(
   'ServiceLastChange',
   {
@@ -54,6 +68,7 @@ const ServiceStateSchema = responseStruct(
       ),
     ),
     lastChange: optional(LastChangeSchema),
+    firstFailure: optional(FirstFailureSchema),
     cron: optional(CronStateSchema),
     sites: optional(list(SiteStateSchema, 'The routes in the label `skep.http`.')),
   },

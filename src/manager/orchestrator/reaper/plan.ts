@@ -5,6 +5,7 @@ import { protectsStart } from '../../../model/protected-start.js'
 import { isAssigned, isDead, isLive, isMarkedForRemoval, newestTask } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
+import { firstFailureOf } from '../restart-policy.js'
 import { restartRules, statusTimeMs } from '../spec.js'
 
 /** Default number of tasks kept per slot, including the current one. */
@@ -59,8 +60,14 @@ export function planHistory(service: Service, tasks: readonly Task[], limit: num
   const over = tasks
     .filter((task) => task !== last && isOver(task) && !isLive(task))
     .sort((a, b) => statusTimeMs(a) - statusTimeMs(b) || (a.id < b.id ? -1 : 1))
+  // The first failure of a crash loop stays longer than all but the latest task, which explains the service's state.
+  const first = firstFailureOf(tasks)
+  const rank = (task: Task) => (task === over.at(-1) ? 2 : Number(task === first))
   return {
-    removeTaskIds: over.slice(0, surplus).map(({ id }) => id),
+    removeTaskIds: over
+      .toSorted((a, b) => rank(a) - rank(b))
+      .slice(0, surplus)
+      .map(({ id }) => id),
     waits: tasks.filter((task) => !isOver(task)).length > 1,
   }
 }

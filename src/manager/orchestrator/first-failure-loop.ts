@@ -1,0 +1,67 @@
+import { stripVTControlCharacters } from 'node:util'
+import { withDeadline } from '../../env/deadline.js'
+import type { LogBatch, LogOptions, LogSelector } from '../../model/logs.js'
+import type { Task } from '../../model/objects.js'
+import { printable } from '../../model/printable.js'
+import { TaskState } from '../../model/task-state.js'
+import type { LoopFactory } from '../loop/loop.js'
+import { firstFailureOf } from './restart-policy.js'
+
+type ReadLogs = (selector: LogSelector, options: LogOptions, signal: AbortSignal) => AsyncIterable<LogBatch>
+
+/** A container and its node choose the log, and every manager stores this much of it. */
+const kept = { lines: 20, lineBytes: 300 }
+const readTimeoutMs = 10_000
+/** Replicas often fail together, and the status shows only one of them. */
+const collectMs = 1000
+
+/** Copies the last log lines of each service's first failure into its task, because a prune deletes the container. */
+export function firstFailureLoop(readLogs: ReadLogs): LoopFactory {
+  return ({ env, store, newQueue }) => {
+    const services = newQueue()
+    const note = ({ serviceId, restart }: Task) => {
+      if (serviceId !== undefined && restart?.firstFailureId !== undefined)
+        services.addAfter(serviceId, collectMs)
+    }
+
+    async function keepLines(serviceId: string): Promise<void> {
+      const task = firstFailureOf(store.view.tasks.by('service', serviceId))
+      if (task === undefined || task.lastLines !== undefined || task.status.state === TaskState.Rejected)
+        return
+      const { id } = task
+      const lastLines = await withDeadline(env, readTimeoutMs, (signal) =>
+        readTail(readLogs, id, signal),
+      ).catch(
+        // Some log drivers can never be read. So only the service's next restart tries again.
+        (error: unknown) => env.log.info({ task: id, err: error }, 'could not read the log of a failed task'),
+      )
+      if (lastLines === undefined) return
+      await store.update((tx) => {
+        if (tx.tasks.get(id) !== undefined) tx.update('tasks', id, { lastLines })
+      })
+    }
+
+    store.view.tasks.unsorted().forEach(note)
+    return {
+      name: 'first failures',
+      onChange({ table, before, after }) {
+        if (table === 'tasks' && before === undefined && after !== undefined) note(after)
+      },
+      tick() {
+        for (const id of services.take()) services.run(id, () => keepLines(id))
+      },
+    }
+  }
+}
+
+async function readTail(readLogs: ReadLogs, taskId: string, signal: AbortSignal): Promise<readonly string[]> {
+  const options = { stdout: true, stderr: true, follow: false, tail: kept.lines }
+  const lines: string[] = []
+  for await (const { messages } of readLogs({ serviceIds: [], taskIds: [taskId] }, options, signal)) {
+    for (const { data } of messages.slice(0, kept.lines - lines.length))
+      lines.push(printable(stripVTControlCharacters(data.toString('utf8', 0, kept.lineBytes)), ' ').trimEnd())
+    if (lines.length === kept.lines) break
+  }
+  signal.throwIfAborted()
+  return lines
+}
