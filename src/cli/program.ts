@@ -18,6 +18,7 @@ const loaders = new Map<string, (features: readonly CliFeature[]) => Promise<Com
   ['host', async (features) => (await import('./host/command.js')).newHostCommand(features)],
   ['keys', async () => (await import('./keys/command.js')).keysCommand],
   ['label', async () => (await import('./label/command.js')).labelCommand],
+  ['logs', async () => (await import('./logs/command.js')).logsCommand],
   ['migrate', async () => (await import('./migrate/command.js')).migrateCommand],
   ['net', async () => (await import('./net/command.js')).netCommand],
   ['prune', async () => (await import('./prune/command.js')).pruneCommand],
@@ -38,7 +39,6 @@ const replacements = new Map([
   ['up', 'skep deploy'],
   ['down', 'docker stack rm STACK'],
   ['ps', 'docker stack ps STACK'],
-  ['logs', 'docker service logs SERVICE'],
   ['restart', 'docker service update --force SERVICE'],
   ['scale', 'docker service scale SERVICE=N'],
 ])

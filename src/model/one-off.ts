@@ -15,7 +15,7 @@ const inheritedLabels = new Set([
   stackLabel,
   ...[
     ...optionNames,
-    'shm-size',
+
     'api',
     'confined',
     'data',

@@ -2,9 +2,10 @@ import { inTime } from '../../env/deadline.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import { labelNamesOf } from '../../model/labels/index.js'
-import { stackLabel } from '../../model/stack.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../api/call.js'
+import { listServices, projectHere } from '../names/index.js'
+import { meaningsIn } from '../names/meanings.js'
 
 /** A word that the shell can insert at the cursor. */
 export interface Candidate {
@@ -13,7 +14,7 @@ export interface Candidate {
 }
 
 /** The placeholders in command usage strings, such as `SERVICE`, for which tab completion can suggest object names. */
-export const kinds = ['KEY', 'NETWORK', 'SERVICE', 'STACK', 'TASK'] as const
+export const kinds = ['KEY', 'NETWORK', 'NODE', 'SERVICE', 'STACK', 'TASK', 'VOLUME'] as const
 export type Kind = (typeof kinds)[number]
 
 /** How long completion waits for the daemon after the user presses Tab. */
@@ -40,13 +41,19 @@ async function askFor(kind: Kind): Promise<readonly Candidate[]> {
     const networks = await call(api, 'GET /networks')
     return networks.filter(({ Scope }) => Scope === 'swarm').map(({ Name }) => ({ value: Name }))
   }
-  const services = await call(api, 'GET /services')
-  if (kind === 'SERVICE') return services.map(({ Spec }) => ({ value: Spec.Name ?? '', summary: 'service' }))
-  if (kind === 'STACK') {
-    const stacks = new Set(services.flatMap(({ Spec }) => Spec.Labels?.[stackLabel] ?? []))
-    return [...stacks].map((value) => ({ value, summary: 'stack' }))
+  if (kind === 'NODE')
+    return (await call(api, 'GET /nodes')).map(({ ID, Description }) => ({
+      value: Description?.Hostname ?? ID,
+    }))
+  const services = await listServices(api)
+  if (kind !== 'TASK') {
+    const [here, summary] = [projectHere(), kind.toLowerCase()]
+    return meaningsIn(services)
+      .filter((one) => one.kind === (kind === 'VOLUME' ? 'data' : summary))
+      .flatMap(({ name, stack, short }) => (short && stack === here?.stack ? [short, name] : name))
+      .map((value) => ({ value, summary }))
   }
-  const names = new Map(services.map(({ ID, Spec }) => [ID, Spec.Name]))
+  const names = new Map(services.map(({ id, spec }) => [id, spec.Name]))
   const tasks = await call(api, 'GET /tasks')
   return tasks.map(({ ID, ServiceID = '', Slot = '', Status }) => ({
     value: ID,

@@ -49,14 +49,22 @@ const checks = {
 
 /**
  * Checks that the networks, volumes, secrets and configs marked `external` exist and are usable.
+ * @param isHidden whether the user cannot see an object. The swarm's refusal then names the grant for it.
  * @throws {ComposeError} for the first one that fails the check.
  */
-export async function checkExternals(api: Api, { model, positions }: Project): Promise<void> {
+export async function checkExternals(
+  api: Api,
+  { model, positions }: Project,
+  isHidden: (kind: string, name: string) => boolean = () => false,
+): Promise<void> {
   const mounts = Object.values(model.services).flatMap(({ volumes = [] }) => volumes)
   for (const kind of ['networks', 'volumes', 'secrets', 'configs'] as const) {
     for (const [key, { name, external }] of Object.entries(model[kind])) {
       const mountTypes = mounts.flatMap(({ type, source }) => (source === key ? type : []))
-      const problem = external === true ? await checks[kind](api, name, mountTypes) : undefined
+      const problem =
+        external === true && !isHidden(kind.slice(0, -1), name)
+          ? await checks[kind](api, name, mountTypes)
+          : undefined
       if (problem !== undefined) throw new ComposeError(problem, [kind, key], positions.at([kind, key]))
     }
   }

@@ -1,4 +1,5 @@
 // The steps of a deployment that check a stack against the swarm, and decide where and how its services run.
+import { isNamedAfter } from '../../model/access.js'
 import { isPinnedToHost } from '../../model/pins.js'
 import { call } from '../api/call.js'
 import { servicesWithFoundData } from '../compose/files/found-data.js'
@@ -14,7 +15,16 @@ import { isDiscoverable, onOneHost, readsSocket, withoutDataPins } from './one-h
 import { proxyWarnings } from './proxies.js'
 import { checkPrune } from './refusals.js'
 
-export const checkExternalObjects: DeployStep = (_, { api, project }) => checkExternals(api, project)
+export const checkExternalObjects: DeployStep = async (_, { api, project, isDeployer }) => {
+  if (!isDeployer) return checkExternals(api, project)
+  const stack = project.model.name
+  const { grants = [] } = (await call(api, 'GET /skep/v1/grants')).find((one) => one.stack === stack) ?? {}
+  return checkExternals(
+    api,
+    project,
+    (kind, name) => !isNamedAfter(stack, name) && !grants.includes(`${kind}=${name}`),
+  )
+}
 
 export const checkPruning: DeployStep = (_, { options, project, current }) => {
   if (options.prune) checkPrune(project, current)

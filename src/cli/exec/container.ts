@@ -1,9 +1,8 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { argv, inline } from '../../model/shell.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
-import { call } from '../api/call.js'
 import { listTasks } from '../deploy/log-tail.js'
-import { findServiceName } from '../short-names.js'
+import { findService } from '../names/index.js'
 
 interface Choice {
   /** The slot of the replica. */
@@ -22,10 +21,7 @@ export async function findContainer(
   wanted: string,
   { index, node }: Choice,
 ): Promise<string> {
-  // The daemon would also accept the prefix of an ID, and `db` is a valid one.
-  const services = await call(api, 'GET /services')
-  const name = findServiceName(services, wanted)
-  if (name === undefined) throw new Error(`no such service: ${wanted}. See 'docker service ls'`)
+  const name = await findService(api, wanted)
   const filters = {
     service: [name],
     'desired-state': ['running'],

@@ -1,9 +1,11 @@
 import { Command } from 'commander'
 import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { groupBy } from '../../env/group-by.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
 import { formatOption, hostOption } from '../flags.js'
-import { expandName } from '../short-names.js'
+import { findServices } from '../names/index.js'
+import { UnknownName } from '../names/meanings.js'
 import { explanationText } from './text.js'
 
 export const explainCommand = new Command('explain')
@@ -12,15 +14,13 @@ export const explainCommand = new Command('explain')
     `Says where a task runs, or why it does not, and what every node lacks for it. For a service, explains one task for
 each reason to wait. If no task waits, explains the newest one.`,
   )
-  .argument('<TASK|SERVICE>')
+  .argument('<TASK|SERVICE|STACK>')
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or a list of what /skep/v1/tasks/ID/explain answers'))
   .action(async (name, { host, format }) => {
     const api = new DaemonClient(host)
     const explanations = await Promise.all(
-      (await tasksToExplain(api, await expandName(api, name))).map((id) =>
-        call(api, 'GET /skep/v1/tasks/{id}/explain', { id }),
-      ),
+      (await tasksToExplain(api, name)).map((id) => call(api, 'GET /skep/v1/tasks/{id}/explain', { id })),
     )
     if (format === 'json') console.log(JSON.stringify(explanations, undefined, 2))
     else console.log(explanations.map((explanation) => explanationText(explanation)).join('\n\n'))
@@ -31,16 +31,18 @@ each reason to wait. If no task waits, explains the newest one.`,
  * @throws {Error} if no task or service has this name, or the service has no tasks.
  */
 async function tasksToExplain(api: DaemonClient, name: string): Promise<readonly string[]> {
-  const service = await tolerating([404], call(api, 'GET /services/{id}', { id: name }))
-  // An ID prefix can match both a service and a task. The task wins, unless the service matches exactly.
-  const isWhole = service !== undefined && [service.ID, service.Spec.Name].includes(name)
-  const task = isWhole ? undefined : await tolerating([404], call(api, 'GET /tasks/{id}', { id: name }))
-  if (task !== undefined) return [task.ID]
-  if (service === undefined) throw new Error(`no such task or service: ${name}`)
-  const tasks = await call(api, 'GET /tasks', { query: { filters: { service: [service.ID] } } })
-  const chosen = chooseTasks(tasks)
-  if (chosen.length === 0) throw new Error(`service ${name} has no tasks`)
-  return chosen
+  let service: readonly string[]
+  try {
+    service = await findServices(api, name)
+  } catch (error) {
+    if (!(error instanceof UnknownName) || name.includes('/')) throw error
+    const task = await tolerating([404], call(api, 'GET /tasks/{id}', { id: name }))
+    if (task === undefined) throw error
+    return [task.ID]
+  }
+  const tasks = await call(api, 'GET /tasks', { query: { filters: { service } } })
+  if (tasks.length === 0) throw new Error(`${name} has no tasks`)
+  return [...groupBy(tasks, ({ ServiceID }) => ServiceID).values()].flatMap(chooseTasks)
 }
 
 const waitingStates: readonly string[] = ['new', 'pending']

@@ -7,7 +7,7 @@ import { applyStack, defaultTimeout, followService } from '../deploy/apply.js'
 import { changeRows } from '../deploy/text.js'
 import { formatOption, hostOption, leaveDataOption, wholeNumber } from '../flags.js'
 import { historyText, timeText } from '../change-text.js'
-import { expandName } from '../short-names.js'
+import { findService } from '../names/index.js'
 import { table } from '../table.js'
 
 export const historyCommand = new Command('history')
@@ -50,7 +50,7 @@ services, and has the exit codes of 'skep deploy'.`,
         process.exitCode = await applyStack(api, wanted, stackAt(stack, number), { ...values, prune: true })
       return
     }
-    const name = await expandName(api, wanted)
+    const name = await findService(api, wanted)
     if (number === undefined) {
       const history = await call(api, 'GET /skep/v1/services/{id}/history', { id: name })
       print(history, historyText(history))

@@ -4,7 +4,7 @@ import { DaemonClient } from '../../client/daemon-client.js'
 import type { RebalanceResponse } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
 import { formatOption, hostOption } from '../flags.js'
-import { expandName } from '../short-names.js'
+import { findServices } from '../names/index.js'
 import { table } from '../table.js'
 
 export const rebalanceCommand = new Command('rebalance')
@@ -17,14 +17,20 @@ writable bind mounts) stay.
 Prints the moves and returns. 'docker service ps' shows their progress. With the label skep.rebalance=auto on a
 service or on the swarm ('skep label'), this happens by itself.`,
   )
-  .argument('[SERVICE]')
+  .argument('[SERVICE|STACK]')
   .option('--dry-run', 'Only print what would move', false)
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or what /skep/v1/rebalance answers'))
-  .action(async (service, { dryRun, host, format }) => {
+  .action(async (name, { dryRun, host, format }) => {
     const api = new DaemonClient(host)
-    const query = { dryRun, service: service && (await expandName(api, service)) }
-    const response = await call(api, 'POST /skep/v1/rebalance', { query })
+    const parts: RebalanceResponse[] = []
+    for (const service of name ? await findServices(api, name) : [undefined])
+      parts.push(await call(api, 'POST /skep/v1/rebalance', { query: { dryRun, service } }))
+    const response = {
+      dryRun,
+      moves: parts.flatMap(({ moves }) => moves),
+      obstacles: parts.flatMap(({ obstacles }) => obstacles),
+    }
     console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : rebalanceText(response))
   })
 

@@ -1,104 +1,65 @@
 import { Command } from 'commander'
-import { sleep } from '../../env/env.js'
-import { silentLog } from '../../env/log.js'
-import { systemEnv } from '../../env/system.js'
-import type { CronState } from '../../routes/schema/cron.js'
 import { DaemonClient } from '../../client/daemon-client.js'
-import type { StartedRun, SwarmState } from '../../routes/schema/types.js'
+import { formatOption, hostOption, repeated } from '../flags.js'
+import { cronLabel } from '../../model/cron.js'
 import { call } from '../api/call.js'
-import { DeployTimeout } from '../deploy/timeout.js'
-import { formatOption, hostOption } from '../flags.js'
-import { expandName } from '../short-names.js'
-import { problemLines } from '../status/text.js'
-import { LogPrinter } from './log-printer.js'
-
-interface Outcome extends Pick<SwarmState, 'problems'> {
-  readonly ended: NonNullable<CronState['lastRun']>
-}
-
-/** Exit codes to use when the job's container did not return one. They match those of `timeout` and `docker run`. */
-const exitCodes = { timedOut: 124, failed: 125 } as const
-/** How long to keep retrying an unreachable manager. This covers an election or a restart of the daemon. */
-const reconnectTimeoutMs = 60_000
-/** How long to wait for the tasks of a timed-out job run to stop. Tasks on a lost node never report that they did. */
-const stopTimeoutMs = 30_000
-const onNode = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running']
-const env = systemEnv(silentLog)
-const clock = { nowMs: () => env.monotonicMs(), sleep: (ms: number) => sleep(env, ms) }
+import { findService } from '../names/index.js'
+import { runCronJob } from './cron-job.js'
+import { runOneOff } from './one-off.js'
 
 export const runCommand = new Command('run')
-  .summary('Run a cron job now, and print its logs')
+  .summary('Run a command in a new task of a service, or run a cron job now')
   .description(
-    `Starts a run of a job that has the label skep.cron, prints its logs, and exits with the exit code of its container.
-Exits with 124 after the job's timeout, and with 125 if the run failed without an exit code, was replaced, or succeeded
-while the job has a problem that 'skep status' lists. Ctrl+C does not stop the run.`,
+    `Runs COMMAND once, with the image, variables, secrets, networks and data of a deployed service. The task gets no ports,
+no input and no terminal. Ctrl+C stops it.
+
+Without COMMAND, starts a run of a job that has the label skep.cron. Ctrl+C does not stop that run.
+
+Prints the logs, and exits with the exit code of the container. Exits with 124 after a cron job's timeout, and with 125
+if the task failed without an exit code, was replaced, or succeeded while 'skep status' lists a problem of its cron job.`,
   )
   .argument('<SERVICE>')
-  .option('-d, --detach', 'Do not wait for the run', false)
-  .option('--replace', 'Stop a run that is in progress', false)
+  .argument('[COMMAND...]')
+  .option('-e, --env <NAME=VALUE>', 'Set a variable', repeated)
+  .option('-u, --user <USER>', 'Run as this user')
+  .option('-w, --workdir <PATH>', 'Run in this folder of the container')
+  .option('--entrypoint <PROGRAM>', "Replace the image's entrypoint")
+  .option('--rm', 'Has no effect: the task is always removed')
+  .option('-T', 'Has no effect: the task never gets a terminal')
+  .option('-d, --detach', "Do not wait for a cron job's run", false)
+  .option('--replace', "Stop a cron job's run that is in progress", false)
   .addOption(hostOption())
   .addOption(formatOption('The logs as they are, or the result as JSON with all logs on stderr'))
-  .action(async (wanted, { detach, replace, host, format }) => {
+  .passThroughOptions()
+  .action(async (wanted, rest, _options, command) => {
+    // Options may also stand between the service and the command.
+    const { operands: words, unknown } = command.parseOptions(rest)
+    if (unknown[0] === '-h' || unknown[0] === '--help') command.help()
+    if (unknown[0] !== undefined)
+      command.error(`error: unknown option '${unknown[0]}'. If it is for the container, put -- before it`)
+    const { env, user, workdir, entrypoint, host, ...options } = command.opts()
+    const changes = {
+      ...(env && { Env: env.map(withValue) }),
+      ...(user !== undefined && { User: user }),
+      ...(workdir !== undefined && { Dir: workdir }),
+      ...(entrypoint !== undefined && { Command: [entrypoint] }),
+    }
     const api = new DaemonClient(host)
-    const name = await expandName(api, wanted)
-    const started = await call(api, 'POST /skep/v1/services/{id}/run', { id: name, query: { replace } })
-    const title = `run ${started.iteration} of ${name}`
-    if (detach) {
-      console.log(format === 'json' ? JSON.stringify(started, undefined, 2) : `${title} has started`)
-      return
-    }
-    const logs = new Map<string, LogPrinter>()
-    const stdout = format === 'json' ? process.stderr : process.stdout
-    let outcome: Outcome
-    try {
-      outcome = await watch(api, started, (id) => {
-        if (!logs.has(id)) logs.set(id, new LogPrinter(env, api, id, stdout, process.stderr))
-      })
-    } finally {
-      await Promise.all([...logs.values()].map((log) => log.finish()))
-    }
-    const { ended, problems } = outcome
-    if (format === 'json') console.log(JSON.stringify(ended, undefined, 2))
-    else if (ended.error !== undefined) console.error(`${title} did not succeed: ${ended.error}`)
-    process.exitCode =
-      ended.exitCode ?? (ended.result === 'timed-out' ? exitCodes.timedOut : exitCodes.failed)
-    // For example, a backup that ran on another node than its data has succeeded, but saved nothing.
-    if (ended.result !== 'succeeded' || problems.length === 0) return
-    console.error([...problemLines(problems), '', `${title} has succeeded, but needs attention`].join('\n'))
-    process.exitCode = exitCodes.failed
+    const name = await findService(api, wanted)
+    const { ID: id, Spec: spec } = await call(api, 'GET /services/{id}', { id: name })
+    if (words.length > 0 || entrypoint) {
+      if (options.detach || options.replace) throw new Error('--detach and --replace take no COMMAND')
+      process.exitCode = await runOneOff(api, { id, spec }, { ...changes, Args: words }, options.format)
+    } else if (spec.Labels?.[cronLabel] === undefined) {
+      // Its own command could start a second database on the same files.
+      throw new Error(`a command must follow ${wanted}, because it has no label ${cronLabel}`)
+    } else if (Object.keys(changes).length > 0)
+      throw new Error('--env, --user, --workdir and --entrypoint need a COMMAND')
+    else await runCronJob(api, name, options)
   })
 
-/**
- * Polls until the job run has ended, and prints what it is waiting for.
- * @param onContainer called on every poll with the ID of each of the run's tasks that has a container.
- */
-async function watch(
-  api: DaemonClient,
-  { serviceId, iteration }: StartedRun,
-  onContainer: (taskId: string) => void,
-): Promise<Outcome> {
-  const filters = { service: [serviceId] }
-  let stopping: DeployTimeout | undefined
-  for (let shown = ''; ;) {
-    const retries = new DeployTimeout(clock, reconnectTimeoutMs)
-    const { services, problems } = await retries.ask(() =>
-      call(api, 'GET /skep/v1/status', { query: { name: serviceId } }),
-    )
-    const [service] = services
-    const all = await retries.ask(() => call(api, 'GET /tasks', { query: { filters } }))
-    const tasks = all.filter(({ JobIteration }) => JobIteration?.Index === iteration)
-    for (const { ID, Status } of tasks) if (Status.ContainerStatus?.ContainerID) onContainer(ID)
-    const lastRun = service?.cron?.lastRun
-    if (lastRun?.iteration === iteration) {
-      stopping ??= new DeployTimeout(clock, stopTimeoutMs)
-      const isStopping =
-        lastRun.result === 'timed-out' && tasks.some(({ Status }) => onNode.includes(Status.State))
-      if (!isStopping || stopping.isOver) return { ended: lastRun, problems }
-    }
-    if (service?.cron === undefined || (lastRun?.iteration ?? 0) > iteration)
-      throw new Error(`the result of run ${iteration} is unknown, because the job has changed or run again`)
-    if (service.state === 'pending' && service.reason !== shown)
-      console.error(`! ${(shown = service.reason)}`)
-    await retries.pause()
-  }
+/** A variable without a value gets that of this shell, as in Docker. */
+function withValue(variable: string): string {
+  const value = process.env[variable]
+  return value === undefined ? variable : `${variable}=${value.replaceAll('{{', '{{"{{"}}')}`
 }

@@ -3,8 +3,8 @@ import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../api/call.js'
 import { formatOption, hostOption } from '../flags.js'
+import { findScope } from '../names/index.js'
 import { isStdoutOpen } from '../output.js'
-import { expandName } from '../short-names.js'
 import { statusText } from './text.js'
 
 const watchIntervalMs = 1000
@@ -28,7 +28,7 @@ every problem with its ways out. The first way out keeps the data. Exits with 0 
       console.log(format === 'json' ? JSON.stringify(problem, undefined, 2) : `Acknowledged: ${problem.text}`)
       return
     }
-    const query = { name: await expandName(api, name, { orStack: true }) }
+    const query = { name: await findScope(api, name) }
     for (let shown = ''; isStdoutOpen(); await wait(watchIntervalMs)) {
       const state = await call(api, 'GET /skep/v1/status', { query })
       const text = format === 'json' ? JSON.stringify(state, undefined, 2) : statusText(state, name !== '')

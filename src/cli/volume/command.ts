@@ -2,13 +2,14 @@ import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../api/call.js'
 import { formatOption, hostOption } from '../flags.js'
+import { findData, findVolume } from '../names/index.js'
 import { move } from './move.js'
 import { listText, usedText } from './text.js'
 
 export const volumeCommand = new Command('volume')
   .summary('List the volumes of all nodes, and move, restore or choose one')
   .description(
-    "Manages the local volumes of all nodes. Run it on a manager.\n'skep volume COMMAND --help' explains each command and its options.",
+    "Manages the local volumes of all nodes. A VOLUME can also be a path, such as ./data.\n'skep volume COMMAND --help' explains each command and its options.",
   )
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or the response of the API'))
@@ -19,9 +20,13 @@ volumeCommand
   .alias('list')
   .summary('List the volumes with node, size and users')
   .description('Lists the volumes with node, size and users.')
-  .action(async () => {
+  .argument('[VOLUME|SERVICE|STACK]')
+  .action(async (wanted) => {
     const { host, format } = volumeCommand.opts()
-    const response = await call(new DaemonClient(host), 'GET /skep/v1/volumes')
+    const api = new DaemonClient(host)
+    const [names] = wanted === undefined ? [] : await findData(api, [wanted])
+    const all = await call(api, 'GET /skep/v1/volumes')
+    const response = { ...all, volumes: all.volumes.filter(({ name }) => names?.includes(name) ?? true) }
     console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : listText(response))
     for (const warning of response.warnings) console.error(`WARNING: the list may be incomplete: ${warning}`)
   })
@@ -33,12 +38,12 @@ volumeCommand
     `Stops the volume's tasks, copies and verifies the files, and starts the tasks on NODE. Their other volumes move too.
 The source keeps its copy. The move continues if this command ends: run it again to watch.`,
   )
-  .argument('<NAME>')
+  .argument('<VOLUME|SERVICE|STACK>')
   .argument('[NODE]')
   .option('--from <NODE>', 'The source, if several nodes have the volume', '')
   .option('--replace', 'If NODE has files in this volume, keep them under another name', false)
   .option('-d, --detach', 'Do not wait for the end', false)
-  .option('--cancel', 'Cancel the move of NAME, and start the tasks where they were. Needs no NODE', false)
+  .option('--cancel', 'Cancel the move, and start the tasks where they were. Needs no NODE', false)
   .action(async (name, to, values, command) => {
     if (to === undefined && !values.cancel) command.error("error: missing required argument 'NODE'")
     process.exitCode = await move(name, to ?? '', command.optsWithGlobals())
@@ -48,35 +53,36 @@ volumeCommand
   .command('use')
   .summary('Start the tasks on the copy that one node has')
   .description(
-    `Accepts the files on NODE as they are, and restarts the tasks that use another copy. Copies and deletes nothing. NAME
-can also be the path of a bind mount.`,
+    `Accepts the files on NODE as they are, and restarts the tasks that use another copy. Copies and deletes nothing.`,
   )
-  .argument('<NAME>')
+  .argument('<VOLUME|SERVICE>')
   .argument('<NODE>')
   .option('--from <NODE>', 'The node whose tasks switch, if replicas use several other copies', '')
-  .action(async (name, node, { from }) => {
+  .action(async (wanted, node, { from }) => {
     const { host, format } = volumeCommand.opts()
+    const api = new DaemonClient(host)
+    const name = await findVolume(api, wanted)
     const query = { name, node, from }
-    const response = await call(new DaemonClient(host), 'POST /skep/v1/volumes/use', { query })
+    const response = await call(api, 'POST /skep/v1/volumes/use', { query })
     console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : usedText(name, response))
   })
 
 volumeCommand
   .command('forget')
   .summary('Let tasks start on any node, without their data')
-  .description(
-    'Lets tasks start on any node, without their data. Deletes no files. NAME can also be the path of a bind mount.',
-  )
-  .argument('<NAME>')
+  .description('Lets tasks start on any node, without their data. Deletes no files.')
+  .argument('<VOLUME|SERVICE>')
   .option(
     '--node <NODE>',
     "Only this node's copy (default: those on unavailable nodes, or no longer mounted, or else all)",
     '',
   )
-  .action(async (name, { node }) => {
+  .action(async (wanted, { node }) => {
     const { host, format } = volumeCommand.opts()
+    const api = new DaemonClient(host)
+    const name = await findVolume(api, wanted)
     const query = { name, node }
-    const response = await call(new DaemonClient(host), 'POST /skep/v1/volumes/forget', { query })
+    const response = await call(api, 'POST /skep/v1/volumes/forget', { query })
     const nodes = response.forgotten.map(({ hostname }) => hostname).join(', ')
     const text = `Forgot ${name} on ${nodes}. Tasks can now start without this data. No files were deleted.`
     console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : text)

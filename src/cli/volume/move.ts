@@ -4,8 +4,9 @@ import { systemEnv } from '../../env/system.js'
 import { errorText } from '../../model/errors.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
-import { DaemonClient, DaemonError } from '../../client/daemon-client.js'
+import { DaemonClient, DaemonError, tolerating } from '../../client/daemon-client.js'
 import { call } from '../api/call.js'
+import { findData } from '../names/index.js'
 import { outcomeText, progressText } from './text.js'
 import { escapedLine } from '../../model/printable.js'
 import { redraw } from '../output.js'
@@ -27,15 +28,40 @@ interface MoveOptions {
 }
 
 /**
- * Starts or cancels a volume move. The leader does the work, and this function only shows the progress.
+ * Starts or cancels the moves of all data that a name stands for. The leader does the work, and this function only shows the progress.
  * @returns the exit code.
  */
-export async function move(name: string, to: string, { format, ...values }: MoveOptions): Promise<number> {
-  const client = new DaemonClient(values.host)
-  const response = values.cancel
-    ? await call(client, 'POST /skep/v1/volume-moves/{id}/cancel', { id: name })
-    : await startMove(client, { name, to, from: values.from, replace: values.replace })
-  return followMove(client, response, format, !values.cancel && !values.detach)
+export async function move(wanted: string, to: string, options: MoveOptions): Promise<number> {
+  const { host, from, replace, detach, format } = options
+  const client = new DaemonClient(host)
+  const [names = []] = await findData(client, [wanted])
+  if (options.cancel) return cancel(client, names, format)
+  const left = new Set(names.length > 1 ? await notYetOn(client, to, names) : names)
+  if (left.size === 0) throw new Error(`all data of ${wanted} is already on ${to}`)
+  for (const name of left) {
+    const started = await startMove(client, { name, to, from, replace })
+    for (const companion of started.volumes) left.delete(companion)
+    if ((await followMove(client, started, format, !detach)) !== 0) return 1
+  }
+  return 0
+}
+
+/** Leaves out the data that is only on `node`, so that a second run continues where the first has ended. */
+async function notYetOn(client: DaemonClient, node: string, names: readonly string[]) {
+  const { ID } = await call(client, 'GET /nodes/{id}', { id: node })
+  const { volumes } = await call(client, 'GET /skep/v1/volumes')
+  return names.filter((name) => volumes.some((one) => one.name === name && one.recorded && one.nodeId !== ID))
+}
+
+async function cancel(client: DaemonClient, names: readonly string[], format: MoveOptions['format']) {
+  const cancelled: VolumeMoveResponse[] = []
+  for (const id of names) {
+    const response = await tolerating([404], call(client, 'POST /skep/v1/volume-moves/{id}/cancel', { id }))
+    if (response !== undefined) cancelled.push(response)
+  }
+  if (cancelled.length === 0) throw new Error(`no move of ${names.join(' or ')} is in progress`)
+  for (const response of cancelled) await followMove(client, response, format, false)
+  return 0
 }
 
 /** Prints the progress and the outcome of a move or restore. @returns the exit code. */

@@ -1,6 +1,7 @@
 import { groupBy } from '../../env/group-by.js'
 import { formatDuration, second } from '../../model/duration.js'
 import type { Service, Task } from '../../model/objects.js'
+import { oneOffLabel } from '../../model/one-off.js'
 import { isJob } from '../../model/service-mode.js'
 import { argv } from '../../model/shell.js'
 import { neverStarted } from '../../model/task-failure.js'
@@ -32,8 +33,9 @@ export function serviceProblems(facts: ProblemFacts, service: Service): readonly
   const { view, nowMs } = facts
   const state = serviceState(view, service, nowMs)
   const isIdle = state.state === 'stopped' || state.state === 'scheduled' || awaitsRun(service)
+  const runsCommand = state.state === 'updating' && service.spec.Labels?.[oneOffLabel] !== undefined
   return [
-    ...(isSettled(state) ? [] : [unsettled(facts, service, state)]),
+    ...(isSettled(state) || runsCommand ? [] : [unsettled(facts, service, state)]),
     ...(isIdle ? unreachableDataProblems(view, service) : []),
     ...secondWriterProblems(view, service),
     ...skippedRun(service),

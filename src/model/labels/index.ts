@@ -1,4 +1,5 @@
 import { SwarmError } from '../errors.js'
+import { nearest } from '../nearest.js'
 import type { LabelParser } from './parsers.js'
 import { labelTable, type LabelDefinition, type LabelName, type LabelScope } from './table.js'
 
@@ -74,18 +75,8 @@ const places = {
 
 function refusalOf(name: string, scope: LabelScope, rightScope: LabelScope | undefined): string {
   if (rightScope !== undefined) return `${name} is a label of ${owners[rightScope]}: ${places[rightScope]}`
-  const [closest] = [...labelDefinitions.keys()]
-    .map((known) => ({ known, score: similarity(name, known) }))
-    .filter(({ score }) => score >= 0.5)
-    .sort((a, b) => b.score - a.score)
-  const hint = closest === undefined ? '' : ` Did you mean ${closest.known}?`
+  const ending = (label: string) => label.slice('skep.'.length)
+  const [closest] = nearest(ending(name), [...labelDefinitions.keys()].map(ending))
+  const hint = closest === undefined ? '' : ` Did you mean skep.${closest}?`
   return `unknown label ${name}.${hint} docs/settings.md lists the labels of ${owners[scope]}`
-}
-
-/** Returns the share of letter pairs that two labels have in common after `skep`, from 0 to 1. */
-function similarity(a: string, b: string): number {
-  const pairsOf = (name: string) =>
-    new Set(Array.from(name.slice(4, 100), (_, at) => name.slice(at + 4, at + 6)))
-  const [left, right] = [pairsOf(a), pairsOf(b)]
-  return (2 * [...left].filter((pair) => right.has(pair)).length) / (left.size + right.size)
 }

@@ -1,4 +1,5 @@
 import { Command } from 'commander'
+import { findScope } from '../../../cli/names/index.js'
 import { DaemonClient } from '../../../client/daemon-client.js'
 import { sleep } from '../../../env/env.js'
 import { silentLog } from '../../../env/log.js'
@@ -9,7 +10,6 @@ import type { BackupList, BackupState } from '../../../routes/schema/backups.js'
 import { call } from '../../../cli/api/call.js'
 import { timeText } from '../../../cli/change-text.js'
 import { formatOption, hostOption } from '../../../cli/flags.js'
-import { expandName } from '../../../cli/short-names.js'
 import { table } from '../../../cli/table.js'
 import { readPatiently, statusLine } from '../../../cli/volume/move.js'
 import { backUpToFile } from './file.js'
@@ -111,7 +111,7 @@ backupCommand
   .option('--check', 'Check the repositories and delete old backups instead, as Skep does each week', false)
   .action(async (wanted = '', { check }) => {
     const client = connect()
-    const name = await expandName(client, wanted, { orStack: true })
+    const name = await findScope(client, wanted)
     const { names } = await call(client, 'POST /skep/v1/backups/run', { query: { name, check } })
     await watch(client, names)
   })

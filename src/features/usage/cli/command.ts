@@ -1,10 +1,10 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { Command } from 'commander'
+import { findScope } from '../../../cli/names/index.js'
 import { DaemonClient } from '../../../client/daemon-client.js'
 import { call } from '../../../cli/api/call.js'
 import { formatOption, hostOption, nonEmpty } from '../../../cli/flags.js'
 import { isStdoutOpen, redraw } from '../../../cli/output.js'
-import { expandName } from '../../../cli/short-names.js'
 import { usageText } from './text.js'
 
 const watchIntervalMs = 3000
@@ -22,7 +22,7 @@ service, a stack or --node, it shows their tasks. Run it on a manager.`,
   .addOption(formatOption('Text for people, or what /skep/v1/usage answers'))
   .action(async (wanted = '', { node = '', watch, host, format }) => {
     const api = new DaemonClient(host)
-    const name = await expandName(api, wanted, { orStack: true })
+    const name = await findScope(api, wanted)
 
     for (; isStdoutOpen(); await wait(watchIntervalMs)) {
       const usage = await call(api, 'GET /skep/v1/usage', { query: { name, node } })

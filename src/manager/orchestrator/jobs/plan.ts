@@ -1,6 +1,7 @@
 import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
 import { acceptsTasks } from '../../../model/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
+import { oneOffLabel } from '../../../model/one-off.js'
 import { modeOf } from '../../../model/service-mode.js'
 import {
   endedByItself,
@@ -171,9 +172,12 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   }
   const desired = tasks.filter(isDesired)
   const task = newestTask(desired)
+  // An interrupted command may have done half of its work, so only its user may repeat it.
+  const isOneOff = service.spec.Labels?.[oneOffLabel] !== undefined
   if (task === undefined) {
     const last = newestTask(tasks)
-    const isOver = last !== undefined && endedByItself(last) && !shouldRestart(last) && last.retry !== true
+    const isOver =
+      last !== undefined && (isOneOff || (endedByItself(last) && !shouldRestart(last) && last.retry !== true))
     return { state: isOver ? 'given up' : 'empty', shutdown: [] }
   }
   if (needsNewSpec(task, service)) return { state: 'empty', shutdown: desired }
@@ -183,7 +187,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
     return { state: 'running', shutdown: [], ...recheck(task, nowMs) }
   }
   const desiredState = TaskState.Ready
-  if (!endedByItself(task)) {
+  if (!endedByItself(task) && !isOneOff) {
     const options = { desiredState, jobIteration, ...movedRestart(service, task) }
     return { state: 'running', shutdown: desired, replacement: options }
   }

@@ -1,0 +1,111 @@
+import { stripVTControlCharacters } from 'node:util'
+import { Command, InvalidArgumentError } from 'commander'
+import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { silentLog } from '../../env/log.js'
+import { systemEnv } from '../../env/system.js'
+import { errorText } from '../../model/errors.js'
+import { durationMs } from '../../model/labels/parsers.js'
+import { escapedLine, foreignLineBreak } from '../../model/printable.js'
+import { parseTime } from '../../model/time.js'
+import { call } from '../api/call.js'
+import { formatOption, hostOption, wholeNumber } from '../flags.js'
+import { findServices, projectHere } from '../names/index.js'
+import { isStdoutOpen } from '../output.js'
+import { readLogLines, type LogLine } from './lines.js'
+
+interface ReplicaLine extends LogLine {
+  /** Such as `shop_web.1`. */
+  readonly replica: string
+}
+
+const env = systemEnv(silentLog)
+/** Lines wait to be sorted until there are this many, or with `--follow` for this long. */
+const sorting = { lines: 100_000, followMs: 200 }
+
+export const logsCommand = new Command('logs')
+  .summary('Print the logs of services or of a stack')
+  .description(
+    `Prints the logs of all replicas, on all nodes, in the order of their times. Tasks that have ended count too. Without a
+name, prints those of this folder's Compose project. Exits with 1 if a log is incomplete.`,
+  )
+  .argument('[SERVICE|STACK...]')
+  .option('-f, --follow', 'Stay, and print new lines', false)
+  .option(
+    '-n, --tail <N>',
+    'Only the last lines of each task',
+    (text) => (text === 'all' ? text : wholeNumber(0)(text)),
+    'all',
+  )
+  .option('--since <TIME>', 'Only lines since a time, a day in UTC, or a duration such as 24h', unixSeconds)
+  .option('-t, --timestamps', 'Print the time of each line', false)
+  .addOption(hostOption())
+  .addOption(formatOption('Text for people, or one JSON object for each line'))
+  .action(async (names, { follow, tail, since = 0, timestamps, host, format }) => {
+    const api = new DaemonClient(host)
+    const services = await chooseServices(api, names)
+    const width = Math.max(...services.map((name) => `${name}.1`.length))
+    const textOf = ({ replica, time, text }: ReplicaLine) =>
+      `${replica.padEnd(width)} | ${timestamps ? `${time} ` : ''}${stripVTControlCharacters(text).replaceAll('\n', foreignLineBreak)}`
+
+    const waiting: ReplicaLine[] = []
+    const stop = new AbortController()
+    const flush = () => {
+      const lines = waiting.splice(0).sort((a, b) => Number(a.time > b.time) - Number(a.time < b.time))
+      if (lines.length > 0)
+        console.log(lines.map((line) => (format === 'json' ? JSON.stringify(line) : textOf(line))).join('\n'))
+      if (!isStdoutOpen()) stop.abort()
+    }
+    const query = `follow=${follow}&tail=${tail}&since=${since}`
+    const print = async (service: string) => {
+      try {
+        for await (const line of readService(api, service, query, stop.signal)) {
+          if (waiting.push(line) >= sorting.lines) flush()
+          else if (follow && waiting.length === 1) env.after(sorting.followMs, flush)
+        }
+      } catch (error) {
+        if (stop.signal.aborted) return
+        console.error(`! the log of ${service} is incomplete: ${escapedLine(errorText(error))}`)
+        process.exitCode = 1
+      }
+    }
+    await Promise.all(services.map(print))
+    flush()
+  })
+
+async function chooseServices(api: DaemonClient, names: readonly string[]): Promise<readonly string[]> {
+  if (names.length > 0)
+    return [...new Set((await Promise.all(names.map((name) => findServices(api, name)))).flat())]
+  const here = projectHere()
+  if (here === undefined) throw new Error('this folder has no Compose project: name a service or a stack')
+  return findServices(api, here.stack, 'stack')
+}
+
+async function* readService(
+  api: DaemonClient,
+  service: string,
+  query: string,
+  signal: AbortSignal,
+): AsyncGenerator<ReplicaLine> {
+  const path = `/services/${service}/logs?stdout=1&stderr=1&timestamps=1&details=1&${query}`
+  const replicas = new Map<string, string>()
+  for await (const line of readLogLines(await api.open('GET', path, { signal }))) {
+    const replica = replicas.get(line.taskId) ?? `${service}.${await slotOf(api, line.taskId)}`
+    replicas.set(line.taskId, replica)
+    yield { ...line, replica }
+  }
+}
+
+/** Returns a task's slot, or the name of its node if it has none, or its ID if it is gone. */
+async function slotOf(api: DaemonClient, id: string): Promise<string | number> {
+  const { Slot, NodeID } = (await tolerating([404], call(api, 'GET /tasks/{id}', { id }))) ?? {}
+  if (Slot || !NodeID) return Slot ?? id
+  return (await tolerating([404], call(api, 'GET /nodes/{id}', { id: NodeID })))?.Description?.Hostname ?? id
+}
+
+function unixSeconds(text: string): number {
+  const agoMs = durationMs(text)
+  const ms = agoMs === undefined ? (parseTime(text) ?? parseTime(`${text}T00:00:00Z`)) : env.nowMs() - agoMs
+  if (ms === undefined)
+    throw new InvalidArgumentError('It must be like 24h, 2027-01-07 or 2027-01-07T12:00:00Z.')
+  return ms / 1000
+}

@@ -1,0 +1,119 @@
+import { homedir } from 'node:os'
+import { dirname } from 'node:path'
+import { tolerating } from '../../client/daemon-client.js'
+import { parseVolumeName } from '../../model/local-volumes.js'
+import { call, type Api } from '../api/call.js'
+import type { Environment } from '../compose/env-file.js'
+import { locateProject } from '../compose/locate.js'
+import { ComposeError } from '../compose/positions.js'
+import { projectNameOf } from '../compose/project.js'
+import { readIfThere } from '../files.js'
+import {
+  dataNamed,
+  meaningOf,
+  meaningsIn,
+  unknownName,
+  type Here,
+  type KnownService,
+  type Meaning,
+} from './meanings.js'
+
+/** Every command looks its names up here. Each function throws `UnknownName` for a name that means nothing. */
+
+/** A shorter start of an ID, such as `db`, is more likely a mistaken name. */
+const leastIdLength = 6
+
+export async function listServices(api: Api): Promise<readonly KnownService[]> {
+  return (await call(api, 'GET /services')).map(({ ID, Spec }) => ({ id: ID, spec: Spec }))
+}
+
+async function lookUp(api: Api, wanted: string, preferred: 'stack' | 'service'): Promise<Meaning> {
+  const services = await listServices(api)
+  const [all, here] = [meaningsIn(services), projectHere()]
+  const [byId, other] = services.filter(({ id }) => wanted.length >= leastIdLength && id?.startsWith(wanted))
+  const found =
+    meaningOf(all, wanted, here, preferred) ??
+    all.find(({ kind, name }) => kind === 'service' && other === undefined && name === byId?.spec.Name)
+  if (found === undefined) throw unknownName(all, wanted, here)
+  return found
+}
+
+/** Returns the full names of the services that a name stands for. */
+export async function findServices(
+  api: Api,
+  wanted: string,
+  preferred: 'stack' | 'service' = 'service',
+): Promise<readonly string[]> {
+  return (await lookUp(api, wanted, preferred)).services
+}
+
+/** Like `findServices`. @throws {Error} if there are several. */
+export async function findService(api: Api, wanted: string): Promise<string> {
+  return onlyOne(wanted, await findServices(api, wanted))
+}
+
+/** Returns the full name of a stack or a service, for a route that takes both. '' stays, and means the whole swarm. */
+export async function findScope(api: Api, wanted: string): Promise<string> {
+  // The list needs a leader, but `skep status` must work without one.
+  const found = wanted === '' ? undefined : await tolerating([500, 503], lookUp(api, wanted, 'stack'))
+  if (found === undefined) return wanted
+  return found.kind === 'data' ? onlyOne(wanted, found.services) : found.name
+}
+
+/**
+ * Returns the full names of the volumes and paths that each name stands for. Removed services count, if their data remains.
+ * @param alsoKnown further full names, such as those that only a backup has.
+ */
+export async function findData(api: Api, names: readonly string[], alsoKnown: readonly string[] = []) {
+  const [existing, { services: stored }] = await Promise.all([
+    listServices(api),
+    call(api, 'GET /skep/v1/service-data'),
+  ])
+  const mounted = meaningsIn([
+    ...existing.map((one) => ({ ...stored.find(({ spec }) => spec.Name === one.spec.Name), ...one })),
+    ...stored.filter(({ isRemoved }) => isRemoved),
+  ])
+  // The nodes measure their volumes for the list. So ask only if a name may be that of a volume that no service mounts.
+  const isClear = (wanted: string) =>
+    wanted.startsWith('.') || mounted.some(({ kind, name }) => kind === 'data' && name === wanted)
+  const { volumes = [] } = names.every(isClear) ? {} : await call(api, 'GET /skep/v1/volumes')
+  const others = [...alsoKnown, ...volumes.map(({ name }) => name)].map((name): Meaning => ({
+    kind: 'data',
+    name,
+    services: [],
+    data: [name],
+  }))
+  return names.map((name) => dataNamed([...mounted, ...others], name, projectHere()))
+}
+
+/** Like `findData`, for a command that must change only one volume or path. Returns an absolute path as it is. */
+export async function findVolume(api: Api, wanted: string): Promise<string> {
+  return onlyOne(
+    wanted,
+    (await findData(api, [wanted], wanted.startsWith('/') ? [parseVolumeName(wanted).source] : [])).flat(),
+  )
+}
+
+function onlyOne(wanted: string, names: readonly string[]): string {
+  const [name, ...others] = names
+  if (name !== undefined && others.length === 0) return name
+  throw new Error(`${wanted} stands for ${names.join(', ')}: name one of them`)
+}
+
+/** Returns the working directory's Compose project, if it has a readable one. */
+export function projectHere(): Here | undefined {
+  const workingDirectory = process.cwd()
+  const invocation = { workingDirectory, files: [], envFiles: [], readFile: readIfThere }
+  try {
+    const source = locateProject({ ...invocation, environment: { ...process.env } as Environment })
+    return {
+      stack: projectNameOf(source),
+      directory: dirname(source.files[0] ?? ''),
+      workingDirectory,
+      home: homedir(),
+    }
+  } catch (error) {
+    if (error instanceof ComposeError) return undefined
+    throw error
+  }
+}

@@ -1,0 +1,159 @@
+import { posix } from 'node:path'
+import { groupBy } from '../../env/group-by.js'
+import { localMountsOf, parseVolumeName, replicaOf } from '../../model/local-volumes.js'
+import { isData } from '../../model/mount-kinds.js'
+import { nearest } from '../../model/nearest.js'
+import { oneOffLabel } from '../../model/one-off.js'
+import { parseProjectPaths, projectPathsLabel, type StoredData } from '../../model/service-data.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { stackOf } from '../../model/stack.js'
+import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
+
+/** Decides what a name on the command line means. All functions are pure. docs/cli.md has the rules for users. */
+
+export interface KnownService {
+  readonly id?: string
+  readonly spec: ServiceSpec
+  /** What the swarm has recorded, if the command has asked for it. */
+  readonly data?: readonly StoredData[]
+}
+
+/** The Compose project in whose folder the command runs. */
+export interface Here {
+  readonly stack: string
+  readonly directory: string
+  readonly workingDirectory: string
+  readonly home: string
+}
+
+/** A stack, a service, or a volume or path. */
+export interface Meaning {
+  readonly kind: 'stack' | 'service' | 'data'
+  /** The name in the swarm. */
+  readonly name: string
+  readonly stack?: string | undefined
+  /** The name in the Compose file, such as `db` or `./data`. */
+  readonly short?: string | undefined
+  /** The services of the stack, or those that mount the data. */
+  readonly services: readonly string[]
+  /** The volumes and paths with the data of the stack or service. */
+  readonly data: readonly string[]
+}
+
+export class UnknownName extends Error {
+  override readonly name = 'UnknownName'
+}
+
+const maxSuggestions = 5
+const unique = <T>(items: readonly T[]) => [...new Set(items)]
+
+/** Lists everything that has a name: first the stacks, then the services, then their volumes and paths. */
+export function meaningsIn(known: readonly KnownService[]): readonly Meaning[] {
+  const all = known.flatMap(meaningsOfService)
+  return (['stack', 'service', 'data'] as const).flatMap((kind) => {
+    const ofKind = all.filter((one) => one.kind === kind)
+    return [...groupBy(ofKind, ({ name }) => name).values()].flatMap((same) => {
+      const services = unique(same.flatMap((one) => one.services)).sort()
+      const data = unique(same.flatMap((one) => one.data)).sort()
+      // Each stack that shares a path has its own short name for it.
+      const spellings = new Map(same.map((one) => [`${one.stack} ${one.short}`, one]))
+      return [...spellings.values()].map((one) => ({ ...one, services, data }))
+    })
+  })
+}
+
+function meaningsOfService(service: KnownService): readonly Meaning[] {
+  const { spec, data: stored = [] } = service
+  const { Name: name = '', Labels = {} } = spec
+  const stack = stackOf(service)
+  const common = { stack, services: [name] }
+  if (oneOffLabel in Labels) return [{ ...common, kind: 'service', name, data: [] }]
+  const paths = Object.entries(parseProjectPaths(Labels[projectPathsLabel]) ?? {})
+  const named = (full: string) => ({
+    ...common,
+    name: full,
+    short: full.startsWith(`${stack}_`)
+      ? full.slice(`${stack}_`.length)
+      : paths.find(([, path]) => path === full)?.[0],
+  })
+  const slots = unique(stored.flatMap((one) => one.slots))
+  const mounts = (slots.length > 0 ? slots : [1]).flatMap((slot) => localMountsOf(replicaOf(service, slot)))
+  const isRecorded = (target: string) => stored.some((one) => one.target === target && one.nodes.length > 0)
+  // The data that a service only reads belongs to another one.
+  const data = mounts
+    .filter((mount) => !mount.isReadOnly && (isData(spec, mount) || isRecorded(mount.target)))
+    .map(({ source }) => source)
+  return [
+    ...(stack === undefined ? [] : [{ ...common, kind: 'stack', name: stack, data } as const]),
+    { ...named(name), kind: 'service', data },
+    ...mounts.map(({ source }) => ({ ...named(source), kind: 'data', data: [source] }) as const),
+  ]
+}
+
+function isShortFor({ kind, name, stack, short }: Meaning, wanted: string, here: Here | undefined): boolean {
+  if (here === undefined || stack !== here.stack || short === undefined) return false
+  if (kind === 'service') return !wanted.includes('/') && name === serviceNameOf(stack, wanted)
+  if (!name.startsWith('/')) return short === wanted
+  const resolve = (folder: string, path: string) =>
+    posix.resolve(
+      folder,
+      path.replace(/^~\//, () => `${here.home}/`),
+    )
+  return wanted.includes('/') && resolve(here.directory, short) === resolve(here.workingDirectory, wanted)
+}
+
+const isFullFor = ({ name }: Meaning, wanted: string) => name === parseVolumeName(wanted).source
+
+/**
+ * Chooses the meaning of a name for a command about services. The project's short names come before full ones.
+ * @param preferred the kind that wins if a stack and a service have the name.
+ */
+export function meaningOf(
+  all: readonly Meaning[],
+  wanted: string,
+  here: Here | undefined,
+  preferred: 'stack' | 'service',
+): Meaning | undefined {
+  const found = [
+    ...all.filter((one) => isShortFor(one, wanted, here)),
+    ...all.filter((one) => isFullFor(one, wanted)),
+  ]
+  return found.find(({ kind }) => kind === preferred) ?? found.find(({ kind }) => kind !== 'data') ?? found[0]
+}
+
+/**
+ * Returns the volumes and paths that a name stands for. A volume's full name always means only that volume.
+ * @throws {UnknownName}
+ * @throws {Error} if the name has no data, or has several meanings with different data.
+ */
+export function dataNamed(
+  all: readonly Meaning[],
+  wanted: string,
+  here: Here | undefined,
+): readonly string[] {
+  const exact = all.find((one) => one.kind === 'data' && isFullFor(one, wanted))
+  if (exact !== undefined) return exact.data
+  const found = all.filter((one) => isShortFor(one, wanted, here) || isFullFor(one, wanted))
+  if (found[0] === undefined) throw unknownName(all, wanted, here)
+  const withData = found.filter(({ data }) => data.length > 0)
+  const [first] = withData
+  if (first === undefined) throw new Error(`${found[0].kind} ${found[0].name} has no local data`)
+  if (withData.every(({ data }) => String(data) === String(first.data))) return first.data
+  const choices = withData.map(({ kind, name, data }) =>
+    kind === 'data' ? `volume ${name}` : `${kind} ${name} (${data.join(', ')})`,
+  )
+  throw new Error(`${wanted} can mean ${choices.join(' or ')}: write the full name of each volume or path`)
+}
+
+/** Creates the error for a name without a meaning. It suggests only names that work in this folder. */
+export function unknownName(all: readonly Meaning[], wanted: string, here: Here | undefined): UnknownName {
+  const own = all.flatMap(({ stack, short }) => (stack === here?.stack && short) || [])
+  const elsewhere = all.filter(({ short }) => short === wanted).map(({ name }) => name)
+  const similar = nearest(wanted, [...own, ...all.map(({ name }) => name)])
+  const names = [elsewhere.sort(), similar, own].find(({ length }) => length > 0)
+  const hint =
+    names === undefined
+      ? "See 'docker service ls' and 'skep volume ls'"
+      : `Did you mean ${unique(names).slice(0, maxSuggestions).join(' or ')}?`
+  return new UnknownName(`no such stack, service, volume or path: ${wanted}. ${hint}`)
+}

@@ -1,0 +1,21 @@
+const leastSimilarity = 0.5
+const comparedCharacters = 100
+
+/** Returns the names that a user may have meant, the most similar first. */
+export function nearest(wanted: string, names: Iterable<string>): readonly string[] {
+  return [...new Set(names)]
+    .map((name) => ({ name, score: similarity(wanted, name) }))
+    .filter(({ score }) => score >= leastSimilarity)
+    .sort((a, b) => b.score - a.score)
+    .map(({ name }) => name)
+}
+
+/** Returns the share of letter pairs that two names have in common, from 0 to 1. */
+function similarity(a: string, b: string): number {
+  const pairsOf = (name: string) => {
+    const text = `.${name.slice(0, comparedCharacters)}`
+    return new Set(Array.from(text, (_, at) => text.slice(at, at + 2)))
+  }
+  const [left, right] = [pairsOf(a), pairsOf(b)]
+  return (2 * [...left].filter((pair) => right.has(pair)).length) / (left.size + right.size)
+}
