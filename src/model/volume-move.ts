@@ -1,7 +1,7 @@
 /** The names that engines accept for local volumes. */
 export const volumeNamePattern = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/
 
-/** The names that a restore can fill: those of volumes, and host paths without `.` or `..`. */
+/** The names that a move or a restore can fill: those of volumes, and host paths without `.` or `..`. */
 export const restoredNamePattern = /^(?:[a-zA-Z0-9][a-zA-Z0-9_.-]*|(?:\/(?!\.\.?(?:\/|$))[^/{]+)+)$/
 
 /** The states of a volume move: first its steps in order, then the final states. A restore copies before it stops. */

@@ -55,7 +55,7 @@ export class DrainPlanner {
     const copies = this.#view.localVolumes
       .list()
       .filter(({ nodeId, users }) => movesData && nodeId === this.#node.id && users.length > 0)
-      .filter((copy) => (copy.type === 'volume' && !isTemplate(copy)) || this.#isMounted(copy))
+      .filter((copy) => !isTemplate(copy) || this.#isMounted(copy))
       .sort((a, b) => a.source.localeCompare(b.source))
     for (const copy of copies) {
       if (moves.some(({ volumes }) => volumes.includes(copy.source))) continue
@@ -79,7 +79,7 @@ export class DrainPlanner {
   /** Returns the move of a copy and its companions, or the reason why there is none. */
   async #planMove(copy: LocalVolume): Promise<Move | string> {
     const view = this.#view
-    if (copy.type === 'bind' || isTemplate(copy)) {
+    if (isTemplate(copy)) {
       return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run ${inline(argv('skep volume use', copy.source, 'NODE', { '--from': nodeArgument(view, this.#node) }))}, and scale it up again`
     }
     const running = activeMoveOf(view, copy.source)

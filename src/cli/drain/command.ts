@@ -11,7 +11,7 @@ export const drainCommand = new Command('drain')
 move without their data. With --move-data, it drains the node only after all data of its services has moved.`,
   )
   .argument('<NODE>')
-  .option('--move-data', 'First move the volumes of services to other nodes', false)
+  .option('--move-data', 'First move the volumes and folders of services to other nodes', false)
   .option('--wait', 'End when no task runs on the node', false)
   .option('--dry-run', 'Only print what would happen', false)
   .addOption(hostOption())

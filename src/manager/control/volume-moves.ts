@@ -2,13 +2,13 @@ import { newId } from '../../env/id.js'
 import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
 import {
-  localMountsIn,
+  isBelow,
   isCurrent,
-  isTemplate,
+  localMountsIn,
   parseVolumeName,
+  replicaName,
   serviceNameIn,
   slotIn,
-  replicaName,
   volumeKey,
   type VolumeName,
 } from '../../model/local-volumes.js'
@@ -22,7 +22,7 @@ import {
 } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
 import { argv, inline } from '../../model/shell.js'
-import { hasEnded, volumeNamePattern } from '../../model/volume-move.js'
+import { hasEnded, restoredNamePattern } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, serviceOfReplica, tasksUsing } from '../data/copies.js'
 import { mayMount } from '../data/mounts.js'
@@ -42,9 +42,8 @@ export function moveVolume(
   { name, to, from, replace }: Parameters<Control['moveVolume']>[0],
 ): Promise<{ id: string }> {
   return store.update((tx) => {
-    if (!volumeNamePattern.test(name)) {
-      throw badRequest(`"${name}" is not the name of a volume: only named volumes can move`)
-    }
+    if (!restoredNamePattern.test(name))
+      throw badRequest(`"${name}" is neither a volume's name nor a plain absolute path`)
     const target = findNode(tx, to)
     const running = activeMoveOf(tx, name)
     const chosen = from === undefined ? undefined : findNode(tx, from)
@@ -81,6 +80,8 @@ export function createMove(
 export function checkMove(view: View, name: string, source: Node, target: Node): readonly string[] {
   checkReady(source)
   checkTarget(view, target)
+  if (name.startsWith('/') && copyOn(view, parseVolumeName(name), source.id) === undefined)
+    throw wrongState(`no service has had its data in ${name} on ${hostnameOf(source)}: see 'skep volume ls'`)
   const volumes = withCompanions(view, name, source, target)
   for (const volume of volumes) {
     mustNotBeMoving(view, volume)
@@ -161,11 +162,12 @@ export function checkTarget(view: View, target: Node): void {
 function withCompanions(view: View, name: string, source: Node, target: Node): readonly string[] {
   const names = new Set([name])
   for (const known of names) {
+    for (const nested of nestedPaths(view, known, source)) names.add(nested)
     for (const replica of copyOn(view, parseVolumeName(known), source.id)?.users ?? []) {
       if (!mayMount(view, replica, parseVolumeName(known))) continue
       for (const copy of view.localVolumes.by('replica', replica)) {
         if (copy.nodeId !== source.id || !mayMount(view, replica, copy)) continue
-        if (copy.type === 'bind' || isTemplate(copy)) {
+        if (!restoredNamePattern.test(copy.source)) {
           throw wrongState(
             `${replica} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and run ${inline(argv('skep volume use', copy.source, nodeArgument(view, target), { '--from': nodeArgument(view, copy) }))}`,
           )
@@ -175,6 +177,16 @@ function withCompanions(view: View, name: string, source: Node, target: Node): r
     }
   }
   return [...names]
+}
+
+/** Returns the paths that share files with `path` on a node: those below it, and those above it that a service writes. */
+function nestedPaths(view: View, path: string, node: Node): readonly string[] {
+  const isNested = ({ source, mountedBy }: LocalVolume) =>
+    isBelow(source, path) || (isBelow(path, source) && mountedBy.some(({ isReadOnly }) => !isReadOnly))
+  return view.localVolumes
+    .unsorted()
+    .filter((copy) => copy.nodeId === node.id && copy.users.length > 0 && isNested(copy))
+    .map(({ source }) => source)
 }
 
 /**

@@ -203,7 +203,7 @@ function whyApart(a: LocalVolume, b: LocalVolume, context: ChoiceContext): DataW
   const { view } = context
   const gone = [a, b].find(({ nodeId }) => (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down')
   if (gone !== undefined) return whyUnusable(gone, context)
-  // Skep can move only named volumes. Among equals, the copy that the user has just chosen stays.
+  // A path stays, because the host's programs may use it. Among equals, the copy that the user has just chosen stays.
   const keepsB = a.type === b.type ? b.version > a.version : b.type === 'bind'
   const [stays, moves] = keepsB ? [b, a] : [a, b]
   const oldSinceMs = copyOn(view, moves, stays.nodeId)?.oldSinceMs

@@ -91,7 +91,7 @@ export function completeMove(
     tx.update('localVolumes', target.id, { users, oldSinceMs })
   }
   for (const { task, path } of readersOf(tx, to.nodeId, volumes))
-    stopTask(tx, task.id, 'volume enforcer', `path ${path} was restored`)
+    stopTask(tx, task.id, 'volume enforcer', `path ${path} was ${restore ? 'restored' : 'replaced'}`)
   tx.update('volumeMoves', id, { state: 'done', backups, error: undefined })
 }
 

@@ -1,7 +1,7 @@
 // Puts a `DataWait` into words. A task's error and the advice of `skep status` both come from `describeWait`.
 import { secondOf } from '../../model/data-check.js'
 import { holdText } from '../../model/hold.js'
-import { volumeKey } from '../../model/local-volumes.js'
+import { isTemplate, volumeKey } from '../../model/local-volumes.js'
 import type { Copy, DataWait } from '../../model/objects.js'
 import { argv, inline, type Argv } from '../../model/shell.js'
 import type { View } from '../../store/schema.js'
@@ -135,10 +135,10 @@ export function describeWait(view: View, wait: DataWait): readonly [cause: strin
   }
 }
 
-/** Skep can move only named volumes. @param target undefined lets the user choose. */
+/** Skep can move only data with a fixed name. @param target undefined lets the user choose. */
 function relocate(view: View, copy: Copy, target?: string, { replace = false } = {}): WayOut {
   const [node, needsNode] = [target ?? 'NODE', target === undefined]
-  if (copy.type === 'bind')
+  if (isTemplate(copy))
     return {
       goal: `switch to ${node}, after you have copied the files there`,
       command: useCommand(view, copy, node),

@@ -32,7 +32,7 @@ export interface PlannedStop {
   readonly tasks: () => readonly Task[]
   /** The node on which their successors start. */
   readonly nodeId: string
-  /** The host paths that a restore fills before that. */
+  /** The host paths that a move or a restore fills before that. */
   readonly restoredPaths?: readonly string[]
   /** Follows the name of a replica in a refusal, such as `cannot run on node-2`. */
   readonly refusal: string

@@ -67,7 +67,7 @@ export const volumeCalls = {
   }),
   checkSource: defineNodeCall({
     name: 'check-volume-source',
-    request: Type.Object({ name: Name }),
+    request: Type.Object({ name: NameOrPath }),
     reply: Type.Object({ size: Size, labels: Labels, userMapping: Type.String() }),
     limits: { ...moveLimits, replyBytes: 64 * kilobytes },
   }),
@@ -87,14 +87,14 @@ export const volumeCalls = {
   }),
   send: defineNodeCall({
     name: 'send-volume',
-    request: Type.Object({ moveId: Name, name: Name }),
+    request: Type.Object(moveCopy),
     reply: Nothing,
     limits: { ...moveLimits, timeoutMs: 60_000 },
     streams: { output: true, stallMs },
   }),
   receive: defineNodeCall({
     name: 'receive-volume',
-    request: Type.Object({ moveId: Name, name: Name }),
+    request: Type.Object(moveCopy),
     reply: Nothing,
     limits: moveLimits,
     streams: { input: true, stallMs },

@@ -4,10 +4,12 @@ import { sleep, type Env } from '../../../env/env.js'
 import { isDockerSocket } from '../../../model/docker-socket.js'
 import { errorText, hasCode, SwarmError, wrongState } from '../../../model/errors.js'
 import {
+  isBelow,
   isTemplate,
+  isWithin,
   parseVolumeName,
-  serviceNameIn,
   replicaName,
+  serviceNameIn,
   volumeKey,
 } from '../../../model/local-volumes.js'
 import type { CopyProgress, MoveEnd, VolumeMove, VolumeRestore } from '../../../model/objects.js'
@@ -118,6 +120,8 @@ export class MoveStep {
     for (const name of volumes) {
       await this.#checkUsersFit(name)
       await this.#checkPaths(name)
+    }
+    for (const name of this.#filled) {
       const facts = await this.#call(from, volumeCalls.checkSource, { name })
       size = { bytes: size.bytes + facts.size.bytes, inodes: size.inodes + facts.size.inodes }
       const args = { ...facts, moveId, name, replace, size }
@@ -222,6 +226,9 @@ export class MoveStep {
       )
       .map(({ Source = '' }) => ({ type: 'bind', source: Source }) as const)
       .filter((path) => !isTemplate(path) && !isDockerSocket(path.source))
+      .filter(
+        (path) => !this.#move.volumes.some((moved) => moved.startsWith('/') && isWithin(path.source, moved)),
+      )
     if (args.length === 0) return
     const ask = (end: MoveEnd) => this.#call(end, volumeCalls.inspect, args)
     // A skepd in a container sees neither node's paths.
@@ -251,7 +258,7 @@ export class MoveStep {
   }
 
   async #copy(): Promise<void> {
-    const { id, volumes, from, to } = this.#move
+    const { id, from, to } = this.#move
     let copiedBytes = 0
     const count = async function* (archive: AsyncIterable<Buffer>) {
       for await (const chunk of archive) {
@@ -263,7 +270,7 @@ export class MoveStep {
       if (copiedBytes === tx.volumeMoves.get(id)?.copiedBytes) return
       tx.update('volumeMoves', id, { copiedBytes, error: undefined })
     }
-    for (const name of volumes) {
+    for (const name of this.#filled) {
       const args = { moveId: id, name }
       const { output } = await this.#callee(from).open(volumeCalls.send, args, this.#options)
       try {
@@ -313,9 +320,13 @@ export class MoveStep {
     })
   }
 
-  /** The volumes and paths that get a staging volume. A restored folder brings its subfolders along. */
+  /** The volumes and paths that get a staging volume. A folder brings its subfolders along. */
   get #filled(): readonly string[] {
-    return this.#move.restore?.sources.map(({ name }) => name) ?? this.#move.volumes
+    const { restore, volumes } = this.#move
+    return (
+      restore?.sources.map(({ name }) => name) ??
+      volumes.filter((name) => !volumes.some((other) => isBelow(name, other)))
+    )
   }
 
   #call<Request extends TSchema, Reply extends TSchema>(

@@ -4,12 +4,12 @@ import type { HostEngine } from '../../engine/index.js'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { inTime, withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
-import { isPlainVolume } from '../../../model/local-volumes.js'
+import { isBelow, isPlainVolume } from '../../../model/local-volumes.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { argv, inline } from '../../../model/shell.js'
 import { byteText } from '../../../model/units.js'
 import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
-import { stagingPath, VolumesAndPaths } from './restored-paths.js'
+import { SimulatedPaths, stagingPath, VolumesAndPaths } from './volumes-and-paths.js'
 import { volumeCalls, type ArgsOf, type NodeVolume } from '../../../wire/calls/volume-calls.js'
 import { hostFiles, simulatedFiles, type VolumeFiles } from './volume-files.js'
 
@@ -53,7 +53,7 @@ export class NodeVolumes {
 
   constructor(env: Env, engine: HostEngine) {
     this.#env = env
-    this.#volumes = new VolumesAndPaths(engine)
+    this.#volumes = engine.kind === 'simulated' ? new SimulatedPaths(engine) : new VolumesAndPaths(engine)
     this.#files = engine.kind === 'simulated' ? simulatedFiles : hostFiles
   }
 
@@ -212,7 +212,7 @@ export class NodeVolumes {
   }
 
   async #source(name: string): Promise<EngineVolume> {
-    const volume = await this.#findPlain(name)
+    const volume = await (name.startsWith('/') ? this.#volumes.findFolder(name) : this.#findPlain(name))
     if (volume === undefined)
       throw wrongState(
         `no such volume: ${name}. If you removed it, run ${inline(argv('skep volume forget', name))}`,
@@ -243,7 +243,9 @@ export class NodeVolumes {
   async #mustBeUnused(name: string, { exceptByTasks = false } = {}): Promise<void> {
     const users = (await this.#volumes.users()).filter(
       ({ isRunning, taskId, volumes, writable }) =>
-        isRunning && [...volumes, ...writable].includes(name) && !(taskId !== undefined && exceptByTasks),
+        isRunning &&
+        [...volumes, ...writable].some((used) => used === name || isBelow(used, name)) &&
+        !(taskId !== undefined && exceptByTasks),
     )
     if (users.length === 0) return
     const message = `volume ${name} is in use by container ${users.map((user) => user.name).join(', ')}`

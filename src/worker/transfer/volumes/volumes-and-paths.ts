@@ -12,8 +12,21 @@ export const stagingPath = (path: string, id: string): string => `${path}.skep-r
 const isStaging = (path: string) => /\.skep-restore-\w+$/.test(path)
 const asVolume = (path: string): EngineVolume => ({ Name: path, Driver: 'local', Mountpoint: path })
 
-/** Treats a name that starts with `/` as a volume at that host path. So a restore installs both in the same steps. */
+/** Treats a name that starts with `/` as a volume at that host path. So moves and restores install both in the same steps. */
 export class VolumesAndPaths extends EngineVolumes {
+  /**
+   * Finds the folder that a move reads. It may be a mount point, or lie behind the host's own links.
+   * @throws {SwarmError} FailedPrecondition for a file, or for a path that a container can replace.
+   */
+  async findFolder(name: string): Promise<EngineVolume | undefined> {
+    const path = await this.#mustBeOutOfReach(name)
+    const file = lstatSync(path, { throwIfNoEntry: false })
+    if (file?.isDirectory() !== false) return file && asVolume(path)
+    throw wrongState(
+      `${name} is not a folder: scale its service to 0, copy it with 'cp -a', and run 'skep volume use'`,
+    )
+  }
+
   /** @throws {SwarmError} FailedPrecondition for a path that a rename cannot replace, or that a container can. */
   override async find(name: string): Promise<EngineVolume | undefined> {
     if (!name.startsWith('/')) return super.find(name)
@@ -23,7 +36,7 @@ export class VolumesAndPaths extends EngineVolumes {
     if (!file.isSymbolicLink() && (file.isFile() || file.dev === statSync(dirname(name)).dev))
       return asVolume(name)
     throw wrongState(
-      `${name} is a link or a mount point, which Skep cannot replace: restore it with --as, copy the files with 'cp -a', and run 'skep volume use'`,
+      `${name} is a link or a mount point, which Skep cannot replace: copy the files there with 'cp -a', and run 'skep volume use'. To get them from a backup, restore it with --as`,
     )
   }
 
@@ -43,11 +56,36 @@ export class VolumesAndPaths extends EngineVolumes {
   }
 
   /** Root creates, renames and deletes files beside the path. A link there would lead it to any folder of the host. */
-  async #mustBeOutOfReach(name: string): Promise<void> {
-    const { writer } = await resolveHostPath(name, await this.users())
-    if (writer === undefined) return
+  async #mustBeOutOfReach(name: string): Promise<string> {
+    const { path, writer } = await resolveHostPath(name, await this.users())
+    if (writer === undefined) return path
     throw wrongState(
-      `container ${writer} writes to a folder above ${name}, and could redirect the restore: remove it or scale its service to 0, restore that whole folder, or restore into a volume with --as`,
+      `container ${writer} writes to a folder above ${name}, and could redirect the copy: remove it or scale its service to 0, name that whole folder, or restore into a volume with --as`,
     )
+  }
+}
+
+/** The paths of a simulated engine exist only by name, because it must not touch the host's files. */
+export class SimulatedPaths extends VolumesAndPaths {
+  readonly #paths = new Set<string>()
+
+  override findFolder(name: string): Promise<EngineVolume> {
+    return Promise.resolve(asVolume(name))
+  }
+
+  override async find(name: string): Promise<EngineVolume | undefined> {
+    if (!name.startsWith('/')) return super.find(name)
+    return this.#paths.has(name) ? asVolume(name) : undefined
+  }
+
+  override async ensure(name: string, labels: EngineVolume['Labels']): Promise<EngineVolume> {
+    if (!name.startsWith('/')) return super.ensure(name, labels)
+    this.#paths.add(name)
+    return asVolume(name)
+  }
+
+  override async remove(name: string): Promise<void> {
+    if (!name.startsWith('/')) return super.remove(name)
+    this.#paths.delete(name)
   }
 }
