@@ -66,7 +66,8 @@ function candidatesFor(
     }))
     return { candidates, files: false }
   }
-  const argument = command.registeredArguments[position]
+  const argument =
+    command.registeredArguments[position] ?? command.registeredArguments.find(({ variadic }) => variadic)
   if (argument !== undefined) return valuesOf(argumentValues(argument), namesOf)
   const subcommands = position === 0 ? command.commands : []
   return {

@@ -110,6 +110,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
   app.get(path, { schema: operations.list }, async ({ access }, reply) => {
     const manager = await access.manager()
     const { url: target = '', image = '' } = existingCluster(manager.view).backupTarget ?? {}
+    const savedNames = [...new Set(manager.view.backups.list().flatMap(({ volumes }) => volumes))]
     const backups = backupStates(manager).filter(
       ({ name }) => access.restriction?.seesLocalVolume(name) ?? true,
     )

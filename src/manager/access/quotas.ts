@@ -197,7 +197,7 @@ function limitOf(scope: StackScope, quota: Pick<Quota, 'base'>): number {
 }
 
 function howToRaise(scope: StackScope, base: number, amount: number): string {
-  return howToGrant(scope, 'tasks', Math.ceil((amount * baseTasks) / base))
+  return howToGrant(scope, 'tasks', Math.ceil((amount * baseTasks) / base)).wayOut
 }
 
 export function isSpecChange(change: Change): change is SpecChange {

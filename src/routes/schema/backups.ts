@@ -77,6 +77,7 @@ const BackupListSchema = responseStruct(
     image: text('The image with restic. Empty if there is no target. Only administrators see it.'),
     isReadOnly: optional(flag('Present from a restore of the swarm until `BackupTakeOver`.')),
     backups: list(BackupStateSchema, 'The replicas by name, then the swarm and the checks.'),
+    savedNames: texts('All volumes and paths that have had a backup, also those that no replica has now.'),
   },
   'All local data, and the state of its backups.',
 )

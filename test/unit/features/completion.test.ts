@@ -14,6 +14,8 @@ async function values(...words: readonly string[]): Promise<readonly string[]> {
     SERVICE: ['web', 'worker'],
     STACK: ['shop'],
     TASK: ['t1'],
+    NODE: ['node-1'],
+    VOLUME: ['./data'],
   }
   const { candidates, files } = await complete(program, words, (kind) =>
     Promise.resolve(names[kind].map((value) => ({ value }))),
@@ -22,12 +24,15 @@ async function values(...words: readonly string[]): Promise<readonly string[]> {
 }
 
 test('completion offers commands, then their arguments', async () => {
-  assert.deepEqual(await values('re'), ['rebalance', 'recover', 'restore'])
+  assert.deepEqual(await values('re'), ['rebalance'])
   assert.deepEqual(await values('st'), ['status'])
   assert.deepEqual(await values('status', ''), ['web', 'worker', 'shop'])
   assert.deepEqual(await values('status', 'w'), ['web', 'worker'])
   assert.deepEqual(await values('status', 'web', ''), [])
-  assert.deepEqual(await values('restore', ''), ['FILES'])
+  assert.deepEqual(await values('swarm', 'restore', ''), ['FILES'])
+  assert.deepEqual(await values('logs', 'web', 'wo'), ['worker'])
+  assert.deepEqual(await values('volume', 'move', '.'), ['./data'])
+  assert.deepEqual(await values('volume', 'move', './data', ''), ['node-1'])
   assert.deepEqual(await values('nosuch', ''), [])
   assert.deepEqual(await values('label', ''), ['skep.allow='])
   assert.deepEqual(await values('socket', ''), ['on', 'off'])
@@ -47,7 +52,7 @@ test('completion offers flags and their values', async () => {
   assert.deepEqual(await values('history', '--rollback', '2', 'we'), ['web'])
   assert.deepEqual(await values('history', 'web', '--format', 'j'), ['json'])
   assert.deepEqual(await values('history', '--with'), ['--with-registry-auth'])
-  assert.deepEqual(await values('restore', '--key-file', ''), ['FILES'])
+  assert.deepEqual(await values('swarm', 'restore', '--key-file', ''), ['FILES'])
   assert.deepEqual(await values('label', '--rm', ''), ['skep.allow'])
 })
 

@@ -13,6 +13,7 @@ import { formatOption, hostOption } from '../../../cli/flags.js'
 import { table } from '../../../cli/table.js'
 import { readPatiently, statusLine } from '../../../cli/volume/move.js'
 import { backUpToFile } from './file.js'
+import { findSavedData } from './saved-data.js'
 import { credentialsOption, imageOption, setTarget } from './target.js'
 
 const pollMs = 200
@@ -82,23 +83,29 @@ backupCommand
   .alias('list')
   .summary('List the local data with its last backup')
   .description(
-    'Lists the local data with its last backup. With the NAME of a volume, a path or "(swarm)", lists its backups.',
+    'Lists the local data with its last backup. With a name, a path or "(swarm)", lists the backups of that data.',
   )
-  .argument('[NAME]')
-  .option('--replica <REPLICA>', 'The replica, such as db.2, if several have their own copy of NAME', '')
+  .argument('[VOLUME|SERVICE|STACK]')
+  .option('--replica <REPLICA>', 'The replica, such as db.2, if several have their own copy', '')
   .action(async (name, { replica }) => {
     if (name === undefined) {
       const response = await call(connect(), 'GET /skep/v1/backups')
       return print(response, [targetText(response), '', ...stateTable(response.backups)])
     }
-    const snapshots = await call(connect(), 'GET /skep/v1/backups/snapshots', { query: { name, replica } })
-    const rows = snapshots.map(({ time, sizeBytes, repository, id }) => [
+    const client = connect()
+    const snapshots = []
+    for (const data of name === swarmJobId ? [name] : (await findSavedData(client, [name])).flat()) {
+      const found = await call(client, 'GET /skep/v1/backups/snapshots', { query: { name: data, replica } })
+      snapshots.push(...found.map((snapshot) => ({ ...snapshot, data })))
+    }
+    const rows = snapshots.map(({ time, sizeBytes, repository, id, data }) => [
       time,
       byteText(sizeBytes),
       repository,
       id.slice(0, 8),
+      data,
     ])
-    print(snapshots, table([['TIME', 'SIZE', 'REPOSITORY', 'SNAPSHOT'], ...rows]))
+    print(snapshots, table([['TIME', 'SIZE', 'REPOSITORY', 'SNAPSHOT', 'DATA'], ...rows]))
   })
 
 backupCommand

@@ -4,14 +4,15 @@ import { volumeCommand } from '../../../cli/volume/command.js'
 import { followMove } from '../../../cli/volume/move.js'
 import { DaemonClient } from '../../../client/daemon-client.js'
 import { errorText } from '../../../model/errors.js'
+import { findSavedData } from './saved-data.js'
 
 export const restoreVolumesCommand = new Command('restore')
   .summary('Restore volumes from their backup')
   .description(
     `Fetches and verifies the files, stops the tasks, and starts them on these files. The replaced files stay under another
-name. NAME can also be the path of a bind mount. Several names of one replica are restored together.`,
+name. A service or a stack stands for all its data. The data of one replica is restored together.`,
   )
-  .argument('[NAME...]')
+  .argument('[VOLUME|SERVICE|STACK...]')
   .option('--at <TIME>', 'The newest backup until this time, or until the end of this day in UTC', '')
   .option(
     '--node <NODE>',
@@ -27,7 +28,7 @@ name. NAME can also be the path of a bind mount. Several names of one replica ar
   .action(async (names, { lost = false, ...flags }, command) => {
     if (lost === names.length > 0) command.error('error: name either volumes or --lost')
     const options = { ...volumeCommand.opts(), ...flags }
-    process.exitCode = await (lost ? restoreLost(options) : restore(names, options))
+    process.exitCode = await (lost ? restoreLost(options) : restoreNamed(names, options))
   })
 
 /** The list of backups does not know about deleted volumes, so this must not claim that no data is lost. */
@@ -42,6 +43,20 @@ interface RestoreOptions {
   readonly replica: string
   readonly replace?: boolean
   readonly format: 'text' | 'json'
+}
+
+/** Restores the data that the names stand for, replica by replica, until one fails. @returns the exit code. */
+async function restoreNamed(wanted: readonly string[], options: RestoreOptions): Promise<number> {
+  const groups = await findSavedData(new DaemonClient(options.host), wanted)
+  if (groups.length > 1 && options.as + options.replica !== '')
+    throw new Error(
+      `--as and --replica need the data of one replica: choose among ${groups.flat().join(', ')}`,
+    )
+  for (const [at, names] of groups.entries()) {
+    if (groups.length > 1) console.error(`Part ${at + 1} of ${groups.length}: ${names.join(', ')}`)
+    if ((await restore(names, options)) !== 0) return 1
+  }
+  return 0
 }
 
 /** Restores volumes of one replica. The leader does the work. @returns the exit code. */

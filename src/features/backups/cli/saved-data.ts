@@ -1,0 +1,25 @@
+import { call, type Api } from '../../../cli/api/call.js'
+import { findData } from '../../../cli/names/index.js'
+import { groupBy } from '../../../env/group-by.js'
+
+/**
+ * Looks names up, and returns their volumes and paths in one group for each replica, because a snapshot belongs to one.
+ * If only a part of a service's or stack's data has a backup, it names the rest, and leaves that out.
+ */
+export async function findSavedData(
+  api: Api,
+  wanted: readonly string[],
+): Promise<readonly (readonly string[])[]> {
+  const { backups, savedNames } = await call(api, 'GET /skep/v1/backups')
+  const names = (await findData(api, wanted, savedNames)).flatMap((data) => {
+    const unsaved = data.filter((name) => !savedNames.includes(name))
+    if (unsaved.length === data.length) return data
+    for (const name of unsaved) console.error(`! ${name} has no backup, and is left out`)
+    return data.filter((name) => !unsaved.includes(name))
+  })
+  // Replicas can share a volume. It goes with the one that has most of the names.
+  const count = (saved: readonly string[]) => saved.filter((name) => names.includes(name)).length
+  const replicas = backups.toSorted((a, b) => count(b.saved) - count(a.saved))
+  const replicaOf = (name: string) => replicas.find(({ saved }) => saved.includes(name))?.name
+  return [...groupBy([...new Set(names)], replicaOf).values()]
+}
