@@ -14,7 +14,7 @@ const features = Object.values(featuresByName)
 async function main(line: readonly string[]): Promise<void> {
   const args = expandHelp(features, line)
   const [name = '', ...rest] = args
-  const program = await loadProgram(features, name === '__complete' ? rest[0] : name)
+  const program = await loadProgram(features, ...(name === '__complete' ? rest.slice(0, 1) : args))
   if (name === '__complete') {
     const { printCompletion } = await import('./cli/completion/complete.js')
     await printCompletion(program, rest)

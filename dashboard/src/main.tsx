@@ -103,7 +103,7 @@ function Waiting() {
   return (
     <p>
       Without a leader, the managers show no lists. This page continues by itself when there is one. If
-      managers are gone for good, run <code>skep recover</code>.
+      managers are gone for good, run <code>skep swarm recover</code>.
     </p>
   )
 }

@@ -11,7 +11,7 @@ export const helpStyle: HelpConfiguration = {
     const operands = command.commands.length > 0 ? ['COMMAND'] : command.registeredArguments.map(argumentTerm)
     const words = [...operands, ...required.map((term) => term.replace(/^-\w, /, ''))]
     // All words after the start of another program's command line belong to that program.
-    const isWrapper = operands.at(-1) === 'COMMAND...'
+    const isWrapper = operands.at(-1)?.includes('COMMAND...') === true
     return [fullName(command), ...(isWrapper ? ['[OPTIONS]', ...words] : [...words, '[OPTIONS]'])].join(' ')
   },
   subcommandTerm: (command) => command.name(),

@@ -3,6 +3,7 @@ import { packageVersion } from '../env/package-version.js'
 import type { CliFeature } from './feature.js'
 import { nonEmpty, refuseFlagsAsValues } from './flags.js'
 import { fullName, helpStyle } from './help.js'
+import { adviseOnNearMiss } from './near-misses.js'
 
 /** The subcommands of the core, by name. */
 const loaders = new Map<string, (features: readonly CliFeature[]) => Promise<CommandUnknownOpts>>([
@@ -23,30 +24,33 @@ const loaders = new Map<string, (features: readonly CliFeature[]) => Promise<Com
   ['net', async () => (await import('./net/command.js')).netCommand],
   ['prune', async () => (await import('./prune/command.js')).pruneCommand],
   ['rebalance', async () => (await import('./rebalance/command.js')).rebalanceCommand],
-  ['recover', async () => (await import('./recovery/recover.js')).recoverCommand],
   ['run', async () => (await import('./run/command.js')).runCommand],
   ['sim', async (features) => (await import('./sim/command.js')).newSimCommand(features)],
   ['socket', async () => (await import('./socket/command.js')).socketCommand],
   ['status', async () => (await import('./status/command.js')).statusCommand],
+  ['swarm', async () => (await import('./swarm/command.js')).swarmCommand],
   ['ui', async () => (await import('./ui/command.js')).uiCommand],
   ['user', async () => (await import('./users/user.js')).userCommand],
   ['volume', async () => (await import('./volume/command.js')).volumeCommand],
   ['witness', async () => (await import('./witness/command.js')).witnessCommand],
 ])
 
-/** The replacements for commands of `docker compose` that users also try with `skep`. */
-const replacements = new Map([
-  ['up', 'skep deploy'],
-  ['down', 'docker stack rm STACK'],
-  ['ps', 'docker stack ps STACK'],
-  ['restart', 'docker service update --force SERVICE'],
-  ['scale', 'docker service scale SERVICE=N'],
-])
+/** The groups of `skep --help`. All other commands follow them. */
+const helpGroups = Object.entries({
+  'Run applications:': ['deploy', 'status', 'logs', 'exec', 'run', 'history', 'http'],
+  'Keep data:': ['volume', 'backup', 'swarm'],
+  'Watch, and find faults:': ['ui', 'top', 'notify', 'explain', 'doctor', 'net'],
+  'Look after hosts:': ['host', 'drain', 'rebalance', 'prune'],
+  'Control access:': ['user', 'grant', 'audit', 'keys'],
+})
+const lastGroup = 'Set up once, and test:'
 
-/** Returns the loaders of all subcommands, sorted by name. So a command comes before those below it. */
+/** Returns the loaders of all subcommands, in the order of the help. A command comes before those below it. */
 function loadersWith(features: readonly CliFeature[]): typeof loaders {
   const added = features.flatMap(({ commands = {} }) => Object.entries(commands))
-  return new Map([...loaders, ...added].sort(([a], [b]) => (a < b ? -1 : 1)))
+  const order = helpGroups.flatMap(([, names]) => names)
+  const rank = (name: string) => (order.includes(name) ? order.indexOf(name) : order.length)
+  return new Map([...loaders, ...added].sort(([a], [b]) => rank(a) - rank(b) || (a < b ? -1 : 1)))
 }
 
 /** Turns `help volume move` into `volume move --help`, because commander's `help` ignores unknown and nested names. */
@@ -59,28 +63,33 @@ export function expandHelp(features: readonly CliFeature[], args: readonly strin
 /**
  * Builds the `skep` command. After a usage error, `--help` or `--version`, parsing throws a `CommanderError` with the
  * exit code. A subcommand reports a non-zero exit code by setting `process.exitCode`.
- * @param name the first word of the command line. If it names a subcommand, only that one is loaded, which starts
+ * @param args the command line. If its first word names a subcommand, only that one is loaded, which starts
  * faster and saves memory in the long-running `skep witness`.
  */
-export async function loadProgram(features: readonly CliFeature[], name = ''): Promise<CommandUnknownOpts> {
+export async function loadProgram(
+  features: readonly CliFeature[],
+  ...args: readonly string[]
+): Promise<CommandUnknownOpts> {
+  const [name = ''] = args
   const program = new Command('skep')
     .description("Does what Docker's CLI has no command for. Use `docker` for everything else.")
     .version(`skep version ${packageVersion()}`, '--version', 'Print the version')
+    .commandsGroup(lastGroup)
     .helpCommand('help [COMMAND]', 'Print the help of a command')
     .addHelpText('after', '\nRun `skep COMMAND --help` for more.')
     .enablePositionalOptions()
   if (name === '--version') return configure(program)
-  const replacement = replacements.get(name)
-  if (replacement !== undefined)
-    program.showSuggestionAfterError(false).showHelpAfterError(`(Use '${replacement}')`)
   const all = loadersWith(features)
   const chosen = [...all].filter(([path]) => !all.has(name) || path.split(' ')[0] === name)
   const loaded = await Promise.all(chosen.map(async ([path, load]) => [path, await load(features)] as const))
   for (const [path, command] of loaded) {
     const parent = program.commands.find((one) => path.startsWith(`${one.name()} `)) ?? program
+    const [heading] = helpGroups.find(([, names]) => names.includes(path)) ?? []
+    if (heading !== undefined) command.helpGroup(heading)
     // The commands are constants of their modules, so an earlier call may have joined two of them.
     if (!parent.commands.includes(command)) parent.addCommand(command)
   }
+  await adviseOnNearMiss(program, args, () => loadProgram(features))
   return configure(program)
 }
 

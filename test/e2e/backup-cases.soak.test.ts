@@ -145,7 +145,7 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     const kept = (await snapshots()).filter(({ hostname }) => hostname === 'skep').length
     for (const hour of [1, 2, 3])
       await lab.restic('services/db', `rewrite --new-time '2026-01-01 0${hour}:00:00' ${id}`)
-    await lab.run('skep backup now --check db')
+    await lab.run('skep backup check db')
     const left = await snapshots()
     assert.deepEqual([...new Set(left.map(({ hostname }) => hostname))], ['skep'])
     // restic also keeps the oldest one while a rule has room.

@@ -85,7 +85,7 @@ test('docs/backups.md brings back a site whose three hosts were destroyed', { sk
   await lab.destroy()
   await bootHosts()
   const startMs = performance.now()
-  await lab.follow('skep restore --from')
+  await lab.follow('skep swarm restore --from')
   await lab.follow('docker node rm --force')
   await joinOthers()
   assert.match(await lab.run('skep status', 1), /all backups are paused until shop_db.1 has shop_data again/)

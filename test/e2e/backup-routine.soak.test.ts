@@ -110,7 +110,7 @@ suite('backups of odd data, and through routine work', { skip }, () => {
     await lab.run('docker swarm init --advertise-addr 10.201.0.1')
     assert.match(await lab.run(target, 1), /has the backups of another swarm/)
     await lab.run('docker swarm leave --force')
-    await lab.follow('skep restore --from')
+    await lab.follow('skep swarm restore --from')
     await lab.run('skep volume restore --lost')
     assert.equal(await lab.inTask('db', 'cat /d/file'), 'first')
     assert.match(await lab.run('skep user ls'), /alice/)

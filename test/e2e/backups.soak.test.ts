@@ -107,7 +107,7 @@ suite('backups with real restic and S3', { skip: needs('cli', 'engine', 'nftable
 
     await lab.run('docker swarm leave --force && docker volume rm shop_data')
     await lab.run(
-      `skep restore --from ${url}/${folder} --credentials aws.ini --key-file new.key --advertise-addr 10.201.0.1`,
+      `skep swarm restore --from ${url}/${folder} --credentials aws.ini --key-file new.key --advertise-addr 10.201.0.1`,
     )
     await lab.run('skep volume restore --lost && skep backup take-over')
     assert.equal(await describeData(await dataPath()), tree)

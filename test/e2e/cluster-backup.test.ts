@@ -59,16 +59,16 @@ test(
     const ci = await addUser(one.skepd, 'ci', 'deploy', ['shop'])
     const before = await inventory(one)
 
-    const made = await skep(one, ['backup', '-o', backup, '--key-file', keyFile, '--format', 'json'])
+    const made = await skep(one, ['backup', 'file', '-o', backup, '--key-file', keyFile, '--format', 'json'])
     assert.equal(made.code, 0, made.stderr)
     assert.equal((JSON.parse(made.stdout) as { lockedBy: string }).lockedBy, 'backupKey')
     assert.match((await skep(one, ['doctor'])).stdout, /^ {2}ok {4}backup +the last one is from \d/m)
     assert.equal((await skep(one, ['user', 'rm', 'ci'])).code, 0)
     await one.docker.ok('config create after-the-backup -', 'x')
     assertSealed(backup, await unsealed(one))
-    assert.match((await skep(one, ['backup', '-o', backup])).stderr, /exists already/)
+    assert.match((await skep(one, ['backup', 'file', '-o', backup])).stderr, /exists already/)
     assert.match(
-      (await skep(one, ['restore', backup, '--key-file', keyFile])).stderr,
+      (await skep(one, ['swarm', 'restore', backup, '--key-file', keyFile])).stderr,
       /This node is already part of a swarm/,
     )
 
@@ -83,7 +83,7 @@ test(
     await two.docker.ok('swarm leave --force')
 
     const elsewhere = ['--advertise-addr', two.address, '--listen-addr', two.clusterAddr]
-    const restore = (...more: string[]) => skep(two, ['restore', backup, ...elsewhere, ...more])
+    const restore = (...more: string[]) => skep(two, ['swarm', 'restore', backup, ...elsewhere, ...more])
     assert.match((await restore()).stderr, /this backup is encrypted with its own key/)
     const otherKey = join(folder, 'other')
     writeFileSync(otherKey, `SWMKEY-1-${'A'.repeat(43)}`)
@@ -120,14 +120,14 @@ test(
       /ENCRYPTED/.test(readFileSync(join(two.skepd.dataRoot, 'swarm/certificates/swarm-node.key'), 'utf8')),
     )
     const unlockKey = (await two.docker.ok('swarm unlock-key -q')).trim()
-    const lockedBy = await skep(two, ['backup', '-o', locked, '--format', 'json'])
+    const lockedBy = await skep(two, ['backup', 'file', '-o', locked, '--format', 'json'])
     assert.equal((JSON.parse(lockedBy.stdout) as { lockedBy: string; key?: string }).lockedBy, 'unlockKey')
     assertSealed(locked, [unlockKey, ...secrets])
     await two.skepd.kill()
     const back = worker
     await back.docker.ok('swarm leave')
     const where = ['--advertise-addr', back.address, '--listen-addr', back.clusterAddr]
-    const again = await skep(back, ['restore', locked, ...where])
+    const again = await skep(back, ['swarm', 'restore', locked, ...where])
     assert.match(again.stdout, /Its manager is locked: docker swarm unlock\. Then check with 'skep user ls'/)
     assert.match(await back.docker.fails('node ls'), /Swarm is encrypted and needs to be unlocked/)
     await back.docker.ok('swarm unlock', `${unlockKey}\n`)

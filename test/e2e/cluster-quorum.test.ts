@@ -78,7 +78,7 @@ test(
 )
 
 test(
-  'two managers do not survive a failure; after skep recover on one, the other joins again',
+  'two managers do not survive a failure; after skep swarm recover on one, the other joins again',
   { skip: needs('cli') },
   async (t) => {
     const cluster = await start(t, 2)
@@ -86,12 +86,12 @@ test(
     await fill(one)
     const before = await inventory(two)
     assert.match((await one.docker.run(['info'])).stderr, /Running Swarm in a two-manager configuration/)
-    const refused = await skep(two, ['recover'])
+    const refused = await skep(two, ['swarm', 'recover'])
     assert.deepEqual(
       [refused.code, refused.stderr],
       [
         1,
-        'skep recover: This swarm has a leader, so it needs no recovery. To make this manager the only one anyway, use `--force`.\n',
+        'skep swarm: This swarm has a leader, so it needs no recovery. To make this manager the only one anyway, use `--force`.\n',
       ],
     )
 
@@ -101,12 +101,12 @@ test(
     t.after(() => rmSync(folder, { recursive: true }))
     const file = join(folder, 'backup')
     assert.match(
-      (await skep(two, ['backup', '-o', file])).stderr,
+      (await skep(two, ['backup', 'file', '-o', file])).stderr,
       /does not have a leader.*To back up what this manager has, use --stale/,
     )
-    const stale = await skep(two, ['backup', '-o', file, '--stale'])
+    const stale = await skep(two, ['backup', 'file', '-o', file, '--stale'])
     assert.equal(stale.code, 0, stale.stderr)
-    const { code, stdout, stderr } = await skep(two, ['recover', '--format', 'json'])
+    const { code, stdout, stderr } = await skep(two, ['swarm', 'recover', '--format', 'json'])
     assert.equal(code, 0, stderr)
     const { formerManagers, advertiseAddr, services } = JSON.parse(stdout) as {
       formerManagers: { hostname: string }[]

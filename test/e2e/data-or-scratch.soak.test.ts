@@ -179,7 +179,7 @@ volumes: { rows: {} }`,
       await lab.run('skep backup now')
       await lab.destroy()
       await boot()
-      await lab.follow('skep restore --from')
+      await lab.follow('skep swarm restore --from')
       await lab.follow('docker node rm --force')
       await joinOthers()
       assert.match(await lab.run('skep status', 1), /shop_app.1 has \/srv\/shop\/uploads again/)

@@ -73,7 +73,7 @@ describe(
     })
 
     test('an unchanged project changes nothing', async () => {
-      assert.doesNotMatch(await laptop.ok('skep deploy hello --plan'), /^[+~-]/m)
+      assert.doesNotMatch(await laptop.ok('skep deploy hello --dry-run'), /^[+~-]/m)
     })
 
     test('a plan shows an edit, but neither it nor a failed build changes anything', async () => {
@@ -81,7 +81,7 @@ describe(
         laptop.ok('docker images -q hello-app; docker service inspect -f {{.Version.Index}} hello_app')
       const unchanged = await state()
       await follow('sed -i')
-      const plan = await laptop.run('skep deploy hello --plan')
+      const plan = await laptop.run('skep deploy hello --dry-run')
       assert.equal(plan.code, 10, plan.stderr)
       assert.match(plan.stdout, /^~ +service +hello_app /m)
       const failed = await laptop.run("echo 'RUN false' >>app/Dockerfile; skep deploy hello")

@@ -81,7 +81,7 @@ describe(
       const seen = (text: string) =>
         numbers.map(() => `link run sub ran sub/empty 600 0 ${text} read-only cache`)
       assert.deepEqual(await inside('ship_a', script), seen('one'))
-      await laptop.ok('touch app.conf; skep deploy ship --plan')
+      await laptop.ok('touch app.conf; skep deploy ship --dry-run')
 
       laptop.write('app.conf', 'two')
       await laptop.ok('skep deploy ship')
@@ -239,14 +239,14 @@ describe(
         const name = `${access}${at}`
         server.write(`../../mnt/${name}/file`, name)
         machine.write('compose.yaml', appends(`/mnt/${name}:/d:${access}`))
-        await machine.ok(`skep deploy ${name} && skep deploy ${name} --plan`)
+        await machine.ok(`skep deploy ${name} && skep deploy ${name} --dry-run`)
         assert.deepEqual(await inside(`${name}_a`, 'cat /d/file'), [name])
         assert.equal(await machine.ok(`docker service ps --format {{.Node}} ${name}_a`), 'node-2\n')
       }
       // The socket alone would tie the service to the manager.
       server.write('../../mnt/tool/file', 'tool')
       laptop.write('compose.yaml', appends('/mnt/tool:/d, /var/run/docker.sock:/s'))
-      await laptop.ok('skep deploy tool && skep deploy tool --plan')
+      await laptop.ok('skep deploy tool && skep deploy tool --dry-run')
       assert.deepEqual(await inside('tool_a', 'cat /d/file'), ['tool'])
     })
 
@@ -264,7 +264,7 @@ describe(
           /a is built, because example.test\/a cannot be pulled/,
         )
         assert.deepEqual(await inside('pod_a', 'head -n 1 /Dockerfile'), ['FROM busybox'])
-        assert.doesNotMatch(await laptop.ok('skep deploy pod --plan 2>&1'), /cannot be pulled/)
+        assert.doesNotMatch(await laptop.ok('skep deploy pod --dry-run 2>&1'), /cannot be pulled/)
       } finally {
         laptop.manager = hosts.host(1).address
       }
@@ -307,10 +307,10 @@ secrets: { token: { environment: TOKEN }, key: { file: key } }`,
       )
       await laptop.ok('skep deploy kit')
       assert.deepEqual(await inside('kit_user', 'cat /log'), ['base\nword ab'])
-      assert.equal(await laptop.ok('skep deploy kit --plan >&2 && docker secret ls -q -f name=kit_'), '')
+      assert.equal(await laptop.ok('skep deploy kit --dry-run >&2 && docker secret ls -q -f name=kit_'), '')
       const ids = 'docker image inspect -f {{.Id}} kit-app other:1'
       const built = await laptop.ok(ids)
-      assert.equal((await laptop.run('WORD=other skep deploy kit --plan')).code, 10)
+      assert.equal((await laptop.run('WORD=other skep deploy kit --dry-run')).code, 10)
       assert.equal(await laptop.ok(ids), built)
     })
   },

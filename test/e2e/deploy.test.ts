@@ -27,7 +27,7 @@ test('skep deploy on the simulated engine', async (t) => {
 
   await t.test('a plan changes nothing and exits with 10', async () => {
     write('1', '    deploy: { update_config: { monitor: 500ms } }\n')
-    const { code, stdout, stderr } = await deploy('--plan')
+    const { code, stdout, stderr } = await deploy('--dry-run')
     assert.equal(code, 10, stderr)
     assert.match(stdout, /^\+ {3}network {3}shop_default\n\+ {3}service {3}shop_web\n$/)
     assert.match(stderr, /^! web\.cpu_shares is ignored in a swarm \(.*compose\.yaml:4\)\n$/)
@@ -38,7 +38,7 @@ test('skep deploy on the simulated engine', async (t) => {
     const { code, stdout, stderr } = await deploy()
     assert.equal(code, 0, stderr)
     assert.match(stdout, /shop_web   converged     1 of 1\n$/)
-    assert.equal((await deploy('--plan')).code, 0)
+    assert.equal((await deploy('--dry-run')).code, 0)
     const service = JSON.stringify((await skepd.request('GET', '/services/shop_web')).json())
     assert.match(service, /"Platforms":\[{"Architecture":"amd64","OS":"linux"}\]/)
     assert.match(service, /"UpdateConfig":{[^}]*"Order":"start-first"/)
@@ -52,7 +52,7 @@ test('skep deploy on the simulated engine', async (t) => {
       write('1', '    environment: { no_proxy: own }\n    deploy: { replicas: 0 }\n')
       const run = (...args: readonly string[]) =>
         skep({ skepd }, ['deploy', 'shop', '-c', file, ...args], { DOCKER_CONFIG: folder })
-      for (const { stdout, stderr } of [await run('--plan', '--format', 'json'), await run()]) {
+      for (const { stdout, stderr } of [await run('--dry-run', '--format', 'json'), await run()]) {
         assert.match(stdout, /Env\[HTTP_PROXY\]/, stderr)
         assert.doesNotMatch(stdout + stderr, /secret/)
       }
@@ -135,7 +135,7 @@ test('skep deploy on the simulated engine', async (t) => {
       mkdirSync(join(folder, 'src'))
       writeFileSync(join(folder, 'src/main'), 'code')
       write('1', '    volumes: [./compose.yaml:/a:ro, ./src:/b, ./data:/c, /d]\n')
-      const { stdout, stderr } = await deploy('--plan')
+      const { stdout, stderr } = await deploy('--dry-run')
       for (const note of [
         './compose.yaml is shipped',
         './src is on ',
@@ -165,7 +165,7 @@ test('skep deploy on the simulated engine', async (t) => {
   await t.test('a folder is refused as a secret, and skipped as .env', async () => {
     mkdirSync(join(folder, '.env'))
     write('1', '    secrets: [keys]\nsecrets:\n  keys: { file: .env }\n')
-    const { code, stderr } = await deploy('--plan')
+    const { code, stderr } = await deploy('--dry-run')
     assert.equal(code, 1)
     assert.match(stderr, /compose\.yaml:7: secrets\.keys: \S+ is a folder, not a file; list the folder under/)
   })
@@ -173,14 +173,17 @@ test('skep deploy on the simulated engine', async (t) => {
   await t.test('the plan names a volume that is older than the stack', async () => {
     await skepd.request('POST', '/volumes/create', { body: { Name: 'shop_data' } })
     write('4', '    volumes: [data:/d]\n    deploy: { replicas: 0 }\nvolumes: { data: }\n')
-    assert.match((await deploy('--plan')).stdout, /shop_data already exists on \S+: its services start there/)
+    assert.match(
+      (await deploy('--dry-run')).stdout,
+      /shop_data already exists on \S+: its services start there/,
+    )
     assert.equal((await deploy()).code, 0)
   })
 
   await t.test('settings that an existing volume would ignore are refused or reported', async () => {
     const plan = (volume: string) => {
       write('4', `    volumes: [data:/d]\n    deploy: { replicas: 0 }\nvolumes: { data: ${volume} }\n`)
-      return deploy('--plan')
+      return deploy('--dry-run')
     }
     assert.match((await plan('{ labels: { a: b } }')).stderr, /! volume shop_data keeps its labels/)
     await skepd.request('DELETE', '/services/shop_web')
@@ -247,7 +250,10 @@ test('skep deploy keeps a service with its data and its image', async (t) => {
   })
 
   await t.test('the user can ask for the newer image', async () => {
-    assert.doesNotMatch((await deploy('app:1', { pull_policy: 'always' }, '--plan')).stdout, /not deployed/)
+    assert.doesNotMatch(
+      (await deploy('app:1', { pull_policy: 'always' }, '--dry-run')).stdout,
+      /not deployed/,
+    )
     assert.equal((await deploy('app:1', {}, '--pull')).code, 0)
     assert.equal(await isOld('db'), false)
   })

@@ -149,7 +149,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
     'skep backup now',
     'skep backup ls',
     'skep volume restore',
-    'skep restore --from',
+    'skep swarm restore --from',
     "docker node ls --format '{{if not .Self}}",
     'export $(cat aws.ini)',
   ],

@@ -70,7 +70,7 @@ test('records the data of a manager and a worker that were killed', { skip }, as
 
   const folder = join(lab.folder, 'recording')
   mkdirSync(folder)
-  await lab.run('skep backup --output recording/swarm.backup')
+  await lab.run('skep backup file --output recording/swarm.backup')
   await compactLog(cluster.node(1))
   await deploy(lab, 2)
   // A deployment ends while the last old container still drains.

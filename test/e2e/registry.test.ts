@@ -133,7 +133,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
       assert.match(stderr, /^skep deploy: \S+compose.yaml:4: services.app.image: /)
       assert.match(stderr, cause)
     }
-    for (const flags of [[], ['--plan']])
+    for (const flags of [[], ['--dry-run']])
       await refuses(`${image('five')}-typo`, flags, /has no image.*manifest unknown/)
     registry.put('five', 'other', Buffer.alloc(1024), { file: Buffer.alloc(1) }, 's390x')
     await refuses(`${repository('five')}:other`, [], /has the platform of .*\n.* wanted linux\/s390x/)

@@ -130,7 +130,7 @@ test(
     await hasAll(two)
     await witness.kill()
     await one.skepd.kill()
-    const recovered = await skep(two, ['recover', '--force'])
+    const recovered = await skep(two, ['swarm', 'recover', '--force'])
     assert.equal(recovered.code, 0, recovered.stderr)
     witness.startAgain()
     await one.skepd.restart()

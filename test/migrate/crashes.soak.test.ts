@@ -71,7 +71,7 @@ suite('a migration that is interrupted', { skip: needs(...migrationNeeds) }, () 
         await untilListening(victim)
         // Another manager takes over with every second seed.
         const coordinator = isOdd ? 2 : 1
-        await eventually('all hosts to respond', () => lab.migrate('--undo --check', coordinator))
+        await eventually('all hosts to respond', () => lab.migrate('--undo --dry-run', coordinator))
         const undone = lab.migrate('--undo --yes', coordinator)
         await eventually('the recall', () =>
           victim.run(`grep -c '"goal": "undo"' /var/lib/skep/migration/journal.json`),

@@ -41,9 +41,9 @@ suite('a swarm of Docker 28.5 with autolock', { skip: needs(...migrationNeeds) }
     assert.deepEqual(await state(), before)
   })
 
-  test('--check lists what moves and what does not, and changes nothing', async () => {
+  test('--dry-run lists what moves and what does not, and changes nothing', async () => {
     const before = await lab.run('docker node inspect $(docker node ls -q); ls /var/lib/skep')
-    const report = await lab.migrate('--check')
+    const report = await lab.migrate('--dry-run')
     assert.match(report, /12 services, 1 stack/)
     assert.doesNotMatch(report, /could not be examined|get no answer/)
     assert.match(report, /shop_writer: Anonymous volumes are kept/)
@@ -88,13 +88,13 @@ suite('a swarm of Docker 28.5 with autolock', { skip: needs(...migrationNeeds) }
 
   test('--undo follows a volume that has moved, also if its service does not run', async () => {
     await lab.run('skep volume move slow host-1')
-    assert.match(await lab.migrate('--undo --check'), /slow gets a constraint for host-1\n/)
+    assert.match(await lab.migrate('--undo --dry-run'), /slow gets a constraint for host-1\n/)
     await lab.run(`skep volume move --replace --from host-1 slow host-${lab.hosts.length}`)
   })
 
   test('--undo lists the lost changes, and returns to Docker with all data', async () => {
     await lab.run('echo new | docker secret create added -')
-    const report = await lab.migrate('--undo --check')
+    const report = await lab.migrate('--undo --dry-run')
     assert.match(report, /Will be lost:\n {2}- secret added was added\n {2}- service slow was removed\n/)
     assert.match(report, /was removed\n {2}- the previous spec of shop_shard, .*\n\nNo obst/)
     await assertUndo(lab, bridges)

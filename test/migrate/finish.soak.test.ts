@@ -53,7 +53,7 @@ ip route replace default via 10.201.0.254; systemctl restart skepd`)
         (await lab.run(`docker node inspect -f '${format}' host-2`)) ===
         `ready reachable ${newAddress}:2377\n`,
     )
-    await assert.rejects(lab.migrate('--undo --check'), /Manager host-2 has a new address/)
+    await assert.rejects(lab.migrate('--undo --dry-run'), /Manager host-2 has a new address/)
   })
 
   test('--finish deletes the saved state', async () => {

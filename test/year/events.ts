@@ -344,11 +344,11 @@ export const events = {
     for (const worker of workers) worker.isUp = false
     for (const worker of workers) await changeRole(lab, worker, 'demote')
     const files = '/srv/swarm.backup --key-file /srv/swarm.key'
-    await lab.ok(`rm -f /srv/swarm.backup /srv/swarm.key; skep backup --output ${files}`)
+    await lab.ok(`rm -f /srv/swarm.backup /srv/swarm.key; skep backup file --output ${files}`)
     const target = pick(lab.servers.filter((server) => server !== lab.homeOf(db)))
     await lab.ok(`skep volume move --replace ${db.source} ${target.name}`)
     await lab.until(`an entry on ${target.name}`, () => lab.homeOf(db) === target)
-    await lab.ok(`docker swarm leave --force && skep restore ${files}`)
+    await lab.ok(`docker swarm leave --force && skep swarm restore ${files}`)
     for (const worker of workers) {
       await lab.untilNodeIs('ready', worker)
       await changeRole(lab, worker, 'promote')

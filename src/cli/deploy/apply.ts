@@ -42,7 +42,7 @@ export interface Remarks {
 }
 
 export interface ApplyOptions extends Remarks {
-  readonly plan: boolean
+  readonly dryRun: boolean
   readonly prune: boolean
   readonly withRegistryAuth: boolean
   readonly detach: boolean
@@ -79,9 +79,11 @@ export async function applyStack(
     warnings: [...warnings, ...response.warnings, ...withheld.map(({ text }) => text)],
   }
   console.log(
-    options.plan && options.format === 'json' ? JSON.stringify(plan, undefined, 2) : planText(plan, shipped),
+    options.dryRun && options.format === 'json'
+      ? JSON.stringify(plan, undefined, 2)
+      : planText(plan, shipped),
   )
-  if (options.plan) return hasChanges(plan) ? exitCodes.changes : 0
+  if (options.dryRun) return hasChanges(plan) ? exitCodes.changes : 0
 
   const headers = options.withRegistryAuth ? await registryHeaders(stack.services) : {}
   const author = `${userName()}@${hostname()}`

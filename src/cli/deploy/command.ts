@@ -37,12 +37,12 @@ failed or was rolled back, with 3 if time ran out, and with 4 if the stack runs 
     'Send your registry logins to the nodes, so that they can pull the images',
     false,
   )
-  .option('--plan', 'Only show what would change; exit with 10 if anything would', false)
+  .option('--dry-run', 'Only show what would change; exit with 10 if anything would', false)
   .option('--prune', 'Remove services and networks that the file no longer has', false)
   .option('-d, --detach', 'Do not wait for the services', false)
   .option('--timeout <DURATION>', 'How long to wait', defaultTimeout)
   .addOption(hostOption())
-  .addOption(formatOption('With --plan: text for people, or what /skep/v1/stacks/STACK/plan answers'))
+  .addOption(formatOption('With --dry-run: text for people, or what /skep/v1/stacks/STACK/plan answers'))
   .action(async (name, values) => {
     const project = readProject(name, values)
     const prune = values.prune || isOn(project.environment['COMPOSE_REMOVE_ORPHANS'])

@@ -44,7 +44,7 @@ export async function deploy(api: DaemonClient, project: Project, options: Deplo
       ...options,
       ...draft,
     })
-    isDeployed = !options.plan
+    isDeployed = !options.dryRun
     return code
   } finally {
     // Image cleanup takes a tagged image for the user's own. So a build that was not deployed must lose its tag.

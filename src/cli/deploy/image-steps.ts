@@ -94,7 +94,7 @@ export const keepImageVolumes: DeployStep = async (draft, context) => {
 
 /** Has the manager store the images of its engine, so that other nodes can copy them. */
 export const storeBuilds: DeployStep = async ({ services }, { images, options }) => {
-  if (!options.plan) for (const image of unsentImages(services)) await images.store(image)
+  if (!options.dryRun) for (const image of unsentImages(services)) await images.store(image)
 }
 
 /**

@@ -23,7 +23,7 @@ services, and has the exit codes of 'skep deploy'.`,
   .argument('<SERVICE|STACK>')
   .option('--rollback <N>', 'Go back to revision or deployment N instead of listing them', wholeNumber(1))
   .addOption(leaveDataOption())
-  .option('--plan', 'For a stack: only show what would change; exit with 10 if anything would', false)
+  .option('--dry-run', 'For a stack: only show what would change; exit with 10 if anything would', false)
   .option(
     '--with-registry-auth',
     'For a stack: send your registry logins to the nodes, so that they can pull the images',
@@ -56,7 +56,7 @@ services, and has the exit codes of 'skep deploy'.`,
       print(history, historyText(history))
       return
     }
-    if (values.plan) throw new Error(`--plan works only with stacks, and ${name} is a service`)
+    if (values.dryRun) throw new Error(`--dry-run works only with stacks, and ${name} is a service`)
     const query = { revision: number, leaveData: values.leaveData?.join('\n') }
     const response = await call(api, 'POST /skep/v1/services/{id}/rollback', { id: name, query })
     print(response, `service ${name} goes back to revision ${number}`)

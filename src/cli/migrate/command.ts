@@ -29,7 +29,7 @@ once, on its node. Run it as root on a manager, with Skep installed on all hosts
 It first shows what will happen, and asks. The hosts then continue even without this command. After a crash or a lost
 terminal, the same command shows the progress again.`,
   )
-  .option('--check', 'Only show what would happen. Exit with 1 if there are obstacles', false)
+  .option('--dry-run', 'Only show what would happen. Exit with 1 if there are obstacles', false)
   .addOption(new Option('--undo', "Return to Docker's swarm mode").default(false).conflicts('finish'))
   .option('--finish', "Delete Docker's saved swarm, and with it the way back", false)
   .option(
@@ -41,7 +41,7 @@ terminal, the same command shows the progress again.`,
   .option('--key-file <FILE>', "File with the swarm's unlock key, if this manager is locked")
   .option('-y, --yes', 'Do not ask', false)
   .addOption(formatOption('What to print'))
-  .action(async ({ check, undo, finish, skip, keyFile, yes, format }) => {
+  .action(async ({ dryRun, undo, finish, skip, keyFile, yes, format }) => {
     if (process.getuid?.() !== 0) throw new Error('only root can migrate a swarm: run it with sudo')
     const goal: Goal = undo ? 'undo' : finish ? 'finish' : 'switch'
     const request = { goal, skip }
@@ -51,13 +51,13 @@ terminal, the same command shows the progress again.`,
     // the migration to Skep (`switch`) and it has already finished, just show its result.
     const continues = progress?.goal === goal && (goal === 'switch' || !progress.isDone)
     let report: MigrationReport | undefined
-    if (!continues || (check && goal !== 'switch')) {
+    if (!continues || (dryRun && goal !== 'switch')) {
       report = (await call('/check', request)) as MigrationReport
       print(reportText(report))
-      if (check || report.obstacles.length > 0) return conclude(report, format)
+      if (dryRun || report.obstacles.length > 0) return conclude(report, format)
       if (!yes) await confirm(goalTexts[goal].question)
       print('')
-    } else if (check) throw new Error('the switch has begun: "skep migrate" shows it')
+    } else if (dryRun) throw new Error('the switch has begun: "skep migrate" shows it')
     if (!continues || !progress.isDone) {
       const second = (await call('/start', request)) as MigrationReport | null
       if (second !== null && second.obstacles.length > 0) {

@@ -8,7 +8,7 @@ export const backups: Feature = {
   metrics: async () => (await import('./metrics.js')).backupMetrics,
   commands: {
     backup: async () => (await import('./cli/command.js')).backupCommand,
-    restore: async () => (await import('./cli/restore-swarm.js')).restoreCommand,
+    'swarm restore': async () => (await import('./cli/restore-swarm.js')).restoreCommand,
     'volume restore': async () => (await import('./cli/restore-volumes.js')).restoreVolumesCommand,
   },
   upgrade: async () => (await import('./cli/upgrade.js')).planResticImage,

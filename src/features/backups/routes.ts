@@ -53,7 +53,7 @@ import { restoreSwarm } from './worker/restore-swarm.js'
 
 const path = '/skep/v1/backups'
 
-/** The routes behind `skep backup`, `skep volume restore` and `skep restore --from`. */
+/** The routes behind `skep backup`, `skep volume restore` and `skep swarm restore --from`. */
 export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, events }: RouteContext): void {
   const ownNode = () => swarm.calleeOf(swarm.status().nodeId ?? '')
 

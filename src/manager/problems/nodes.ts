@@ -22,7 +22,7 @@ export const noLeader: Problem = {
   text: 'the swarm has no leader, and accepts no changes',
   advice: [
     { text: 'Start the missing managers, or repair the network between them.' },
-    { text: "If a majority of them is lost forever, see 'skep recover --help'." },
+    { text: "If a majority of them is lost forever, see 'skep swarm recover --help'." },
   ],
   services: [],
 }

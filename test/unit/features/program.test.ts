@@ -7,7 +7,7 @@ import { features } from '../../lib/features.js'
 /** Parses a command line. Returns the options that its command would run with, or the exit code and the output. */
 async function parse(line: string) {
   const args = expandHelp(features, line.split(' '))
-  const program = await loadProgram(features, args[0])
+  const program = await loadProgram(features, ...args)
   let output = ''
   let options: Record<string, unknown> | undefined
   const write = (text: string) => void (output += text)
@@ -77,14 +77,22 @@ test('a usage error names the command and the mistake, and exits with 1', async 
   const cases: readonly (readonly [line: string, text: RegExp])[] = [
     ['stauts', /^skep: unknown command 'stauts'\n\(Did you mean status\?\)\n$/],
     ['up -d', /^skep: unknown command 'up'\n\(Use 'skep deploy'\)\n$/],
+    [
+      'backup restore x',
+      /^skep backup: unknown command 'restore'\n\(Use 'skep volume restore' or 'skep swarm restore'\)\n$/,
+    ],
+    ['recover', /\(Use 'skep swarm recover'\)\n$/],
+    ['swarm init', /\(Use 'docker swarm init'\)\n$/],
+    ['backup rm', /^skep backup: unknown command 'rm'\n$/],
+    ['deploy --preview', /unknown option '--preview'\n\(Use '--dry-run'\)\n$/],
     ['deploy --prun', /^skep deploy: unknown option '--prun'\n\(Did you mean --prune\?\)\n$/],
     ['volume mvoe', /^skep volume: unknown command 'mvoe'\n\(Did you mean move\?\)\n$/],
-    ['volume forget', /^skep volume forget: missing required argument 'NAME'\n$/],
+    ['volume forget', /^skep volume forget: missing required argument 'VOLUME\|SERVICE'\n$/],
     ['status --version', /^skep status: unknown option '--version'/],
     ['net list', /choices are diff\.\n$/],
     ['witness --data-root=', /must not be empty/],
     ['run ', /^skep run: .* 'SERVICE'. It must not be empty/],
-    ['backup -o --stale', /argument '--stale' is invalid. It is a flag, so the value is missing/],
+    ['backup file -o --stale', /argument '--stale' is invalid. It is a flag, so the value is missing/],
     ['witness --data-root --help', /It is a flag/],
     ['status -H --format=json', /It is a flag/],
     ['sim', /required option '--nodes <N>'/],
@@ -134,4 +142,11 @@ test('help names an unknown command, and finds a nested one', async () => {
   assert.equal(unknown.exitCode, 1)
   assert.match(unknown.output ?? '', /unknown command 'stauts'/)
   assert.match((await parse('help volume move')).output ?? '', /^Usage: skep volume move /)
+})
+
+test('the help begins with daily work, and ends with rare commands', async () => {
+  const { output = '' } = await parse('--help')
+  assert.match(output, /\n\nRun applications:\n {2}deploy .*\n {2}status /)
+  const rare = output.split('Set up once, and test:')[1]?.match(/(?<=^ {2})\w+/gm)
+  assert.deepEqual(rare, ['completion', 'label', 'migrate', 'sim', 'socket', 'witness', 'help'])
 })

@@ -115,17 +115,20 @@ backupCommand
     'Runs the backups of a service or stack, or all. Exits with 1 if one fails. They continue if this command ends.',
   )
   .argument('[SERVICE|STACK]')
-  .option('--check', 'Check the repositories and delete old backups instead, as Skep does each week', false)
-  .action(async (wanted = '', { check }) => {
-    const client = connect()
-    const name = await findScope(client, wanted)
-    const { names } = await call(client, 'POST /skep/v1/backups/run', { query: { name, check } })
-    await watch(client, names)
-  })
+  .action((wanted = '') => run(wanted, { check: false }))
 
 backupCommand
-  .command('file', { isDefault: true })
-  .summary("Write the swarm's objects into one file. This is the default command")
+  .command('check')
+  .summary('Check the repositories, and delete old backups')
+  .description(
+    'Checks the repository of a service or stack, or all. Then deletes old backups, as Skep does by itself.',
+  )
+  .argument('[SERVICE|STACK]')
+  .action((wanted = '') => run(wanted, { check: true }))
+
+backupCommand
+  .command('file')
+  .summary("Write the swarm's objects into one file")
   .description(
     `Writes the swarm's data into one file: all objects, the root CA with its key, and the identity of this manager.
 The manager does not have to stop. The file is encrypted with the swarm's unlock key or, without autolock, with a
@@ -165,6 +168,12 @@ async function watch(client: DaemonClient, names: readonly string[]): Promise<vo
     }
     await sleep(systemEnv(silentLog), pollMs)
   }
+}
+
+async function run(wanted: string, { check }: { readonly check: boolean }): Promise<void> {
+  const client = connect()
+  const query = { name: await findScope(client, wanted), check }
+  await watch(client, (await call(client, 'POST /skep/v1/backups/run', { query })).names)
 }
 
 function stateTable(backups: readonly BackupState[]): readonly string[] {

@@ -91,7 +91,7 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
   const [subject, command] = {
     data: [`backup of ${id}`, argv('skep backup now', serviceNameIn(id))] as const,
     swarm: ['backup of the swarm', argv('skep backup now')] as const,
-    check: [`check of the repository ${repository}`, argv('skep backup now --check')] as const,
+    check: [`check of the repository ${repository}`, argv('skep backup check')] as const,
   }[kind]
   const age = job?.last === undefined ? 'no success yet' : `no success since ${secondOf(job.last.atMs)}`
   return [

@@ -99,7 +99,7 @@ export const managerChecks = [
     if (!hasLeader || spare < 0) {
       return fail(
         `${measured}, so the swarm accepts no changes`,
-        `${silent.length === 0 ? 'Wait for an election' : start}. If the others are gone for good, run \`skep recover\` here`,
+        `${silent.length === 0 ? 'Wait for an election' : start}. If the others are gone for good, run \`skep swarm recover\` here`,
       )
     }
     if (total === 1 || spare > 0) return ok(`${measured}, the swarm can lose ${spare}`)

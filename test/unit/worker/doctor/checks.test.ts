@@ -270,7 +270,9 @@ const faults: Readonly<
     ],
     [
       { quorum: { ...quorum, hasLeader: false, reachable: 1, spare: -1, silent: ['b', 'c'] } },
-      [/^fail quorum: 1 of 3 managers answer, so the swarm accepts no changes -> .* b, c: .*`skep recover`/],
+      [
+        /^fail quorum: 1 of 3 managers answer, so the swarm accepts no changes -> .* b, c: .*`skep swarm recover`/,
+      ],
     ],
     [{ quorum: { ...quorum, total: 1, reachable: 1, spare: 0 } }, []],
   ],

@@ -1,0 +1,68 @@
+import type { CommandUnknownOpts } from 'commander'
+import { fullName } from './help.js'
+
+/** The replacements for commands of Docker and Compose that users also try with `skep`. */
+const replacements = new Map([
+  ['up', 'skep deploy'],
+  ['build', 'skep deploy --build'],
+  ['pull', 'skep deploy --pull'],
+  ['down', 'docker stack rm STACK'],
+  ['ps', 'docker stack ps STACK'],
+  ['restart', 'docker service update --force SERVICE'],
+  ['scale', 'docker service scale SERVICE=N'],
+  ['stop', 'docker service scale SERVICE=0'],
+  ['stats', 'skep top'],
+  ['rollback', 'skep history STACK --rollback N'],
+  ...[
+    'node',
+    'secret',
+    'service',
+    'stack',
+    'swarm init',
+    'swarm join',
+    'swarm leave',
+    'volume create',
+    'volume rm',
+  ].map((words) => [words, `docker ${words}`] as const),
+])
+
+/** Other programs' words for `--dry-run`. */
+const previewFlags = new Set(['--plan', '--check', '--preview', '--diff'])
+/** These say nothing about their object, so `skep user rm` is no advice for `skep backup rm`. */
+const commonVerbs = new Set(['add', 'ls', 'rm', 'on', 'off'])
+
+/**
+ * Lets the error for a right word in the wrong place name the right command. Commander itself finds only typing errors.
+ * @param loadAll returns the program with all its commands.
+ */
+export async function adviseOnNearMiss(
+  program: CommandUnknownOpts,
+  args: readonly string[],
+  loadAll: () => Promise<CommandUnknownOpts>,
+): Promise<void> {
+  let [command, depth] = [program, 0]
+  for (const word of args) {
+    const below = command.commands.find((one) => [one.name(), ...one.aliases()].includes(word))
+    if (below === undefined) break
+    ;[command, depth] = [below, depth + 1]
+  }
+  const word = args[depth] ?? ''
+  let uses: readonly string[] = []
+  if (command.commands.length > 0 && /^\w/.test(word)) {
+    const replacement = replacements.get(args.slice(0, depth + 1).join(' '))
+    if (replacement !== undefined) uses = [replacement]
+    else if (depth === 0 || !commonVerbs.has(word)) uses = commandsNamed(await loadAll(), word)
+  } else if (
+    command.options.some(({ long }) => long === '--dry-run') &&
+    args.some((one) => previewFlags.has(one))
+  ) {
+    uses = ['--dry-run']
+  }
+  command
+    .showSuggestionAfterError(uses.length === 0)
+    .showHelpAfterError(uses.length > 0 && `(Use ${uses.map((use) => `'${use}'`).join(' or ')})`)
+}
+
+function commandsNamed({ commands }: CommandUnknownOpts, name: string): readonly string[] {
+  return commands.flatMap((one) => (one.name() === name ? fullName(one) : commandsNamed(one, name)))
+}
