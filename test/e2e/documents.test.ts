@@ -156,6 +156,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   'e2e/backup-targets': ['restic forget --host', 'restic repair snapshots'],
   'sim/cluster/notifications': ['skep label skep.notify.heartbeat'],
   'e2e/backups': ['restic list snapshots'],
+  'e2e/daily-work': ['skep logs', 'skep run server', 'skep user add ci --role deploy --stack gitea'],
   'e2e/deploy-example': ['skep deploy hello', 'sed -i s/Hello/', 'skep history hello'],
   'e2e/users-engines': ['DOCKER_CONTEXT=prod', 'curl --cacert'],
   'e2e/doctor-faults': ['skep doctor'],
@@ -311,8 +312,8 @@ test('the commands in the documentation print what their page shows', { skip }, 
     reader.dispose()
   })
   const pages = ['README.md', 'CONTRIBUTING.md', ...readdirSync('docs').map((name) => `docs/${name}`)].filter(
-    // e2e/tutorial runs the tutorial.
-    (page) => page.endsWith('.md') && page !== 'docs/tutorial.md',
+    // e2e/tutorial runs the tutorial, and e2e/recipes the recipes.
+    (page) => page.endsWith('.md') && page !== 'docs/tutorial.md' && page !== 'docs/recipes.md',
   )
   const unused = new Set(Object.values(notRun).flat())
   for (const page of pages) {

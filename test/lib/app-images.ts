@@ -5,6 +5,7 @@ import { basename, join } from 'node:path'
 import { cachedFile, toolCaches } from './cache.js'
 import { request } from './http-client.js'
 import { ImageRoot, type ImageConfig } from './image.js'
+import { findProgram } from './needs.js'
 import { condaProgram, unpackDebs } from './packages.js'
 
 const sources = join(process.cwd(), 'test/lib/app-images')
@@ -123,6 +124,28 @@ const recipes = {
         '/usr/bin/etcdctl',
       ])
       root.add('/usr/bin/getent', '/bin/getent')
+    },
+  },
+  gitea: {
+    config: {
+      Entrypoint: ['entrypoint'],
+      Cmd: ['gitea', 'web'],
+      Env: ['USER=git', 'GITEA_CUSTOM=/data/gitea', 'GITEA_WORK_DIR=/data/gitea'],
+      Volumes: { '/data': {} },
+    },
+    fill(root, scratch) {
+      root.add(condaProgram('gitea', '1.25'), '/bin/gitea')
+      addPrograms(root, unpackDebs(['git'], scratch), ['/usr/bin/git'])
+      addUser(root, 'git', ['/data'])
+      root.add(join(sources, 'gitea.sh'), '/bin/entrypoint')
+    },
+  },
+  /** lego and the docker CLI. */
+  lego: {
+    config: { Cmd: ['lego'] },
+    fill(root, scratch) {
+      addPrograms(root, unpackDebs(['lego'], scratch), ['/usr/bin/lego'])
+      root.add(findProgram('docker') ?? 'docker', '/bin/docker')
     },
   },
   /** `lookup-glibc`, `lookup-musl` and `lookup-go`. Needs `musl` and `go`. */

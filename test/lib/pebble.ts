@@ -44,11 +44,15 @@ export class Pebble {
     this.#write('hosts', '')
   }
 
-  /** Starts both servers, and makes the hosts use the DNS server. */
-  async start({ all, outside }: Pick<Hosts, 'all' | 'outside'>): Promise<void> {
+  /** Starts both servers, and makes the hosts use the DNS server. @param moreDnsFlags those of dnsmasq. */
+  async start(
+    { all, outside }: Pick<Hosts, 'all' | 'outside'>,
+    moreDnsFlags: readonly string[] = [],
+  ): Promise<void> {
     const dnsFlags = ['--no-daemon', '--conf-file=/dev/null', '--no-resolv', '--no-hosts', '--local=/#/']
     this.#dns = outside.spawn('dnsmasq', 'dnsmasq', [
       ...dnsFlags,
+      ...moreDnsFlags,
       `--addn-hosts=${join(this.#folder, 'hosts')}`,
     ])
     const flags = ['-config', join(this.#folder, 'pebble.json'), '-dnsserver', '127.0.0.1:53']

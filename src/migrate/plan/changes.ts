@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { normaliseServiceSpec } from '../../manager/control/services/normalise.js'
 import { canonical, NodeSpecSchema, SwarmSpecSchema } from '../../model/spec/index.js'
+import { secretVariables } from '../../model/template.js'
 import type { ObjectDigest } from '../protocol.js'
 import { hostnameOf, type SwarmObjects } from '../swarm-objects.js'
 
@@ -57,5 +58,8 @@ export function changesSince(before: readonly ObjectDigest[], objects: SwarmObje
     if (old === undefined) return `${title} was added`
     return old.digest === digest ? [] : `${title} was changed`
   })
-  return [...changes, ...[...known.values()].map(({ title }) => `${title} was removed`)]
+  const unsupported = objects.services
+    .filter(({ Spec }) => secretVariables(Spec.TaskTemplate?.ContainerSpec).length > 0)
+    .map(({ Spec }) => `service ${Spec.Name} has got {{secret}} in a variable, which Docker refuses`)
+  return [...changes, ...[...known.values()].map(({ title }) => `${title} was removed`), ...unsupported]
 }
