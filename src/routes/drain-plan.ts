@@ -55,7 +55,7 @@ export class DrainPlanner {
     const copies = this.#view.localVolumes
       .list()
       .filter(({ nodeId, users }) => movesData && nodeId === this.#node.id && users.length > 0)
-      .filter((copy) => !isTemplate(copy) || this.#isMounted(copy))
+      .filter((copy) => (copy.type === 'volume' && !isTemplate(copy)) || this.#isMounted(copy))
       .sort((a, b) => a.source.localeCompare(b.source))
     for (const copy of copies) {
       if (moves.some(({ volumes }) => volumes.includes(copy.source))) continue
@@ -69,7 +69,7 @@ export class DrainPlanner {
     return { tasks: tasks.sort((a, b) => a.taskName.localeCompare(b.taskName)), moves, obstacles }
   }
 
-  /** Whether a service that exists still mounts the copy. Only then does data that cannot move hold up a drain. */
+  /** Whether a service that exists still mounts the copy. Only then does a path or a template hold up a drain. */
   #isMounted(copy: LocalVolume): boolean {
     return copy.users.some(
       (replica) => serviceOfReplica(this.#view, replica) !== undefined && mayMount(this.#view, replica, copy),

@@ -168,13 +168,19 @@ function tooMany(count: number, limit: number, noun: string): Objection | undefi
 }
 
 /** Judges an object. The compiler demands a rule for each field. Fields that are not set need no permission. */
-export function fields<T extends object>(rules: {
-  readonly [K in keyof T]-?: Rule<NonNullable<T[K]>>
-}): Rule<T> {
+export function fields<T extends object>(
+  rules: {
+    readonly [K in keyof T]-?: Rule<NonNullable<T[K]>>
+  },
+  enough = maxObjections,
+): Rule<T> {
   const known = new Map(Object.entries(rules as Readonly<Record<string, Rule<unknown>>>))
   return (object, scope) =>
-    judgeAll(Object.entries(object), ([name, value]) =>
-      isUnset(value) ? undefined : below(`.${name}`, judge(known.get(name) ?? noVerdict, value, scope)),
+    judgeAll(
+      Object.entries(object),
+      ([name, value]) =>
+        isUnset(value) ? undefined : below(`.${name}`, judge(known.get(name) ?? noVerdict, value, scope)),
+      enough,
     )
 }
 

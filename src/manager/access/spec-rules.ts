@@ -108,6 +108,9 @@ const variableName: Rule<string> = (text) =>
 /** The engine starts a process for each health check. */
 const checkInterval = lasting('100ms', '744h')
 
+/** A reference has a name and an ID, and one objection is enough for both. */
+const perReference = 1
+
 const container = fields<ContainerSpec>({
   Image: image,
   Labels: workloadLabels,
@@ -141,19 +144,25 @@ const container = fields<ContainerSpec>({
     Options: each(free, 20),
   }),
   Secrets: each(
-    fields<Item<ContainerSpec, 'Secrets'>>({
-      SecretName: ownOrGranted('secret'),
-      SecretID: ownOrGranted('secret'),
-      File: file,
-    }),
+    fields<Item<ContainerSpec, 'Secrets'>>(
+      {
+        SecretName: ownOrGranted('secret'),
+        SecretID: ownOrGranted('secret'),
+        File: file,
+      },
+      perReference,
+    ),
   ),
   Configs: each(
-    fields<Item<ContainerSpec, 'Configs'>>({
-      ConfigName: ownOrGranted('config'),
-      ConfigID: ownOrGranted('config'),
-      File: file,
-      Runtime: forWindows,
-    }),
+    fields<Item<ContainerSpec, 'Configs'>>(
+      {
+        ConfigName: ownOrGranted('config'),
+        ConfigID: ownOrGranted('config'),
+        File: file,
+        Runtime: forWindows,
+      },
+      perReference,
+    ),
   ),
   Isolation: only('default'),
   Sysctls: entries((name) => (harmlessSysctl.test(name) ? free : loosens)),

@@ -13,7 +13,10 @@ function find(name: string, choice: Parameters<typeof findContainer>[2], tasks =
 }
 
 test('an unknown service is refused', async () => {
-  await assert.rejects(find('cache', {}), /no such service: cache. See 'docker service ls'/)
+  await assert.rejects(
+    find('cache', {}),
+    /no such stack, service, volume or path: cache. See 'docker service ls'/,
+  )
 })
 
 test('the first running replica is chosen, and one that is not healthy yet only if no other runs', async () => {

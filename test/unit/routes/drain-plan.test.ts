@@ -118,15 +118,11 @@ test('a move replaces only an outdated copy, and prefers a node without one', as
   assert.deepEqual((await plan()).moves, ['data to b!'])
 })
 
-test('a volume waits for the bind mount of its task, and then follows it', async () => {
+test('a volume moves with the bind mount of its task, or follows it', async () => {
   const { run, record, plan } = await setUp()
   await run('app', ['data', '/srv/app'])
   const { moves, obstacles } = await plan()
-  assert.deepEqual(moves, [])
-  assert.match(
-    obstacles,
-    /^\/srv\/app: .*'skep volume use \/srv\/app NODE --from a'.*\ndata: app.1 also uses path/,
-  )
+  assert.deepEqual([moves, obstacles], [['/srv/app,data to b,c'], ''])
   await record('/srv/app', 'a', () => ({ users: [], oldSinceMs: 1 }))
   await record('/srv/app', 'c', () => ({ users: ['app.1'] }))
   assert.deepEqual((await plan()).moves, ['data to c'])

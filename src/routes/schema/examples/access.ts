@@ -19,6 +19,7 @@ export const accessExamples: Examples = {
       ca: pem,
       host: 'tcp://192.0.2.10:2376',
       existing: [{ stack: 'shop', kind: 'volumes', names: ['shop_data on node-1'] }],
+      needs: [{ stack: 'shop', grants: ['port=443'], obstacles: [] }],
       warnings: [],
     },
   },

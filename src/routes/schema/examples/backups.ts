@@ -20,7 +20,12 @@ export const backupExamples: Examples = {
   BackupImageSet: { body: { image } },
   BackupRun: { query: { name: 'db' }, response: { names: ['db.1', '(swarm)'] } },
   BackupList: {
-    response: { target: target.url, image, backups: [{ ...ofDatabase, ...idle, sizeBytes: 2_147_483_648 }] },
+    response: {
+      target: target.url,
+      image,
+      savedNames: ['db_data'],
+      backups: [{ ...ofDatabase, ...idle, sizeBytes: 2_147_483_648 }],
+    },
   },
   BackupSnapshotList: {
     query: { name: 'db_data' },

@@ -33,6 +33,7 @@ const labelLengths: Readonly<Record<string, number>> = {
   'skep.backup.before': 65_536,
   'skep.files': 65_536,
   'skep.http': 65_536,
+  'skep.project-paths': 65_536,
   'skep.publish-addr': 4096,
   'traefik.http.routers.shop_a.rule': 4096,
 }

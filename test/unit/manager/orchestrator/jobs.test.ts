@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { oneOffSpec } from '../../../../src/model/one-off.js'
 import type { RestartPolicy, ServiceMode } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { jobLoop } from '../../../../src/manager/orchestrator/jobs/job-loop.js'
@@ -129,6 +130,21 @@ test('5.6 a task on a drained or lost node is moved', async () => {
   await h.setNodeState(second?.nodeId ?? '', 'down')
   await h.until('both complete', () => inState(Complete).length === 2)
   assert.equal(h.tasks(id).length, 4)
+  await h.stop()
+})
+
+test('an interrupted one-off task is not repeated', async () => {
+  const h = new Harness()
+  await h.addNodes(2)
+  const spec = { Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'web' } } }
+  const id = await h.createService(oneOffSpec({ id: 'web', spec }, { suffix: 'a', slot: 1, changes: {} }))
+  await h.run(500)
+  await h.setAvailability(h.tasks(id)[0]?.nodeId ?? '', 'drain')
+  await h.run(30_000)
+  assert.deepEqual(
+    h.tasks(id).map(({ status }) => status.state),
+    [Shutdown],
+  )
   await h.stop()
 })
 

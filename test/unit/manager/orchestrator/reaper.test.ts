@@ -115,6 +115,18 @@ test('8.3 five tasks are kept per slot, including the live one', async () => {
   await h.stop()
 })
 
+test('the first task of a crash loop is one of the five, and the latest failure has the last place', async () => {
+  for (const [limit, firstTasks] of [
+    [5, 2],
+    [2, 0],
+  ]) {
+    const { h, id } = await crashing(limit)
+    assert.ok(h.tasks(id).some(({ restart }) => (restart?.attempts ?? 0) > 5))
+    assert.equal(h.tasks(id).filter(({ restart }) => restart === undefined).length, firstTasks)
+    await h.stop()
+  }
+})
+
 test('8.3 the cluster can set another limit', async () => {
   const { h, id } = await crashing(2)
   assert.equal(h.tasks(id).length, 4)

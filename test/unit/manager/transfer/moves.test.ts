@@ -277,17 +277,22 @@ test('obstacles end a move before any task stops', async (t) => {
   assert.deepEqual([store.view.localVolumes.list(), b.contents()], [before, { data: 'old' }])
 })
 
-test('volumes that share a replica move together, and a bind mount must be copied first', async (t) => {
+test('volumes that share a replica move together, and a path with a template must be copied first', async (t) => {
   const { store, control, record, start } = await setUp(t)
   await record('wal', 'a', 'db.1', 'backup.1')
   await record('dumps', 'a', 'backup.1')
   await record('unrelated', 'a', 'web.1')
-  await record('/srv/conf', 'a', 'backup.1')
+  await record('/srv/{{.Node.ID}}', 'a', 'backup.1')
   await assert.rejects(
     start(),
-    /backup.1 also uses path \/srv\/conf.*'skep volume use \/srv\/conf b --from a'/,
+    /backup.1 also uses path .srv.{{.Node.ID}}.*skep volume use .*{{.Node.ID}}.* b --from a/,
   )
-  await control.useVolume({ name: '/srv/conf', nodeId: 'b', from: 'a', stamp: { atMs: 0, hasFiles: true } })
+  await control.useVolume({
+    name: '/srv/{{.Node.ID}}',
+    nodeId: 'b',
+    from: 'a',
+    stamp: { atMs: 0, hasFiles: true },
+  })
   const id = await start()
   assert.deepEqual(store.view.volumeMoves.get(id)?.volumes, ['data', 'wal', 'dumps'])
 })
@@ -456,4 +461,18 @@ test('a move fails before any stop if its target is drained or gets files during
     [/already exists and has files/.test(error ?? ''), needsReplace, totalBytes],
     [true, true, 0],
   )
+})
+
+test('a folder moves with the volumes of its replica and the folders below it, which are copied once', async (t) => {
+  const { record, records, start, until, a, b } = await setUp(t)
+  // Both nodes see this folder, so the target replaces it with its copy.
+  a.write('site', 'page')
+  const [below, path] = [a.path('site'), join(a.path('site'), '..')]
+  await assert.rejects(start({ name: path, from: 'a' }), /no service has had its data in/)
+  await record(path, 'a', 'db.1')
+  await record(below, 'a', 'web.1')
+  const { state, error, backups } = await until(await start({ name: below, replace: true }), 'isCleanedUp')
+  assert.equal(state, 'done', error)
+  assert.deepEqual(records().toSorted(), [`${path} b db.1`, `${below} b web.1`, 'data b db.1'])
+  assert.deepEqual([backups.length, a.contents()['site'], b.contents()], [1, 'page', { data: 'new' }])
 })

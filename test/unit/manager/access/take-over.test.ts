@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { stackNeeds } from '../../../../src/manager/access/needs.js'
+import { isValidGrant } from '../../../../src/model/access.js'
+import { oneOffSpec } from '../../../../src/model/one-off.js'
+import type { Mount } from '../../../../src/model/spec/index.js'
+import { shopService } from '../../../lib/ways-out.js'
+import { Shop } from './shop.js'
+
+const bind = (Source: string, more: Mount = {}) => ({ Type: 'bind', Source, Target: Source, ...more })
+const mounting = (name: string, ...Mounts: Mount[]) => shopService(name, { container: { Mounts } })
+const withPaths = (paths: object) =>
+  shopService('shop_db', {
+    Labels: { 'skep.project-paths': JSON.stringify(paths) },
+    container: { Mounts: [bind('/srv/db'), bind('/etc/localtime', { ReadOnly: true })] },
+  })
+const db = withPaths({ './db': '/srv/db' })
+const grants = ['mount=shop_db:/etc/localtime:ro', 'mount=shop_db:/srv/db']
+
+test('a refusal has every objection, and one command for the grants', async () => {
+  const shop = await Shop.open()
+  await shop.addService(db)
+  const { text = '' } =
+    shop.judge('service', { ...db, EndpointSpec: { Ports: [{ PublishedPort: 80 }] } }) ?? {}
+  assert.equal(text.split('\n').length, 4, text)
+  assert.match(text, /'skep grant shop mount=shop_db:\/srv\/db mount=shop_db:\/etc\/localtime:ro port=80'$/)
+})
+
+test('the needs of a stack are the grants by name, and what no grant allows', async () => {
+  const shop = await Shop.open()
+  await shop.addService(db)
+  await shop.addService(
+    shopService('shop_web', { task: { Networks: [{ Target: 'shared', Aliases: ['web'] }] } }),
+  )
+  await shop.addService(mounting('shop_agent', bind('/var/run/docker.sock')))
+  assert.deepEqual(stackNeeds(shop.store.view, 'shop'), {
+    stack: 'shop',
+    grants: [...grants, 'network=shared'],
+    obstacles: [
+      'service shop_agent: TaskTemplate.ContainerSpec.Mounts[0]: it mounts /var/run/docker.sock of the host',
+    ],
+  })
+})
+
+test('a grant opens one path to one service, and nothing beside or below it', async () => {
+  const shop = await Shop.open(...grants, 'mount=shop_db:/srv/db/link')
+  await shop.addService(db)
+  assert.equal(shop.judge('service', db), undefined)
+  const refused = [
+    mounting('shop_web', bind('/srv/db')),
+    ...['/srv', '/srv/db2', '/srv/db/..', '/srv/db/link', '/etc/localtime'].map((path) =>
+      mounting('shop_db', bind(path)),
+    ),
+    mounting('shop_db', bind('/srv/db', { BindOptions: { Propagation: 'rshared' } })),
+    // The administrator's `./a` would then be `/srv`.
+    withPaths({ './a/db': '/srv/db' }),
+  ]
+  for (const spec of refused) assert.ok(shop.judge('service', spec), JSON.stringify(spec))
+  for (const path of ['/', '/a/..', '/a/..:ro', '//a', 'a', '/run/docker.sock:ro'])
+    assert.equal(isValidGrant(`mount=shop_db:${path}`), false, path)
+})
+
+test("a one-off task gets its service's grants, and its login only for the same image", async () => {
+  const shop = await Shop.open(...grants)
+  const { id } = await shop.admin.createService({ spec: db, registryAuth: 'login' })
+  const loginOf = async (suffix: string, changes = {}) => {
+    const job = await shop.ci.createService({
+      spec: oneOffSpec({ id, spec: db }, { suffix, slot: 1, changes }),
+    })
+    return shop.store.view.services.get(job.id)?.registryAuth
+  }
+  assert.equal(await loginOf('a'), 'login')
+  assert.equal(await loginOf('b', { Image: 'thief.test/app' }), undefined)
+  await shop.addService(mounting('shop_agent', bind('/')))
+  const posing = shopService('shop_x', { Labels: { 'skep.one-off': 'shop_agent' } })
+  await assert.rejects(shop.ci.createService({ spec: posing }), /only an administrator/)
+})
