@@ -4,7 +4,8 @@ import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
 
 export function secretVariableRewriter({ backend: { swarm } }: RouteContext): ContainerRewriter {
   return {
-    isActive: () => swarm.status().nodeId !== '',
+    // The attachments exist while the node runs tasks.
+    isActive: () => swarm.attachments !== undefined,
     inspect: withoutSecretValues,
     list: (containers) => containers,
   }
