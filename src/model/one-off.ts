@@ -10,6 +10,10 @@ import { stackLabel } from './stack.js'
 /** Marks the job of `skep run SERVICE COMMAND`. Its value is the name of that service. */
 export const oneOffLabel = 'skep.one-off'
 
+export function isOneOff({ Labels }: ServiceSpec): boolean {
+  return Labels?.[oneOffLabel] !== undefined
+}
+
 /** The labels that say how a container runs, and on which data. Others would give the job traffic, backups or a schedule. */
 const inheritedLabels = new Set([
   stackLabel,

@@ -55,14 +55,17 @@ test('skep run returns the exit code, and leaves neither a job nor a record', as
     assert.doesNotMatch(await get(path), /-run-/)
 })
 
-test('a one-off task is no problem, and Ctrl+C removes it', async () => {
+test('a one-off task concerns neither the status nor a deployment, and Ctrl+C removes it', async () => {
   const child = spawn(process.execPath, [skepPath, 'run', '-H', skepd.host, 'shop_web', 'top'])
   const exited = once(child, 'exit')
   await Promise.race([once(child.stdout, 'data'), exited])
   const { problems } = JSON.parse(await get('/skep/v1/status')) as { problems: unknown }
+  const deployed = await run('deploy', '--detach', '--prune')
+  const history = await get('/skep/v1/stacks/shop/history')
   child.kill('SIGINT')
   assert.deepEqual(await exited, [130, null])
-  assert.doesNotMatch(JSON.stringify(problems) + (await get('/services')), /-run-/)
+  assert.equal(deployed.code, 0, deployed.stderr)
+  assert.doesNotMatch(JSON.stringify(problems) + history + (await get('/services')), /-run-/)
 })
 
 test('docker inspect hides a variable with a secret', async () => {

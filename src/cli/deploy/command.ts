@@ -3,6 +3,7 @@ import type { Environment } from '../compose/env-file.js'
 import { isOn, locateProject } from '../compose/locate.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { loadProject, type Project } from '../compose/project.js'
+import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
 import { formatOption, hostOption, leaveDataOption, repeated } from '../flags.js'
 import { defaultTimeout } from './apply.js'
 import { readIfThere } from '../files.js'
@@ -46,8 +47,12 @@ failed or was rolled back, with 3 if time ran out, and with 4 if the stack runs 
   .action(async (name, values) => {
     const project = readProject(name, values)
     const prune = values.prune || isOn(project.environment['COMPOSE_REMOVE_ORPHANS'])
+    const { name: stack, services } = project.model
+    const leaveData = (values.leaveData ?? []).map((mount) =>
+      mount.replace(/^[^:]+/, (key) => (Object.hasOwn(services, key) ? serviceNameOf(stack, key) : key)),
+    )
     try {
-      process.exitCode = await deploy(new DaemonClient(values.host), project, { ...values, prune })
+      process.exitCode = await deploy(new DaemonClient(values.host), project, { ...values, prune, leaveData })
     } catch (error) {
       throw withPosition(error, project)
     }

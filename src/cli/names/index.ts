@@ -113,7 +113,8 @@ export function projectHere(): Here | undefined {
       home: homedir(),
     }
   } catch (error) {
-    if (error instanceof ComposeError) return undefined
+    // A full name must work in any folder, also in that of another user.
+    if (error instanceof ComposeError || (error as NodeJS.ErrnoException).code === 'EACCES') return undefined
     throw error
   }
 }

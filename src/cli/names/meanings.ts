@@ -3,7 +3,7 @@ import { groupBy } from '../../env/group-by.js'
 import { localMountsOf, parseVolumeName, replicaOf } from '../../model/local-volumes.js'
 import { isData } from '../../model/mount-kinds.js'
 import { nearest } from '../../model/nearest.js'
-import { oneOffLabel } from '../../model/one-off.js'
+import { isOneOff } from '../../model/one-off.js'
 import { parseProjectPaths, projectPathsLabel, type StoredData } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
@@ -67,7 +67,7 @@ function meaningsOfService(service: KnownService): readonly Meaning[] {
   const { Name: name = '', Labels = {} } = spec
   const stack = stackOf(service)
   const common = { stack, services: [name] }
-  if (oneOffLabel in Labels) return [{ ...common, kind: 'service', name, data: [] }]
+  if (isOneOff(spec)) return [{ ...common, kind: 'service', name, data: [] }]
   const paths = Object.entries(parseProjectPaths(Labels[projectPathsLabel]) ?? {})
   const named = (full: string) => ({
     ...common,

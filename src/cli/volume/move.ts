@@ -34,8 +34,8 @@ interface MoveOptions {
 export async function move(wanted: string, to: string, options: MoveOptions): Promise<number> {
   const { host, from, replace, detach, format } = options
   const client = new DaemonClient(host)
+  if (options.cancel) return cancel(client, wanted, format)
   const [names = []] = await findData(client, [wanted])
-  if (options.cancel) return cancel(client, names, format)
   const left = new Set(names.length > 1 ? await notYetOn(client, to, names) : names)
   if (left.size === 0) throw new Error(`all data of ${wanted} is already on ${to}`)
   for (const name of left) {
@@ -53,15 +53,17 @@ async function notYetOn(client: DaemonClient, node: string, names: readonly stri
   return names.filter((name) => volumes.some((one) => one.name === name && one.recorded && one.nodeId !== ID))
 }
 
-async function cancel(client: DaemonClient, names: readonly string[], format: MoveOptions['format']) {
-  const cancelled: VolumeMoveResponse[] = []
-  for (const id of names) {
+async function cancel(client: DaemonClient, wanted: string, format: MoveOptions['format']): Promise<number> {
+  const cancelOne = async (id: string) => {
     const response = await tolerating([404], call(client, 'POST /skep/v1/volume-moves/{id}/cancel', { id }))
-    if (response !== undefined) cancelled.push(response)
+    if (response !== undefined) await followMove(client, response, format, false)
+    return response !== undefined
   }
-  if (cancelled.length === 0) throw new Error(`no move of ${names.join(' or ')} is in progress`)
-  for (const response of cancelled) await followMove(client, response, format, false)
-  return 0
+  // Only the move knows its ID, and the new name that a restore fills.
+  if (await cancelOne(wanted)) return 0
+  const [names = []] = await findData(client, [wanted])
+  if ((await Promise.all(names.map(cancelOne))).includes(true)) return 0
+  throw new Error(`no move of ${wanted} is in progress`)
 }
 
 /** Prints the progress and the outcome of a move or restore. @returns the exit code. */

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { byText } from '../../env/order.js'
 import type { Deployment } from '../../model/objects.js'
+import { isOneOff } from '../../model/one-off.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
 import { currentRevision } from '../policy/revisions.js'
@@ -46,10 +47,11 @@ function deploymentsOf(view: Pick<View, 'deployments'>, stack: string): readonly
   return view.deployments.by('stack', stack).toSorted((a, b) => a.number - b.number)
 }
 
+/** Leaves one-off tasks out, because a rollback must not run their commands again. */
 function servicesOf(view: Pick<View, 'services'>, stack: string) {
   return view.services
     .list()
-    .filter((service) => stackOf(service) === stack)
+    .filter((service) => stackOf(service) === stack && !isOneOff(service.spec))
     .sort(byText(({ spec }) => spec.Name))
 }
 

@@ -9,7 +9,7 @@ import {
 } from '../../model/local-volumes.js'
 import { isDeclaredScratch } from '../../model/mount-kinds.js'
 import type { LocalVolume, RecordedMount, RemovedService, Service } from '../../model/objects.js'
-import { oneOffLabel } from '../../model/one-off.js'
+import { isOneOff } from '../../model/one-off.js'
 import {
   mountAt,
   mountName,
@@ -45,7 +45,7 @@ export function servicesWithData(view: View, stack?: string): readonly ServiceDa
 /** Returns the mounts in which an existing service has stored data. */
 export function dataOf(view: View, service: Service): readonly StoredData[] {
   const { id, spec } = service
-  if (spec.Labels?.[oneOffLabel] !== undefined) return []
+  if (isOneOff(spec)) return []
   const local = localMountsIn(spec).map(({ index }) => spec.TaskTemplate?.ContainerSpec?.Mounts?.[index])
   const isUsedWithoutRecord = ({ Source }: Mount) =>
     view.tasks.by('service', id).some((task) => {

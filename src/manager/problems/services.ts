@@ -1,7 +1,7 @@
 import { groupBy } from '../../env/group-by.js'
 import { formatDuration, second } from '../../model/duration.js'
 import type { Service, Task } from '../../model/objects.js'
-import { oneOffLabel } from '../../model/one-off.js'
+import { isOneOff } from '../../model/one-off.js'
 import { isJob } from '../../model/service-mode.js'
 import { argv } from '../../model/shell.js'
 import { neverStarted } from '../../model/task-failure.js'
@@ -33,7 +33,7 @@ export function serviceProblems(facts: ProblemFacts, service: Service): readonly
   const { view, nowMs } = facts
   const state = serviceState(view, service, nowMs)
   const isIdle = state.state === 'stopped' || state.state === 'scheduled' || awaitsRun(service)
-  const runsCommand = state.state === 'updating' && service.spec.Labels?.[oneOffLabel] !== undefined
+  const runsCommand = state.state === 'updating' && isOneOff(service.spec)
   return [
     ...(isSettled(state) || runsCommand ? [] : [unsettled(facts, service, state)]),
     ...(isIdle ? unreachableDataProblems(view, service) : []),
@@ -135,7 +135,7 @@ function causeAdvice(name: string, ended: readonly Task[]): readonly Advice[] {
     text: 'Its container never started, so it has no logs. Correct what the errors of its tasks name.',
     command: argv('docker service ps --no-trunc', name),
   }
-  const logs = { text: 'Read its logs.', command: argv('docker service logs --tail 50', name) }
+  const logs = { text: 'Read its logs.', command: argv('skep logs --tail 50', name) }
   const job = {
     text: 'If it is meant to end, remove it, and deploy it with `deploy: { mode: replicated-job }`.',
   }

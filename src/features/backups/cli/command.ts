@@ -87,14 +87,18 @@ backupCommand
   )
   .argument('[VOLUME|SERVICE|STACK]')
   .option('--replica <REPLICA>', 'The replica, such as db.2, if several have their own copy', '')
-  .action(async (name, { replica }) => {
+  .action(async (name, flags) => {
     if (name === undefined) {
       const response = await call(connect(), 'GET /skep/v1/backups')
       return print(response, [targetText(response), '', ...stateTable(response.backups)])
     }
     const client = connect()
+    const { groups, replica } =
+      name === swarmJobId
+        ? { ...flags, groups: [[name]] }
+        : await findSavedData(client, [name], flags.replica)
     const snapshots = []
-    for (const data of name === swarmJobId ? [name] : (await findSavedData(client, [name])).flat()) {
+    for (const data of groups.flat()) {
       const found = await call(client, 'GET /skep/v1/backups/snapshots', { query: { name: data, replica } })
       snapshots.push(...found.map((snapshot) => ({ ...snapshot, data })))
     }

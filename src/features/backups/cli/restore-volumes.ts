@@ -47,14 +47,14 @@ interface RestoreOptions {
 
 /** Restores the data that the names stand for, replica by replica, until one fails. @returns the exit code. */
 async function restoreNamed(wanted: readonly string[], options: RestoreOptions): Promise<number> {
-  const groups = await findSavedData(new DaemonClient(options.host), wanted)
+  const { groups, replica } = await findSavedData(new DaemonClient(options.host), wanted, options.replica)
   if (groups.length > 1 && options.as + options.replica !== '')
     throw new Error(
       `--as and --replica need the data of one replica: choose among ${groups.flat().join(', ')}`,
     )
   for (const [at, names] of groups.entries()) {
     if (groups.length > 1) console.error(`Part ${at + 1} of ${groups.length}: ${names.join(', ')}`)
-    if ((await restore(names, options)) !== 0) return 1
+    if ((await restore(names, { ...options, replica })) !== 0) return 1
   }
   return 0
 }

@@ -1,15 +1,13 @@
 import { call, type Api } from '../../../cli/api/call.js'
-import { findData } from '../../../cli/names/index.js'
+import { findData, projectHere } from '../../../cli/names/index.js'
 import { groupBy } from '../../../env/group-by.js'
 
 /**
  * Looks names up, and returns their volumes and paths in one group for each replica, because a snapshot belongs to one.
  * If only a part of a service's or stack's data has a backup, it names the rest, and leaves that out.
+ * @param replica the value of `--replica`. The result has its full name.
  */
-export async function findSavedData(
-  api: Api,
-  wanted: readonly string[],
-): Promise<readonly (readonly string[])[]> {
+export async function findSavedData(api: Api, wanted: readonly string[], replica: string) {
   const { backups, savedNames } = await call(api, 'GET /skep/v1/backups')
   const names = (await findData(api, wanted, savedNames)).flatMap((data) => {
     const unsaved = data.filter((name) => !savedNames.includes(name))
@@ -21,5 +19,9 @@ export async function findSavedData(
   const count = (saved: readonly string[]) => saved.filter((name) => names.includes(name)).length
   const replicas = backups.toSorted((a, b) => count(b.saved) - count(a.saved))
   const replicaOf = (name: string) => replicas.find(({ saved }) => saved.includes(name))?.name
-  return [...groupBy([...new Set(names)], replicaOf).values()]
+  const own = `${projectHere()?.stack}_${replica}`
+  return {
+    groups: [...groupBy([...new Set(names)], replicaOf).values()],
+    replica: backups.some(({ name }) => name === own) ? own : replica,
+  }
 }

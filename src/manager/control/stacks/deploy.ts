@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { isNamedAfter } from '../../../model/access.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
+import { isOneOff } from '../../../model/one-off.js'
 import { argv, inline } from '../../../model/shell.js'
 import { tlsSecretOf } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
@@ -126,7 +127,7 @@ function* dropServices(tx: Tx, { name: stack, stack: { services }, prune }: Args
   const names = new Set(services.map(({ Name }) => Name))
   for (const { id, spec } of tx.services.list().filter((service) => stackOf(service) === stack)) {
     const { Name: name = '' } = spec
-    if (names.has(name)) continue
+    if (names.has(name) || isOneOff(spec)) continue
     if (prune) deleteService(tx, id)
     yield { kind: 'service', name, action: prune ? 'remove' : 'leave', before: spec }
   }

@@ -1,7 +1,7 @@
 import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
 import { acceptsTasks } from '../../../model/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
-import { oneOffLabel } from '../../../model/one-off.js'
+import { isOneOff } from '../../../model/one-off.js'
 import { modeOf } from '../../../model/service-mode.js'
 import {
   endedByItself,
@@ -173,11 +173,11 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   const desired = tasks.filter(isDesired)
   const task = newestTask(desired)
   // An interrupted command may have done half of its work, so only its user may repeat it.
-  const isOneOff = service.spec.Labels?.[oneOffLabel] !== undefined
+  const runsOnce = isOneOff(service.spec)
   if (task === undefined) {
     const last = newestTask(tasks)
     const isOver =
-      last !== undefined && (isOneOff || (endedByItself(last) && !shouldRestart(last) && last.retry !== true))
+      last !== undefined && (runsOnce || (endedByItself(last) && !shouldRestart(last) && last.retry !== true))
     return { state: isOver ? 'given up' : 'empty', shutdown: [] }
   }
   if (needsNewSpec(task, service)) return { state: 'empty', shutdown: desired }
@@ -187,7 +187,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
     return { state: 'running', shutdown: [], ...recheck(task, nowMs) }
   }
   const desiredState = TaskState.Ready
-  if (!endedByItself(task) && !isOneOff) {
+  if (!endedByItself(task) && !runsOnce) {
     const options = { desiredState, jobIteration, ...movedRestart(service, task) }
     return { state: 'running', shutdown: desired, replacement: options }
   }
