@@ -55,8 +55,9 @@ test('skep run returns the exit code, and leaves neither a job nor a record', as
     assert.doesNotMatch(await get(path), /-run-/)
 })
 
-test('a one-off task concerns neither the status nor a deployment, and Ctrl+C removes it', async () => {
+test('a one-off task concerns neither the status nor a deployment, and Ctrl+C removes it', async (t) => {
   const child = spawn(process.execPath, [skepPath, 'run', '-H', skepd.host, 'shop_web', 'top'])
+  t.after(() => child.kill())
   const exited = once(child, 'exit')
   await Promise.race([once(child.stdout, 'data'), exited])
   const { problems } = JSON.parse(await get('/skep/v1/status')) as { problems: unknown }

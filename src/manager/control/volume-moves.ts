@@ -4,7 +4,9 @@ import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
 import {
   isBelow,
   isCurrent,
+  isWithin,
   localMountsIn,
+  localMountsOf,
   parseVolumeName,
   replicaName,
   serviceNameIn,
@@ -12,7 +14,7 @@ import {
   volumeKey,
   type VolumeName,
 } from '../../model/local-volumes.js'
-import { isData } from '../../model/mount-kinds.js'
+import { isDeclaredScratch } from '../../model/mount-kinds.js'
 import {
   hostnameOf,
   type LocalVolume,
@@ -22,10 +24,11 @@ import {
 } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
 import { argv, inline } from '../../model/shell.js'
+import { mayRun } from '../../model/task-predicates.js'
 import { hasEnded, restoredNamePattern } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, serviceOfReplica, tasksUsing } from '../data/copies.js'
-import { mayMount } from '../data/mounts.js'
+import { dataMountsOf, mayMount } from '../data/mounts.js'
 import { abandonMove, activeMoveOf, mustNotBeMoving } from '../data/moves.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
@@ -88,7 +91,25 @@ export function checkMove(view: View, name: string, source: Node, target: Node):
     checkServices(view, volume, source, target)
     mustNotMergeReplicas(view, volume, source, target)
   }
+  mustLeaveNoWriter(view, volumes, source)
   return volumes
+}
+
+/** Refuses to move a folder in which another task has scratch. That task would go on writing to the old copy. */
+function mustLeaveNoWriter(view: View, volumes: readonly string[], source: Node): void {
+  const paths = volumes.filter((name) => name.startsWith('/'))
+  for (const task of paths.length === 0 ? [] : view.tasks.by('node', source.id).filter(mayRun)) {
+    const mount = localMountsOf(task).find(
+      (one) => one.type === 'bind' && !one.isReadOnly && paths.some((path) => isWithin(one.source, path)),
+    )
+    const follows = (name: string) =>
+      copyOn(view, parseVolumeName(name), source.id)?.users.includes(replicaName(task)) === true ||
+      dataMountsOf(view, task).some((one) => one.source === name)
+    if (mount !== undefined && !volumes.some(follows))
+      throw wrongState(
+        `${replicaName(task)} writes to ${mount.source} as scratch, and would not follow it: give its service the label skep.data=${mount.target}`,
+      )
+  }
 }
 
 /** @throws {SwarmError} NotFound unless `ref` is the ID of a move, or the name of a moving volume. */
@@ -179,10 +200,11 @@ function withCompanions(view: View, name: string, source: Node, target: Node): r
   return [...names]
 }
 
-/** Returns the paths that share files with `path` on a node: those below it, and those above it that a service writes. */
+/** Returns the paths that share files with `path` on a node: those below it, and those above it that a service may write. */
 function nestedPaths(view: View, path: string, node: Node): readonly string[] {
   const isNested = ({ source, mountedBy }: LocalVolume) =>
-    isBelow(source, path) || (isBelow(path, source) && mountedBy.some(({ isReadOnly }) => !isReadOnly))
+    isBelow(source, path) ||
+    (isBelow(path, source) && (mountedBy.length === 0 || mountedBy.some(({ isReadOnly }) => !isReadOnly)))
   return view.localVolumes
     .unsorted()
     .filter((copy) => copy.nodeId === node.id && copy.users.length > 0 && isNested(copy))
@@ -236,7 +258,7 @@ function obstacleOf({ spec }: Service, volume: VolumeName, target: Node): string
     return 'it is global, so each node has its own volume'
   }
   const scratch = localMountsIn(spec).find(
-    (mount) => volumeKey(mount) === volumeKey(volume) && !isData(spec, mount),
+    (mount) => volumeKey(mount) === volumeKey(volume) && isDeclaredScratch(spec, mount.target),
   )
   if (scratch !== undefined) return `its label skep.scratch covers ${scratch.target}`
   const unmet = spec.TaskTemplate?.Placement?.Constraints?.find(

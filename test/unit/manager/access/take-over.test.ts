@@ -37,6 +37,7 @@ test('the needs of a stack are the grants by name, and what no grant allows', as
     stack: 'shop',
     grants: [...grants, 'network=shared'],
     obstacles: [
+      'network shop_lan: Driver: it is macvlan, but may only be overlay',
       'service shop_agent: TaskTemplate.ContainerSpec.Mounts[0]: it mounts /var/run/docker.sock of the host',
     ],
   })

@@ -476,3 +476,11 @@ test('a folder moves with the volumes of its replica and the folders below it, w
   assert.deepEqual(records().toSorted(), [`${path} b db.1`, `${below} b web.1`, 'data b db.1'])
   assert.deepEqual([backups.length, a.contents()['site'], b.contents()], [1, 'page', { data: 'new' }])
 })
+
+test('a folder stays while another task has scratch in it', async (t) => {
+  const { store, record, start } = await setUp(t)
+  await record('/srv/app', 'a', 'app.1')
+  const Mounts = [{ Type: 'bind', Source: '/srv/app/logs', Target: '/logs' }]
+  await store.update((tx) => tx.create('tasks', { ...runningTask, spec: { ContainerSpec: { Mounts } } }))
+  await assert.rejects(start({ name: '/srv/app' }), /would not follow it: .* skep.data=\/logs$/)
+})
