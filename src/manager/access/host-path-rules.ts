@@ -42,20 +42,21 @@ export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scop
   )
 }
 
-/** The label chooses the paths that an administrator's next deployment mounts. So a deployer may only keep its entries. */
+/** The label chooses the paths that an administrator's next deployment mounts. A deployer may only keep entries with their mounts. */
 export const keptProjectPaths: Rule<string> = (text, scope) => {
-  if (scope.isStored) return undefined
   const paths = parseProjectPaths(text)
   if (paths === undefined) return refuse('it is malformed', askAdministrator)
-  const before = parseProjectPaths(deployedSpec(scope)?.Labels?.[projectPathsLabel])
-  const added = Object.entries(paths).find(([name, path]) => before?.[name] !== path)
+  const before = scope.isStored ? paths : parseProjectPaths(deployedSpec(scope)?.Labels?.[projectPathsLabel])
+  const added = Object.entries(paths).find(
+    ([name, path]) => before?.[name] !== path || bindsOf(scope.service, path).length === 0,
+  )
   if (added === undefined) return undefined
   const [name, path] = added
   const [mount] = bindsOf(scope.service, path)
   // The user has written the mount, and not this label. So an objection to the mount is enough.
   if (mount !== undefined && grantedPath(mount, scope) !== undefined) return undefined
   return refuse(
-    `no administrator has given the service the folder ${name}`,
+    `${name} is not a folder that an administrator has mounted in this service`,
     'Use a named volume, or have an administrator deploy the project once',
   )
 }
