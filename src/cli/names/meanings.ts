@@ -4,6 +4,7 @@ import { localMountsOf, parseVolumeName, replicaOf } from '../../model/local-vol
 import { isData } from '../../model/mount-kinds.js'
 import { nearest } from '../../model/nearest.js'
 import { isOneOff } from '../../model/one-off.js'
+import { escapedLine } from '../../model/printable.js'
 import { parseProjectPaths, projectPathsLabel, type StoredData } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
@@ -155,5 +156,5 @@ export function unknownName(all: readonly Meaning[], wanted: string, here: Here 
     names === undefined
       ? "See 'docker service ls' and 'skep volume ls'"
       : `Did you mean ${unique(names).slice(0, maxSuggestions).join(' or ')}?`
-  return new UnknownName(`no such stack, service, volume or path: ${wanted}. ${hint}`)
+  return new UnknownName(escapedLine(`no such stack, service, volume or path: ${wanted}. ${hint}`))
 }

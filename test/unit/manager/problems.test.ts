@@ -76,7 +76,7 @@ test('the advice names logs only if a container has run, and a job if it exits w
   assert.deepEqual(await adviceAfter(TaskState.Rejected, noSuchImage('db:1')), [errors])
   assert.deepEqual(await adviceAfter(TaskState.Failed, startError('no such file')), [errors])
   assert.deepEqual(await adviceAfter(TaskState.Failed, exitError(1)), [logs])
-  assert.match((await adviceAfter(TaskState.Complete))?.join() ?? '', /^docker service logs .*replicated-job/)
+  assert.match((await adviceAfter(TaskState.Complete))?.join() ?? '', /^skep logs .*replicated-job/)
 })
 
 test('the advice demotes a manager that is down, unless it is the last one', async () => {
