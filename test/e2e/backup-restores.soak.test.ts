@@ -57,7 +57,7 @@ suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {
     const files = () => lab.run(`find ${lab.bucket.folder} -printf '%p %T@\\n' | sort`)
     const untouched = await files()
     assert.match(
-      await onThird(`skep restore --from ${access} --advertise-addr 10.201.0.3`),
+      await onThird(`skep swarm restore --from ${access} --advertise-addr 10.201.0.3`),
       /makes no backups yet/,
     )
     await onThird(
@@ -68,7 +68,7 @@ suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {
     await sql(3, "insert into notes values ('rehearsed')")
     assert.deepEqual(await rowsOn(3), ['saved', 'rehearsed'])
     assert.match(await onThird(`skep backup target ${access}`), /read-only until/)
-    for (const line of ['backup now', 'backup now --check', 'keys rotate -y --backup-key-file new.key'])
+    for (const line of ['backup now', 'backup check', 'keys rotate -y --backup-key-file new.key'])
       assert.match(await onThird(`skep ${line}`, 1), /only reads its backups/)
     assert.match(await onThird('skep status', 1), /makes no backups until it takes over/)
     assert.equal(await files(), untouched)
@@ -78,7 +78,7 @@ suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {
   test('a worker that joins the restored manager again keeps its newer files', async (t) => {
     await sql(2, "insert into notes values ('newer')")
     await lab.run('docker swarm leave --force && docker -H tcp://10.201.0.2:2375 swarm leave')
-    await lab.follow('skep restore --from')
+    await lab.follow('skep swarm restore --from')
     await statusWith(/has shop_dumps again\n +If the host node-2 still has the files/)
     await lab.cluster.join(2, 'worker')
     const [, keepDumps = ''] = await statusWith(

@@ -95,9 +95,9 @@ suite('targets that lose files, refuse deletions, fill up or vanish', { skip }, 
       /check of the repository services\/db failed: .* is damaged/,
     )
     // Each failure delays the next retry, whose lock would disturb the repair.
-    await lab.run('skep backup now --check db', 1)
+    await lab.run('skep backup check db', 1)
     await followInRepository('restic repair snapshots')
-    await lab.run('skep backup now --check db && skep volume restore two --as kept')
+    await lab.run('skep backup check db && skep volume restore two --as kept')
   })
 
   test('files that vanish during a live backup fail neither it nor its restore', async () => {
@@ -118,7 +118,7 @@ suite('targets that lose files, refuse deletions, fill up or vanish', { skip }, 
     lab.laptop.write('rest.ini', 'RESTIC_REST_USERNAME=skep\nRESTIC_REST_PASSWORD="a secret"\n')
     const target = `skep backup target ${restUrl} --key-file backup.key`
     assert.match(await lab.run(target, 1), /401/)
-    await lab.run(`${target} --credentials rest.ini && skep backup now db && skep backup now --check db`)
+    await lab.run(`${target} --credentials rest.ini && skep backup now db && skep backup check db`)
     const { stdout } = await lab.laptop.run('skep status')
     assert.match(stdout, /does not let Skep delete old backups in services\/db/)
     const folder = `${restFolder}/skep/services.db`

@@ -56,7 +56,7 @@ suite('backups with real restic and S3', { skip: needs('cli', 'engine', 'nftable
     rmSync(site, { recursive: true })
     mkdirSync(site)
     writeFileSync(join(site, 'other'), '')
-    await lab.follow('skep restore --from')
+    await lab.follow('skep swarm restore --from')
     assert.match(await lab.run('skep backup now', 1), /only reads its backups/)
     assert.match(await lab.run('skep backup take-over', 1), /cannot take over before it has/)
     const output = await lab.run('skep volume restore --lost && skep backup take-over')

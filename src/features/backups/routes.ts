@@ -118,6 +118,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
       target,
       image,
       backups,
+      savedNames,
       ...(isRebuilding(manager.view) && { isReadOnly: true }),
     })
   })
