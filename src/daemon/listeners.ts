@@ -6,7 +6,7 @@ import { createServer as createTlsServer, TLSSocket } from 'node:tls'
 import type { Logger } from '../env/log.js'
 import { systemFiles } from '../env/system-files.js'
 import { anonymousCounter, type ConnectionCounter } from '../node/cluster-port/connection-limits.js'
-import { localCallerName } from '../model/access.js'
+import { localCallerName, loginCallerName } from '../model/access.js'
 import type { ConnectionCaller, Callers } from '../routes/access/entrance.js'
 import type { BrowserGuard } from '../routes/http/browsers.js'
 import { peerUidsOf, type PeerUid } from '../worker/dataplane/netlink/peer-uid.js'
@@ -14,10 +14,12 @@ import { formatAddress } from './banner.js'
 import type { DaemonConfig, ListenAddress, TlsFiles } from './config.js'
 import { handshakeTimeoutMs, refuse, withTls } from './handshake.js'
 import { OptionError } from './options.js'
+import { peerLogin } from './peer-login.js'
 
 type ListenerOptions = Partial<Pick<DaemonConfig, 'tls' | 'socketGroup' | 'allowsInsecureTcp'>> & {
   readonly callers?: Callers
 }
+type SocketName = 'unix socket' | 'container'
 type Accept = (socket: Socket) => void
 
 /** Listens on all API addresses, and passes their connections to one shared HTTP server. */
@@ -44,7 +46,7 @@ export class Listeners {
    * @returns the bound address, with the actual port.
    * @throws {OptionError} if it cannot be bound.
    */
-  async listen(address: ListenAddress, socketName = 'unix socket'): Promise<ListenAddress> {
+  async listen(address: ListenAddress, socketName: SocketName = 'unix socket'): Promise<ListenAddress> {
     // Clients may half-close the connection after their last request and still wait for the response.
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       this.#track(socket)
@@ -81,7 +83,7 @@ export class Listeners {
   }
 
   /** Returns the connection handler of a listening server. Only now is the kind of a socket from systemd known. */
-  async #acceptorOf(server: Server, socketName: string): Promise<Accept> {
+  async #acceptorOf(server: Server, socketName: SocketName): Promise<Accept> {
     const { tls, allowsInsecureTcp = false } = this.#options
     const serve: Accept = (socket) =>
       this.serve(socket, { name: nameOf(socket), from: socket.remoteAddress ?? socketName })
@@ -90,7 +92,12 @@ export class Listeners {
     if (bound === null || typeof bound === 'string')
       return (socket) => {
         this.#guard.trust(socket)
-        serve(socket)
+        // The user IDs of a container say nothing about the host's logins.
+        const login = socketName === 'container' ? undefined : peerLogin(socket)
+        this.serve(socket, {
+          name: login === undefined ? localCallerName : loginCallerName(login),
+          from: socketName,
+        })
       }
     const secured = (next: Accept) => (tls === undefined ? next : secure(tls, this.#strangers, next))
     if (tls?.clientCa !== undefined) return secured(serve)

@@ -7,7 +7,7 @@ export type UserRole = (typeof userRoles)[number]
 
 /** The sender of an API request. It travels with a forwarded write. */
 export interface ApiCaller {
-  /** A user's name, `CN=NAME` for a client of `--tlsverify`, or `localCallerName`. */
+  /** A user's name, `CN=NAME` for a client of `--tlsverify`, a `loginCallerName`, or `localCallerName`. */
   readonly name: string
   /** An IP address, or the kind of socket. */
   readonly from: string
@@ -15,8 +15,15 @@ export interface ApiCaller {
   readonly fingerprint?: string
 }
 
-/** The name of callers that show no certificate, such as those of the unix socket. */
+/** The name of callers that have neither a certificate nor a login, such as containers. */
 export const localCallerName = 'local'
+
+/** Names a login of the host. No user's name has `=`, so a login never shares the records of a user. */
+export const loginCallerName = (login: string): string => `login=${login}`
+
+/** Whether the caller with this name has shown no certificate. */
+export const isHostCaller = (name: string): boolean =>
+  name === localCallerName || name.startsWith(loginCallerName(''))
 
 /** The service label with which nodes know that a deployer has written a spec. */
 export const confinedLabel = 'skep.confined'

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { Type } from 'typebox'
-import { localCallerName } from '../model/access.js'
+import { isHostCaller } from '../model/access.js'
 import type { StackChange, StackSpec } from '../manager/control/interface.js'
 import { stackHistory } from '../manager/control/stack-history.js'
 import type { Env } from '../env/env.js'
@@ -119,7 +119,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
       registryAuths: registryAuths(request.headers['x-registry-config']),
       ...(basis !== '' && { basis }),
       // Strip control characters, because other users see the author in their terminals.
-      author: printable(name === localCallerName ? author : name).slice(0, longestAuthor),
+      author: printable(isHostCaller(name) ? author : name).slice(0, longestAuthor),
     })
     return sendJson(reply, { changes: changes.map(described) })
   })

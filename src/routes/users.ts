@@ -7,6 +7,7 @@ import { readLabel } from '../model/labels/index.js'
 import type { AuditRecord, User } from '../model/objects.js'
 import type { Spec } from '../model/spec/index.js'
 import { formatTime } from '../model/time.js'
+import { loginCallerName } from '../model/access.js'
 import { oldestFirst } from '../model/audit.js'
 import type { View } from '../store/store.js'
 import type { RequestAccess } from './access/request-access.js'
@@ -97,7 +98,11 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
     const limit = wholeNumber(query, 'limit') ?? defaultAuditLimit
     const records = (await access.manager()).view.audit
       .unsorted()
-      .filter((record) => (stack === '' || record.stack === stack) && (user === '' || record.user === user))
+      .filter(
+        (record) =>
+          (stack === '' || record.stack === stack) &&
+          (user === '' || [user, loginCallerName(user)].includes(record.user)),
+      )
       .sort(oldestFirst)
     return sendList(reply, records.slice(Math.max(0, records.length - limit)), encodeRecord)
   })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { finished } from 'node:stream'
 import { test } from 'node:test'
@@ -188,14 +189,14 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     const { stdout } = await skep(leader, ['audit', '--stack', 'shop'], asCi)
     assert.match(
       stdout.replace(/.*refused.*\n/g, ''),
-      /local +unix socket +change grants shop \+port=443 +ok\n.* ci +127\.0\.0\.\d +deploy stack shop +ok/,
+      /login=\S+ +unix socket +change grants shop \+port=443 +ok\n.* ci +127\.0\.0\.\d +deploy stack shop +ok/,
     )
   })
 
   await t.test('the audit log has calls to the engine, no bodies, and survives a flood', async () => {
     await leader.docker.ok('volume create plain')
     await eventually('the record', async () =>
-      (await audit('user=local')).some((one) => one.action === 'POST /volumes/create'),
+      (await audit(`user=${userInfo().username}`)).some((one) => one.action === 'create volume'),
     )
     const summary = async () =>
       (await audit('user=ci')).flatMap(({ time, action }) =>

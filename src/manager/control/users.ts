@@ -3,6 +3,7 @@ import type { Env } from '../../env/env.js'
 import {
   forbiddenGrants,
   grantForms,
+  isHostCaller,
   isNamedAfter,
   isValidGrant,
   localCallerName,
@@ -151,7 +152,7 @@ function stackAccessOf(tx: Tx, id: string): StackAccess {
 function forgetFormerUsers(tx: Tx): void {
   const old = tx.audit
     .unsorted()
-    .filter(({ user }) => user !== localCallerName && tx.users.get(user) === undefined)
+    .filter(({ user }) => !isHostCaller(user) && tx.users.get(user) === undefined)
     .filter(({ updatedAtMs }) => updatedAtMs < tx.nowMs - formerUsers.keptMs)
   for (const { id } of old.sort(oldestFirst).slice(0, formerUsers.recordsAtOnce)) tx.remove('audit', id)
 }

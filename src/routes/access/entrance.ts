@@ -1,12 +1,13 @@
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
-import type { FastifyReply } from 'fastify'
+import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
 import { socketOf } from '../../env/paced-socket.js'
 import type { TimeShare } from '../../env/time-shares.js'
 import { localCallerName, type ApiCaller } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
 import type { SwarmBackend } from '../backend.js'
+import { describeRequest } from './describe-request.js'
 import { OpenRequests } from './open-requests.js'
 import { RequestAccess } from './request-access.js'
 import { checkHead, checkUpgrade } from './request-bounds.js'
@@ -84,10 +85,18 @@ export class Entrance {
     this.#callers?.set(socket, caller)
   }
 
-  /** Records a request that is not a write of `Control`. A worker can only log the record. */
-  note({ caller, attempt }: RequestAccess, request: IncomingMessage, result: string): void {
-    const entry = { action: actionOf(request), ...attempt, result }
+  /**
+   * Records a request that is not a write of `Control`. A worker can only log the record.
+   * @param route as for `describeRequest`.
+   */
+  note(
+    { caller, attempt }: RequestAccess,
+    request: IncomingMessage,
+    result: string,
+    route?: FastifyRequest,
+  ): void {
     const manager = this.#swarm.localManager()
+    const entry = { ...(attempt ?? describeRequest(request, route, manager?.view)), result }
     if (manager === undefined) this.#env.log.info({ user: caller.name, from: caller.from, ...entry }, 'audit')
     else void manager.access.tryToNote(caller, entry)
   }
@@ -121,7 +130,8 @@ export class Entrance {
       this.#open.add({ access, socket: request.socket, response: reply?.raw })
       return access.role === 'admin' ? this.#recorded(access, reply) : access
     } catch (error) {
-      if (reply !== undefined) await manager.access.noteFailure(caller, { action: actionOf(request) }, error)
+      if (reply !== undefined)
+        await manager.access.noteFailure(caller, describeRequest(request, reply.request), error)
       throw error
     }
   }
@@ -135,7 +145,7 @@ export class Entrance {
       const { headersSent, statusCode } = response
       const failure = headersSent ? `failed: status ${statusCode}` : 'failed: the client hung up'
       if (!access.isRecorded)
-        this.note(access, response.req, headersSent && statusCode < 400 ? 'ok' : failure)
+        this.note(access, response.req, headersSent && statusCode < 400 ? 'ok' : failure, reply.request)
     })
     return access
   }

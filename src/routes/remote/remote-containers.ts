@@ -26,7 +26,7 @@ import { contentOf, relay } from '../http/engine.js'
 import { closingOf } from '../http/stream.js'
 import { takeOver } from '../http/take-over.js'
 import { confinedExecBody } from './exec-options.js'
-import { locate, type TaskContainer } from './locate.js'
+import { locate, type TaskContainer } from '../task-container.js'
 import { RemoteExecs, type RemoteExec } from './remote-execs.js'
 
 /** A request for a container on another node. */

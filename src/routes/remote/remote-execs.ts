@@ -2,7 +2,7 @@ import { SwarmError } from '../../model/errors.js'
 import { isRunning } from '../../model/task-predicates.js'
 import type { View } from '../../store/store.js'
 import { maxExecs } from '../local-execs.js'
-import type { TaskContainer } from './locate.js'
+import type { TaskContainer } from '../task-container.js'
 
 export interface RemoteExec {
   readonly container: TaskContainer

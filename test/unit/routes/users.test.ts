@@ -130,7 +130,7 @@ test("a replaced credential cannot crowd out its successor's refusals", async (t
   await app.inject('/swarm')
   assert.deepEqual(
     records().map(({ action, count }) => `${action} ${count}`),
-    ['any request 30', 'GET /swarm 1'],
+    ['any request 30', 'inspect the swarm 1'],
   )
 })
 
@@ -191,22 +191,24 @@ test("each of an administrator's failed writes has one record, and a plan has no
   await post('/skep/v1/stacks/shop/plan', { services: [shopService('shop_web')] })
   assert.deepEqual(await summary(), [
     'create service web (shop): failed: AlreadyExists',
-    'POST /skep/v1/services/absent/run (undefined): failed: status 404',
+    'run a cron job now: absent (undefined): failed: status 404',
   ])
 })
 
-test("an administrator's exec and attach have one record each, with the stack", async (t) => {
+test("an administrator's exec, attach and kill have one record each, with the stack", async (t) => {
   const { store, swarm, callers, post, open, summary } = await userApp(t)
   callers.caller = root
   await addTask(store, swarm.status().nodeId ?? assert.fail())
   const attach = () => open('POST /containers/shop_web.1.own/attach', 'Connection: Upgrade', 'Upgrade: tcp')
   await post('/containers/shop_web.1.own/exec', { Cmd: ['id'] })
   assert.match((await attach()).head, / 101 /)
+  await post('/containers/shop_web.1.own/kill', {})
   await store.update((tx) => tx.update('tasks', 'own', { nodeId: 'other' }))
   assert.match((await attach()).head, / 403 /)
   assert.deepEqual(await summary(), [
     'exec shop_web.1.own (shop): ok',
     'attach shop_web.1.own (shop): ok',
+    'kill container shop_web.1.own (shop): ok',
     'attach shop_web.1.own (shop): refused: not allowed',
   ])
 })

@@ -1,5 +1,5 @@
-import { taskName, type Task } from '../../model/objects.js'
-import type { View } from '../../store/store.js'
+import { taskName, type Task } from '../model/objects.js'
+import type { View } from '../store/store.js'
 
 /** The container of a task, on any node. */
 export interface TaskContainer {

@@ -1,0 +1,65 @@
+import type { IncomingMessage } from 'node:http'
+import type { FastifyRequest } from 'fastify'
+import { taskName } from '../../model/objects.js'
+import { stackLabel } from '../../model/stack.js'
+import type { AuditAttempt } from '../../store/audit.js'
+import type { View } from '../../store/store.js'
+import { splitVersion } from '../http/versions.js'
+import { locate } from '../task-container.js'
+
+const kind = '(container|image|volume|network|plugin)s'
+
+/** The words for the requests of an engine. The first pattern that matches counts. */
+const phrases = Object.entries({
+  '\\w+ /containers/(.+)/attach(/ws)?': 'attach to container $1',
+  'POST /containers/(.+)/exec': 'exec in container $1',
+  'PUT /containers/(.+)/archive': 'copy files into container $1',
+  'POST /images/create': 'pull or import image',
+  'POST /networks/(.+)/connect': 'connect a container to network $1',
+  'POST /networks/(.+)/disconnect': 'disconnect a container from network $1',
+  'POST /build': 'build image',
+  'POST /build/(prune|cancel)': '$1 builds',
+  'POST /(session|grpc)': 'connect to the builder',
+  'POST /commit': 'commit container',
+  [`POST /${kind}/prune`]: 'prune $1s',
+  [`POST /${kind}/(\\w+)`]: '$2 $1',
+  [`POST /${kind}/(.+)/(\\w+)`]: '$3 $1 $2',
+  [`DELETE /${kind}/(.+)`]: 'remove $1 $2',
+}).map(([pattern, words]) => ({ pattern: new RegExp(`^${pattern}$`), words }))
+
+/** The parameters that name an object. Others may have secrets, such as the arguments of a build. */
+const naming = (path: string) => (path === '/build' ? ['t'] : ['name', 'fromImage', 'container'])
+
+/**
+ * Says what a request does, for the audit log: `stop container shop_web.1.x`. It never reads the body.
+ * @param route gives the words for Skep's own routes. An upgrade has none.
+ * @param view names the containers of tasks. Leave it out if the caller may not see all stacks.
+ */
+export function describeRequest(
+  { method, url = '' }: Pick<IncomingMessage, 'method' | 'url'>,
+  route?: Pick<FastifyRequest, 'routeOptions' | 'params'>,
+  view?: View,
+): AuditAttempt {
+  const [path = '', query] = splitVersion(url).path.split('?')
+  const line = `${method} ${path}`
+  const phrase = phrases.find(({ pattern }) => pattern.test(line))
+  if (phrase === undefined) {
+    const summary = route?.routeOptions.schema?.summary?.toLowerCase()
+    return {
+      action: summary === undefined ? line : [summary, ...Object.values(route?.params ?? {})].join(': '),
+    }
+  }
+  const [, container = ''] = /^\/containers\/([^/]+)/.exec(path) ?? []
+  const task = view && locate(view, container)?.task
+  const stack = task?.serviceAnnotations.labels[stackLabel]
+  const named =
+    task === undefined
+      ? line.replace(/\b([\da-f]{12})[\da-f]{52}\b/, '$1')
+      : line.replace(container, taskName(task))
+  const parameters = new URLSearchParams(query)
+  const words = [
+    named.replace(phrase.pattern, phrase.words),
+    ...naming(path).flatMap((name) => parameters.get(name) || []),
+  ]
+  return { action: words.join(' '), ...(stack !== undefined && { stack }) }
+}
