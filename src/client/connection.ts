@@ -1,4 +1,9 @@
-import { request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http'
+import {
+  request as httpRequest,
+  type ClientRequest,
+  type IncomingMessage,
+  type RequestOptions,
+} from 'node:http'
 import { request as httpsRequest } from 'node:https'
 import { Readable } from 'node:stream'
 import { errorText, SwarmError } from '../model/errors.js'
@@ -17,6 +22,9 @@ export interface DaemonEndpoint {
  * empty write that ends our request, which would then fail.
  */
 export const keepOpen = { Connection: 'keep-alive' } as const
+
+/** Behind a firewall that drops packets, the kernel would try for two minutes. */
+export const connectTimeoutMs = 10_000
 
 /** Sends requests to a daemon. Each request has its own connection, because the daemon may restart at any time. */
 export class DaemonConnection implements ApiTransport {
@@ -55,6 +63,7 @@ export class DaemonConnection implements ApiTransport {
           ...(json !== undefined && { 'Content-Type': 'application/json', 'Content-Length': json.length }),
         },
       })
+      if (options.host !== undefined) limitConnect(outgoing, tls === undefined ? 'connect' : 'secureConnect')
       const onAbort = () => outgoing.destroy(signal?.reason as Error)
       signal?.addEventListener('abort', onAbort, { once: true })
       outgoing.once('close', () => {
@@ -82,6 +91,13 @@ export class DaemonConnection implements ApiTransport {
       }
     })
   }
+}
+
+function limitConnect(request: ClientRequest, connected: 'connect' | 'secureConnect'): void {
+  const text = `no answer in ${connectTimeoutMs / 1000} s. Check that the host runs, and that its firewall opens this port`
+  const timer = setTimeout(() => request.destroy(new Error(text)), connectTimeoutMs)
+  request.once('socket', (socket) => socket.once(connected, () => clearTimeout(timer)))
+  request.once('close', () => clearTimeout(timer))
 }
 
 /** Returns a connection to an engine's Unix socket. */

@@ -2,7 +2,7 @@ import { withoutRpcPrefix, editDetails, parseDetails } from '../model/errors.js'
 import { tryParseJson } from '../model/json.js'
 import { foreignLineBreak } from '../model/printable.js'
 import { DaemonError, DockerClient, refusal, type SendOptions } from './client.js'
-import { DaemonConnection } from './connection.js'
+import { DaemonConnection, type DaemonEndpoint } from './connection.js'
 import { findEndpoint } from './endpoint.js'
 import type { EngineRequest, EngineResponse } from './transport.js'
 
@@ -16,20 +16,24 @@ const errorContinuation = '\n  | '
 
 /** The client of skepd. It resolves the daemon's address the same way the docker CLI does. */
 export class DaemonClient extends DockerClient {
-  readonly #url: string
+  readonly #endpoint: DaemonEndpoint
 
   /**
-   * @param url `unix:///path`, `tcp://address:port` or `ssh://user@host`. If undefined, `findEndpoint` chooses one.
+   * @param daemon `unix:///path`, `tcp://address:port` or `ssh://user@host`. If undefined, `findEndpoint` chooses one.
    * @throws {Error} for an invalid URL, an unknown context, or unreadable TLS files.
    */
-  constructor(url: string | undefined, environment: NodeJS.ProcessEnv = process.env) {
-    const endpoint = findEndpoint(url, environment)
+  constructor(daemon: DaemonEndpoint | string | undefined, environment: NodeJS.ProcessEnv = process.env) {
+    const endpoint = typeof daemon === 'object' ? daemon : findEndpoint(daemon, environment)
     const unreachable = (cause: NodeJS.ErrnoException) => {
       const reason = cause.code === 'ECONNRESET' ? 'the connection ended without a response' : cause.message
       return new Error(`Cannot connect to the daemon at ${endpoint.url}: ${reason}`, { cause })
     }
     super(new DaemonConnection(endpoint, unreachable))
-    this.#url = endpoint.url
+    this.#endpoint = endpoint
+  }
+
+  get url(): string {
+    return this.#endpoint.url
   }
 
   /**
@@ -50,7 +54,7 @@ export class DaemonClient extends DockerClient {
   protected override errorOf(response: EngineResponse): Error {
     const { status, message } = refusal(response)
     if (status === 404 && message === 'page not found')
-      return new Error(`the daemon at ${this.#url} is not skepd: name yours with --host or DOCKER_HOST`)
+      return new Error(`the daemon at ${this.url} is not skepd: name yours with --host or DOCKER_HOST`)
     const { details } = (tryParseJson(response.body) ?? {}) as { readonly details?: unknown }
     const shown = (text: string) => withoutRpcPrefix(text).replaceAll('\n', errorContinuation)
     return new DaemonError(status, shown(message), editDetails(parseDetails(details), shown))

@@ -1,11 +1,11 @@
-import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { accessSync, constants, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../model/docker-socket.js'
-import { Duplex } from 'node:stream'
 import type { DaemonEndpoint } from './connection.js'
+import { SshEndpoint, type KnownManager } from './ssh-endpoint.js'
+import { pathWithSharedLogins, withoutBrackets } from './ssh.js'
 
 type TlsFiles = DaemonEndpoint['tls']
 type Environment = Readonly<Record<string, string | undefined>>
@@ -24,12 +24,25 @@ export function findEndpoint(flag: string | undefined, environment: Environment)
   return endpointOfContext(context, environment)
 }
 
+/** Like `findEndpoint`, but no other manager takes the daemon's place. Use it for a command that changes one host. */
+export function findOwnEndpoint(flag: string | undefined, environment: Environment): DaemonEndpoint {
+  const endpoint = findEndpoint(flag, environment)
+  return endpoint instanceof SshEndpoint ? new SshEndpoint(endpoint.url) : endpoint
+}
+
+/** Returns the name of the context that `findEndpoint` uses, if any. */
+export function chosenContext(flag: string | undefined, environment: Environment): string | undefined {
+  if ((flag ?? environment['DOCKER_HOST'] ?? '') !== '') return undefined
+  const name = contextName(environment)
+  return name === 'default' ? undefined : name
+}
+
 /** Returns environment variables that point the docker CLI at the same daemon as `findEndpoint`. */
 export function dockerEnvironment(flag: string | undefined, environment: Environment): Environment {
-  const usesContext =
-    (flag ?? environment['DOCKER_HOST'] ?? '') === '' && contextName(environment) !== 'default'
-  if (usesContext) return environment
-  return { ...environment, DOCKER_CONTEXT: undefined, DOCKER_HOST: findEndpoint(flag, environment).url }
+  const endpoint = findEndpoint(flag, environment)
+  const direct = { ...environment, DOCKER_CONTEXT: undefined, DOCKER_HOST: endpoint.url }
+  if (endpoint instanceof SshEndpoint) return { ...direct, PATH: pathWithSharedLogins(environment['PATH']) }
+  return chosenContext(flag, environment) === undefined ? direct : environment
 }
 
 /**
@@ -41,40 +54,27 @@ export function chosenSocket(environment: Environment): string | undefined {
   return /^unix:\/\/(.*)/.exec(findEndpoint(undefined, environment).url)?.[1]
 }
 
-function endpointOf(url: string, tls: TlsFiles): DaemonEndpoint {
-  const { protocol, hostname, port, pathname } = parseUrl(url)
+/** All clients of a command share these, so that they agree on the manager. */
+const sshEndpoints = new Map<string, SshEndpoint>()
+
+function endpointOf(url: string, tls: TlsFiles, managers: readonly KnownManager[] = []): DaemonEndpoint {
+  const { protocol, hostname, port } = parseUrl(url)
   if (protocol === 'unix:') {
     return { url, options: { socketPath: url.slice('unix://'.length) }, tls: undefined }
   }
   if (protocol === 'ssh:') {
-    const host = pathname.length > 1 ? [`--host=unix://${pathname}`] : []
-    const args = [...sshArguments(url), 'docker', ...host, 'system', 'dial-stdio']
-    return { url, options: { createConnection: () => connectBy('ssh', args) }, tls: undefined }
+    const key = JSON.stringify([url, managers])
+    const endpoint = sshEndpoints.get(key) ?? new SshEndpoint(url, managers)
+    sshEndpoints.set(key, endpoint)
+    return endpoint
   }
   const host = withoutBrackets(hostname)
   return { url, options: { host, port: port === '' ? 2375 : Number(port) }, tls }
 }
 
-/** Returns the arguments of `ssh` for an `ssh://` URL. The remote command follows them. */
-export function sshArguments(url: string): readonly string[] {
-  const { hostname, port, username } = parseUrl(url)
-  const login = [...(username === '' ? [] : ['-l', username]), ...(port === '' ? [] : ['-p', port])]
-  return ['-o', 'ConnectTimeout=30', '-T', ...login, '--', withoutBrackets(hostname)]
-}
-
-const withoutBrackets = (hostname: string) => hostname.replace(/^\[|\]$/g, '')
-
 function parseUrl(url: string): URL {
   if (/^(unix|tcp|ssh):\/\//.test(url) && URL.canParse(url)) return new URL(url)
   throw new Error(`invalid host "${url}": must be unix:///path, tcp://address:port or ssh://user@host`)
-}
-
-/** Connects through the stdin and stdout of a command. The command's errors and password prompts go to the terminal. */
-function connectBy(command: string, args: readonly string[]): Duplex {
-  const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] })
-  const connection = Duplex.from({ readable: child.stdout, writable: child.stdin })
-  child.once('error', (error) => connection.destroy(error))
-  return connection
 }
 
 function contextName(environment: Environment): string {
@@ -118,36 +118,65 @@ function contextFolder(part: 'meta' | 'tls', name: string, environment: Environm
   return join(configFolder(environment), 'contexts', part, createHash('sha256').update(name).digest('hex'))
 }
 
+const contextFile = (name: string, environment: Environment) =>
+  join(contextFolder('meta', name, environment), 'meta.json')
+
 export function hasContext(name: string, environment: Environment): boolean {
-  return existsSync(join(contextFolder('meta', name, environment), 'meta.json'))
+  return existsSync(contextFile(name, environment))
 }
 
 /** Does what `docker context create` and `docker context use` do, also on a machine without the docker CLI. */
 export function createContext(name: string, url: string, environment: Environment): void {
   const config = { ...readConfig(environment), currentContext: name }
   const metadata = { Name: name, Metadata: {}, Endpoints: { docker: { Host: url, SkipTLSVerify: false } } }
-  const folder = contextFolder('meta', name, environment)
-  mkdirSync(folder, { recursive: true })
-  writeFileSync(join(folder, 'meta.json'), JSON.stringify(metadata))
+  mkdirSync(contextFolder('meta', name, environment), { recursive: true })
+  writeFileSync(contextFile(name, environment), JSON.stringify(metadata))
   writeFileSync(configFile(environment), JSON.stringify(config, undefined, '\t'), { mode: 0o600 })
 }
 
-interface ContextMetadata {
+/** Source: docker/cli cli/context/store. The docker CLI accepts any member in `Metadata`. */
+interface ContextFile {
+  readonly Metadata?: { readonly skepManagers?: readonly KnownManager[] } | null
   readonly Endpoints?: { readonly docker?: { readonly Host?: string } }
 }
 
-/**
- * Reads a context from the Docker CLI's context store.
- * Source: docker/cli cli/context/store.
- */
-function endpointOfContext(name: string, environment: Environment): DaemonEndpoint {
-  const metadata = join(contextFolder('meta', name, environment), 'meta.json')
-  if (!existsSync(metadata)) throw new Error(`context "${name}" does not exist: see 'docker context ls'`)
-  const { Endpoints } = JSON.parse(readFileSync(metadata, 'utf8')) as ContextMetadata
-  const host = Endpoints?.docker?.Host ?? ''
-  if (host === '') throw new Error(`context "${name}" has no host of a Docker engine`)
+export interface ContextHosts {
+  readonly url: string
+  /** Empty, or includes the node at `url`. */
+  readonly managers: readonly KnownManager[]
+}
+
+function readContextFile(name: string, environment: Environment): ContextFile {
+  if (!hasContext(name, environment))
+    throw new Error(`context "${name}" does not exist: see 'docker context ls'`)
+  return JSON.parse(readFileSync(contextFile(name, environment), 'utf8')) as ContextFile
+}
+
+/** @throws {Error} if the context does not exist, or has no host. */
+export function readContextHosts(name: string, environment: Environment): ContextHosts {
+  const { Endpoints, Metadata } = readContextFile(name, environment)
+  const [url, managers] = [Endpoints?.docker?.Host ?? '', Metadata?.skepManagers ?? []]
+  if (url === '') throw new Error(`context "${name}" has no host of a Docker engine`)
+  // `docker context update` may have pointed the context at another swarm.
+  return { url, managers: managers.some((manager) => manager.url === url) ? managers : [] }
+}
+
+export function writeContextHosts(
+  name: string,
+  { url, managers }: ContextHosts,
+  environment: Environment,
+): void {
+  const old = readContextFile(name, environment)
+  const Endpoints = { ...old.Endpoints, docker: { ...old.Endpoints?.docker, Host: url } }
+  const Metadata = { ...old.Metadata, skepManagers: managers }
+  writeFileSync(contextFile(name, environment), JSON.stringify({ ...old, Metadata, Endpoints }))
+}
+
+/** @throws {Error} as `findEndpoint`. */
+export function endpointOfContext(name: string, environment: Environment): DaemonEndpoint {
+  const { url, managers } = readContextHosts(name, environment)
   const tls = join(contextFolder('tls', name, environment), 'docker')
-  return endpointOf(host, existsSync(tls) ? readTls(tls) : undefined)
+  return endpointOf(url, existsSync(tls) ? readTls(tls) : undefined, managers)
 }
 
 /** Folder of the Docker CLI's configuration. */

@@ -212,6 +212,6 @@ test('only these parts of skep write around the escaping of its output', () => {
     'cli/run/log-printer.ts', // A job's log is the command's result.
     'cli/users/user.ts', // Certificates go to files.
     'client/daemon-client.ts',
-    'client/endpoint.ts', // `ssh` asks for passwords.
+    'client/ssh-endpoint.ts', // `ssh` asks for passwords.
   ])
 })

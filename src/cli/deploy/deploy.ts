@@ -6,6 +6,7 @@ import { readContext, type DeployOptions } from './context.js'
 import { draftedStack, edited, firstDraft, type DeployStep } from './draft.js'
 import * as images from './image-steps.js'
 import * as stack from './stack-steps.js'
+import { awaitDaemon } from './timeout.js'
 
 /** The steps that prepare a stack. None changes a service. DESIGN.md gives the reasons for their order. */
 const steps: readonly DeployStep[] = [
@@ -34,7 +35,7 @@ const steps: readonly DeployStep[] = [
  * @throws {ComposeError | DaemonError} only if the stack has not changed.
  */
 export async function deploy(api: DaemonClient, project: Project, options: DeployOptions): Promise<number> {
-  parseDurationMs(options.timeout)
+  await awaitDaemon(api, parseDurationMs(options.timeout))
   const context = await readContext(api, project, options)
   let isDeployed = false
   try {

@@ -1,5 +1,6 @@
 import { errorText } from '../../model/errors.js'
-import { DaemonError } from '../../client/daemon-client.js'
+import { connectTimeoutMs } from '../../client/connection.js'
+import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 
 /** The deployment's timeout expired while the swarm was unreachable. */
 export class OutOfTime extends Error {
@@ -21,6 +22,33 @@ export const readTimeoutMs = 15_000
  */
 export function isInterruption(error: unknown): boolean {
   return !(error instanceof DaemonError) || error.status >= 500
+}
+
+const quietMs = 5000
+/** Leaves a person the time to type the password for `ssh`. */
+const longestSilenceMs = 120_000
+
+/**
+ * Applies `--timeout` to a command's first request, and tells the user if it takes long. Even the shortest timeout leaves
+ * the time to connect.
+ * @throws {Error} if the daemon does not respond in time.
+ */
+export async function awaitDaemon(api: DaemonClient, timeoutMs: number): Promise<void> {
+  const limitMs = Math.min(Math.max(timeoutMs, connectTimeoutMs), longestSilenceMs)
+  const late = new AbortController()
+  const timers = [
+    setTimeout(() => console.error(`! waiting for the daemon at ${api.url}`), quietMs),
+    setTimeout(
+      () =>
+        late.abort(
+          new Error(
+            `the daemon at ${api.url} has not responded in ${limitMs / 1000} s. Check its host and its firewall`,
+          ),
+        ),
+      limitMs,
+    ),
+  ]
+  await api.send('GET', '/_ping', { signal: late.signal }).finally(() => timers.forEach(clearTimeout))
 }
 
 /** A deployment's deadline. Until it expires, requests that fail during a daemon restart or election are retried. */

@@ -1,9 +1,11 @@
 import { Command } from 'commander'
 import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { parseDurationMs } from '../../model/duration.js'
 import type { StackHistory } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
 import type { Stack } from '../compose/stack/stack.js'
 import { applyStack, defaultTimeout, followService } from '../deploy/apply.js'
+import { awaitDaemon } from '../deploy/timeout.js'
 import { changeRows } from '../deploy/text.js'
 import { formatOption, hostOption, leaveDataOption, wholeNumber } from '../flags.js'
 import { historyText, timeText } from '../change-text.js'
@@ -40,6 +42,7 @@ services, and has the exit codes of 'skep deploy'.`,
   .action(async (wanted, values) => {
     const { rollback: number, format } = values
     const api = new DaemonClient(values.host)
+    await awaitDaemon(api, parseDurationMs(values.timeout))
     const print = (response: unknown, text: string) =>
       console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : text)
 

@@ -8,7 +8,7 @@ import type { KeyList } from '../../routes/schema/keys.js'
 import { call } from '../api/call.js'
 import { confirm } from '../ask.js'
 import { timeText } from '../change-text.js'
-import { DeployTimeout, readTimeoutMs } from '../deploy/timeout.js'
+import { awaitDaemon, DeployTimeout, readTimeoutMs } from '../deploy/timeout.js'
 import { ensureKeyFile, readKeyFile } from '../key-file.js'
 import { statusLine } from '../volume/move.js'
 import { keysOf, planText } from './text.js'
@@ -30,6 +30,7 @@ interface RotateOptions {
  */
 export async function rotate(client: DaemonClient, options: RotateOptions): Promise<KeyList> {
   const timeoutMs = parseDurationMs(options.timeout)
+  await awaitDaemon(client, timeoutMs)
   const isText = options.format === 'text'
   const show = isText ? statusLine(process.stdout) : () => undefined
   const first = await call(client, 'GET /skep/v1/keys')

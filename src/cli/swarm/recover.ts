@@ -1,6 +1,7 @@
 import { Command } from 'commander'
 import type { Recovered } from '../../node/setup/recovery.js'
 import { DaemonClient } from '../../client/daemon-client.js'
+import { findOwnEndpoint } from '../../client/endpoint.js'
 import { call } from '../api/call.js'
 import { formatOption, hostOption } from '../flags.js'
 
@@ -18,7 +19,7 @@ Workers reconnect by themselves. Former managers that come back later join again
   .addOption(hostOption())
   .addOption(formatOption('What to print'))
   .action(async ({ advertiseAddr, listenAddr, force, host, format }) => {
-    const daemon = new DaemonClient(host)
+    const daemon = new DaemonClient(findOwnEndpoint(host, process.env))
     const recovered = await call(daemon, 'POST /skep/v1/recover', {
       json: { advertiseAddr, listenAddr, force },
     })

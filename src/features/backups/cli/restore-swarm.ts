@@ -5,6 +5,7 @@ import { call } from '../../../cli/api/call.js'
 import { formatOption, hostOption } from '../../../cli/flags.js'
 import { readKeyFile } from '../../../cli/key-file.js'
 import { DaemonClient } from '../../../client/daemon-client.js'
+import { findOwnEndpoint } from '../../../client/endpoint.js'
 import { collect, readBackup, type BackupManifest } from '../../../node/backup/format.js'
 import { credentialsOption, imageOption, readTarget } from './target.js'
 
@@ -33,7 +34,10 @@ of the old swarm first, because workers could follow either.`,
       command.error('error: name either a FILE or --from URL')
     if (from !== undefined && keyFile === undefined) command.error('error: --from needs --key-file')
     const key = keyFile === undefined ? undefined : readKeyFile(keyFile)
-    const [daemon, addresses] = [new DaemonClient(host), { advertiseAddr, listenAddr }]
+    const [daemon, addresses] = [
+      new DaemonClient(findOwnEndpoint(host, process.env)),
+      { advertiseAddr, listenAddr },
+    ]
     const json = from !== undefined && { ...(await readTarget(daemon, from, flags)), key, at, ...addresses }
     const manifest = json
       ? await call(daemon, 'POST /skep/v1/backups/restore-swarm', { json })

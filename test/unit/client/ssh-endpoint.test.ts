@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict'
+import { chmodSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { nodeIdOf } from '../../../src/cli/host/context.js'
+import { DaemonClient } from '../../../src/client/daemon-client.js'
+import {
+  createContext,
+  dockerEnvironment,
+  findOwnEndpoint,
+  readContextHosts,
+  writeContextHosts,
+} from '../../../src/client/endpoint.js'
+import { privateFolder } from '../../../src/client/ssh.js'
+
+/** A host is a file with its daemon's answer. Without the file, the host is dead. With an empty one, its daemon is. */
+const ssh = `#!/bin/sh
+cd "\${0%/*}"
+while [ "$1" != -- ]; do shift; done
+[ -e "$2" ] || exit 255
+[ "$3" = true ] && { echo login >>log; exit; }
+[ -s "$2" ] || exit 1
+echo open >>log; read -r _; sleep 0.05; echo close >>log
+printf 'HTTP/1.1 200 OK\\r\\nContent-Length: %s\\r\\n\\r\\n' $(wc -c <"$2"); cat "$2"; cat >/dev/null`
+
+let swarms = 0
+
+/** Returns a context at the manager a, which knows b and c. */
+function swarm(t: TestContext) {
+  const [folder, path] = [mkdtempSync(join(tmpdir(), 'skep-ssh-')), process.env['PATH']]
+  t.after(() => {
+    process.env['PATH'] = path
+    rmSync(folder, { recursive: true })
+  })
+  writeFileSync(join(folder, 'ssh'), ssh, { mode: 0o755 })
+  process.env['PATH'] = `${folder}:${path}`
+  const warnings = t.mock.method(console, 'error', () => undefined)
+  const serve = (host: string, NodeID = host) =>
+    writeFileSync(join(folder, host), `${JSON.stringify({ Swarm: { NodeID, ControlAvailable: true } })}\n`)
+  const environment = { DOCKER_CONFIG: folder }
+  const user = `ssh://user${++swarms}`
+  const managers = ['a', 'b', 'c'].map((nodeId) => ({ nodeId, url: `${user}@${nodeId}` }))
+  for (const { nodeId } of managers) serve(nodeId)
+  createContext('skep', `${user}@a`, environment)
+  writeContextHosts('skep', { url: `${user}@a`, managers }, environment)
+  return { folder, serve, environment, managers, warnings, api: new DaemonClient(undefined, environment) }
+}
+
+test("a burst of requests waits for one login, and stays within sshd's ten sessions", async (t) => {
+  const { folder, api } = swarm(t)
+  assert.deepEqual(new Set(await Promise.all(Array.from({ length: 25 }, () => nodeIdOf(api)))), new Set('a'))
+  const log = readFileSync(join(folder, 'log'), 'utf8').split('\n')
+  assert.equal(log.lastIndexOf('login'), 0)
+  let open = 0
+  for (const line of log) assert.ok((open += Number(line === 'open') - Number(line === 'close')) <= 5)
+})
+
+test('another manager replaces a dead host, unless it has joined another swarm', async (t) => {
+  const { folder, serve, api, environment, warnings } = swarm(t)
+  rmSync(join(folder, 'a'))
+  serve('b', 'stranger')
+  await assert.rejects(nodeIdOf(new DaemonClient(findOwnEndpoint(undefined, environment))), /cannot log in/)
+  assert.equal(await nodeIdOf(api), 'c')
+  assert.match(String(warnings.mock.calls.at(-1)?.arguments[0]), /@a does not respond; trying .*@c$/)
+  assert.match(dockerEnvironment(undefined, environment)['DOCKER_HOST'] ?? '', /@c$/)
+})
+
+test('a request that meets a dead daemon fails, and the next one goes to another manager', async (t) => {
+  const { folder, api } = swarm(t)
+  assert.equal(await nodeIdOf(api), 'a')
+  writeFileSync(join(folder, 'a'), '')
+  await assert.rejects(nodeIdOf(api), /Cannot connect/)
+  assert.equal(await nodeIdOf(api), 'b')
+})
+
+test('a context that now names another host forgets its managers', (t) => {
+  const { environment, managers } = swarm(t)
+  writeContextHosts('skep', { url: 'ssh://other', managers }, environment)
+  assert.deepEqual(readContextHosts('skep', environment).managers, [])
+})
+
+test('logins are never shared through a folder that others can reach', (t) => {
+  const path = join(swarm(t).folder, 'logins')
+  assert.equal(privateFolder(path), path)
+  symlinkSync(path, `${path}.link`)
+  assert.notEqual(privateFolder(`${path}.link`), `${path}.link`)
+  chmodSync(path, 0o777)
+  assert.notEqual(privateFolder(path), path)
+})
