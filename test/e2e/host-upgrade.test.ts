@@ -8,14 +8,15 @@ import { test } from 'node:test'
 import { replyTo } from '../lib/replies.js'
 import { skep } from '../lib/skep-cli.js'
 
-const facts = `uid=0 hostname=one init=systemd format=deb architecture=amd64 release=1.0.0 engine=inactive socket=on
+const facts = `user=root isInGroup=true sudo=needless hostname=one init=systemd format=deb architecture=amd64 release=1.0.0 engine=inactive socket=on
   state=active nodeId=n1 isManager=true sshAddress= routeAddress= hasManagerIp= firewall=`
 
 /** Stands in for the host. `e2e/tutorial` upgrades real ones. */
 const ssh = (folder: string) => `#!/bin/sh
 case "$*" in
-  *uid=*) printf '%s\\n' ${facts.replace('\n', '')} ;;
+  *user=* | *hostname=*) printf '%s\\n' ${facts.replace('\n', '')} ;;
   *apt-get*) cat >${folder}/installed ;;
+  *busy*) ;;
   *) test -e ${folder}/installed && echo "$*" >${folder}/command && echo 'the output of the new skep' ;;
 esac`
 

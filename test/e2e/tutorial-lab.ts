@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
+import { test } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
 import { proxySpec } from '../../src/features/https/cli/proxy-service.js'
 import { importAppImage } from '../lib/app-images.js'
@@ -32,7 +33,30 @@ export async function importProxyImage(host: Debian): Promise<void> {
   await host.run(`docker tag traefik ${proxySpec({}).TaskTemplate?.ContainerSpec?.Image}`)
 }
 
-/** Three new Debian servers with sshd, and a laptop with a copy of the source. The laptop also plays DNS, CA and S3. */
+/** Returns a function that adds a test. Each builds on the earlier ones, so a failure skips the rest. */
+export function labSteps(lab: () => TutorialLab): (name: string, work: () => Promise<void>) => void {
+  let hasFailed = false
+  return (name, work) =>
+    void test(name, async (t) => {
+      if (hasFailed) return t.skip('an earlier step has failed')
+      hasFailed = true
+      await lab().describingFailure(work)
+      hasFailed = false
+    })
+}
+
+interface RunOptions {
+  readonly code?: number
+  /** If given, the line runs in a terminal, and gets this answer to its question. */
+  readonly answer?: string | undefined
+  /** Gets the output so far. Once it returns a delay, the line and its `ssh` are killed after that time. */
+  readonly killAfterMs?: (printed: string) => number | undefined
+}
+
+/**
+ * Three new Debian servers with the sudo user `admin` and `ufw limit ssh`, and a laptop with a copy of the source. The
+ * laptop also plays DNS, CA and S3.
+ */
 export class TutorialLab {
   readonly hosts: Debian[] = []
   /** The laptop's home folder. */
@@ -70,8 +94,12 @@ export class TutorialLab {
     await lab.pebble.start({ all: [], outside: lab.laptop })
     await lab.bucket.start(lab.laptop)
     writeFileSync(join(home, 'bucket.ini'), lab.bucket.credentials)
-    await lab.pebble.setRecords({ 'hello.test': ['10.201.0.1', '10.201.0.2', '10.201.0.3'] })
-    for (let count = 0; count < 3; count++) await lab.boot()
+    await lab.pebble.setRecords({ 'hello.test': ['10.201.0.1'] })
+    const bootAll = async () => {
+      for (let count = 0; count < 3; count++) await lab.boot()
+    }
+    // The servers reach no registry, so they get a finished package. `e2e/host-build` tries their own build.
+    await Promise.all([bootAll(), lab.run('npm run package -- --running-node deb')])
     return lab
   }
 
@@ -82,11 +110,21 @@ export class TutorialLab {
       .replaceAll('hello.example.org', 'hello.test')
       .replace('s3:https://s3.example.org/backups', this.bucket.url)
       .replace('skep http on', `skep http on --acme ${this.pebble.directory}`)
-      // Saves the download of Node.js, and compiling SQLite for it.
-      .replace('package -- deb', 'package -- --running-node deb')
     return commandsIn(page, markdown).flatMap((block) =>
       block.output === undefined ? block.text.split('\n').map((text) => ({ ...block, text })) : block,
     )
+  }
+
+  commandOf(start: string): string {
+    return this.commands.find(({ text }) => text.startsWith(start))?.text ?? assert.fail(start)
+  }
+
+  /** Gives the laptop's package another version, in the home folder. @param change a script that changes its files. */
+  repack(version: string, change = ':'): Promise<string> {
+    return this.run(`rm -rf ~/next && dpkg-deb -R build/packages/skep_*.deb ~/next && cd ~/next && ${change} &&
+      sed -i 's/^Version: .*/Version: ${version}/' DEBIAN/control &&
+      sed -i 's/"version": ".*"/"version": "${version}"/' usr/lib/skep/package.json &&
+      dpkg-deb -Znone --build . ~/skep_${version}_$(dpkg --print-architecture).deb`)
   }
 
   get laptop(): Machine {
@@ -113,6 +151,13 @@ export class TutorialLab {
     // skepd must trust Pebble's own certificate, as it trusts that of Let's Encrypt.
     copyFileSync(this.pebble.serverRootFile, host.path('etc/pebble.pem'))
     await host.run(`echo nameserver ${this.#switch.gateway} >/etc/resolv.conf
+echo 127.0.1.1 $(uname -n) >>/etc/hosts
+useradd --create-home admin
+cp -r /root/.ssh ~admin && chown -R admin ~admin
+echo 'admin ALL=(ALL) NOPASSWD:ALL' >/etc/sudoers.d/admin
+sed -i s/^LOGLEVEL=.*/LOGLEVEL=off/ /etc/ufw/ufw.conf
+ufw limit ssh
+ufw --force enable
 echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/lab
 mkdir /etc/systemd/system/skepd.service.d
 printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/systemd/system/skepd.service.d/pebble.conf`)
@@ -121,13 +166,9 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
 
   /**
    * Runs a line in the laptop's copy of the source, and logs its output as it comes.
-   * @param answer if given, the line runs in a terminal, and gets this answer to its question.
    * @throws unless the line exits with `code` in time.
    */
-  async run(
-    line: string,
-    { code = 0, answer }: { readonly code?: number; readonly answer?: string | undefined } = {},
-  ): Promise<string> {
+  async run(line: string, { code = 0, answer, killAfterMs }: RunOptions = {}): Promise<string> {
     if (/^export [^;]*$/.test(line)) this.#exports += `${line}; `
     const env = {
       PATH: process.env['PATH'],
@@ -142,14 +183,19 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
     console.log(`[${Math.round(process.uptime())} s] $ ${line}`)
     const child = spawn(...limited, { env, stdio: ['pipe', 'pipe', 'inherit'] })
     let printed = ''
+    let killer: NodeJS.Timeout | undefined
     child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
       printed += chunk
       process.stdout.write(chunk)
-      if (chunk.includes('[y/N]')) child.stdin.write(`${answer}\n`)
+      if (/\[y\/N\]|\[sudo\]/.test(chunk)) child.stdin.write(`${answer}\n`)
+      const delayMs = killer === undefined ? killAfterMs?.(printed) : undefined
+      // `timeout` passes the signal to its whole process group.
+      if (delayMs !== undefined) killer = setTimeout(() => child.kill(), delayMs)
     })
     await once(child, 'close')
     const output = stripVTControlCharacters(printed).replaceAll('\r', '')
-    assert.equal(child.exitCode, code, `${line}\n${output}`)
+    clearTimeout(killer)
+    if (!child.killed) assert.equal(child.exitCode, code, `${line}\n${output}`)
     return output
   }
 

@@ -1,40 +1,23 @@
 import assert from 'node:assert/strict'
-import { after, before, describe, test } from 'node:test'
+import { after, before, describe } from 'node:test'
 import { eventually } from '../lib/eventually.js'
-import { importProxyImage, skip, TutorialLab } from './tutorial-lab.js'
+import { importProxyImage, labSteps, skip, TutorialLab } from './tutorial-lab.js'
 
 const addAll = 'skep host add root@10.201.0.1 root@10.201.0.2 root@10.201.0.3'
 
 describe('"skep host" on the servers of the tutorial', { skip }, () => {
   let lab: TutorialLab
   const ok = (line: string) => lab.run(line)
-  const commandOf = (start: string) =>
-    lab.commands.find(({ text }) => text.startsWith(start))?.text ?? assert.fail(start)
   const onAll = (script: string) => Promise.all(lab.hosts.map((host) => host.run(script)))
   const releases = () => onAll('skep --version | cut -d " " -f 3 | tr -d "\\n"')
   const containers = () => onAll('docker ps --quiet --no-trunc')
 
-  /** Each step builds on the earlier ones, so a failure skips the rest. */
-  let hasFailed = false
-  const step = (name: string, work: () => Promise<void>) =>
-    void test(name, async (t) => {
-      if (hasFailed) return t.skip('an earlier step has failed')
-      hasFailed = true
-      await lab.describingFailure(work)
-      hasFailed = false
-    })
-
-  /** Gives the laptop's package another version. @param change a script that changes its files. */
-  const repack = (version: string, change = ':') =>
-    ok(`rm -rf ~/next && dpkg-deb -R build/packages/skep_*.deb ~/next && cd ~/next && ${change} &&
-      sed -i 's/^Version: .*/Version: ${version}/' DEBIAN/control &&
-      sed -i 's/"version": ".*"/"version": "${version}"/' usr/lib/skep/package.json &&
-      dpkg-deb -Znone --build . ~/skep_${version}_$(dpkg --print-architecture).deb`)
+  const step = labSteps(() => lab)
 
   before(async () => {
     lab = await TutorialLab.create()
-    await ok(commandOf('npm run package'))
-    await ok(commandOf('export PATH'))
+    await onAll('ufw disable')
+    await ok(lab.commandOf('export PATH'))
   })
   after(() => lab?.stop())
 
@@ -46,7 +29,7 @@ describe('"skep host" on the servers of the tutorial', { skip }, () => {
     assert.deepEqual(await onAll('command -v docker skep || true'), ['', '', ''])
     await ok(`${addAll} --yes`)
     await Promise.all(lab.hosts.map(importProxyImage))
-    await ok(commandOf('skep http on'))
+    await ok(lab.commandOf('skep http on'))
   })
 
   step('a second run changes nothing, and a colleague gets only a context', async () => {
@@ -64,7 +47,7 @@ describe('"skep host" on the servers of the tutorial', { skip }, () => {
   step("on a host in Docker's swarm mode, a manager only installs its own package", async () => {
     const host = await lab.boot()
     await host.run(
-      'apt-get update; apt-get install --yes docker.io; command -v docker || apt-get install --yes docker-cli; docker swarm init',
+      'ufw disable; apt-get update; apt-get install --yes docker.io; command -v docker || apt-get install --yes docker-cli; docker swarm init',
     )
     const output = await lab.host(2).run('skep host add --yes root@10.201.0.4')
     assert.match(output, /install \/var\/cache\/skep\/skep_[^]*"skep migrate"/)
@@ -80,9 +63,7 @@ describe('"skep host" on the servers of the tutorial', { skip }, () => {
       /(\d) Leader/,
     )
     const host = lab.host(Number(leader?.[1]))
-    await host.run(
-      'apt-get install --yes ufw; ufw allow 22/tcp; ufw allow from 10.201.0.0/30; ufw logging off; ufw --force enable',
-    )
+    await host.run('ufw allow from 10.201.0.0/30; ufw --force enable')
     const failed = await lab.run('skep host add --yes root@10.201.0.4', { code: 1 })
     assert.match(failed, /10\.201\.0\.\d:2377 does not respond\. Open that port for 10\.201\.0\.4,/)
     await host.run(/^ {2}for ip in [^]*? done$/m.exec(failed)?.[0] ?? 'false')
@@ -93,7 +74,7 @@ describe('"skep host" on the servers of the tutorial', { skip }, () => {
 
   step('an upgrade stops at the first host that fails', async () => {
     const before = await releases()
-    await repack(
+    await lab.repack(
       '7.0.0',
       `printf '#!/bin/sh\\necho no room; exit 1\\n' >DEBIAN/preinst && chmod 755 DEBIAN/preinst`,
     )
@@ -106,7 +87,7 @@ describe('"skep host" on the servers of the tutorial', { skip }, () => {
 
   step('an upgrade unlocks each manager, and keeps all containers', async () => {
     await ok('docker swarm update --autolock >/dev/null')
-    await repack('7.1.0')
+    await lab.repack('7.1.0')
     const before = await containers()
     assert.notEqual(before.join(''), '')
     const output = await ok('skep host upgrade --yes --package ~')

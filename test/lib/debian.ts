@@ -17,7 +17,7 @@ const execute = promisify(execFile)
 export interface DebianOptions {
   /** `bookworm` is Debian 12 with Docker 20.10, and `trixie` is Debian 13. */
   readonly suite?: string
-  /** A new server: it has sshd, but no Docker. Its apt has a mirror with what `skep host add` installs, and ufw. */
+  /** A new server: it has sshd, sudo and ufw, but no Docker. Its apt has a mirror with what `skep host add` installs. */
   readonly bare?: boolean
   /** Replaces Debian 13's engine with the current one. */
   readonly currentDocker?: boolean
@@ -208,8 +208,8 @@ function installed(suite: string, bare: boolean): string {
   const docker = suite === 'bookworm' ? 'docker.io' : 'docker.io docker-cli'
   const forSkep = `${docker} iptables nftables conntrack`
   const flags = [
-    `--include=systemd dbus iproute2 procps ${bare ? 'openssh-server' : forSkep}`,
-    ...(bare ? [`--customize-hook=${makeMirror(`${forSkep} apparmor ca-certificates ufw`)}`] : []),
+    `--include=systemd dbus iproute2 procps ${bare ? 'openssh-server sudo ufw' : forSkep}`,
+    ...(bare ? [`--customize-hook=${makeMirror(`${forSkep} apparmor ca-certificates`)}`] : []),
   ]
   return cachedFile(`debian-${suite}${bare ? '-bare' : ''}`, flags, (scratch) => {
     const root = join(scratch, 'root')

@@ -31,6 +31,7 @@ export const routes = {
   'GET /nodes': nodeOperations.list,
   'GET /nodes/{id}': nodeOperations.inspect,
   'POST /nodes/{id}/update': nodeOperations.update,
+  'DELETE /nodes/{id}': nodeOperations.remove,
   'GET /services': serviceOperations.list,
   'GET /services/{id}': serviceOperations.inspect,
   'POST /services/create': serviceOperations.create,

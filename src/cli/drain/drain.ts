@@ -41,6 +41,13 @@ export class Drain {
 
   /** @returns the exit code. */
   async run(): Promise<number> {
+    const outcome = await this.perform()
+    if (this.#options.format === 'json') console.log(JSON.stringify(outcome, undefined, 2))
+    return outcome.errors.length > 0 ? 1 : 0
+  }
+
+  /** Like `run`, but returns the plan and its results, and prints no JSON. */
+  async perform() {
     const { ID } = await this.#node(this.#name)
     const plan = await this.#plan(ID)
     for (const move of plan.moves) this.#say(moveText(move))
@@ -50,9 +57,7 @@ export class Drain {
     } else {
       await this.#drain(ID, await this.#moveData(ID, plan))
     }
-    if (this.#options.format === 'json')
-      console.log(JSON.stringify({ ...plan, results: this.#results, errors: this.#errors }, undefined, 2))
-    return this.#errors.length > 0 ? 1 : 0
+    return { ...plan, results: this.#results, errors: this.#errors }
   }
 
   /**
@@ -189,7 +194,7 @@ function stayText(name: string, plan: DrainPlan): string {
 const replicasText = ({ moves, obstacles }: DrainPlan) =>
   [...new Set([...moves, ...obstacles].flatMap(({ users }) => users))].join(', ')
 
-function moveText({ volumes, users, targets: [target] }: DrainPlan['moves'][number]): string {
+export function moveText({ volumes, users, targets: [target] }: DrainPlan['moves'][number]): string {
   const replaced = target?.replace === true ? ', which keeps its old copy under another name' : ''
   return `${volumes.join(', ')} of ${users.join(', ')} will move to ${target?.hostname}${replaced}`
 }

@@ -1,7 +1,9 @@
 import { isIP } from 'node:net'
-import { systemSkepdSocket } from '../../model/docker-socket.js'
+import { contextUrl } from './context.js'
 import type { HostInventory } from './facts.js'
 import { firewallNote } from './firewall.js'
+import { packageText } from './install.js'
+import { choosePromoted, isBeingPromoted, isSpare, isVoter, wantedManagers } from './managers.js'
 import { packageFor, type PackageFile } from './packages.js'
 import type { HostPlan, SshStep } from './plan.js'
 import type { NodeInventory } from './swarm.js'
@@ -10,7 +12,11 @@ export type AddStep = SshStep &
   (
     | { readonly kind: 'docker'; readonly format: HostInventory['format'] }
     | { readonly kind: 'skep'; readonly file: PackageFile }
-    | { readonly kind: 'socket' | 'promote' }
+    | { readonly kind: 'socket' }
+    | { readonly kind: 'leave' }
+    | { readonly kind: 'groups'; readonly user: string }
+    /** `nodeId` is undefined for a host that joins in this run. */
+    | { readonly kind: 'label' | 'promote'; readonly nodeId: string | undefined }
     | { readonly kind: 'init' | 'join'; readonly ip: string }
     | { readonly kind: 'context'; readonly name: string; readonly url: string }
   )
@@ -28,9 +34,9 @@ export interface AddInput {
   readonly onlyWorkers: boolean
 }
 
-const wantedManagers = 3
-
-const isNode = ({ state }: HostInventory) => state !== '' && state !== 'inactive'
+/** An interrupted run has left the host trying to reach a manager. */
+const isStuck = ({ state, nodeId }: HostInventory) => state === 'pending' && nodeId === ''
+const isNode = (host: HostInventory) => host.state !== '' && host.state !== 'inactive' && !isStuck(host)
 const isInDockerSwarm = (host: HostInventory) =>
   !isNode(host) && !['inactive', 'missing', ''].includes(host.engine)
 
@@ -50,7 +56,7 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
       `--advertise-addr is only for a new swarm, and this one already runs at ${managerIpOf(input)}. Leave the flag out. To change a node's address, see "A new address" in docs/routine.md`,
     )
   for (const host of hosts) {
-    const { destination, format } = host
+    const { destination, format, user } = host
     const isNew = newcomers.includes(host)
     const file = host.release === '' ? packageFor(host, packages, release) : undefined
     const obstacle =
@@ -61,9 +67,17 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
     if (isNew && host.engine === 'missing')
       steps.push({ destination, kind: 'docker', format, text: "install the distribution's Docker" })
     if (typeof file === 'object')
-      steps.push({ destination, kind: 'skep', file, text: `install ${file.path}` })
+      steps.push({ destination, kind: 'skep', file, text: `install ${packageText(file)}` })
+    if (isStuck(host)) steps.push({ destination, kind: 'leave', text: 'give up its unfinished join' })
     if (isNew && switchesSocket(host))
       steps.push({ destination, kind: 'socket', text: "let skepd serve Docker's socket" })
+    if (host.isInGroup === '' && !isInDockerSwarm(host))
+      steps.push({
+        destination,
+        kind: 'groups',
+        user,
+        text: `add ${user} to the groups skep and docker, which have root's power`,
+      })
   }
 
   const first = founder ?? hosts.find(isNode)
@@ -71,26 +85,28 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
     const ip = ipOf(founder)
     steps.push({ destination: founder.destination, kind: 'init', ip, text: `start a new swarm at ${ip}` })
   }
+  steps.push(...labelSteps(input))
   if (first !== undefined && input.newContext !== undefined) steps.push(contextStep(first, input.newContext))
   const joiners = newcomers.filter((host) => host !== founder)
   const target = (founder ?? nodes.find(({ role }) => role === 'leader'))?.hostname
   for (const { destination, routeAddress: ip } of joiners)
     steps.push({ destination, kind: 'join', ip, text: `join the swarm of ${target} as ${ip}` })
 
-  // Two managers are less reliable than one, so promote only if that gives three.
-  const lacking = wantedManagers - Math.max(1, nodes.filter(({ role }) => role !== 'worker').length)
-  const promoted = input.onlyWorkers || joiners.length < lacking ? [] : joiners.slice(0, Math.max(0, lacking))
-  for (const { destination } of promoted)
-    steps.push({ destination, kind: 'promote', text: 'become a manager' })
+  const managers = Math.max(1, nodes.filter(isVoter).length)
+  const promoted = input.onlyWorkers ? [] : choosePromoted(managers, candidatesOf(input, joiners))
+  for (const candidate of promoted) steps.push({ ...candidate, kind: 'promote', text: 'become a manager' })
 
   const ips = [...nodes.map(({ ip }) => ip), ...newcomers.map(ipOf)].filter((ip) => isIP(ip) !== 0)
   const migrating = hosts.filter(isInDockerSwarm).map(({ hostname }) => hostname)
   const notes = [
-    newcomers.length > 0 && firewallNote(hosts, ips, dataPort),
+    // A single node behind a firewall needs no open port.
+    newcomers.length > 0 &&
+      (ips.length > 1 || founder?.firewall === '') &&
+      firewallNote(hosts, ips, dataPort),
     advertiseAddr !== undefined &&
       founder?.hasManagerIp === '' &&
       `WARNING: ${founder.hostname} does not have the address ${advertiseAddr}. Other hosts can join only if NAT forwards it there. Otherwise, correct --advertise-addr.`,
-    lacking > promoted.length &&
+    managers + promoted.length < wantedManagers &&
       nodes.length + newcomers.length >= wantedManagers &&
       'The swarm needs three managers to survive the loss of one. To add one, run "docker node promote NODE".',
     migrating.length > 0 &&
@@ -99,19 +115,46 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
   return { steps, notes: notes.filter((note) => note !== false), obstacles }
 }
 
+/** Finishes the nodes that have joined without their labels, and applies `--worker` to those that have them. */
+function labelSteps({ hosts, nodes, newContext, onlyWorkers }: AddInput): readonly AddStep[] {
+  return hosts.flatMap(({ destination, nodeId }, at) => {
+    const node = nodes.find(({ id }) => id === nodeId)
+    if (node === undefined) return []
+    // A host that poses as a manager would get the unlock key in an upgrade. The first host has listed the nodes itself.
+    const isCredible = node.role === 'worker' || (at === 0 && newContext !== undefined)
+    const isDue = node.promotion === undefined || (onlyWorkers && isSpare(node))
+    return isCredible && isDue
+      ? { destination, kind: 'label', nodeId, text: `label the node ${node.hostname} for later runs` }
+      : []
+  })
+}
+
+/** Lists the nodes that may become managers, whichever run has added them. The named hosts come before other workers. */
+function candidatesOf({ hosts, nodes }: AddInput, joiners: readonly HostInventory[]) {
+  const known = ({ id, destination }: NodeInventory) => ({ destination, nodeId: id })
+  const named = hosts.flatMap((host) => {
+    const node = nodes.find(({ id }) => id === host.nodeId)
+    // The step `label` waits until such a node is up.
+    const labelled = node && node.promotion === undefined ? { ...node, promotion: 'auto', isUp: true } : node
+    return (labelled ? isSpare(labelled) : joiners.includes(host))
+      ? { destination: host.destination, nodeId: node?.id }
+      : []
+  })
+  const others = nodes.filter((node) => isSpare(node) && !named.some(({ nodeId }) => nodeId === node.id))
+  return [...nodes.filter(isBeingPromoted).map(known), ...named, ...others.map(known)]
+}
+
 /** The switch restarts Docker, so a host with containers keeps its socket. */
 const switchesSocket = ({ engine, socket }: HostInventory) => engine === 'missing' || socket === 'free'
 
 function contextStep(host: HostInventory, name: string): AddStep {
   const { destination } = host
-  // Older docker CLIs refuse a path, so leave it out where that works.
   const servesSocket = host.socket === 'on' || (!isNode(host) && switchesSocket(host))
-  const url = `ssh://${destination}${servesSocket ? '' : systemSkepdSocket}`
+  const url = contextUrl(destination, servesSocket)
   return { destination, kind: 'context', name, url, text: `become this machine's Docker context "${name}"` }
 }
 
 function hostObstacle(host: HostInventory, nodes: readonly NodeInventory[]): string | undefined {
-  if (host.uid !== '0') return 'this user is not root. Log in as root@HOST'
   if (host.init !== 'systemd')
     return 'it does not run systemd. Install Skep there by hand: see docs/install.md'
   if (isNode(host)) {

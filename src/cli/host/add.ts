@@ -1,29 +1,26 @@
 import { Type } from 'typebox'
-import { DaemonClient } from '../../client/daemon-client.js'
+import type { DaemonClient } from '../../client/daemon-client.js'
 import { createContext } from '../../client/endpoint.js'
 import { infoShape } from '../../client/responses.js'
 import { defaultDataPathPort } from '../../model/cluster-defaults.js'
-import { systemSkepdSocket } from '../../model/docker-socket.js'
 import { errorText, hasCode } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
-import type { NodeSpec } from '../../model/spec/index.js'
 import { call } from '../api/call.js'
 import { examinationText, resultOf } from '../doctor/command.js'
 import { managerIpOf, planAdd, type AddInput, type AddStep } from './add-plan.js'
+import { examineContext, saveContext } from './context.js'
 import { examineHost, type HostInventory } from './facts.js'
-import { installDocker, installSkep } from './install.js'
+import { installDocker, installSkep, joinGroups, switchSocket } from './install.js'
 import { approve, printerOf, type PlanOptions } from './plan.js'
-import { SshHost } from './ssh-host.js'
-import { awaitSwarm, examineSwarm, sshLabel } from './swarm.js'
+import { sshHost, type SshHost } from './ssh-host.js'
+import { awaitNode, examineSwarm, promote, promotionLabel, sshLabel, updateNode } from './swarm.js'
 
 type AddOptions = PlanOptions & Omit<AddInput, 'hosts' | 'nodes' | 'dataPort'>
 
 const nodeIdShape = new Shape(
   Type.Object({ Swarm: Type.Object({ NodeID: Type.String({ pattern: '^\\w{25}$' }) }) }),
 )
-const installKinds: readonly AddStep['kind'][] = ['docker', 'skep', 'socket']
-
-const clientOf = (destination: string) => new DaemonClient(`ssh://${destination}${systemSkepdSocket}`)
+const installKinds: readonly AddStep['kind'][] = ['docker', 'skep', 'leave', 'socket', 'groups']
 
 /** One run of `skep host add`. It is safe to interrupt, and to run again. */
 export class HostAdder {
@@ -38,8 +35,11 @@ export class HostAdder {
     this.#options = options
   }
 
-  /** @returns the exit code. */
-  async run(destinations: readonly string[]): Promise<number> {
+  /**
+   * @param contextName the context that reaches the swarm, or will, if any.
+   * @returns the exit code.
+   */
+  async run(destinations: readonly string[], contextName: string | undefined): Promise<number> {
     const plan = planAdd(await this.#examine(destinations))
     if (!(await approve(plan, this.#options))) return 0
     const installs = plan.steps.filter(({ kind }) => installKinds.includes(kind))
@@ -52,6 +52,8 @@ export class HostAdder {
     if (failures.length > 0) throw new Error(failures.join('\n'))
     await this.#perform(plan.steps.filter((step) => !installs.includes(step)))
     if (this.#manager === undefined) return 0
+    const context = await examineContext(contextName)
+    if (context !== undefined) saveContext(context, (await examineSwarm(this.#manager)).nodes)
     const examination = await call(this.#manager, 'GET /skep/v1/doctor', { query: { all: true } })
     printerOf(this.#options)(examinationText(examination))
     return resultOf(examination) === 'fail' ? 1 : 0
@@ -62,13 +64,10 @@ export class HostAdder {
     const hosts: HostInventory[] = []
     let nodes = this.#manager === undefined ? [] : (await examineSwarm(this.#manager)).nodes
     for (const destination of destinations) {
-      const host = await examineHost(
-        new SshHost(destination),
-        managerIpOf({ ...this.#options, hosts, nodes }),
-      )
+      const host = await examineHost(sshHost(destination), managerIpOf({ ...this.#options, hosts, nodes }))
       // An interrupted run, or a colleague, has started the swarm.
       if (this.#manager === undefined && hosts.length === 0 && host.isManager === 'true') {
-        this.#manager = clientOf(destination)
+        this.#manager = sshHost(destination).api
         nodes = (await examineSwarm(this.#manager)).nodes
       }
       hosts.push(host)
@@ -79,7 +78,7 @@ export class HostAdder {
 
   async #perform(steps: readonly AddStep[]): Promise<void> {
     for (const step of steps) {
-      const host = new SshHost(step.destination)
+      const host = sshHost(step.destination)
       printerOf(this.#options)(`${step.destination}: ${step.text}`)
       await host.attempt(() => this.#step(host, step))
     }
@@ -88,17 +87,17 @@ export class HostAdder {
   async #step(host: SshHost, step: AddStep): Promise<unknown> {
     if (step.kind === 'docker') return installDocker(host, step.format)
     if (step.kind === 'skep') return installSkep(host, step.file)
-    if (step.kind === 'socket') return host.run('skep socket on')
+    if (step.kind === 'socket') return switchSocket(host)
+    if (step.kind === 'groups') return joinGroups(host, step.user)
+    if (step.kind === 'leave') return host.api.send('POST', '/swarm/leave')
     if (step.kind === 'context') return createContext(step.name, step.url, process.env)
-    const manager = (this.#manager ??= clientOf(host.destination))
-    if (step.kind === 'init' || step.kind === 'join') return this.#enter(manager, host, step.kind, step.ip)
-    return updateNode(manager, this.#nodeIds.get(host.destination) ?? '', (spec) => ({
-      ...spec,
-      Role: 'manager',
-    }))
+    const manager = (this.#manager ??= host.api)
+    if ('ip' in step) return this.#enter(manager, host, step.kind, step.ip)
+    const id = step.nodeId ?? this.#nodeIds.get(host.destination) ?? ''
+    return step.kind === 'label' ? this.#label(manager, host, id) : promote(manager, id)
   }
 
-  /** Makes the host a node, and records how `ssh` reaches it. */
+  /** Makes the host a node. */
   async #enter(manager: DaemonClient, host: SshHost, kind: 'init' | 'join', ip: string): Promise<void> {
     const addresses = { ListenAddr: ip.includes(':') ? '[::]' : '0.0.0.0', AdvertiseAddr: ip }
     const others = kind === 'init' ? [] : (await examineSwarm(manager)).nodes
@@ -112,7 +111,7 @@ export class HostAdder {
           hasCode(cause, 'Unavailable') &&
           (await host.api.read(infoShape, 'GET', '/info')).Swarm?.LocalNodeState === 'pending'
         if (!isPending) throw new Error(`cannot join at ${managerAddr}: ${errorText(cause)}`, { cause })
-        // The host would keep trying, and the next run would not recognize it.
+        // The host would keep trying, and could join when nobody expects it.
         await host.api.send('POST', '/swarm/leave')
         throw new Error(
           `${managerAddr} does not respond. Open that port for ${ip}, and run this command again`,
@@ -123,26 +122,16 @@ export class HostAdder {
     const id = (await host.api.read(nodeIdShape, 'GET', '/info')).Swarm.NodeID
     if (others.some((node) => node.id === id)) throw new Error(`it claims to be the existing node ${id}`)
     this.#nodeIds.set(host.destination, id)
+    await this.#label(manager, host, id)
+  }
+
+  /** Records what later runs must know. A node changes while it comes up, which would make the update stale. */
+  async #label(manager: DaemonClient, { destination }: SshHost, id: string): Promise<void> {
+    await awaitNode(manager, id)
+    const promotion = this.#options.onlyWorkers ? 'never' : 'auto'
     await updateNode(manager, id, (spec) => ({
       ...spec,
-      Labels: { ...spec.Labels, [sshLabel]: host.destination },
+      Labels: { [sshLabel]: destination, ...spec.Labels, [promotionLabel]: promotion },
     }))
   }
-}
-
-/** Changes a node's spec, and waits until the node is up in its role. */
-async function updateNode(
-  manager: DaemonClient,
-  id: string,
-  change: (spec: NodeSpec) => NodeSpec,
-): Promise<void> {
-  const { Version, Spec } = await call(manager, 'GET /nodes/{id}', { id })
-  await call(manager, 'POST /nodes/{id}/update', {
-    id,
-    query: { version: Version.Index },
-    json: change(Spec),
-  })
-  await awaitSwarm(manager, ({ nodes }) =>
-    nodes.find((node) => node.id === id)?.isUp ? undefined : 'the node is not ready',
-  )
 }

@@ -1,6 +1,6 @@
 import { Command, type CommandUnknownOpts, InvalidArgumentError } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { findEndpoint, hasContext } from '../../client/endpoint.js'
+import { chosenContext, endpointOfContext, findEndpoint, hasContext } from '../../client/endpoint.js'
 import { loadAll, type Loader } from '../../env/loader.js'
 import { errorText } from '../../model/errors.js'
 import { infoShape, versionShape } from '../../client/responses.js'
@@ -9,6 +9,7 @@ import { formatOption, hostOption, repeated } from '../flags.js'
 import { HostAdder } from './add.js'
 import type { PlanImage } from './images.js'
 import { findPackages } from './packages.js'
+import { removeHost } from './remove.js'
 import { isDestination } from './ssh-host.js'
 import { upgradeHosts, upgradeImages } from './upgrade.js'
 
@@ -18,13 +19,13 @@ export function newHostCommand(
   features: readonly { readonly upgrade?: Loader<PlanImage> }[],
 ): CommandUnknownOpts {
   const hostCommand = new Command('host')
-    .summary('Add hosts to a swarm, or upgrade them, over SSH')
+    .summary('Add, upgrade and remove hosts, over SSH')
     .description(
-      'Uses your own ssh, with its keys and settings. Each command says what it will do, and asks first.',
+      'Uses your own ssh, with its keys and settings, as root or as a user with sudo. Each command says what it will do, and asks first.',
     )
     .option(
       '--package <FILE>',
-      'A .deb or .rpm of Skep, or a folder with some. Can be repeated (default: those of "npm run package", or this host’s)',
+      'A .deb or .rpm of Skep, or a folder with some. Can be repeated (default: those of "npm run package", or this host’s, or each host builds one)',
       repeated,
     )
     .option('-y, --yes', 'Do not ask', false)
@@ -37,15 +38,15 @@ export function newHostCommand(
     .command('add')
     .summary('Install Skep on hosts, and start or join a swarm')
     .description(
-      `Checks each host, such as root@203.0.113.1, and installs Skep there. If Docker is missing, it installs that of the
+      `Checks each host, such as admin@203.0.113.1, and installs Skep there. If Docker is missing, it installs that of the
 distribution. The hosts join the swarm that skep talks to. Without one, the first host starts a swarm, and this machine
-gets a Docker context for it. New hosts become managers if that gives the swarm three.
+gets a Docker context for it. As soon as it has added three hosts, they become managers.
 
 A host in Docker's swarm mode only gets the package, for "skep migrate". A second run changes nothing.
 Ends with "skep doctor --all", and exits with 1 if a check fails.`,
     )
     .argument('<USER@HOST...>', '', addDestination)
-    .option('--worker', 'Make no further managers', false)
+    .option('--worker', 'Never make these hosts managers', false)
     .option(
       '--advertise-addr <IP>',
       'The address of a new swarm’s first host (default: the one that ssh reaches)',
@@ -64,8 +65,8 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
     .action(async (destinations, { worker, advertiseAddr, context }) => {
       const options = hostCommand.opts()
       const name = context ?? defaultContext
-      const manager =
-        (context === undefined ? await currentSwarm(options.host) : undefined) ?? swarmOfContext(name)
+      const current = context === undefined ? await currentSwarm(options.host) : undefined
+      const manager = current ?? swarmOfContext(name)
       const newContext = manager === undefined ? name : undefined
       const packages = findPackages(options.package)
       const adder = new HostAdder(manager, {
@@ -75,7 +76,10 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
         advertiseAddr,
         onlyWorkers: worker,
       })
-      process.exitCode = await adder.run(destinations)
+      process.exitCode = await adder.run(
+        destinations,
+        current === undefined ? name : chosenContext(options.host, process.env),
+      )
       const overriding = ['DOCKER_HOST', 'DOCKER_CONTEXT'].find((variable) => process.env[variable])
       if (newContext !== undefined && overriding !== undefined)
         console.error(`! ${overriding} hides the context "${name}": unset it`)
@@ -107,6 +111,28 @@ Then it updates the images that Skep runs by itself: Traefik for "skep http", an
         : upgradeHosts(manager, findPackages(options.package), options))
     })
 
+  hostCommand
+    .command('rm')
+    .summary('Move everything off a node, and take it out of the swarm')
+    .description(
+      `Drains the node and moves its data, as "skep drain --move-data --wait" does. Then it demotes the node, lets it leave,
+and removes it. A worker takes a manager's place if that gives the swarm three. If your Docker context names the host, it
+gets another manager. NODE is a name, an address or USER@HOST.
+
+If some data cannot move, the node stays. The command deletes no volume. A second run continues.`,
+    )
+    .argument('<NODE>')
+    .action(async (name) => {
+      const options = hostCommand.opts()
+      if (options.package !== undefined) throw new Error('"rm" installs nothing: leave out --package')
+      await removeHost(
+        new DaemonClient(options.host),
+        name,
+        chosenContext(options.host, process.env),
+        options,
+      )
+    })
+
   return hostCommand
 }
 
@@ -136,5 +162,5 @@ async function currentSwarm(host: string | undefined): Promise<DaemonClient | un
 
 function swarmOfContext(name: string): DaemonClient | undefined {
   if (!hasContext(name, process.env)) return undefined
-  return new DaemonClient(undefined, { ...process.env, DOCKER_HOST: '', DOCKER_CONTEXT: name })
+  return new DaemonClient(endpointOfContext(name, process.env))
 }

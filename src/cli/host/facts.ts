@@ -1,8 +1,13 @@
 import { Type, type Static } from 'typebox'
 import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../../model/docker-socket.js'
+import { errorText } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import { shell } from '../../model/shell.js'
-import type { SshHost } from './ssh-host.js'
+import { sshHost, type SshHost } from './ssh-host.js'
+import type { NodeInventory } from './swarm.js'
+
+/** A change holds this lock on its host, where it continues after an interruption. */
+export const changeLock = '/run/skep-host.lock'
 
 const matching = (pattern: string) => Type.String({ pattern: `^(${pattern})$`, maxLength: 253 })
 const address = matching('[0-9a-f.:]*')
@@ -11,7 +16,10 @@ const swarmStates = ['inactive', 'pending', 'active', 'error', 'locked'] as cons
 /** Plans print these values, also in commands for the user. So none may have a character that steers a shell or a terminal. */
 const factsShape = new Shape(
   Type.Object({
-    uid: matching('\\d+'),
+    /** The user who logs in. */
+    user: matching('\\w[\\w.@-]*'),
+    /** Whether that user is root or in the group `skep`, and so reaches skepd without sudo. */
+    isInGroup: Type.Enum(['true', '']),
     hostname: matching('\\w[\\w.-]*'),
     init: Type.Enum(['systemd', '']),
     format: Type.Enum(['deb', 'rpm', '']),
@@ -39,6 +47,14 @@ const factsShape = new Shape(
 
 export type HostInventory = Readonly<Static<typeof factsShape.schema>> & { readonly destination: string }
 
+/** Reads what sudo would hide. */
+const loginScript = `exec 2>/dev/null
+echo "
+user=$(id -un)
+isInGroup=$({ [ "$(id -u)" = 0 ] || id -Gn | tr ' ' '\\n' | grep -qx skep; } && echo true)
+sshAddress=$(echo "$SSH_CONNECTION" | cut -d ' ' -f 3 | cut -d % -f 1)
+sudo=$(if [ "$(id -u)" = 0 ]; then echo needless; elif ! command -v sudo >/dev/null; then echo missing; elif sudo -k -n sh -c :; then echo free; else echo password; fi)"`
+
 const script = (managerIp: string) => shell`
 exec 2>/dev/null
 export LC_ALL=C
@@ -50,7 +66,6 @@ elif [ "$(info $engine {{.ContainersRunning}} || echo none)" = 0 ] && systemctl 
 fi
 node=$(info ${systemSkepdSocket} {{.Swarm.LocalNodeState}},{{.Swarm.NodeID}},{{.Swarm.ControlAvailable}}) || node=
 echo "
-uid=$(id -u)
 hostname=$(uname -n)
 init=$([ -d /run/systemd/system ] && echo systemd)
 format=$(if has apt-get; then echo deb; elif has dnf; then echo rpm; fi)
@@ -61,18 +76,39 @@ socket=$socket
 state=$(echo "$node" | cut -d , -f 1)
 nodeId=$(echo "$node" | cut -d , -f 2)
 isManager=$(echo "$node" | cut -d , -f 3)
-sshAddress=$(echo "$SSH_CONNECTION" | cut -d ' ' -f 3 | cut -d % -f 1)
 routeAddress=$(ip route get ${managerIp} | grep -o ' src [^ ]*' | cut -d ' ' -f 3)
 hasManagerIp=$(ip -o address show to ${managerIp} | grep -q . && echo true)
 firewall=$(if ufw status | grep -qw active; then echo ufw; elif systemctl -q is-active firewalld; then echo firewalld; fi)"`
 
 /**
- * Examines a host, and changes nothing there.
+ * Examines a host, and changes nothing there. Afterwards, `host` runs its scripts as root.
  * @param managerIp the address for `routeAddress` and `hasManagerIp`.
- * @throws {Error} if the host cannot be reached, or its reply is malformed.
+ * @throws {Error} if the host cannot be reached, its user cannot become root, or its reply is malformed.
  */
 export function examineHost(host: SshHost, managerIp = ''): Promise<HostInventory> {
-  return host.attempt(async () => parseFacts(host.destination, await host.run(script(managerIp))))
+  return host.attempt(async () => {
+    const login = await host.runAsUser(loginScript)
+    const [, sudo] = /^sudo=(.*)$/m.exec(login) ?? []
+    if (sudo === 'missing')
+      throw new Error('this user is not root, and the host has no sudo. Log in as root@HOST')
+    if (sudo !== 'needless') await host.useSudo(sudo === 'password')
+    if (
+      /^busy$/m.test(await host.run(`[ ! -e ${changeLock} ] || flock -n ${changeLock} true || echo busy`))
+    ) {
+      console.error(`${host.destination}: waiting for a step of an earlier run`)
+      await host.run(`flock ${changeLock} true`)
+    }
+    return parseFacts(host.destination, login + (await host.run(script(managerIp))))
+  })
+}
+
+/** Like `examineHost`, but returns the text of an error. */
+export async function examineNodeHost({ destination }: NodeInventory): Promise<HostInventory | string> {
+  try {
+    return await examineHost(sshHost(destination))
+  } catch (error) {
+    return errorText(error)
+  }
 }
 
 /** Reads lines of `NAME=VALUE`. It ignores all others, which a login script may print. */

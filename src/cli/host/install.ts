@@ -1,8 +1,10 @@
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { basename } from 'node:path'
+import { systemSkepdSocket } from '../../model/docker-socket.js'
 import { shell } from '../../model/shell.js'
-import type { HostInventory } from './facts.js'
+import { buildImage, buildScript, packSource } from './build.js'
+import { changeLock, type HostInventory } from './facts.js'
 import { packageCache, type PackageFile } from './packages.js'
 import type { SshHost } from './ssh-host.js'
 
@@ -21,25 +23,61 @@ export async function installDocker(host: SshHost, format: HostInventory['format
   await host.run(quietly(`${install}\nsystemctl enable --now docker`))
 }
 
-/** Uploads a package, and installs it. skepd then runs in that version. */
-export async function installSkep(host: SshHost, { path, format }: PackageFile): Promise<void> {
-  const content = await readFile(path)
+/** Names a package in a plan. */
+export const packageText = ({ path, source, release }: PackageFile): string =>
+  source === undefined
+    ? path
+    : `Skep ${release}, built there in ${buildImage} from the last commit in ${source}`
+
+/**
+ * Uploads a package or its source, and installs it. skepd then runs in that version.
+ * @param unlockKey for a manager with autolock. The host uses it by itself, so that no interruption leaves it locked.
+ */
+export async function installSkep(
+  host: SshHost,
+  { path, format, source, release }: PackageFile,
+  unlockKey = '',
+): Promise<void> {
+  const content = await (source === undefined ? readFile(path) : packSource(source))
   const checksum = createHash('sha256').update(content).digest('hex')
   const upload = shell`folder=${packageCache} name=${basename(path)}
 mkdir -p "$folder"
 cd "$folder"
+read -r key
 cat >upload
-echo ${checksum} ' upload' | sha256sum --check
-mv upload "$name"`
+echo ${checksum} ' upload' | sha256sum --check`
+  const build = source === undefined ? '' : `${buildScript(release)} <upload >built\nmv built upload`
   const install = format === 'deb' ? `${apt}\nadd --install-recommends` : 'dnf install --assumeyes'
   const script = `${upload}
+${build}
+mv upload "$name"
 ${install} "./$name"
 find . -type f ! -name "$name" -delete
-systemctl enable --now skepd`
-  await host.run(quietly(script), content)
+systemctl enable --now skepd
+[ -z "$key" ] || echo "$key" | docker -H unix://${systemSkepdSocket} swarm unlock`
+  await host.run(quietly(script), Buffer.concat([Buffer.from(`${unlockKey}\n`), content]))
 }
 
-/** Sends a script's output to a file, so that a lost connection cannot end it halfway. After a failure, prints the end. */
-const quietly = (script: string) => `log=$(mktemp)
+export async function switchSocket(host: SshHost): Promise<void> {
+  await host.run(quietly('skep socket on'))
+}
+
+/** Lets a user reach skepd without sudo, as the docker CLI must for a context. */
+export async function joinGroups(host: SshHost, user: string): Promise<void> {
+  await host.run(
+    shell`usermod --append --groups "skep$(getent group docker >/dev/null && echo ,docker)" ${user}`,
+  )
+  // Only a new login has the new groups.
+  await host.logOut()
+}
+
+/**
+ * Sends a script's output to a file, so that a lost connection cannot end it halfway. After a failure, prints the end.
+ * Only root can open the lock, because any reader could hold it.
+ */
+const quietly = (script: string) => `(umask 077; : >>${changeLock})
+exec 9<${changeLock}
+flock 9
+log=$(mktemp)
 trap '[ $? = 0 ] || tail -n 15 $log >&2; rm $log' EXIT
-(${script}) >$log 2>&1`
+(${script}) >$log 2>&1 9<&-`

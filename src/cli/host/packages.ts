@@ -1,12 +1,14 @@
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { packageFolder } from '../../env/package-version.js'
+import { packageFolder, packageVersion } from '../../env/package-version.js'
 import { compareVersions } from '../../model/api-version.js'
 import type { HostInventory } from './facts.js'
 
-/** A package that `npm run package` has built. */
+/** A package that `npm run package` has built, or that a host can build. */
 export interface PackageFile extends Pick<HostInventory, 'format' | 'architecture' | 'release'> {
   readonly path: string
+  /** If the file does not exist, the Git clone from which the host builds it. */
+  readonly source?: string
 }
 
 /** Each host keeps its package here, so that a manager has one for the next host. */
@@ -14,7 +16,8 @@ export const packageCache = '/var/cache/skep'
 
 /**
  * Lists packages. By default, these are the ones that this copy of the source has built, or that this host was
- * installed from. The current folder does not count, because it may be somebody else's project.
+ * installed from, and then those that a host can build. The current folder does not count, because it may be somebody
+ * else's project.
  * @param given files or folders.
  * @throws {Error} if one of them does not exist, or has no package.
  */
@@ -22,7 +25,10 @@ export function findPackages(given: readonly string[] = []): readonly PackageFil
   const packagesAt = (path: string) =>
     packagesAmong(statSync(path).isDirectory() ? readdirSync(path).map((name) => join(path, name)) : [path])
   if (given.length === 0)
-    return [join(packageFolder(), 'build/packages'), packageCache].filter(existsSync).flatMap(packagesAt)
+    return [
+      ...[join(packageFolder(), 'build/packages'), packageCache].filter(existsSync).flatMap(packagesAt),
+      ...buildablePackages(),
+    ]
   return given.flatMap((path) => {
     if (statSync(path, { throwIfNoEntry: false }) === undefined)
       throw new Error(
@@ -32,6 +38,15 @@ export function findPackages(given: readonly string[] = []): readonly PackageFil
     if (found.length === 0) throw new Error(`${path} has no package with a name such as skep_0.1.0_amd64.deb`)
     return found
   })
+}
+
+function buildablePackages(): readonly PackageFile[] {
+  const source = packageFolder()
+  if (!existsSync(join(source, '.git'))) return []
+  const names = ['amd64', 'arm64'].map(
+    (architecture) => `skep_${packageVersion().replace('-', '~')}_${architecture}.deb`,
+  )
+  return packagesAmong(names).map((file) => ({ ...file, source }))
 }
 
 /** Recognizes packages by their names. */

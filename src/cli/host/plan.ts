@@ -7,7 +7,7 @@ export interface SshStep {
   readonly text: string
 }
 
-/** What `skep host add` or `skep host upgrade` will do. */
+/** What a command of `skep host` will do. */
 export interface HostPlan<Step extends SshStep = SshStep> {
   readonly steps: readonly Step[]
   readonly notes: readonly string[]

@@ -1,34 +1,73 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { Duplex, PassThrough, Readable } from 'node:stream'
-import { sshArguments } from '../../client/endpoint.js'
+import { readAll } from '../../client/connection.js'
+import { DaemonClient } from '../../client/daemon-client.js'
+import { sshArguments } from '../../client/ssh.js'
+import { memoize } from '../../env/memoize.js'
 import { systemSkepdSocket } from '../../model/docker-socket.js'
 import { errorText } from '../../model/errors.js'
 import { shell } from '../../model/shell.js'
-import { DockerClient } from '../../client/client.js'
-import { DaemonConnection, readAll } from '../../client/connection.js'
+import { ask } from '../ask.js'
 
-const maxReplyBytes = 1024 * 1024
+/** Suffices for the list of several thousand nodes. */
+const maxReplyBytes = 16 * 1024 * 1024
 const maxErrorLength = 2000
 /** Ends a command on a host that never finishes. An installation over a slow link takes minutes. */
 const timeoutMs = 30 * 60_000
+const noSudo = { command: '', input: '' }
 
 /** Whether the text is `[USER@]HOST[:PORT]`, and so is safe in a URL and in a shell. */
 export const isDestination = (text: string): boolean =>
   /^(\w[\w.-]*@)?(\w[\w.-]*|\[[\da-f:]+\])(:\d{1,5})?$/i.test(text) && URL.canParse(`ssh://${text}`)
 
+/** Returns the one `SshHost` of a destination, so that a command asks for its password once. */
+export const sshHost = memoize((destination: string) => new SshHost(destination))
+
 /** A host that the user's own `ssh` reaches. The host may be hostile, so its replies have limits. */
 export class SshHost {
   readonly destination: string
   /** The API of the host's skepd. Secrets go this way, because all users of a host can read its command lines. */
-  readonly api: DockerClient
+  readonly api: DaemonClient
+  /** The start of each command line, and of each input. */
+  #sudo = noSudo
 
-  /** @param destination must satisfy `isDestination`. */
+  /** @throws {Error} unless `isDestination` accepts the destination. */
   constructor(destination: string) {
+    if (!isDestination(destination)) throw new Error(`"${destination}" is no valid address for ssh`)
     this.destination = destination
     const createConnection = () => this.#start(`exec docker -H unix://${systemSkepdSocket} system dial-stdio`)
     const endpoint = { url: `ssh://${destination}`, options: { createConnection } }
-    this.api = new DockerClient(new DaemonConnection(endpoint, (cause) => cause))
+    this.api = new DaemonClient(endpoint)
+  }
+
+  /**
+   * Runs all later scripts and requests through sudo.
+   * @throws {Error} if sudo refuses, or there is no terminal to ask for its password.
+   */
+  async useSudo(needsPassword: boolean): Promise<void> {
+    if (this.#sudo !== noSudo) return
+    this.#sudo = { command: 'sudo -n -H ', input: '' }
+    if (!needsPassword) return
+    const alternative = 'sudo wants a password. Use a terminal, give this user NOPASSWD, or log in as root'
+    const password = await ask(`[sudo] password for ${this.destination}: `, alternative, { isSecret: true })
+    // With -k, sudo always reads the password, so it never becomes the input of a script.
+    this.#sudo = { command: "sudo -k -S -p '' -H ", input: `${password}\n` }
+    await this.run('true')
+  }
+
+  /** Makes the next session log in again. */
+  async logOut(): Promise<void> {
+    // This fails only if there is no shared login.
+    await once(
+      spawn('ssh', ['-O', 'stop', ...sshArguments(`ssh://${this.destination}`)], { stdio: 'ignore' }),
+      'exit',
+    )
+  }
+
+  /** Like `run`, but never through sudo. */
+  async runAsUser(script: string): Promise<string> {
+    return (await readAll(this.#start(script, noSudo).end())).toString()
   }
 
   /**
@@ -53,10 +92,11 @@ export class SshHost {
   }
 
   /** Returns the input and output of a script. The output ends with an error if the script fails. */
-  #start(script: string): Duplex {
-    const command = shell`sh -ec ${script}`
-    const login = ['-o', 'ServerAliveInterval=15', ...sshArguments(`ssh://${this.destination}`)]
-    const child = spawn('ssh', [...login, command], { timeout: timeoutMs })
+  #start(script: string, sudo = this.#sudo): Duplex {
+    const command = sudo.command + shell`sh -ec ${script}`
+    const child = spawn('ssh', [...sshArguments(`ssh://${this.destination}`), command], {
+      timeout: timeoutMs,
+    })
     let errors = ''
     child.stderr.on('data', (chunk: Buffer) => (errors = (errors + chunk.toString()).slice(-maxErrorLength)))
     const closed = once(child, 'close').catch((error: unknown) => (errors = errorText(error)))
@@ -73,6 +113,7 @@ export class SshHost {
     // A script that fails stops reading. Its own message then says more than the broken pipe.
     child.stdin.on('error', () => undefined)
     const writable = new PassThrough()
+    writable.write(sudo.input)
     writable.pipe(child.stdin)
     return Duplex.from({ readable: Readable.from(output(), { objectMode: false }), writable }).once(
       'close',

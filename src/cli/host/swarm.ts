@@ -4,12 +4,18 @@ import { sleep } from '../../env/env.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import { errorText } from '../../model/errors.js'
+import type { NodeSpec } from '../../model/spec/index.js'
 import { parseHostPort } from '../../node/cluster-port/addresses.js'
 import type { NodeResponse } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
 
 /** The label of a node that says how `ssh` reaches it. */
 export const sshLabel = 'skep.ssh'
+/** The label of a node that says whether `skep host` may make it a manager: `auto` or `never`. */
+export const promotionLabel = 'skep.promote'
+
+export const sshAdvice = ({ id }: Pick<NodeInventory, 'id'>): string =>
+  `Say how ssh reaches it: docker node update --label-add ${sshLabel}=USER@HOST ${id}`
 
 const env = systemEnv(silentLog)
 const pollMs = 500
@@ -21,6 +27,10 @@ export interface NodeInventory {
   readonly role: 'leader' | 'manager' | 'witness' | 'worker'
   /** The node is `Ready`. If it is a manager, it is also `Reachable`. */
   readonly isUp: boolean
+  /** The node is neither drained nor paused. */
+  readonly isActive: boolean
+  /** The value of `promotionLabel`. Undefined unless `skep host add` has finished with the node. */
+  readonly promotion: string | undefined
   /** Empty if the node has never connected. */
   readonly ip: string
   /** The address of a manager's cluster port. */
@@ -30,6 +40,8 @@ export interface NodeInventory {
   /** Where `ssh` reaches the node. Unchecked. */
   readonly destination: string
 }
+
+export const isManager = ({ role }: NodeInventory): boolean => role === 'leader' || role === 'manager'
 
 export interface SwarmInventory {
   readonly nodes: readonly NodeInventory[]
@@ -55,6 +67,8 @@ export async function examineSwarm(manager: Pick<DaemonClient, 'json'>): Promise
       role: roleOf(node),
       isUp:
         Status.State === 'ready' && (Spec.Role === 'worker' || ManagerStatus?.Reachability === 'reachable'),
+      isActive: Spec.Availability === 'active',
+      promotion: Spec.Labels?.[promotionLabel],
       ip,
       managerAddr: ManagerStatus?.Addr,
       release: versions.builds.find(({ hostnames }) => hostnames.includes(hostname))?.release ?? '',
@@ -85,4 +99,29 @@ export async function awaitSwarm(
     if (env.monotonicMs() > untilMs)
       throw new Error(`${reason}. See "skep status", and "journalctl -u skepd" there`)
   }
+}
+
+/** Waits until a node is up in its role. */
+export function awaitNode(manager: DaemonClient, id: string): Promise<void> {
+  return awaitSwarm(manager, ({ nodes }) =>
+    nodes.find((node) => node.id === id)?.isUp ? undefined : 'the node is not ready',
+  )
+}
+
+export async function updateNode(
+  manager: DaemonClient,
+  id: string,
+  change: (spec: NodeSpec) => NodeSpec,
+): Promise<void> {
+  const { Version, Spec } = await call(manager, 'GET /nodes/{id}', { id })
+  await call(manager, 'POST /nodes/{id}/update', {
+    id,
+    query: { version: Version.Index },
+    json: change(Spec),
+  })
+}
+
+export async function promote(manager: DaemonClient, id: string): Promise<void> {
+  await updateNode(manager, id, (spec) => ({ ...spec, Role: 'manager' }))
+  await awaitNode(manager, id)
 }

@@ -1,7 +1,8 @@
 import type { HostInventory } from './facts.js'
+import { packageText } from './install.js'
 import { compareReleases, packageFor, type PackageFile } from './packages.js'
 import type { HostPlan, SshStep } from './plan.js'
-import { sshLabel, type NodeInventory, type SwarmInventory } from './swarm.js'
+import { sshAdvice, type NodeInventory, type SwarmInventory } from './swarm.js'
 
 export interface UpgradeStep extends SshStep {
   readonly nodeId: string
@@ -43,7 +44,7 @@ export function planUpgrade(
     const file = fileOrObstacle(node, hosts.get(nodeId) ?? 'it was not examined')
     if (typeof file === 'string') obstacles.push(`${hostname}: ${file}`)
     else {
-      const text = `upgrade the ${role} ${hostname} from ${node.release} with ${file.path}`
+      const text = `upgrade the ${role} ${hostname} from ${node.release} with ${packageText(file)}`
       steps.push({ destination, nodeId, isManager: role !== 'worker', file, text })
     }
   }
@@ -65,12 +66,11 @@ export function planUpgrade(
     { id, hostname, destination }: NodeInventory,
     host: HostInventory | string,
   ): PackageFile | string {
-    const advice = `Say how ssh reaches it: docker node update --label-add ${sshLabel}=root@HOST ${id}`
+    const advice = sshAdvice({ id })
     // The swarm reports versions by hostname.
     if (nodes.some((other) => other.id !== id && other.hostname === hostname))
       return 'another node has the same name. Rename one host, or remove the old node'
     if (typeof host === 'string') return `${host}. ${advice}`
-    if (host.uid !== '0') return `${destination} is not root. ${advice}`
     if (host.state === '')
       return `the docker CLI on ${destination} does not reach skepd. Upgrade it by hand: see docs/install.md`
     if (host.nodeId !== id) return `${destination} is another host. ${advice}`
@@ -84,10 +84,10 @@ function troubleIn({ nodes, problems }: SwarmInventory): string | undefined {
   return away === undefined ? problems[0] : `the manager ${away.hostname} is not reachable`
 }
 
-/** Says what the swarm lacks after a step, before the next one may begin. */
-export function lackAfter({ nodeId, file }: UpgradeStep, swarm: SwarmInventory): string | undefined {
+/** Says what the swarm lacks after the upgrade of a node, before the next one may begin. */
+export function lackAfter(nodeId: string, release: string, swarm: SwarmInventory): string | undefined {
   const node = swarm.nodes.find(({ id }) => id === nodeId)
-  return node?.isUp === true && node.release === file.release
+  return node?.isUp === true && node.release === release
     ? troubleIn(swarm)
-    : `the node is not back with ${file.release}`
+    : `the node is not back with ${release}`
 }

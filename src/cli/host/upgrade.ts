@@ -2,12 +2,12 @@ import type { DaemonClient } from '../../client/daemon-client.js'
 import { systemSkepdSocket } from '../../model/docker-socket.js'
 import { errorText } from '../../model/errors.js'
 import { call } from '../api/call.js'
-import { examineHost, type HostInventory } from './facts.js'
+import { examineNodeHost, type HostInventory } from './facts.js'
 import { planImages, updateImages, type UpgradeOptions } from './images.js'
 import { installSkep } from './install.js'
 import { newestOf, type PackageFile } from './packages.js'
 import { approve, printerOf } from './plan.js'
-import { isDestination, SshHost } from './ssh-host.js'
+import { sshHost } from './ssh-host.js'
 import { awaitSwarm, examineSwarm } from './swarm.js'
 import { lackAfter, outdatedNodes, planUpgrade } from './upgrade-plan.js'
 
@@ -25,15 +25,15 @@ export async function upgradeHosts(
   const release = newestOf(packages)?.release
   if (release === undefined)
     throw new Error('there is no package: run "npm run package", or name one with --package')
-  const swarm = await examineSwarm(manager)
   const hosts = new Map<string, HostInventory | string>()
-  for (const { id, destination } of outdatedNodes(swarm, release)) {
-    const invalid = 'it has no valid address for ssh'
-    hosts.set(
-      id,
-      isDestination(destination) ? await examineHost(new SshHost(destination)).catch(errorText) : invalid,
-    )
+  for (const node of outdatedNodes(await examineSwarm(manager), release)) {
+    const host = await examineNodeHost(node)
+    hosts.set(node.id, host)
+    // An interrupted run has installed the package, and the node is on its way back.
+    if (typeof host === 'object' && host.release === release && host.nodeId === node.id)
+      await awaitSwarm(manager, (now) => lackAfter(node.id, release, now))
   }
+  const swarm = await examineSwarm(manager)
   const plan = planUpgrade(swarm, hosts, packages, release)
   const lastManager = plan.steps.findLast(({ isManager }) => isManager)
   // This process may be older than the package. So if a manager gets the package, its `skep` chooses the images.
@@ -46,15 +46,12 @@ export async function upgradeHosts(
   const print = printerOf(options)
   const { UnlockKey } = await call(manager, 'GET /swarm/unlockkey')
   for (const step of plan.steps) {
-    const host = new SshHost(step.destination)
+    const host = sshHost(step.destination)
     print(`${step.destination}: ${step.text}`)
     await host
       .attempt(async () => {
-        await installSkep(host, step.file)
-        // With autolock, a manager that restarts waits for the key.
-        if (step.isManager && UnlockKey !== '')
-          await host.api.send('POST', '/swarm/unlock', { json: { UnlockKey } })
-        await awaitSwarm(manager, (now) => lackAfter(step, now))
+        await installSkep(host, step.file, step.isManager ? UnlockKey : '')
+        await awaitSwarm(manager, (now) => lackAfter(step.nodeId, release, now))
       })
       .catch((cause: unknown) => {
         throw new Error(
@@ -68,7 +65,7 @@ export async function upgradeHosts(
   )
   if (images !== undefined) await updateImages(images, options)
   for (const { destination, text } of imageSteps) {
-    const host = new SshHost(destination)
+    const host = sshHost(destination)
     print(`${destination}: ${text}`)
     const output = await host.attempt(() =>
       host.run(`${imagesCommand} --yes --host unix://${systemSkepdSocket}`),

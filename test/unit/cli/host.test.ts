@@ -7,6 +7,7 @@ import { managerIpOf, planAdd, type AddInput } from '../../../src/cli/host/add-p
 import { newHostCommand } from '../../../src/cli/host/command.js'
 import { parseFacts, type HostInventory } from '../../../src/cli/host/facts.js'
 import { compareReleases, findPackages, packagesAmong } from '../../../src/cli/host/packages.js'
+import { findNode, planRemove, type RemoveInput } from '../../../src/cli/host/remove-plan.js'
 import { isDestination, SshHost } from '../../../src/cli/host/ssh-host.js'
 import { examineSwarm, type NodeInventory } from '../../../src/cli/host/swarm.js'
 import { lackAfter, planUpgrade } from '../../../src/cli/host/upgrade-plan.js'
@@ -25,7 +26,8 @@ const packages = packagesAmong([
 /** An empty Debian server. */
 const host = (n: number, facts: Partial<HostInventory> = {}): HostInventory => ({
   destination: `h${n}`,
-  uid: '0',
+  user: 'root',
+  isInGroup: 'true',
   hostname: `host-${n}`,
   init: 'systemd',
   format: 'deb',
@@ -53,7 +55,9 @@ const node = (n: number, role: NodeInventory['role'], facts: Partial<NodeInvento
   role,
   isUp: true,
   ip: `10.0.0.${n}`,
-  managerAddr: undefined,
+  isActive: true,
+  promotion: 'auto',
+  managerAddr: role === 'worker' ? undefined : `10.0.0.${n}:2377`,
   release: '1.0.0',
   destination: `h${n}`,
   ...facts,
@@ -102,8 +106,52 @@ describe('the plan of skep host add', () => {
     assert.deepEqual(promoted(fresh, [leader, node(2, 'manager'), node(3, 'witness')]), [])
     assert.deepEqual(promoted(fresh, [leader, ...[2, 3, 7].map((n) => node(n, 'manager'))]), [])
     assert.deepEqual(promoted(fresh, [leader], { onlyWorkers: true }), [])
-    assert.deepEqual(promoted([member(2), host(3)], [leader, node(2, 'worker')]), [])
-    assert.match(plan([host(3)], [leader, node(2, 'worker')]).text, /docker node promote/)
+  })
+
+  test('it reaches three managers from whatever earlier runs have left', () => {
+    const [two, three] = [node(2, 'worker'), node(3, 'worker')]
+    assert.match(plan([member(2), host(3)], [leader, two]).kinds, /join h3, promote h2, promote h3$/)
+    assert.match(plan([host(3)], [leader, two]).kinds, /join h3, promote h3, promote h2$/)
+    const rest = (...others: NodeInventory[]) => plan([member(2), member(3)], [leader, ...others]).kinds
+    assert.equal(
+      rest(two, { ...three, promotion: undefined, isUp: false }),
+      'label h3, promote h2, promote h3',
+    )
+    assert.equal(rest(two, three), 'promote h2, promote h3')
+    assert.equal(rest({ ...two, role: 'manager', isUp: false }, three), 'promote h2, promote h3')
+    assert.equal(rest(node(2, 'manager'), three), 'promote h3')
+    assert.equal(rest(node(2, 'manager'), node(3, 'manager')), '')
+    assert.equal(plan([member(2, { state: 'pending', nodeId: '' })], [leader]).kinds, 'leave h2, join h2')
+  })
+
+  test('it promotes no worker that must stay one, has joined by hand, is down or is drained', () => {
+    for (const facts of [
+      { promotion: 'never' },
+      { promotion: undefined },
+      { isUp: false },
+      { isActive: false },
+    ]) {
+      const { kinds, text } = plan([host(3)], [leader, node(2, 'worker', facts)])
+      assert.doesNotMatch(kinds, /promote/)
+      assert.match(text, /docker node promote/)
+    }
+    assert.equal(plan([member(2)], [leader, node(2, 'worker')], { onlyWorkers: true }).kinds, 'label h2')
+  })
+
+  test('a host cannot become the login of a manager by posing as it', () => {
+    const nodes = [{ ...leader, promotion: undefined }]
+    assert.equal(plan([member(9, { nodeId: 'id1' })], nodes).kinds, '')
+    assert.equal(plan([member(1)], nodes, { newContext: 'skep' }).kinds, 'label h1, context h1')
+  })
+
+  test('a user with sudo joins the groups before it gets a context', () => {
+    assert.match(plan([host(1, { user: 'admin', isInGroup: '' })]).kinds, /groups h1, init h1, context h1/)
+  })
+
+  test('a host builds its package only if there is none', () => {
+    const buildable = packages.map((file) => ({ ...file, source: '/clone' }))
+    assert.match(plan([host(1)], [], { packages: buildable }).text, /Skep 1\.1\.0, built there .* \/clone/)
+    assert.doesNotMatch(plan([host(1)], [], { packages: [...packages, ...buildable] }).text, /built/)
   })
 
   test('a second run has no steps, and needs no package', () => {
@@ -182,7 +230,6 @@ describe('the plan of skep host add', () => {
 
   test('each obstacle names its host and a way out', () => {
     const cases: readonly (readonly [HostInventory, RegExp])[] = [
-      [host(2, { uid: '1000' }), /root@HOST/],
       [host(2, { init: '' }), /systemd/],
       [host(2, { format: '' }), /neither apt nor dnf/],
       [host(2, { architecture: 'arm64' }), /no \.deb of Skep 1\.0\.0 for arm64.*--package/],
@@ -197,6 +244,81 @@ describe('the plan of skep host add', () => {
     for (const [facts, text] of cases)
       assert.match(plan([facts], [leader]).obstacles, new RegExp(`^h2: .*${text.source}`))
     assert.match(plan([host(1), host(1)]).obstacles, /also named host-1/)
+  })
+})
+
+describe('the plan of skep host rm', () => {
+  const [leader, ...followers] = [node(1, 'leader'), node(2, 'manager'), node(3, 'manager')] as const
+  const drain = { tasks: [], moves: [], obstacles: [] }
+  const plan = (
+    leaving: NodeInventory,
+    others: readonly NodeInventory[],
+    more: Partial<RemoveInput> = {},
+  ) => {
+    const defaults = { host: member(1), drain, managerId: 'id2', context: undefined }
+    const { steps, notes, obstacles } = planRemove({
+      node: leaving,
+      nodes: [leaving, ...others],
+      ...defaults,
+      ...more,
+    })
+    return {
+      kinds: steps.map(({ kind, destination }) => `${kind} ${destination}`).join(', '),
+      notes: notes.join(),
+      obstacles: obstacles.join(),
+    }
+  }
+
+  test("a worker takes a manager's place, and the context moves before its host is demoted", () => {
+    const context = { name: 'skep', nodeId: 'id1', url: 'ssh://h1' }
+    const { kinds, obstacles } = plan(leader, [...followers, node(4, 'worker')], { context })
+    assert.deepEqual(
+      [kinds, obstacles],
+      ['drain h1, promote h4, switch h2, demote h1, leave h1, remove h1', ''],
+    )
+    assert.match(plan(leader, followers).notes, /Two managers remain/)
+    assert.match(
+      plan(leader, [node(4, 'worker'), node(5, 'worker')], { managerId: 'id1' }).kinds,
+      /^drain h1, promote h4, switch h4, demote/,
+    )
+  })
+
+  test('a dead manager loses its vote before another node gets one', () => {
+    const { kinds, obstacles } = plan(
+      node(1, 'manager', { isUp: false }),
+      [...followers, node(4, 'worker')],
+      { host: 'no route' },
+    )
+    assert.deepEqual([kinds, obstacles], ['drain h1, demote h1, promote h4, remove h1', ''])
+  })
+
+  test('it continues an interrupted run', () => {
+    assert.match(plan({ ...leader, role: 'worker' }, followers).kinds, /demote h1, leave/)
+    assert.equal(plan(node(1, 'worker'), followers).kinds, 'drain h1, leave h1, remove h1')
+    const { kinds, obstacles } = plan(node(1, 'worker'), followers, { host: host(1, { state: 'inactive' }) })
+    assert.deepEqual([kinds, obstacles], ['drain h1, remove h1', ''])
+  })
+
+  test('it does not begin unless it can finish', () => {
+    const obstacles = [{ name: 'data', users: ['db.1'], reason: 'no room' }]
+    const tasks = [{ taskName: 'web.1', outcome: 'stay', reason: 'pinned', hostnames: [] }] as const
+    const cases = [
+      [plan(leader, []), /only node/],
+      [plan(leader, [node(2, 'worker', { promotion: 'never' })]), /only manager/],
+      [plan(node(1, 'witness'), followers), /witness/],
+      [plan(leader, followers, { host: 'no route' }), /no route.*skep\.ssh/],
+      [plan(leader, followers, { host: member(9) }), /another host/],
+      [plan(leader, followers, { drain: { ...drain, obstacles } }), /data of db\.1: no room/],
+      [plan(leader, followers, { drain: { ...drain, tasks } }), /web\.1 can run nowhere else/],
+    ] as const
+    for (const [refused, text] of cases) assert.match(refused.obstacles, text)
+  })
+
+  test('a node has several names, and each must be clear', () => {
+    for (const name of ['host-2', 'id2', '10.0.0.2', 'admin@h2'])
+      assert.equal(findNode(followers, name).id, 'id2')
+    assert.throws(() => findNode(followers, 'host-9'), /Its nodes are host-2, host-3/)
+    assert.throws(() => findNode([leader, { ...leader, id: 'old' }], 'host-1'), /several/)
   })
 })
 
@@ -231,9 +353,8 @@ describe('the plan of skep host upgrade', () => {
       [plan(changed(3, { isUp: false })), /manager host-4 is not reachable/],
       [plan(changed(0, { release: '2.0.0' })), /newer than 1\.1\.0/],
       [plan(changed(0, { hostname: 'host-2' })), /same name/],
-      [plan(nodes, 'h1: no route'), /no route.*--label-add skep\.ssh=root@HOST id1/],
+      [plan(nodes, 'h1: no route'), /no route.*--label-add skep\.ssh=USER@HOST id1/],
       [plan(nodes, member(9)), /h1 is another host/],
-      [plan(nodes, member(1, { uid: '1000' })), /not root/],
       [plan(nodes, member(1, { state: '' })), /does not reach skepd/],
       [plan(nodes, member(1, { architecture: 'arm64' })), /no \.deb of Skep 1\.1\.0 for arm64/],
     ] as const
@@ -244,7 +365,7 @@ describe('the plan of skep host upgrade', () => {
     const [step] = plan(nodes).steps
     assert.ok(step)
     const lack = (facts: Partial<NodeInventory>, problems: string[] = []) =>
-      lackAfter(step, { nodes: changed(2, facts), problems })
+      lackAfter(step.nodeId, '1.1.0', { nodes: changed(2, facts), problems })
     assert.equal(lack({}), 'the node is not back with 1.1.0')
     assert.equal(lack({ release: '1.1.0', isUp: false }), 'the node is not back with 1.1.0')
     assert.equal(lack({ release: '1.1.0' }, ['web has no task']), 'web has no task')

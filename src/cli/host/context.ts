@@ -1,0 +1,37 @@
+import { DaemonClient } from '../../client/daemon-client.js'
+import { endpointOfContext, readContextHosts, writeContextHosts } from '../../client/endpoint.js'
+import { nodeInfoShape, type KnownManager } from '../../client/ssh-endpoint.js'
+import { systemSkepdSocket } from '../../model/docker-socket.js'
+import { isDestination } from './ssh-host.js'
+import { isManager, type NodeInventory } from './swarm.js'
+
+/** A Docker context that reaches a node over SSH. */
+export interface SshContext extends KnownManager {
+  readonly name: string
+}
+
+/** Older docker CLIs refuse a path, so the URL has none if skepd serves Docker's socket. */
+export const contextUrl = (destination: string, servesSocket: boolean): string =>
+  `ssh://${destination}${servesSocket ? '' : systemSkepdSocket}`
+
+export const nodeIdOf = async (api: DaemonClient): Promise<string> =>
+  (await api.read(nodeInfoShape, 'GET', '/info')).Swarm.NodeID
+
+/** Finds the node of a context, also if that node is dead. Returns undefined unless the context uses SSH. */
+export async function examineContext(name: string | undefined): Promise<SshContext | undefined> {
+  if (name === undefined) return undefined
+  const { url, managers } = readContextHosts(name, process.env)
+  if (!url.startsWith('ssh:')) return undefined
+  const api = new DaemonClient(endpointOfContext(name, process.env))
+  const responding = await nodeIdOf(api)
+  const nodeId = api.url === url ? responding : managers.find((manager) => manager.url === url)?.nodeId
+  return nodeId === undefined ? undefined : { name, url, nodeId }
+}
+
+/** Saves a context with the managers that `skep` tries if the context's own host is dead. */
+export function saveContext({ name, url, nodeId }: SshContext, nodes: readonly NodeInventory[]): void {
+  const others = nodes
+    .filter((node) => isManager(node) && node.id !== nodeId && isDestination(node.destination))
+    .map(({ id, destination }) => ({ nodeId: id, url: contextUrl(destination, false) }))
+  writeContextHosts(name, { url, managers: [{ nodeId, url }, ...others] }, process.env)
+}

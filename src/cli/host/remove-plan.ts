@@ -1,0 +1,122 @@
+import { argv, inline } from '../../model/shell.js'
+import type { DrainPlan } from '../../routes/schema/drain.js'
+import { moveText } from '../drain/drain.js'
+import type { SshContext } from './context.js'
+import type { HostInventory } from './facts.js'
+import { choosePromoted, isBeingPromoted, isSpare, isVoter } from './managers.js'
+import type { HostPlan, SshStep } from './plan.js'
+import { isManager, sshAdvice, type NodeInventory } from './swarm.js'
+
+export interface RemoveStep extends SshStep {
+  readonly kind: 'drain' | 'promote' | 'switch' | 'demote' | 'leave' | 'remove'
+  readonly nodeId: string
+}
+
+export interface RemoveInput {
+  readonly node: NodeInventory
+  readonly nodes: readonly NodeInventory[]
+  /** The facts of the node's host, or the reason why there are none. */
+  readonly host: HostInventory | string
+  readonly drain: DrainPlan
+  /** The manager that this command talks to. */
+  readonly managerId: string
+  readonly context: SshContext | undefined
+}
+
+/**
+ * Finds a node by its name, its ID, its address, or the destination with which it was added.
+ * @throws {Error} unless exactly one node matches.
+ */
+export function findNode(nodes: readonly NodeInventory[], name: string): NodeInventory {
+  const withoutUser = (text: string) => text.replace(/^.*@/, '')
+  const found = nodes.filter(({ id, hostname, ip, destination }) =>
+    [id, hostname, ip, withoutUser(destination)].includes(withoutUser(name)),
+  )
+  const [node] = found
+  if (node === undefined)
+    throw new Error(
+      `${name} is not in the swarm. Its nodes are ${nodes.map(({ hostname }) => hostname).join(', ')}`,
+    )
+  if (found.length > 1)
+    throw new Error(`${name} fits several nodes. Name one by its ID: see "docker node ls"`)
+  return node
+}
+
+/** Decides what `skep host rm` does. The node's entry goes last, so that a second run can find what is left to do. */
+export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
+  const { node, nodes, host, drain, managerId, context } = input
+  const { hostname } = node
+  const others = nodes.filter(({ id }) => id !== node.id)
+  const voters = others.filter(isVoter)
+  const promoted = choosePromoted(voters.length, [
+    ...others.filter(isBeingPromoted),
+    ...others.filter(isSpare),
+  ])
+  const managers = others.filter((other) => isManager(other) && other.isUp)
+  const successor = managers.find(({ id }) => id === managerId) ?? managers[0] ?? promoted[0]
+  const isMember = typeof host === 'object' && host.nodeId === node.id
+  const hasLeft = typeof host === 'object' && host.state === 'inactive' && host.hostname === hostname
+
+  const step = (kind: RemoveStep['kind'], text: string, { id, destination } = node): RemoveStep => ({
+    kind,
+    text,
+    destination,
+    nodeId: id,
+  })
+  const promotions = promoted.map((other) => step('promote', 'become a manager', other))
+  const movesContext = context?.nodeId === node.id
+  const steps = [
+    step('drain', `move the tasks and the data off ${hostname}`),
+    // A dead manager must go first, because a further member would raise the quorum.
+    node.isUp && promotions,
+    (movesContext || managerId === node.id) &&
+      step(
+        'switch',
+        movesContext
+          ? `become this machine's Docker context "${context.name}"`
+          : 'serve the rest of this command',
+        successor,
+      ),
+    (isManager(node) || node.managerAddr !== undefined) && step('demote', 'become a worker'),
+    !node.isUp && promotions,
+    isMember && step('leave', 'leave the swarm'),
+    step('remove', `remove the node ${hostname}`),
+  ]
+
+  const obstacles = [
+    node.role === 'witness' &&
+      `${hostname} is a witness. Stop it, and run ${inline(argv('docker node rm', node.id))}`,
+    others.length === 0
+      ? `${hostname} is the only node. Add another host first. To end the swarm, run "docker swarm leave --force"`
+      : successor === undefined &&
+        `${hostname} is the only manager. Run "docker node promote NODE" for another node first`,
+    node.isUp &&
+      node.role !== 'witness' &&
+      !isMember &&
+      !hasLeft &&
+      `${typeof host === 'string' ? host : `${node.destination} is another host`}. ${sshAdvice(node)}`,
+    drain.obstacles.map(({ name, users, reason }) => `cannot move ${name} of ${users.join(', ')}: ${reason}`),
+    drain.tasks
+      .filter(({ outcome, hostnames }) => outcome === 'stay' && hostnames.length === 0)
+      .map(
+        ({ taskName, reason }) =>
+          `${taskName} can run nowhere else: ${reason}. Change its service, or scale it to 0`,
+      ),
+  ]
+
+  const notes = [
+    drain.moves.length > 0 &&
+      [...drain.moves.map(moveText), 'A service is down while its data moves.'].join('\n'),
+    drain.tasks
+      .filter(({ outcome }) => outcome === 'wait' || outcome === 'move without its data')
+      .map(({ taskName, outcome, reason }) => `WARNING: ${taskName} will ${outcome}: ${reason}`),
+    !isMember &&
+      !hasLeft &&
+      `${hostname} does not respond. If it comes back, run "docker swarm leave --force" there.`,
+    voters.length + promoted.length === 2 &&
+      'Two managers remain, and the swarm needs both. Add a host, or run "docker node demote NODE" for one of them.',
+    `Take ${hostname} out of your DNS records and firewall rules. It keeps its packages, its volumes and its standalone containers.`,
+  ]
+  const present = <T>(items: readonly (T | false)[]) => items.filter((item): item is T => item !== false)
+  return { steps: present(steps.flat()), notes: present(notes.flat()), obstacles: present(obstacles.flat()) }
+}

@@ -1,0 +1,85 @@
+import type { DaemonClient } from '../../client/daemon-client.js'
+import { call } from '../api/call.js'
+import { Drain } from '../drain/drain.js'
+import { contextUrl, examineContext, nodeIdOf, saveContext } from './context.js'
+import { examineHost, examineNodeHost } from './facts.js'
+import { joinGroups } from './install.js'
+import { approve, printerOf, type PlanOptions } from './plan.js'
+import { findNode, planRemove, type RemoveStep } from './remove-plan.js'
+import { sshHost } from './ssh-host.js'
+import { awaitSwarm, examineSwarm, promote, sshAdvice, updateNode } from './swarm.js'
+
+/**
+ * Takes a node out of the swarm, with its tasks and their data. It is safe to interrupt, and to run again.
+ * @param contextName the context through which `manager` is reached, if any.
+ * @throws {Error} at the first step that fails.
+ */
+export async function removeHost(
+  manager: DaemonClient,
+  name: string,
+  contextName: string | undefined,
+  options: PlanOptions,
+): Promise<void> {
+  const { nodes } = await examineSwarm(manager)
+  const found = findNode(nodes, name)
+  const node = name.includes('@') ? { ...found, destination: name } : found
+  const { id, hostname } = node
+  let api = manager
+  let context = await examineContext(contextName)
+  const plan = planRemove({
+    node,
+    nodes,
+    context,
+    host: await examineNodeHost(node),
+    managerId: await nodeIdOf(api),
+    drain: await call(api, 'GET /skep/v1/nodes/{id}/drain-plan', { id, query: { moveData: true } }),
+  })
+  if (!(await approve(plan, options))) return
+  const print = printerOf(options)
+
+  const actions: Record<RemoveStep['kind'], (step: RemoveStep) => Promise<unknown>> = {
+    async drain() {
+      const isNameUnique = nodes.every((other) => other.id === id || other.hostname !== hostname)
+      // A node that is down cannot report the end of its tasks.
+      const settings = { ...options, moveData: true, wait: node.isUp }
+      const { errors } = await new Drain(api, isNameUnique ? hostname : id, settings).perform()
+      if (errors.length > 0)
+        throw new Error(
+          [
+            `${hostname} is not empty, so it stays in the swarm`,
+            ...(options.format === 'json' ? errors : []),
+          ].join('\n'),
+        )
+    },
+    promote: ({ nodeId }) => promote(api, nodeId),
+    async switch({ destination, nodeId }) {
+      const host = sshHost(destination)
+      const facts = await examineHost(host)
+      if (facts.nodeId !== nodeId)
+        throw new Error(`${destination} is another host. ${sshAdvice({ id: nodeId })}`)
+      api = host.api
+      if (context?.nodeId !== id) return
+      if (facts.isInGroup === '') await joinGroups(host, facts.user)
+      context = { ...context, nodeId, url: contextUrl(destination, facts.socket === 'on') }
+      saveContext(context, nodes)
+    },
+    async demote() {
+      await updateNode(api, id, (spec) => ({ ...spec, Role: 'worker' }))
+      await awaitSwarm(api, (swarm) =>
+        findNode(swarm.nodes, id).managerAddr === undefined ? undefined : 'the node is still a manager',
+      )
+    },
+    // The node is no member of Raft, but may not know that yet.
+    leave: ({ destination }) => sshHost(destination).api.send('POST', '/swarm/leave?force=true'),
+    async remove() {
+      if (context !== undefined) saveContext(context, (await examineSwarm(api)).nodes)
+      // The managers may not have noticed yet that the node has left.
+      await call(api, 'DELETE /nodes/{id}', { id, query: { force: true } })
+    },
+  }
+  for (const step of plan.steps) {
+    print(`${step.destination}: ${step.text}`)
+    await actions[step.kind](step)
+  }
+  print(`${hostname} is no longer in the swarm.`)
+}
