@@ -95,6 +95,7 @@ export class DaemonConnection implements ApiTransport {
 
 function limitConnect(request: ClientRequest, connected: 'connect' | 'secureConnect'): void {
   const text = `no answer in ${connectTimeoutMs / 1000} s. Check that the host runs, and that its firewall opens this port`
+  // oxlint-disable-next-line no-restricted-globals -- Only `skep` uses TCP here, and it runs in real time.
   const timer = setTimeout(() => request.destroy(new Error(text)), connectTimeoutMs)
   request.once('socket', (socket) => socket.once(connected, () => clearTimeout(timer)))
   request.once('close', () => clearTimeout(timer))

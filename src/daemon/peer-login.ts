@@ -14,7 +14,7 @@ export function peerLogin(
   socket: Socket & { readonly _handle?: { readonly fd: number } | null },
 ): string | undefined {
   // Node.js has no public way to a socket's descriptor.
-  const fd = socket['_handle']?.fd
+  const fd = socket._handle?.fd
   if (process.platform !== 'linux' || fd === undefined) return undefined
   const credentials = new Uint32Array(3)
   libc.getsockopt(fd, SOL_SOCKET, SO_PEERCRED, credentials, Uint32Array.of(credentials.byteLength))

@@ -177,7 +177,9 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
       SOURCE_DATE_EPOCH: '1700000000',
       npm_config_offline: 'true',
     }
-    const script = `exec 2>&1; cd ${this.source}; ${this.#exports}${line}`
+    // `timeout` gives the line a process group of its own, which a line of input kills.
+    const trigger = killAfterMs ? 'exec 3<&0; { read -r _ <&3 && kill -KILL 0; } >/dev/null 2>&1 &' : ''
+    const script = `${trigger} exec 2>&1; cd ${this.source}; ${this.#exports}${line}`
     const command = answer === undefined ? ['sh', '-c', script] : ['script', '-qec', script, '/dev/null']
     const limited = this.laptop.wrap('timeout', '--kill-after=5', `${waitTimeoutMs / 1000}`, ...command)
     console.log(`[${Math.round(process.uptime())} s] $ ${line}`)
@@ -189,13 +191,12 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
       process.stdout.write(chunk)
       if (/\[y\/N\]|\[sudo\]/.test(chunk)) child.stdin.write(`${answer}\n`)
       const delayMs = killer === undefined ? killAfterMs?.(printed) : undefined
-      // `timeout` passes the signal to its whole process group.
-      if (delayMs !== undefined) killer = setTimeout(() => child.kill(), delayMs)
+      if (delayMs !== undefined) killer = setTimeout(() => child.stdin.write('\n'), delayMs)
     })
     await once(child, 'close')
     const output = stripVTControlCharacters(printed).replaceAll('\r', '')
     clearTimeout(killer)
-    if (!child.killed) assert.equal(child.exitCode, code, `${line}\n${output}`)
+    if (killer === undefined || child.signalCode !== 'SIGKILL') assert.equal(child.exitCode, code, `${line}\n${output}`)
     return output
   }
 
