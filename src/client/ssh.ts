@@ -34,8 +34,8 @@ export function pathWithSharedLogins(path = ''): string {
 }
 
 function sshOptions(): readonly string[] {
-  const seconds = connectTimeoutMs / 1000
-  const options = [`ConnectTimeout=${seconds}`, `ServerAliveInterval=${seconds}`]
+  // Three unanswered probes end the login to a host that has died.
+  const options = [`ConnectTimeout=${connectTimeoutMs / 1000}`, 'ServerAliveInterval=5']
   if (uid !== undefined)
     options.push('ControlMaster=auto', `ControlPath=${ownFolder()}/%C`, `ControlPersist=${keepLoginSeconds}`)
   return options.flatMap((option) => ['-o', option])

@@ -8,7 +8,7 @@ import { Shape } from '../../model/shape.js'
 import { call } from '../api/call.js'
 import { examinationText, resultOf } from '../doctor/command.js'
 import { managerIpOf, planAdd, type AddInput, type AddStep } from './add-plan.js'
-import { examineContext, saveContext } from './context.js'
+import { examineContext, nodeIdOf, saveContext } from './context.js'
 import { examineHost, type HostInventory } from './facts.js'
 import { installDocker, installSkep, joinGroups, switchSocket } from './install.js'
 import { approve, printerOf, type PlanOptions } from './plan.js'
@@ -66,10 +66,9 @@ export class HostAdder {
     for (const destination of destinations) {
       const host = await examineHost(sshHost(destination), managerIpOf({ ...this.#options, hosts, nodes }))
       // An interrupted run, or a colleague, has started the swarm.
-      if (this.#manager === undefined && hosts.length === 0 && host.isManager === 'true') {
-        this.#manager = sshHost(destination).api
-        nodes = (await examineSwarm(this.#manager)).nodes
-      }
+      if (hosts.length === 0 && host.isManager === 'true') this.#manager ??= sshHost(destination).api
+      const isUnlisted = host.nodeId !== '' && !nodes.some(({ id }) => id === host.nodeId)
+      if (this.#manager !== undefined && isUnlisted) nodes = (await examineSwarm(this.#manager)).nodes
       hosts.push(host)
     }
     const swarm = this.#manager && (await call(this.#manager, 'GET /swarm'))
@@ -89,7 +88,7 @@ export class HostAdder {
     if (step.kind === 'skep') return installSkep(host, step.file)
     if (step.kind === 'socket') return switchSocket(host)
     if (step.kind === 'groups') return joinGroups(host, step.user)
-    if (step.kind === 'leave') return host.api.send('POST', '/swarm/leave')
+    if (step.kind === 'leave') return giveUpJoin(host)
     if (step.kind === 'context') return createContext(step.name, step.url, process.env)
     const manager = (this.#manager ??= host.api)
     if ('ip' in step) return this.#enter(manager, host, step.kind, step.ip)
@@ -134,4 +133,10 @@ export class HostAdder {
       Labels: { [sshLabel]: destination, ...spec.Labels, [promotionLabel]: promotion },
     }))
   }
+}
+
+async function giveUpJoin({ api }: SshHost): Promise<void> {
+  // The user may have opened the firewall while reading the plan. Leaving now would leave a dead node behind.
+  if ((await nodeIdOf(api)) !== '') throw new Error('it has joined meanwhile. Run this command again')
+  await api.send('POST', '/swarm/leave')
 }

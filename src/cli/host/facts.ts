@@ -64,7 +64,11 @@ engine=${dockerSocket} socket=off
 if [ -S ${movedDockerSocket} ]; then engine=${movedDockerSocket} socket=on
 elif [ "$(info $engine {{.ContainersRunning}} || echo none)" = 0 ] && systemctl cat docker | grep -q fd://; then socket=free
 fi
-node=$(info ${systemSkepdSocket} {{.Swarm.LocalNodeState}},{{.Swarm.NodeID}},{{.Swarm.ControlAvailable}}) || node=
+# The join of an interrupted run may be about to finish.
+for _ in $(seq 15); do
+  node=$(info ${systemSkepdSocket} {{.Swarm.LocalNodeState}},{{.Swarm.NodeID}},{{.Swarm.ControlAvailable}}) || node=
+  case $node in pending*) sleep 1 ;; *) break ;; esac
+done
 echo "
 hostname=$(uname -n)
 init=$([ -d /run/systemd/system ] && echo systemd)
