@@ -4,8 +4,8 @@ import { importBusybox } from '../lib/busybox.js'
 import { eventually } from '../lib/eventually.js'
 import { engineSocketOf, labSteps, skip, TutorialLab } from './tutorial-lab.js'
 
-/** The command dies as a step begins, and in the next run once more while that step works. */
-const killDelaysMs = [0, 1000]
+/** The command dies as a step begins, and in the next run once more while that step works. An upgrade first uploads. */
+const killDelaysMs = (line: string) => [0, line.includes('upgrade') ? 5000 : 1000]
 
 describe('"skep host" is killed at each step, and runs again', { skip }, () => {
   let lab: TutorialLab
@@ -25,10 +25,10 @@ describe('"skep host" is killed at each step, and runs again', { skip }, () => {
     for (let wasKilled = true; wasKilled && !(await isDone());) {
       wasKilled = false
       await lab.run(`${line} --yes`, {
-        killAfterMs(printed) {
-          const started = printed.match(/^admin@\S+: (?!waiting).*/gm) ?? []
+        killAfterMs(piece) {
+          const started = piece.match(/^admin@\S+: (?!waiting).*/gm) ?? []
           const counts = started.map((one) => kills.get(one) ?? 0)
-          const delayMs = killDelaysMs[Math.min(...counts)]
+          const delayMs = killDelaysMs(line)[Math.min(...counts)]
           if (delayMs === undefined) return undefined
           for (const one of started) kills.set(one, (kills.get(one) ?? 0) + 1)
           wasKilled = true

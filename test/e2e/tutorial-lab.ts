@@ -28,8 +28,8 @@ const sshSettings = 'StrictHostKeyChecking accept-new\nLogLevel ERROR\nKexAlgori
 /** Returns the socket of the host's dockerd, after `skep host add`. */
 export const engineSocketOf = (host: Debian): string => host.path('run/skep-engine.sock')
 
-export async function importProxyImage(host: Debian): Promise<void> {
-  await importAppImage(engineSocketOf(host), 'traefik')
+export async function importProxyImage(host: Debian, socketPath = engineSocketOf(host)): Promise<void> {
+  await importAppImage(socketPath, 'traefik')
   await host.run(`docker tag traefik ${proxySpec({}).TaskTemplate?.ContainerSpec?.Image}`)
 }
 
@@ -49,8 +49,8 @@ interface RunOptions {
   readonly code?: number
   /** If given, the line runs in a terminal, and gets this answer to its question. */
   readonly answer?: string | undefined
-  /** Gets the output so far. Once it returns a delay, the line and its `ssh` are killed after that time. */
-  readonly killAfterMs?: (printed: string) => number | undefined
+  /** Gets each piece of the output. If it returns a delay, the line and its `ssh` are killed after that time. */
+  readonly killAfterMs?: (piece: string) => number | undefined
 }
 
 /**
@@ -185,18 +185,20 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
     console.log(`[${Math.round(process.uptime())} s] $ ${line}`)
     const child = spawn(...limited, { env, stdio: ['pipe', 'pipe', 'inherit'] })
     let printed = ''
-    let killer: NodeJS.Timeout | undefined
+    const killers: NodeJS.Timeout[] = []
+    const kill = () => child.stdin.writable && child.stdin.end('\n')
     child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
       printed += chunk
       process.stdout.write(chunk)
       if (/\[y\/N\]|\[sudo\]/.test(chunk)) child.stdin.write(`${answer}\n`)
-      const delayMs = killer === undefined ? killAfterMs?.(printed) : undefined
-      if (delayMs !== undefined) killer = setTimeout(() => child.stdin.write('\n'), delayMs)
+      const delayMs = killAfterMs?.(chunk)
+      if (delayMs !== undefined) killers.push(setTimeout(kill, delayMs))
     })
     await once(child, 'close')
     const output = stripVTControlCharacters(printed).replaceAll('\r', '')
-    clearTimeout(killer)
-    if (killer === undefined || child.signalCode !== 'SIGKILL') assert.equal(child.exitCode, code, `${line}\n${output}`)
+    killers.forEach(clearTimeout)
+    if (killers.length === 0 || child.signalCode !== 'SIGKILL')
+      assert.equal(child.exitCode, code, `${line}\n${output}`)
     return output
   }
 

@@ -28,7 +28,7 @@ describe('"skep host" on the servers of the tutorial', { skip }, () => {
     assert.doesNotMatch(await planFor('10.201.0.1'), /WARNING/)
     assert.deepEqual(await onAll('command -v docker skep || true'), ['', '', ''])
     await ok(`${addAll} --yes`)
-    await Promise.all(lab.hosts.map(importProxyImage))
+    await Promise.all(lab.hosts.map((host) => importProxyImage(host)))
     await ok(lab.commandOf('skep http on'))
   })
 

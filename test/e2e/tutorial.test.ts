@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
 import { test } from 'node:test'
 import { importAppImage } from '../lib/app-images.js'
 import { importRestic } from '../lib/bucket.js'
@@ -19,10 +18,12 @@ async function importImages(host: Debian): Promise<void> {
   await host.run('docker tag postgres postgres:15')
 }
 
-/** A new node starts a proxy as soon as it has joined. */
-async function importProxyImageEarly(host: Debian): Promise<void> {
-  await eventually('the engine to move', () => existsSync(engineSocketOf(host)))
-  await importProxyImage(host)
+/** A new node starts a proxy as soon as it has joined, so it needs Docker and that image before. */
+async function prepareLaterHost(host: Debian): Promise<void> {
+  await host.run(
+    'apt-get update; apt-get install --yes --no-install-recommends docker.io $(apt-cache pkgnames docker-cli); systemctl start docker',
+  )
+  await importProxyImage(host, host.path('run/docker.sock'))
 }
 
 test(
@@ -42,7 +43,7 @@ test(
         const before = await logins()
         const [output] = await Promise.all([
           lab.run(command.text, { answer: isAdd ? 'y' : undefined }),
-          ...(isAdd && !isFirst ? lab.hosts.slice(1).map(importProxyImageEarly) : []),
+          ...(isFirst ? lab.hosts.slice(1).map(prepareLaterHost) : []),
         ])
         if (command.output !== undefined) assertShows(command, output)
         // The user's new groups need a second login.
