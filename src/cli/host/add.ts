@@ -100,7 +100,11 @@ export class HostAdder {
   async #enter(manager: DaemonClient, host: SshHost, kind: 'init' | 'join', ip: string): Promise<void> {
     const addresses = { ListenAddr: ip.includes(':') ? '[::]' : '0.0.0.0', AdvertiseAddr: ip }
     const others = kind === 'init' ? [] : (await examineSwarm(manager)).nodes
-    if (kind === 'init') await host.api.send('POST', '/swarm/init', { json: addresses })
+    if (kind === 'init')
+      await host.api.send('POST', '/swarm/init', { json: addresses }).catch(async (error: unknown) => {
+        // The request of an interrupted run may have been under way.
+        if (!hasCode(error, 'Unavailable') || (await nodeIdOf(host.api)) === '') throw error
+      })
     else {
       const { JoinTokens } = await call(manager, 'GET /swarm')
       const managerAddr = others.find(({ role }) => role === 'leader')?.managerAddr

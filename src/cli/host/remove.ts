@@ -1,4 +1,5 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
+import { hasCode } from '../../model/errors.js'
 import { call } from '../api/call.js'
 import { Drain } from '../drain/drain.js'
 import { contextUrl, examineContext, nodeIdOf, saveContext } from './context.js'
@@ -69,8 +70,14 @@ export async function removeHost(
         findNode(swarm.nodes, id).managerAddr === undefined ? undefined : 'the node is still a manager',
       )
     },
-    // The node is no member of Raft, but may not know that yet.
-    leave: ({ destination }) => sshHost(destination).api.send('POST', '/swarm/leave?force=true'),
+    async leave({ destination }) {
+      const own = sshHost(destination).api
+      // The node is no member of Raft, but may not know that yet.
+      await own.send('POST', '/swarm/leave?force=true').catch(async (error: unknown) => {
+        // The request of an interrupted run may have been under way.
+        if (!hasCode(error, 'Unavailable') || (await nodeIdOf(own)) !== '') throw error
+      })
+    },
     async remove() {
       if (context !== undefined) saveContext(context, (await examineSwarm(api)).nodes)
       // The managers may not have noticed yet that the node has left.
