@@ -65,10 +65,13 @@ export function createSigner(certPem: string, keyPem: string, intermediatesPem =
   return { certificate, key, algorithm, intermediatesPem }
 }
 
-/** Creates a self-signed P-256 root for a cluster. Returns the certificate and the unencrypted key in PEM. */
+/**
+ * Creates a self-signed P-256 root for a cluster. Returns the certificate and the unencrypted key in PEM.
+ * @param options `servesTls` lets a server present it. Otherwise OpenSSL refuses it in TLS 1.2, even if it checks no trust.
+ */
 export function createRootCa(
   env: Env,
-  options: { readonly expiryMs?: number; readonly commonName?: string } = {},
+  options: { readonly expiryMs?: number; readonly commonName?: string; readonly servesTls?: boolean } = {},
 ): { readonly certPem: string; readonly keyPem: string } {
   const key = generateKey(env)
   const spki = publicKeyDer(key)
@@ -77,7 +80,7 @@ export function createRootCa(
   const der = signedDer(algorithm, key, [
     ...head(env, algorithm, name, validity(env.nowMs(), options.expiryMs ?? rootExpiryMs), name, spki),
     extensions(
-      keyUsage(keyUsageFlag.certSign, keyUsageFlag.crlSign),
+      keyUsage(keyUsageFlag.certSign, keyUsageFlag.crlSign, ...(options.servesTls ? [keyUsageFlag.digitalSignature] : [])),
       extension(extensionOids.basicConstraints, true, sequence(boolean(true))),
       extension(extensionOids.subjectKeyIdentifier, false, octetString(keyIdOf(spki))),
     ),

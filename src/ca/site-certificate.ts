@@ -1,5 +1,5 @@
 import { badRequest } from '../model/errors.js'
-import type { ChainAndKey } from '../model/sites.js'
+import { matchesHost, type ChainAndKey } from '../model/sites.js'
 import { parseCertificates } from './certificate.js'
 import { parsePrivateKey, privateKeyPem, publicKeyDer } from './keys.js'
 
@@ -18,7 +18,8 @@ export interface SiteCertificate extends ChainAndKey {
 export function parseSiteCertificate(pem: string): SiteCertificate {
   const chain = parseCertificates(pem)
   const [{ dnsNames, subject, notBeforeMs, notAfterMs, publicKey }] = chain
-  const key = parsePrivateKey(pem)
+  // `cat` joins two blocks in one line if the first file lacks its last newline.
+  const key = parsePrivateKey(pem.replaceAll('-----BEGIN ', '\n$&'))
   if (!publicKeyDer(key).equals(publicKeyDer(publicKey)))
     throw badRequest('the key does not belong to the first certificate')
   return {
@@ -31,5 +32,5 @@ export function parseSiteCertificate(pem: string): SiteCertificate {
 }
 
 export function coversHost({ names }: Pick<SiteCertificate, 'names'>, host: string): boolean {
-  return names.includes(host) || names.includes(host.replace(/^[^.]+/, '*'))
+  return names.some((name) => matchesHost(name, host))
 }

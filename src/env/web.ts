@@ -17,6 +17,7 @@ export interface WebRequest {
   readonly url: string
   readonly headers: Readonly<Record<string, string>>
   readonly body?: string
+  readonly acceptsAnyCertificate?: boolean
 }
 
 export interface WebResponse {
@@ -42,10 +43,20 @@ export const systemWeb: Web = {
     return (await Promise.all(records)).flat()
   },
 
-  async request({ method, url, headers, body }, signal) {
+  async request({ method, url, headers, body, acceptsAnyCertificate }, signal) {
     const send = url.startsWith('https:') ? httpsRequest : httpRequest
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      send(url, { method, headers, signal, ...connectOptions }, resolve)
+      send(
+        url,
+        {
+          method,
+          headers,
+          signal,
+          ...connectOptions,
+          ...(acceptsAnyCertificate && { rejectUnauthorized: false }),
+        },
+        resolve,
+      )
         .on('error', (error) => reject(withReason(error)))
         .end(body)
     })

@@ -3,6 +3,7 @@ import type { Env } from '../env/env.js'
 import type { IoEnv } from '../env/io.js'
 import type { Web } from '../env/web.js'
 import type { Node } from '../model/objects.js'
+import type { Traffic } from '../model/sites.js'
 import type { Spec } from '../model/spec/index.js'
 import type { Store, View } from '../store/store.js'
 import type { Call, CalleeOf, Caller, Handler } from '../wire/rpc/index.js'
@@ -16,7 +17,7 @@ import type { ManagerMembers } from './members/manager-members.js'
 import type { ProblemPart } from './problems/problem.js'
 import type { FetchFiles } from './transfer/volumes/move-step.js'
 
-/** What a feature adds to a manager. The core uses `siteSource`, `fetchFiles` and `watchLeader` of one feature only. */
+/** What a feature adds to a manager. Skep uses `readTraffic`, `siteSource`, `fetchFiles` and `watchLeader` of one feature only. */
 export interface ManagerPart extends ProblemPart, ControlPart {
   /** The control loops, which run while the manager leads. */
   loops?(manager: ManagerContext): readonly LoopFactory[]
@@ -24,9 +25,18 @@ export interface ManagerPart extends ProblemPart, ControlPart {
   calls?(server: ManagerCallServer): readonly Handler[]
   /** Wraps the writes on the manager that the client talks to, before they go to the leader. */
   wrapControl?(control: Control, manager: ManagerContext): Control
+  /** Asks the proxies for the last minute of these services. */
+  readTraffic?(view: View, calleeOf: CalleeOf, serviceIds: readonly string[]): Promise<SiteTraffic>
   readonly siteSource?: (view: View) => SiteSource
   readonly fetchFiles?: FetchFiles
   readonly watchLeader?: (env: IoEnv, node: WatchingNode) => LeaderWatch
+}
+
+export interface SiteTraffic {
+  /** By service ID. Has only sites, and only if a proxy has answered. */
+  readonly sites: ReadonlyMap<string, Traffic>
+  /** Why the counts of some proxies are missing. */
+  readonly warnings: readonly string[]
 }
 
 /** The manager, as its features use it. */

@@ -39,7 +39,7 @@ export const grantForms = {
   config: /^[\w.-]+$/,
   volume: /^[\w.-]+$/,
   port: /^\d{1,5}(-\d{1,5})?(\/(tcp|udp|sctp))?$/,
-  host: /^[a-z\d-]+(\.[a-z\d-]+)*$/,
+  host: /^(\*\.)?[a-z\d-]+(\.[a-z\d-]+)*$/,
   label: /^[\w.-]+$/,
   /** `SERVICE:PATH` or `SERVICE:PATH:ro`. The path is normalised, and is neither `/` nor a socket. */
   mount: /^[\w-]+:(\/(?!\.\.?([/:]|$))[^/,:"'\\{\p{C}]+)+(?<!\.sock)(:ro)?$/u,

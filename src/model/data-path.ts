@@ -1,4 +1,5 @@
 import type { Route } from './labels/http.js'
+import type { Guard } from './sites.js'
 import type { PortConfig } from './spec/index.js'
 
 /**
@@ -15,6 +16,8 @@ export interface DataPathDescription {
   readonly addr: string
   /** Set if the node's routing mesh carries IPv6. It needs IPv6 in `docker_gwbridge`, and an MTU of 1280. */
   readonly ipv6?: true
+  /** The host's IPv4 address in `docker_gwbridge`. Containers see it in place of local and forwarded IPv6 clients. */
+  readonly gateway?: string
   /** Why the node cannot carry overlay networks. Absent if it can. */
   readonly problem?: string
   /** The public keys of the node's two WireGuard devices, in base64. Absent if it cannot carry encrypted networks. */
@@ -89,6 +92,8 @@ export interface DataPathEndpoint {
   readonly phase?: 'starting' | 'started'
   /** The task's label `skep.http`. Only in the proxy network. */
   readonly routes?: readonly Route[]
+  /** The protection that the task's labels demand. Only in the proxy network, and absent if there is none. */
+  readonly guards?: readonly Guard[]
   /** Set for a task with the label `skep.http.proxy`. */
   readonly isProxy?: true
 }

@@ -98,10 +98,12 @@ export interface UpdateStatus {
    * had no running task when it began, and `failures` is how many have failed.
    */
   readonly rollout?: { readonly slots: number; readonly idle?: number; readonly failures: number }
-  /** Set if the update timed out and was rolled back. Describes what it waited for, and how long. Not in the API. */
+  /** Why the update was rolled back, if no task has ended: it timed out, or failed requests. Not in the API. */
   readonly stall?: string
   /** Set if the update timed out and was paused: the reason why its task waited then. Not in the API. */
   readonly stalledBy?: string
+  /** What the traffic has said of the update, for people. Set once the canary may be followed. */
+  readonly verdict?: string
 }
 
 export interface JobStatus {

@@ -23,15 +23,48 @@ export function tlsSecretOf(labels: Labels): string | undefined {
   const tls = tlsOf(labels)
   return tls.mode === 'secret' ? tls.secret : undefined
 }
+export const authSecretOf = (labels: Labels): string | undefined => readValidLabel(labels, 'skep.http.auth')
+
+/** Lists the secrets that the proxies get for a site, each with the label that names it. */
+export function siteSecrets(labels: Labels): readonly { readonly label: string; readonly name: string }[] {
+  const names = { 'skep.http.tls': tlsSecretOf(labels), 'skep.http.auth': authSecretOf(labels) }
+  return Object.entries(names).flatMap(([label, name]) => (name === undefined ? [] : { label, name }))
+}
+
+/** A host name and path at which the proxies answer for a site. */
+export interface SitePlace extends Pick<Route, 'host' | 'path'> {
+  /** The host name to which they redirect. Absent for a route. */
+  readonly redirectTo?: string
+}
+
+/** Lists a site's routes and redirected names. Each needs a claim and a certificate. */
+export function sitePlaces(labels: Labels): readonly SitePlace[] {
+  const places = routesOf(labels).map(({ host, path }) => ({ host, path }))
+  const redirectTo = places.find(({ host }) => !isWildcardHost(host))?.host
+  if (redirectTo === undefined) return places
+  const names = readValidLabel(labels, 'skep.http.redirect') ?? []
+  return [...places, ...names.map((host) => ({ host, path: '', redirectTo }))]
+}
+
+export const isWildcardHost = (host: string): boolean => host.startsWith('*.')
+/** Whether `pattern` is this host name, or a wildcard for it. */
+export const matchesHost = (pattern: string, host: string): boolean =>
+  pattern === host || (isWildcardHost(pattern) && pattern === host.replace(/^[^.]+/, '*'))
+
+/** The labels `skep.http.*` that keep clients out. */
+export const guards = ['allow', 'auth'] as const
+export type Guard = (typeof guards)[number]
+export const guardsOf = (labels: Labels): readonly Guard[] =>
+  guards.filter((guard) => labels?.[`skep.http.${guard}`] !== undefined)
+
 /** Returns the address of a route of the service with these labels. */
-export const urlOf = ({ host, path }: Route, labels: Labels): string =>
+export const urlOf = ({ host, path }: SitePlace, labels: Labels): string =>
   `${tlsOf(labels).mode === 'off' ? 'http' : 'https'}://${host}${path}`
 export const isSite = (labels: Labels): boolean => labels?.['skep.http'] !== undefined
 export const isProxy = (labels: Labels): boolean => labels?.['skep.http.proxy'] === 'true'
 export const joinsProxyNetwork = (labels: Labels): boolean => isSite(labels) || isProxy(labels)
 
-export const isSamePlace = (a: Omit<Route, 'port'>, b: Omit<Route, 'port'>): boolean =>
-  a.host === b.host && a.path === b.path
+export const isSamePlace = (a: SitePlace, b: SitePlace): boolean => a.host === b.host && a.path === b.path
 
 /** A certificate with its intermediates, and its private key. */
 export interface ChainAndKey {
@@ -39,12 +72,33 @@ export interface ChainAndKey {
   readonly keyPem: string
 }
 
+/** A site, as the proxies serve it. */
+export interface ServedSite {
+  readonly serviceId: string
+  readonly name: string
+  readonly places: readonly SitePlace[]
+  readonly tls: Tls['mode']
+  /** The addresses and subnets that may enter. Absent if all may. */
+  readonly allow?: readonly string[]
+  /** Lines of the form `USER:HASH`. Empty if the secret is unusable, and absent if the site needs no password. */
+  readonly auth?: readonly string[]
+  /** `uneven` takes turns in no fixed rhythm, for an update that is judged by its traffic. */
+  readonly balancing: 'roundrobin' | 'sourcehash' | 'uneven'
+}
+
+/** How many requests the proxies have sent to tasks, and how many of those have failed with 5xx. */
+export interface Traffic {
+  readonly requests: number
+  readonly errors: number
+}
+
 /** The routes and certificates for a node with a proxy. The network table has the tasks' addresses and ports. */
 export interface Sites {
-  readonly routes: readonly (Omit<Route, 'port'> & {
-    readonly serviceId: string
-    readonly tls: Tls['mode']
-  })[]
+  readonly services: readonly ServedSite[]
+  /** The addresses and subnets whose `X-Forwarded-For` the proxies believe. */
+  readonly trusted: readonly string[]
+  /** The addresses that may stand for any client, and so pass no allow list. See `DataPathDescription.gateway`. */
+  readonly hidden: readonly string[]
   readonly certificates: readonly ChainAndKey[]
   /** Identifies the swarm's ACME account in the answer to a challenge. Empty until the first order. */
   readonly thumbprint: string
@@ -52,7 +106,7 @@ export interface Sites {
 
 /** `dns`: the name does not lead to a proxy. `unreachable` and `refused` are about the certificate authority. */
 export const orderFailures = ['dns', 'unreachable', 'refused'] as const
-export const siteFailures = ['no-proxy', 'port', 'secret', ...orderFailures] as const
+export const siteFailures = ['no-proxy', 'port', 'secret', 'auth', ...orderFailures] as const
 export const certificateStates = ['off', 'ordering', 'valid', 'missing', 'expired'] as const
 
 export interface CertificateState {
@@ -71,5 +125,6 @@ export interface CertificateState {
 export type SiteState = CertificateState & {
   readonly host: string
   readonly url: string
+  readonly redirectTo?: string
   readonly tasks: number
 }

@@ -46,3 +46,18 @@ export const isRollback = (service: Updatable): boolean => meaningOf(service).is
 export const isRollingBack = (service: Updatable): boolean => isRollback(service) && isMidUpdate(service)
 
 export const isRolledBack = (service: Updatable): boolean => isRollback(service) && !isMidUpdate(service)
+
+interface Judgeable {
+  readonly spec: { readonly Labels?: Readonly<Record<string, string>> }
+  readonly updateStatus?: { readonly state: UpdateState; readonly verdict?: string }
+}
+
+export const isJudgedByTraffic = ({ spec }: Judgeable): boolean =>
+  spec.Labels?.['skep.update.errors'] !== undefined
+
+/** Whether the update may not go beyond its canary yet. A rollback has none. */
+export const awaitsVerdict = (service: Judgeable): boolean =>
+  isJudgedByTraffic(service) &&
+  isUpdating(service) &&
+  !isRollback(service) &&
+  service.updateStatus?.verdict === undefined

@@ -167,6 +167,7 @@ export function selectServices(view: View, name: string): readonly Service[] {
 function describe(view: View, service: Service, state: ServiceState) {
   const { Name = '' } = service.spec
   const stack = stackOf(service)
+  const { verdict } = service.updateStatus ?? {}
   const [last] = isSettled(state) ? [] : revisionEntries(view, service)
   return {
     serviceId: service.id,
@@ -174,6 +175,7 @@ function describe(view: View, service: Service, state: ServiceState) {
     ...(stack !== undefined && { stack }),
     revision: currentRevision(view, service).number,
     ...state,
+    ...(verdict !== undefined && { verdict }),
     ...(last !== undefined && {
       lastChange: {
         revision: last.number,
@@ -194,9 +196,17 @@ function describeFirstFailure(view: View, service: Service) {
   }
 }
 
-function describeSite({ url, tasks, certificate, expiresAtMs, failure }: SiteState): SiteResponse {
+function describeSite({
+  url,
+  redirectTo,
+  tasks,
+  certificate,
+  expiresAtMs,
+  failure,
+}: SiteState): SiteResponse {
   return {
     url,
+    ...(redirectTo !== undefined && { redirectTo }),
     tasks,
     certificate,
     ...(expiresAtMs !== undefined && { expiresAt: formatTime(expiresAtMs) }),

@@ -6,7 +6,8 @@ import type {
   DataPathNode,
   DataPathService,
 } from '../model/data-path.js'
-import type { Sites } from '../model/sites.js'
+import { schemes } from '../model/labels/http.js'
+import { guards, type Sites } from '../model/sites.js'
 import { PortConfigSchema } from '../model/spec/index.js'
 import { Id, Lines, WholeNumber } from './bounds.js'
 
@@ -26,6 +27,7 @@ const FlagSchema = Type.Optional(Type.Literal(true))
 export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
   Type.Object({
     addr: Type.Union([Type.Literal(''), AddressSchema]),
+    gateway: Type.Optional(Type.String({ format: 'ipv4' })),
     problem: Type.Optional(Lines(maxDataPathTextLength)),
     ipv6: FlagSchema,
     publicKeys: PublicKeysSchema,
@@ -75,7 +77,10 @@ const EndpointSchema = Type.Unsafe<DataPathEndpoint>(
     names: Type.Array(Type.String()),
     serving: Type.Boolean(),
     phase: Type.Optional(Type.Enum(['starting', 'started'])),
-    routes: Type.Optional(Type.Array(Type.Object({ ...place, port: Type.Integer() }))),
+    routes: Type.Optional(
+      Type.Array(Type.Object({ ...place, port: Type.Integer(), scheme: Type.Optional(Type.Enum(schemes)) })),
+    ),
+    guards: Type.Optional(Type.Array(Type.Enum(guards))),
     isProxy: FlagSchema,
   }),
 )
@@ -129,7 +134,19 @@ export type NetworkTablesMessage = Static<typeof NetworkTablesSchema>
 
 const SitesSchema = Type.Unsafe<Sites>(
   Type.Object({
-    routes: Type.Array(Type.Object({ ...place, serviceId: Type.String(), tls: Type.String() })),
+    services: Type.Array(
+      Type.Object({
+        serviceId: Type.String(),
+        name: Type.String(),
+        places: Type.Array(Type.Object({ ...place, redirectTo: Type.Optional(Type.String()) })),
+        tls: Type.String(),
+        allow: Type.Optional(Type.Array(Type.String())),
+        auth: Type.Optional(Type.Array(Type.String())),
+        balancing: Type.String(),
+      }),
+    ),
+    trusted: Type.Array(Type.String()),
+    hidden: Type.Array(AddressSchema),
     certificates: Type.Array(Type.Object({ chainPem: Type.String(), keyPem: Type.String() })),
     thumbprint: Type.String(),
   }),

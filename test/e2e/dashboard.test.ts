@@ -132,11 +132,20 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     await open('/nodes', 'of 8 GiB')
   })
 
-  await t.test('the page says why a site has no certificate', async () => {
+  await t.test('the page says why a site has no certificate, and shows its traffic', async () => {
     const spec = { ...specOf('shop'), Labels: { 'skep.http': 'shop.test:80' } }
     const { ID } = (await call('POST', '/services/create', spec)) as { ID: string }
     await open(`/services/${ID}`, 'Sites')
     await page.getByRole('row', { name: /https:\/\/shop\.test.*missing.*no proxy is running/ }).waitFor()
+    // Simulated tasks get no requests.
+    await page.route('**/skep/v1/usage?*', async (route) => {
+      const usage = (await (await route.fetch()).json()) as { services: object[] }
+      const services = usage.services.map((row) => ({ ...row, traffic: { requests: 3012, errors: 31 } }))
+      await route.fulfill({ json: { ...usage, services } })
+    })
+    await open('/services', 'Sites')
+    await page.getByRole('row', { name: /https:\/\/shop\.test.* 3012 31 / }).waitFor()
+    await page.unrouteAll({ behavior: 'wait' })
     await call('DELETE', `/services/${ID}`)
   })
 

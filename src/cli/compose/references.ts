@@ -1,4 +1,4 @@
-import { tlsSecretOf } from '../../model/sites.js'
+import { siteSecrets } from '../../model/sites.js'
 import { findCycle } from '../../model/dependencies.js'
 import type { ComposeModel, Named, ServiceModel } from './model.js'
 import { ComposeError, type Positions } from './positions.js'
@@ -46,12 +46,18 @@ export function checkReferences(model: ComposeModel, all: Named<ServiceModel>, p
   }
 }
 
+/** Returns the keys of the secrets that sites name for the proxy. No container needs to mount them. */
+export function secretsInLabels({ services, secrets }: ComposeModel): readonly string[] {
+  const names = Object.values(services)
+    .flatMap(({ deploy }) => siteSecrets(deploy?.labels))
+    .map(({ name }) => name)
+  return Object.entries(secrets).flatMap(([key, { name }]) => (names.includes(name) ? key : []))
+}
+
 /** Leaves out networks, volumes, configs and secrets that no service uses. */
 export function withoutUnused(model: ComposeModel): ComposeModel {
   const services = Object.values(model.services)
-  const presented = services.flatMap(({ deploy }) => tlsSecretOf(deploy?.labels) ?? [])
-  const certificates = Object.entries(model.secrets).filter(([, { name }]) => presented.includes(name))
-  const used = [...services.flatMap(references), ...certificates.map(([key]) => ['secrets', key])]
+  const used = [...services.flatMap(references), ...secretsInLabels(model).map((key) => ['secrets', key])]
   const keep = <T>(kind: Kind, resources: Named<T>): Named<T> =>
     Object.fromEntries(
       Object.entries(resources).filter(([key]) =>

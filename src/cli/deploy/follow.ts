@@ -45,6 +45,8 @@ export async function follow(
   }
   let patientUntilMs: number | undefined
   let status: Status
+  /** The verdicts of other services are from earlier deployments. */
+  const updated = new Set<string>()
   do {
     await timeout.pause()
     status = await timeout.ask(() => statusOf(api, name), warn)
@@ -65,6 +67,11 @@ export async function follow(
       (slow && timeout.nowMs < (patientUntilMs ?? 0)) || status.services.some(awaitsCertificate)
     const isOver = outcome === 'failed' || (outcome === 'converged' && !isWaiting)
     if (isOver) view.keep()
+    for (const { serviceName, state, verdict } of status.services) {
+      if (state === 'updating') updated.add(serviceName)
+      if (isOver && verdict !== undefined && updated.has(serviceName))
+        output.write(`${serviceName}: canary ${verdict}\n`)
+    }
     for (const service of failed) {
       // An update can fail although no task has ended, so the logs may not show the cause.
       const { state, reason } = status.services.find(({ serviceName }) => serviceName === service) ?? {}

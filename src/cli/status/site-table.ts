@@ -15,7 +15,12 @@ export function sitesIn(
 }
 
 export function siteLines(sites: readonly ListedSite[]): readonly string[] {
-  const rows = sites.map((site) => [site.url, site.serviceName, String(site.tasks), certificateText(site)])
+  const rows = sites.map((site) => [
+    site.url,
+    site.serviceName,
+    site.redirectTo === undefined ? String(site.tasks) : 'redirect',
+    certificateText(site),
+  ])
   return table([['URL', 'SERVICE', 'TASKS', 'CERTIFICATE'], ...rows])
 }
 

@@ -20,3 +20,44 @@ export const probeCall = defineNodeCall({
   reply: Type.Object({ fault: Type.Optional(Type.String()) }),
   limits: { requestBytes: megabytes, replyBytes: kilobytes, timeoutMs: probeTimeoutMs + 3000, perPeer: 8 },
 })
+
+const Count = Type.Integer({ minimum: 0, maximum: 2 ** 48 })
+/** `unanswered` counts those `errors` for which a lost host may be to blame: 502 and 504. */
+const CountsSchema = Type.Object({ requests: Count, errors: Count, unanswered: Count })
+export type Counts = Spec<typeof CountsSchema>
+
+export const noCounts: Counts = { requests: 0, errors: 0, unanswered: 0 }
+
+export function sumCounts(parts: readonly Counts[]): Counts {
+  const sum = (key: keyof Counts) => parts.reduce((total, part) => total + part[key], 0)
+  return { requests: sum('requests'), errors: sum('errors'), unanswered: sum('unanswered') }
+}
+
+/** Returns what counters have gained. Counters that have fallen have started again at 0. */
+export function countsSince(before: Counts, now: Counts): Counts {
+  const gain = (key: keyof Counts) => now[key] - before[key]
+  const gained = { requests: gain('requests'), errors: gain('errors'), unanswered: gain('unanswered') }
+  return Object.values(gained).some((count) => count < 0) ? now : gained
+}
+
+const TrafficReportSchema = Type.Object({
+  tasks: Type.Array(
+    Type.Object({
+      id: Type.String(),
+      serviceId: Type.String(),
+      total: CountsSchema,
+      lastMinute: CountsSchema,
+    }),
+  ),
+  /** The nodes that do not answer this one on the data path. */
+  silent: Type.Array(Type.String()),
+})
+export type TrafficReport = Spec<typeof TrafficReportSchema>
+
+/** Asks a node what its proxies have sent to the tasks of some sites. */
+export const trafficCall = defineNodeCall({
+  name: 'read-traffic',
+  request: Type.Object({ serviceIds: Type.Array(Type.String()) }),
+  reply: TrafficReportSchema,
+  limits: { requestBytes: megabytes, replyBytes: megabytes, timeoutMs: 3000, perPeer: 8 },
+})

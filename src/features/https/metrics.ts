@@ -1,8 +1,9 @@
 import { siteStates } from './manager/problems.js'
-import type { Collector } from '../../daemon/metrics/collector.js'
+import { ofNode, type Collector } from '../../daemon/metrics/collector.js'
+import { TrafficMeter } from './worker/traffic-meter.js'
 
-/** The certificate of each host name in a label `skep.http`. Every manager reports them. */
-export const siteMetrics: Collector = (gauge) => {
+/** Every manager reports the certificates of sites, and every node with a proxy its own share of their requests. */
+export const siteMetrics: Collector = (gauge, counter) => {
   const state = gauge(
     'skep_site_certificate_state',
     "1 for the state of a site's certificate, with the cause if it is missing or cannot be renewed",
@@ -13,8 +14,21 @@ export const siteMetrics: Collector = (gauge) => {
     "When a site's certificate expires, as Unix time",
     ['host', 'service'],
   )
+  const ofSite = [...ofNode, 'service'] as const
+  const requests = counter(
+    'skep_site_requests_total',
+    "Requests that this node's proxies have sent to a site's tasks",
+    ofSite,
+  )
+  const errors = counter('skep_site_errors_total', 'Requests of a site that have failed with 5xx', ofSite)
 
-  return (env, { swarm }) => {
+  return (env, { swarm, daemon }) => {
+    const meter = swarm.workerParts.map(({ shared }) => shared).find((one) => one instanceof TrafficMeter)
+    for (const { name: service, total } of meter?.totals ?? []) {
+      const labels = { node_id: swarm.status().nodeId ?? '', hostname: daemon.hostname, service }
+      requests.inc(labels, total.requests)
+      errors.inc(labels, total.errors)
+    }
     const view = swarm.localManager()?.view
     if (view === undefined) return
     for (const site of view.services.by('http', 'site')) {

@@ -4,7 +4,7 @@ import { errorText, SwarmError } from '../../model/errors.js'
 import { hostnameOf } from '../../model/objects.js'
 import { isSimulatedNode } from '../../model/simulated-nodes.js'
 import { routesOf, urlOf } from '../../model/sites.js'
-import { runsAsDesired, servesAsDesired } from '../../model/task-predicates.js'
+import { runsAsDesired } from '../../model/task-predicates.js'
 import { probeCall, type SiteProbe } from './calls.js'
 import type { RequestAccess } from '../../routes/access/request-access.js'
 import type { View } from '../../store/store.js'
@@ -35,12 +35,9 @@ export function probeRoute(app: FastifyInstance): void {
 
 /** Every proxy that is asked must reach the site, but one node's answer is enough. */
 async function faultOf(access: RequestAccess, view: View, probe: SiteProbe): Promise<string | undefined> {
-  const proxies = view.services.by('http', 'proxy').flatMap(({ id }) => view.tasks.by('service', id))
-  const nodes = [
-    ...new Set(proxies.filter(servesAsDesired).flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])),
-  ]
-    .filter(({ status }) => status.state === 'ready')
-    .slice(0, maxProxies)
+  // Imported lazily, because workers never need the manager's code.
+  const { proxyNodes } = await import('./manager/proxy-state.js')
+  const nodes = proxyNodes(view).slice(0, maxProxies)
   if (nodes.length === 0) return 'no proxy is running on a node that is ready'
   const results = await Promise.all(
     nodes.map(async (node) => {

@@ -8,7 +8,7 @@ import { selectServices } from '../../routes/status.js'
 /** The route behind `skep top` and the dashboard's charts. */
 export function usageRoute(app: FastifyInstance): void {
   app.get<Plain>('/skep/v1/usage', { schema: usageOperation }, async ({ access, query }, reply) => {
-    const { view } = await access.manager()
+    const { view, wholeView, parts } = await access.manager()
     const { name = '', node = '' } = query
     const selection = {
       ...(name !== '' && { serviceIds: selectServices(view, name).map(({ id }) => id) }),
@@ -16,6 +16,18 @@ export function usageRoute(app: FastifyInstance): void {
     }
     // Imported lazily, because it loads the scheduler's code, which workers never need.
     const { collectUsage } = await import('./manager/collect.js')
-    return sendJson(reply, await collectUsage(access, view, selection))
+    // The proxies count for whole services, so a node's share has no traffic.
+    const counted = node === '' ? selectServices(view, name).map(({ id }) => id) : []
+    const [usage, traffic] = await Promise.all([
+      collectUsage(access, view, selection),
+      parts
+        .find((part) => 'readTraffic' in part)
+        ?.readTraffic?.(wholeView, (id) => access.calleeOf(id), counted),
+    ])
+    return sendJson(reply, {
+      ...usage,
+      services: usage.services.map((row) => ({ ...row, traffic: traffic?.sites.get(row.serviceId) })),
+      warnings: [...usage.warnings, ...(traffic?.warnings ?? [])],
+    })
   })
 }

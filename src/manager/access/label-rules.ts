@@ -2,7 +2,7 @@ import { isNamedAfter } from '../../model/access.js'
 import { backupLabel } from '../../model/backups.js'
 import { nanosPerMs } from '../../model/duration.js'
 import { affinityTerms } from '../../model/labels/affinity.js'
-import { routes, tls } from '../../model/labels/http.js'
+import { redirectedNames, routes, secretName, tls } from '../../model/labels/http.js'
 import { durationMs } from '../../model/labels/parsers.js'
 import type { LabelName, labelTable } from '../../model/labels/table.js'
 import { stackImageLabel, stackLabel } from '../../model/stack.js'
@@ -51,6 +51,12 @@ const grantedHost = byGrant('host')
 
 const grantedRoutes: Rule<string> = (text, scope) =>
   judgeAll(routes.parse(text) ?? [], ({ host }) => grantedHost(host, scope))
+
+const grantedNames: Rule<string> = (text, scope) =>
+  (redirectedNames.parse(text) ?? []).map((host) => grantedHost(host, scope)).find(Boolean)
+
+const ownPasswords: Rule<string> = (text, scope) =>
+  ownOrGranted('secret')(secretName.parse(text) ?? text, scope)
 
 /** A proxy presents a certificate for every name in it. So a stack's own may not name the hosts of others. */
 const ownCertificate: Rule<string> = (text, scope) => {
@@ -114,7 +120,10 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.failover': backsUp,
   'skep.gpus': reachesHost,
   'skep.http': long(grantedRoutes),
+  'skep.http.allow': long(free, 4096),
+  'skep.http.auth': ownPasswords,
   'skep.http.proxy': never('gives the container the keys of all sites'),
+  'skep.http.redirect': long(grantedNames),
   'skep.http.tls': ownCertificate,
   // `spec-rules.ts` checks that the image belongs to the stack.
   'skep.image': free,
@@ -142,6 +151,7 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.sim.stop': stops,
   'skep.start.protect': free,
   'skep.update.deadline': waits,
+  'skep.update.errors': free,
   'skep.volume-copies': free,
 }
 const skepRules = new Map<string, Rule<string>>(Object.entries(skepLabelRules))

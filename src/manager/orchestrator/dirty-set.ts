@@ -80,7 +80,8 @@ export class DirtySet {
     // When an update is paused, reconcile the whole service, because node drains and task moves must still continue.
     const paused = isPaused(after) && before !== undefined && !isPaused(before)
     const unblocked = before?.waitsFor !== undefined && after.waitsFor === undefined
-    if (specChanged || begun || cleared || paused || unblocked) this.services.add(id)
+    const judged = before?.updateStatus?.verdict !== after.updateStatus?.verdict
+    if (specChanged || begun || judged || cleared || paused || unblocked) this.services.add(id)
   }
 
   #noteTask(before: Task | undefined, after: Task | undefined): void {

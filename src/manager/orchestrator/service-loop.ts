@@ -4,7 +4,7 @@ import type { Service, Task } from '../../model/objects.js'
 import { isJob, modeOf } from '../../model/service-mode.js'
 import { isDead, isLive, isMarkedForRemoval } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { isRollingBack, isUpdating } from '../../model/update-state.js'
+import { awaitsVerdict, isRollingBack, isUpdating } from '../../model/update-state.js'
 import { isTiedToNode } from '../data/mounts.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
 import { keepRevision } from '../policy/revisions.js'
@@ -20,6 +20,7 @@ import { fillingTasks, groupByNode, groupBySlot, blocksSuccessor, parsePlaceKey,
 import { updateRules } from './spec.js'
 import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from './steps.js'
 import type { Place } from './task.js'
+import { canaries } from './update/canary.js'
 import { enforceDeadline } from './update/deadline.js'
 import { afterUpdateFailure, isUpdateFailure } from './update/failure.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
@@ -255,8 +256,11 @@ class ServiceLoop implements Loop {
     if (create !== undefined) write.create(service, place, create)
     for (const id of plan.shutdownTaskIds) this.#marks.forgetRun(id)
     if (plan.relieved.length > 0) noteStopFirst(tx, service, place)
+    if (create !== undefined && awaitsVerdict(service))
+      this.#rollouts.get(serviceId)?.reopen(key, place, tx.clusterMs)
     if (plan.empty) this.#marks.services.add(serviceId)
-    if (this.#rollouts.get(serviceId)?.touch(key) === true) this.#marks.rollouts.add(serviceId)
+    if (this.#rollouts.get(serviceId)?.touch(key) === true || awaitsVerdict(service))
+      this.#marks.rollouts.add(serviceId)
     if (plan.recheckAtMs !== undefined) this.#marks.slots.addAfter(key, plan.recheckAtMs - tx.clusterMs)
   }
 
@@ -293,6 +297,7 @@ class ServiceLoop implements Loop {
     }
     const view: RolloutView = {
       ...this.#viewOf(tx, service),
+      hasCanary: canaries(tx, service).length > 0,
       tasksOf: (key) => tx.tasks.by('slot', key),
       fitsInsteadOf: (task, old) => this.#fitsInsteadOf(tx, task, old),
     }

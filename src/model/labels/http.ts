@@ -1,35 +1,77 @@
+import { formatIp, formatIpSubnet, parseIp, parseIpSubnet } from '../ip.js'
 import type { LabelParser } from './parsers.js'
+
+/** What a server may speak instead of plain HTTP/1. `h2c` is HTTP/2 without TLS, as gRPC uses it. */
+export const schemes = ['h2c', 'https'] as const
 
 /** Sends the requests for a host name and path to a port of a service's tasks. */
 export interface Route {
+  /** A name, or a wildcard for one label, such as `*.example.org`. */
   readonly host: string
   /** Such as `/api`, which also matches `/api/users`. Empty for all paths. */
   readonly path: string
   readonly port: number
+  readonly scheme?: (typeof schemes)[number]
 }
 
-const maxRoutes = 100
-const maxRouteLength = 250
+const maxItems = 100
+const maxItemLength = 250
 const lastPort = 65535
 /** Traefik quotes rules with backticks and reads its file as a template, so the pattern allows only harmless characters. */
-const routePattern = /^([a-z0-9.-]+)((?:\/[\w.~-]+)*):([1-9]\d*)$/
+const routePattern = /^([a-z0-9.*-]+)((?:\/[\w.~-]+)*):([1-9]\d*)(?:\/(h2c|https))?$/
 const dnsLabel = /^(?!-)[a-z0-9-]{1,63}(?<!-)$/
 
 export const routes: LabelParser<readonly Route[]> = {
   expected:
-    'HOST[/PATH]:PORT with a host name in lower-case ASCII, such as shop.example.org:8080 or example.org/api:3000, or several with commas',
+    'HOST[/PATH]:PORT[/h2c or /https] with a host name in lower-case ASCII, such as shop.example.org:8080 or example.org/api:3000, or several with commas',
   parse(text) {
-    const items = text.split(',')
-    const parsed = items.slice(0, maxRoutes).flatMap((item) => parseRoute(item.trim()) ?? [])
-    return new Set(parsed.map(({ host, path }) => host + path)).size === items.length ? parsed : undefined
+    const parsed = parseList(text, parseRoute)
+    return new Set(parsed?.map(({ host, path }) => host + path)).size === parsed?.length ? parsed : undefined
   },
 }
 
 function parseRoute(text: string): Route | undefined {
-  const [, host = '', path = '', port] = (text.length <= maxRouteLength && routePattern.exec(text)) || []
-  const isName = host.split('.').every((label) => dnsLabel.test(label)) && !/(^|\.)\d+$/.test(host)
+  const [, host = '', path = '', port, suffix] = routePattern.exec(text) ?? []
+  const scheme = schemes.find((one) => one === suffix)
   const isPlain = !path.split('/').some((part) => part === '.' || part === '..')
-  return isName && isPlain && Number(port) <= lastPort ? { host, path, port: Number(port) } : undefined
+  return isName(host.replace(/^\*\.(?=.*\.)/, '')) && isPlain && Number(port) <= lastPort
+    ? { host, path, port: Number(port), ...(scheme && { scheme }) }
+    : undefined
+}
+
+const isName = (host: string) =>
+  host.split('.').every((label) => dnsLabel.test(label)) && !/(^|\.)\d+$/.test(host)
+
+function parseList<T>(text: string, parseItem: (item: string) => T | undefined): readonly T[] | undefined {
+  const items = text.split(',').map((item) => item.trim())
+  if (items.length > maxItems || items.some(({ length }) => length > maxItemLength)) return undefined
+  const parsed = items.map(parseItem)
+  return parsed.every((item) => item !== undefined) ? [...new Set(parsed)] : undefined
+}
+
+export const redirectedNames: LabelParser<readonly string[]> = {
+  expected: 'a host name in lower-case ASCII, such as www.example.org, or several with commas',
+  parse: (text) => parseList(text, (name) => (isName(name) ? name : undefined)),
+}
+
+export const subnets: LabelParser<readonly string[]> = {
+  expected: 'addresses or subnets, such as 192.0.2.7,10.1.0.0/16',
+  parse: (text) =>
+    parseList(text, (item) => {
+      const [subnet, address] = [parseIpSubnet(item), parseIp(item)]
+      return subnet ? formatIpSubnet(subnet) : address && formatIp(address)
+    }),
+}
+
+export const secretName: LabelParser<string> = {
+  expected: 'secret:NAME',
+  parse: (text) => /^secret:([\w.-]+)$/.exec(text)?.[1],
+}
+
+/** Parses a percentage into a share between 0 and 1. */
+export const share: LabelParser<number> = {
+  expected: '0.1% to 99.9%, such as 5%',
+  parse: (text) => (/^\d\d?(\.\d)?%$/.test(text) && Number.parseFloat(text) / 100) || undefined,
 }
 
 export type Tls = { readonly mode: 'auto' | 'off' } | { readonly mode: 'secret'; readonly secret: string }
@@ -38,7 +80,7 @@ export const tls: LabelParser<Tls> = {
   expected: 'auto, off or secret:NAME',
   parse(text) {
     if (text === 'auto' || text === 'off') return { mode: text }
-    const secret = /^secret:([\w.-]+)$/.exec(text)?.[1]
+    const secret = secretName.parse(text)
     return secret === undefined ? undefined : { mode: 'secret', secret }
   },
 }

@@ -2,7 +2,7 @@ import { hostNames, listenAddress } from './access.js'
 import { affinityTerms } from './affinity.js'
 import * as option from './container-options.js'
 import { percentOrOff, sizeOrOff } from './disk.js'
-import { httpsUrl, routes, tls } from './http.js'
+import { httpsUrl, redirectedNames, routes, secretName, share, subnets, tls } from './http.js'
 import { webUrl } from './notify.js'
 import { anyText, duration, matching, mountPaths, oneOf, stringList, type LabelParser } from './parsers.js'
 import { pinCauses } from './pins.js'
@@ -196,11 +196,28 @@ export const labelTable = {
     value: routes,
     doc: '[Serves the service over HTTPS](https.md)',
   },
+  'skep.http.allow': {
+    of: ['service'],
+    actsOn: 'containers',
+    value: subnets,
+    doc: '[The only clients that reach the site](sites.md#protect-a-site)',
+  },
+  'skep.http.auth': {
+    of: ['service'],
+    actsOn: 'containers',
+    value: secretName,
+    doc: "[The site's users and passwords](sites.md#protect-a-site)",
+  },
   'skep.http.proxy': {
     of: ['service'],
     actsOn: 'containers',
     value: oneOf('true'),
     doc: 'The service is a [Traefik that gets the routes and certificates](https.md#your-own-traefik)',
+  },
+  'skep.http.redirect': {
+    ...ofService,
+    value: redirectedNames,
+    doc: '[Names that redirect to the site](sites.md#redirect-other-names)',
   },
   'skep.http.tls': {
     ...ofService,
@@ -253,6 +270,11 @@ export const labelTable = {
     ...ofService,
     value: duration('1s'),
     doc: '[How long an update may make no progress](updates.md#limit-how-long-an-update-may-wait)',
+  },
+  'skep.update.errors': {
+    ...ofService,
+    value: share,
+    doc: '[How many more requests a new version may fail than the old one](updates.md#judge-an-update-by-its-traffic)',
   },
 
   'skep.backup': {

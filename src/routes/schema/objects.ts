@@ -194,7 +194,7 @@ export const TaskStatusSchema = responseStruct(
     Failure: optional(
       oneOf(
         taskFailures,
-        'Only in Skep. Set if the node could not get the `image`, if the engine could not `start` the process, or if the container ran out of `memory`.',
+        'Only in Skep. Set if the node could not get the `image`, if the engine could not `start` the process, if the container ran out of `memory`, or if it was `lost` in a reboot or removed.',
       ),
     ),
     ContainerStatus: optional(ContainerStatusSchema),

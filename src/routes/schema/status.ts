@@ -67,6 +67,11 @@ const ServiceStateSchema = responseStruct(
           'restart policy does not start it again.',
       ),
     ),
+    verdict: optional(
+      text(
+        'With the label `skep.update.errors`: what the traffic has said of the last update, unless that has stopped it.',
+      ),
+    ),
     lastChange: optional(LastChangeSchema),
     firstFailure: optional(FirstFailureSchema),
     cron: optional(CronStateSchema),

@@ -33,9 +33,25 @@ const NodeUsageSchema = responseStruct(
   'What a host uses, including the processes that belong to no task.',
 )
 
+const TrafficSchema = responseStruct(
+  'SiteTraffic',
+  {
+    requests: int64('Requests that the proxies have sent to its tasks.'),
+    errors: int64('Those that have failed with 5xx.'),
+  },
+  'The last minute of a service with the label `skep.http`.',
+)
+export type TrafficResponse = Spec<typeof TrafficSchema>
+
 const ServiceUsageSchema = responseStruct(
   'ServiceUsage',
-  { serviceId, serviceName: text('Name of the service.'), tasks: int64('Number of tasks.'), ...resources },
+  {
+    serviceId,
+    serviceName: text('Name of the service.'),
+    tasks: int64('Number of tasks.'),
+    ...resources,
+    traffic: optional(TrafficSchema),
+  },
   'The sum of a service’s running tasks.',
 )
 

@@ -156,6 +156,7 @@ export class KernelDataPath implements DataPath {
     const warnings = [...this.#ports.warnings, ...(this.#dns?.warnings ?? [])]
     return {
       addr: this.#addr,
+      ...(this.gateway && { gateway: this.gateway.subnets[0].gateway }),
       ...(this.#hasIpv6Mesh && { ipv6: true }),
       ...(publicKeys !== undefined && { publicKeys }),
       ...(warnings.length > 0 && { warnings }),

@@ -126,7 +126,11 @@ export interface ProxyLink {
   /** Gives the proxy its newest configuration. Resolves when the proxy uses it, or does not run. */
   reload(signal: AbortSignal): Promise<void>
   /** Sends a GET request to the proxy's own entry point. @returns the status of its response. */
-  ask(url: URL, signal: AbortSignal): Promise<number>
+  ask(url: URL, signal: AbortSignal, passesGuards?: boolean): Promise<number>
+  /** Returns the proxy's metrics in Prometheus' text format. @throws if it serves none. */
+  metrics(signal: AbortSignal): Promise<string>
+  /** Returns the schemes, such as `http`, in which a task's port answers the proxy. */
+  schemesAt(address: string, port: number): Promise<readonly string[]>
   /** Asks the running proxy for its version, such as `3.7.1`. Undefined if there is no answer. */
   version(containerId: string, signal: AbortSignal): Promise<string | undefined>
   close(): Promise<void>
@@ -157,7 +161,7 @@ export interface Controller {
    */
   listening?(signal: AbortSignal, onFault: (fault: PortFault | undefined) => void): Promise<void>
   /** Present if the task runs a proxy. */
-  readonly proxy?: Pick<ProxyLink, 'reload' | 'ask'> | undefined
+  readonly proxy?: Pick<ProxyLink, 'reload' | 'ask' | 'metrics' | 'schemesAt'> | undefined
   /** See `TaskStatus.exposedPort`. Call it after `listening`. */
   exposedPort?(): number | undefined
   /** True if neither the image nor the spec names a port. Call it right after `start`. */

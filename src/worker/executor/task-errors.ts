@@ -17,7 +17,7 @@ export const imageRequiredText = 'dockerexec: image required'
 /** The task's container no longer exists. */
 export class DestroyedError extends TaskError {
   constructor() {
-    super(destroyedText)
+    super(destroyedText, { failure: 'lost' })
   }
 }
 

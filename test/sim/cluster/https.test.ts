@@ -2,22 +2,17 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseCertificate } from '../../../src/ca/index.js'
 import type { Env } from '../../../src/env/env.js'
-import { TraefikLink } from '../../../src/features/https/worker/proxy-link.js'
 import type { ProxyConfig } from '../../../src/features/https/worker/traefik-config.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
-import { EngineApi } from '../../../src/worker/engine/api.js'
-import { SimulatedEngine } from '../../../src/worker/engine/sim/engine.js'
-import type { Executor } from '../../../src/worker/executor/interface.js'
-import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
 import { FakeAcme } from '../../lib/fake-acme.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { seeds } from '../seeds.js'
 import type { Cluster } from './cluster.js'
 import { faults } from './faults.js'
 import { Invariants } from './invariants.js'
-import type { Machine } from './machine.js'
 import { Operator } from './operator.js'
 import * as program from './program.js'
+import { SimulatedProxies } from './proxies.js'
 import { simulateHistory } from './simulation.js'
 import { pause } from './world.js'
 
@@ -25,31 +20,6 @@ const build = { ...program, clusterVersion: latestClusterVersion }
 const lifetimeMs = 180_000
 /** The requests of an order. A leader fails at one of them in each renewal. */
 const moments = ['newOrder', 'challenge', 'finalize', 'certificate']
-
-/** The file of each machine's proxy. It outlives skepd, as the proxy does. */
-type ProxyFiles = Map<Machine, { readonly taskId: string; readonly config: ProxyConfig }>
-
-function executorWithProxies(machine: Machine, files: ProxyFiles): Executor {
-  const executor = new SimExecutor(machine.engine)
-  const controllerOf = executor.controller.bind(executor)
-  executor.controller = (task, dependencies) => {
-    const link = dependencies.linkProxy?.({
-      api: new EngineApi(new SimulatedEngine(machine.env ?? assert.fail(), machine.engine)),
-      taskFolder: () => assert.fail(),
-      endpoints: () => [],
-    })
-    const reload = () => {
-      const config = link instanceof TraefikLink ? link.config() : undefined
-      if (config !== undefined) files.set(machine, { taskId: task.id, config })
-      return Promise.resolve()
-    }
-    return Object.assign(controllerOf(task, dependencies), {
-      listening: reload,
-      proxy: link && { reload, ask: () => assert.fail() },
-    })
-  }
-  return executor
-}
 
 function expiryOf({ text }: ProxyConfig, host: string): number {
   const { certificates = [] } = (JSON.parse(text) as { tls: { certificates?: { certFile: string }[] } }).tls
@@ -59,11 +29,8 @@ function expiryOf({ text }: ProxyConfig, host: string): number {
 
 async function play(cluster: Cluster): Promise<void> {
   const { world } = cluster
-  const files: ProxyFiles = new Map()
-  const proxies = () =>
-    [...files].filter(([{ engine }, { taskId }]) =>
-      [...engine.containers()].some(({ spec, state }) => spec.name.endsWith(taskId) && state === 'running'),
-    )
+  const simulated = new SimulatedProxies()
+  const proxies = () => simulated.running
   const env: Env = Object.assign(new SimulatedEnv(), {
     nowMs: () => Date.UTC(2026, 0, 1) + world.clock.nowMs,
     after: (delayMs: number, fn: () => void) => world.clock.after(delayMs, fn),
@@ -73,7 +40,7 @@ async function play(cluster: Cluster): Promise<void> {
     return answering?.[1].config.thumbprint
   })
   cluster.network.web = acme
-  cluster.equip = (machine) => (machine.newExecutor = () => executorWithProxies(machine, files))
+  cluster.equip = (machine) => (machine.newExecutor = () => simulated.executorFor(machine))
   acme.records.set('wrong.test', ['192.0.2.9'])
 
   const operator = new Operator(cluster, new Invariants(cluster))

@@ -45,6 +45,7 @@ export class Machine {
   witness: { readonly joinToken: string; readonly manager: string } | undefined
   csiPlugin: CsiPlugin | undefined
   newExecutor = (): Executor => new SimExecutor(this.engine)
+  newDataPath = () => simulatedNetwork
   bucket: SimulatedBucket | undefined
   /** Called just before the process ends. */
   onEnding: () => void = () => undefined
@@ -187,7 +188,7 @@ export class Machine {
         executor: whileAlive(life, this.newExecutor()),
         engine: whileAlive(life, new SimulatedEngine(env, this.engine)),
         findLocalNetwork: () => Promise.resolve(undefined),
-        network: { ...simulatedNetwork, remove: () => Promise.resolve() },
+        network: { ...this.newDataPath(), remove: () => Promise.resolve() },
         examine: () => Promise.resolve([]),
       },
     })

@@ -13,6 +13,7 @@ import {
   toBuildCall,
   type BuildCall,
 } from './arguments.js'
+import { secretsInLabels } from '../references.js'
 
 export interface ImageBuild {
   /** The service's name in the Compose file. */
@@ -74,7 +75,8 @@ export function splitBuilds(
   }
 
   const mounted = named.flatMap(([, { secrets = [] }]) => secrets.map(({ source }) => source))
-  const secrets = Object.entries(model.secrets).filter(([key]) => mounted.includes(key))
+  const used = [...mounted, ...secretsInLabels(model)]
+  const secrets = Object.entries(model.secrets).filter(([key]) => used.includes(key))
   return { builds, project: { ...project, model: { ...model, secrets: Object.fromEntries(secrets) } } }
 }
 

@@ -1,7 +1,7 @@
 import { Command, InvalidArgumentError } from 'commander'
 import { DaemonClient } from '../../../client/daemon-client.js'
 import { parseDuration, second } from '../../../model/duration.js'
-import { parseIp, parseIpSubnet } from '../../../model/ip.js'
+import { subnets as subnetList } from '../../../model/labels/http.js'
 import { followedImage, programs } from '../../../model/programs.js'
 import { proxyName } from '../../../model/sites.js'
 import type { ServiceResponse } from '../../../routes/schema/types.js'
@@ -39,6 +39,11 @@ Ordering a certificate agrees to the terms of the certificate authority.`,
   .option(
     '--trust <SUBNETS>',
     'Believe X-Forwarded-For from these load balancers, separated by commas',
+    subnets,
+  )
+  .option(
+    '--proxy-protocol <SUBNETS>',
+    'Accept the PROXY protocol from these load balancers, separated by commas',
     subnets,
   )
   .option(
@@ -112,9 +117,9 @@ function checkPortsAreFree(services: readonly ServiceResponse[]): void {
 }
 
 function subnets(text: string): string {
-  if (text !== '' && !text.split(',').every((item) => (parseIpSubnet(item) ?? parseIp(item)) !== undefined))
-    throw new InvalidArgumentError('It must be addresses or subnets, such as 192.0.2.7,10.1.0.0/16.')
-  return text
+  const items = text === '' ? [] : text.split(',').map(subnetList.parse)
+  if (items.includes(undefined)) throw new InvalidArgumentError(`It must be ${subnetList.expected}.`)
+  return items.flat().join()
 }
 
 function timeout(text: string): number {

@@ -20,6 +20,10 @@ const defaultArgs = [
   ...onEntryPoints('http.maxheaderbytes=32768'),
   ...onEntryPoints('http2.maxconcurrentstreams=100'),
 ]
+/** Makes Traefik count the requests of each task. It opens no port for that, and keeps no latencies. */
+const countingArgs = ['manualrouting=true', 'addentrypointslabels=false', 'buckets=1'].map(
+  (flag) => `--metrics.prometheus.${flag}`,
+)
 /** Defaults of earlier builds, which an update removes. `--read-timeout 1h` is written as `1h0m0s`. */
 const formerArgs = onEntryPoints(`${readTimeoutFlag}=1h`)
 
@@ -57,6 +61,8 @@ export interface ProxyOptions {
   readonly replicas?: number
   /** The addresses or subnets, with commas, whose `X-Forwarded-For` counts. */
   readonly trust?: string
+  /** The same for the PROXY protocol. */
+  readonly proxyProtocol?: string
   /** In nanoseconds. */
   readonly readTimeout?: number
   /** The limit of each replica, in bytes. */
@@ -75,15 +81,22 @@ export function proxySpec({ replicas, ...options }: ProxyOptions, spec = default
 
 /** Returns the task template of a proxy with these options, and with the default flags and limits that it lacks. */
 export function proxyTemplate(
-  { image, trust, readTimeout, memory }: ProxyOptions,
+  { image, trust, proxyProtocol, readTimeout, memory }: ProxyOptions,
   { TaskTemplate: task = {} }: ServiceSpec,
 ): NonNullable<ServiceSpec['TaskTemplate']> {
   const { Args: present = [], Env = [], ...container } = task.ContainerSpec ?? {}
   const kept = present.filter((arg) => !formerArgs.includes(arg))
+  // A user's own flags for Prometheus make Traefik count too, and ours would change their metrics.
+  const isCounting = kept.some((arg) => /^--metrics\.prometheus/i.test(arg))
   const Args = withValues(
-    [...kept, ...defaultArgs.filter((arg) => !kept.some(hasNameOf(arg)))],
+    [
+      ...kept,
+      ...defaultArgs.filter((arg) => !kept.some(hasNameOf(arg))),
+      ...(isCounting ? [] : countingArgs),
+    ],
     [
       ...(trust === undefined ? [] : onEntryPoints(`forwardedheaders.trustedips=${trust}`)),
+      ...(proxyProtocol === undefined ? [] : onEntryPoints(`proxyprotocol.trustedips=${proxyProtocol}`)),
       ...(readTimeout === undefined
         ? []
         : onEntryPoints(`${readTimeoutFlag}=${formatDuration(readTimeout)}`)),

@@ -1,8 +1,8 @@
 import type { Web } from '../../../env/web.js'
 import { existingCluster } from '../../../model/cluster-of.js'
-import { isProxy, routesOf } from '../../../model/sites.js'
+import { isProxy, sitePlaces } from '../../../model/sites.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
-import { hasServingProxy, siteRoutes } from './proxy-state.js'
+import { hasServingProxy, orderedHosts } from './proxy-state.js'
 import { acmeSettingsOf, nextStep } from './plan.js'
 import { steps } from './steps.js'
 
@@ -17,7 +17,7 @@ export function certificateLoop(web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
     const hosts = newQueue()
-    const wanted = () => siteRoutes(view).flatMap(({ host, tls }) => (tls === 'auto' ? host : []))
+    const wanted = () => view.services.by('http', 'site').flatMap(orderedHosts)
     const addWanted = () => wanted().forEach((host) => hosts.add(host))
 
     function visit(host: string, isWanted: boolean): void {
@@ -45,7 +45,7 @@ export function certificateLoop(web: Web): LoopFactory {
         else if (change.table === 'tasks' && isProxy(change.after?.serviceAnnotations.labels)) addWanted()
         else if (change.table === 'services')
           for (const service of [change.before, change.after])
-            for (const { host } of routesOf(service?.spec.Labels)) hosts.add(host)
+            for (const { host } of sitePlaces(service?.spec.Labels)) hosts.add(host)
       },
       tick() {
         // Without a proxy, nobody serves a certificate, so a retired one need not wait for a successor.

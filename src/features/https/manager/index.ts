@@ -1,13 +1,16 @@
 import type { ManagerPart } from '../../../manager/part.js'
+import { canaryLoop } from './canary-loop.js'
 import { certificateLoop } from './certificate-loop.js'
 import { siteKeyPart } from './keys.js'
 import { proxyProblems, siteProblems, siteStates } from './problems.js'
 import { retirementLoop } from './retirement-loop.js'
 import { SiteFeed } from './site-feed.js'
+import { readTraffic } from './traffic.js'
 import { proxyWarnings } from './unsafe-proxy.js'
 
 export const httpsOnManager: ManagerPart = {
-  loops: ({ web }) => [certificateLoop(web), retirementLoop(web)],
+  loops: ({ web, calleeOf }) => [certificateLoop(web), retirementLoop(web), canaryLoop(calleeOf)],
+  readTraffic,
   siteSource: (view) => new SiteFeed(view),
   findInSwarm: ({ view }) => ({ problems: proxyProblems(view) }),
   findInService(facts, service) {

@@ -1,13 +1,15 @@
-import { isIPv6 } from 'node:net'
+import { isIP, isIPv6 } from 'node:net'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
-import type { Web } from '../../../env/web.js'
+import type { Web, WebRequest } from '../../../env/web.js'
 import { errorText } from '../../../model/errors.js'
 import { challengePath } from '../../../model/sites.js'
 
 const timeoutMs = 3000
 const maxAddresses = 32
+/** As at Let's Encrypt. */
+const maxRedirects = 10
 /** The errors of a connection to an IPv6 address on a host without IPv6. */
 const noIpv6 = /ENETUNREACH|EADDRNOTAVAIL|EAFNOSUPPORT/
 
@@ -27,20 +29,30 @@ export async function nameProblem(
   const token = env.randomBytes(16).toString('base64url')
 
   async function problemAt(address: string, until: AbortSignal): Promise<string | undefined> {
-    const [type, server] = isIPv6(address) ? ['AAAA', `[${address}]`] : ['A', address]
-    const request = {
-      method: 'GET',
-      url: `http://${server}${challengePath}${token}`,
-      headers: { Host: host },
+    const record = `its ${isIPv6(address) ? 'AAAA' : 'A'} record ${address}`
+    let url = new URL(`http://${host}${challengePath}${token}`)
+    for (let redirects = 0; redirects <= maxRedirects; redirects++) {
+      const way = `${record} ${redirects === 0 ? 'leads to another server' : `redirects to ${url.origin}`}`
+      try {
+        const { status, headers, body } = await web.request(
+          requestFor(url, url.hostname === host ? address : url.hostname),
+          until,
+        )
+        if (status === 200 && body === `${token}.${thumbprint}`) return undefined
+        const { location } = headers
+        if (![301, 302, 307, 308].includes(status) || typeof location !== 'string')
+          return `${way}, which answers with status ${status}`
+        const next = URL.canParse(location, url.href) ? new URL(location, url) : undefined
+        if (next === undefined || !mayFollow(next, token))
+          return `${record} redirects the challenge away: it must keep its path, a host name, and port 80 or 443`
+        url = next
+      } catch (error) {
+        if (redirects > 0) return `${way}, which does not answer`
+        const isUntestable = isIPv6(address) && noIpv6.test(errorText(error)) && hasIpv4
+        return isUntestable ? undefined : `${record} does not answer on port 80`
+      }
     }
-    try {
-      const { status, body } = await web.request(request, until)
-      if (status === 200 && body === `${token}.${thumbprint}`) return undefined
-      return `its ${type} record ${address} leads to another server, which answers with status ${status}`
-    } catch (error) {
-      const isUntestable = type === 'AAAA' && noIpv6.test(errorText(error)) && hasIpv4
-      return isUntestable ? undefined : `its ${type} record ${address} does not answer on port 80`
-    }
+    return `${record} redirects more than ${maxRedirects} times`
   }
 
   const hasIpv4 = !addresses.every(isIPv6)
@@ -49,4 +61,16 @@ export async function nameProblem(
     withAnySignal([signal, late], (until) => Promise.all(chosen.map((address) => problemAt(address, until)))),
   )
   return problems.find((problem) => problem !== undefined)
+}
+
+/** The authority accepts any certificate too, because the site may have none yet. */
+function requestFor({ protocol, host, pathname, search }: URL, server: string): WebRequest {
+  const url = `${protocol}//${isIPv6(server) ? `[${server}]` : server}${pathname}${search}`
+  return { method: 'GET', url, headers: { Host: host }, acceptsAnyCertificate: true }
+}
+
+/** The rules of Let's Encrypt. The path must stay too, so that no stranger makes the leader fetch another page. */
+function mayFollow({ protocol, hostname, port, pathname }: URL, token: string): boolean {
+  const isName = isIP(hostname) === 0 && !hostname.startsWith('[')
+  return /^https?:$/.test(protocol) && port === '' && isName && pathname === challengePath + token
 }

@@ -11,9 +11,11 @@ import {
 import { hostnameOf, type HostCertificate, type Service } from '../../../model/objects.js'
 import { argv, inline } from '../../../model/shell.js'
 import {
+  challengePath,
   isSamePlace,
   isSite,
   routesOf,
+  sitePlaces,
   tlsOf,
   urlOf,
   type CertificateState,
@@ -23,7 +25,7 @@ import {
 import { runsAsDesired, servesAsDesired } from '../../../model/task-predicates.js'
 import { formatTime } from '../../../model/time.js'
 import type { View } from '../../../store/schema.js'
-import { hasServingProxy, proxyTasks } from './proxy-state.js'
+import { hasServingProxy, proxyTasks, siteUsers } from './proxy-state.js'
 
 /** A renewal is a problem once it has failed for this part of the certificate's lifetime: a day of 90. */
 const failingShare = 1 / 90
@@ -35,8 +37,9 @@ type SiteFacts = Pick<ProblemFacts, 'view' | 'wholeView' | 'unixMs'>
 
 export function siteStates(
   { view: own, wholeView: view = own, unixMs }: SiteFacts,
-  { id, spec }: Service,
+  service: Service,
 ): readonly SiteState[] {
+  const { id, spec } = service
   if (!isSite(spec.Labels)) return []
   const tls = tlsOf(spec.Labels)
   const running = view.tasks.by('service', id).filter(runsAsDesired)
@@ -45,8 +48,9 @@ export function siteStates(
   const hasProxy = hasServingProxy(view)
   const portFault =
     serving.length === 0 ? running.find(({ status }) => status.portFault)?.status.portFault : undefined
-  return routesOf(spec.Labels).map((route) => {
-    const { host } = route
+  const users = siteUsers(view, service)
+  return sitePlaces(spec.Labels).map((route) => {
+    const { host, redirectTo } = route
     const state: CertificateState =
       tls.mode === 'secret'
         ? ownState(view, tls.secret, unixMs)
@@ -57,7 +61,9 @@ export function siteStates(
       host,
       url: urlOf(route, spec.Labels),
       tasks: served.filter((one) => isSamePlace(one, route)).length,
+      ...(redirectTo !== undefined && { redirectTo, tasks: 0 }),
       ...state,
+      ...(typeof users === 'string' && { failure: { cause: 'auth', text: users, isUrgent: true } }),
       ...(portFault !== undefined &&
         state.failure?.isUrgent !== true && {
           failure: { cause: 'port', text: `a task ${portFault.text}`, isUrgent: true },
@@ -117,7 +123,7 @@ export function siteProblems(
     if (failure === undefined) continue
     const { cause, isUrgent } = failure
     const what =
-      cause === 'no-proxy' || cause === 'port'
+      cause === 'no-proxy' || cause === 'port' || cause === 'auth'
         ? `${host} is not served`
         : expiresAtMs === undefined
           ? `${host} has no certificate`
@@ -143,9 +149,13 @@ function adviceFor(cause: (typeof siteFailures)[number], host: string, service: 
     'no-proxy': [{ text: 'Start the proxy, or see why it does not start.', command: argv('skep http on') }],
     port: portAdvice('the label skep.http'),
     secret: [{ text: `Create a secret with a new certificate and its key, and run ${useSecret}.` }],
+    auth: [{ text: 'Put the output of htpasswd into a secret, and name it in the label skep.http.auth.' }],
     dns: [
       {
         text: `Point all DNS records of ${host} to nodes of this swarm, and open their port 80. Skep keeps checking.`,
+      },
+      {
+        text: `A CDN must pass ${challengePath} on: to port 80, or to port 443 without checking the first certificate.`,
       },
       {
         text: 'If only the managers cannot reach that address, order without the check.',

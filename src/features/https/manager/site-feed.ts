@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { SiteSource } from '../../../manager/dispatcher/session.js'
-import { isProxy, isSite, type Sites } from '../../../model/sites.js'
+import { guardsOf, isProxy, joinsProxyNetwork, type Sites } from '../../../model/sites.js'
 import { isDesired, mayRun } from '../../../model/task-predicates.js'
 import type { Change, Commit, View } from '../../../store/store.js'
 import { proxyTasks, sitesOf } from './proxy-state.js'
@@ -35,6 +35,12 @@ export class SiteFeed implements SiteSource {
 }
 
 function concernsSites(change: Change): boolean {
+  if (change.table === 'nodes') return change.before?.dataPath?.gateway !== change.after?.dataPath?.gateway
+  if (change.table === 'tasks') {
+    const { before, after } = change
+    const hasLeft = before !== undefined && isDesired(before) && (after === undefined || !isDesired(after))
+    return hasLeft && guardsOf(before.serviceAnnotations.labels).length > 0
+  }
   if (change.table !== 'services') return ['certificates', 'secrets', 'clusters'].includes(change.table)
-  return [change.before, change.after].some((service) => isSite(service?.spec.Labels))
+  return [change.before, change.after].some((service) => joinsProxyNetwork(service?.spec.Labels))
 }

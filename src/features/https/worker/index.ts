@@ -1,6 +1,6 @@
 import { handle } from '../../../wire/rpc/server.js'
 import type { WorkerContext, WorkerPart } from '../../../worker/agent/part.js'
-import { probeCall } from '../calls.js'
+import { probeCall, trafficCall } from '../calls.js'
 import { Proxies } from './proxies.js'
 
 export function httpsOnWorker({ env, tasks }: WorkerContext): WorkerPart & { readonly proxies: Proxies } {
@@ -9,5 +9,6 @@ export function httpsOnWorker({ env, tasks }: WorkerContext): WorkerPart & { rea
     const fault = await proxies.probe(request)
     return fault === undefined ? {} : { fault }
   })
-  return { calls: () => [probe], proxies }
+  const traffic = handle(trafficCall, ({ serviceIds }) => proxies.traffic(serviceIds))
+  return { calls: () => [probe, traffic], proxies, shared: proxies.meter }
 }

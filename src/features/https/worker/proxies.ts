@@ -6,25 +6,30 @@ import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import type { NetworkTables } from '../../../model/data-path.js'
 import { errorText } from '../../../model/errors.js'
+import type { Route } from '../../../model/labels/http.js'
 import { isProxy, isSamePlace, proxyNetwork, type ChainAndKey, type Sites } from '../../../model/sites.js'
 import { isLive } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { ProxyRoutes } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
-import { targetsOf } from '../../../worker/dataplane/plan/balancing.js'
 import { TaskError, type ProxyContainer, type ProxyLink } from '../../../worker/executor/interface.js'
-import { probeTimeoutMs, type SiteProbe } from '../calls.js'
+import { probeTimeoutMs, type SiteProbe, type TrafficReport } from '../calls.js'
 import { TraefikLink } from './proxy-link.js'
+import { isGuarded, placeTargets } from './site-config.js'
 import { traefikConfig, type ProxyConfig } from './traefik-config.js'
+import { TrafficMeter } from './traffic-meter.js'
 
 /** Limits the wait for the managers' routes, and for a proxy to load them. After either, the agent tries again. */
 const timeoutMs = 5000
+/** The statuses that a wrong scheme causes. An application may answer with them too. */
+const schemeErrors = [400, 500, 502]
 
 /**
  * Keeps the configuration of this node's proxies up to date. The keys are only in memory. So after a restart of skepd,
  * the proxies keep their files until the managers have sent the sites again.
  */
 export class Proxies implements ProxyRoutes {
+  readonly meter: TrafficMeter
   readonly #env: Env
   readonly #tasks: () => Iterable<TaskManager>
   readonly #closing = new AbortController()
@@ -34,9 +39,11 @@ export class Proxies implements ProxyRoutes {
   #silent: ReadonlySet<string> = new Set()
   #config: ProxyConfig | undefined
   #defaultCertificate: ChainAndKey | undefined
+  #key: string | undefined
   #cancelRetry: () => void = () => undefined
 
   constructor(env: Env, tasks: () => Iterable<TaskManager>) {
+    this.meter = new TrafficMeter(env, () => this.#running())
     this.#env = env
     this.#tasks = tasks
   }
@@ -49,12 +56,14 @@ export class Proxies implements ProxyRoutes {
       sites: this.#sites,
       endpoints: [...table.endpoints.values()],
       peers: { nodes: this.#tables.nodes, silent: this.#silent },
+      key: (this.#key ??= this.#env.randomBytes(16).toString('hex')),
       defaultCertificate: (this.#defaultCertificate ??= selfSigned(this.#env)),
     }))
   }
 
   setSites(sites: Sites | undefined): void {
     this.#sites = sites
+    this.meter.watch(sites?.services ?? [])
     this.#onChange()
   }
 
@@ -81,6 +90,12 @@ export class Proxies implements ProxyRoutes {
   close(): void {
     this.#closing.abort(new Error('the agent stops'))
     this.#cancelRetry()
+    this.meter.watch([])
+  }
+
+  /** @throws if a proxy gives no counts. */
+  async traffic(serviceIds: readonly string[]): Promise<TrafficReport> {
+    return { tasks: await this.meter.report(serviceIds), silent: [...this.#silent] }
   }
 
   /**
@@ -88,33 +103,49 @@ export class Proxies implements ProxyRoutes {
    * @returns why none of these tasks has answered it, as words that follow "the proxy". Undefined if one has.
    */
   async probe({ taskIds, ...place }: SiteProbe): Promise<string | undefined> {
-    const route = this.#sites?.routes.find((one) => isSamePlace(one, place))
+    const site = this.#sites?.services.find(({ places }) => places.some((one) => isSamePlace(one, place)))
     const table = this.#tables?.networks.get(proxyNetwork.id)
-    const proxy = this.#started()
-      .find(({ status }) => status.state === TaskState.Running)
-      ?.resolve()?.proxy
+    const [proxy] = this.#running().values()
     if (proxy === undefined) return 'is not running'
-    if (route === undefined || this.#tables === undefined || table === undefined) return 'has no such route'
-    const tasks = [...table.endpoints.values()].filter(
-      ({ serviceId, routes }) =>
-        serviceId === route.serviceId && routes?.some((own) => isSamePlace(own, route)),
-    )
-    const targets = targetsOf(tasks, { nodes: this.#tables.nodes, silent: this.#silent })
+    if (site === undefined || this.#tables === undefined || table === undefined) return 'has no such route'
+    const peers = { nodes: this.#tables.nodes, silent: this.#silent }
+    const targets = placeTargets(site, place, { endpoints: [...table.endpoints.values()], peers })
+    const [first] = targets
     // Without a target, the proxy itself would answer with 503, which an application may do too.
-    if (targets.length === 0) return 'knows no task of the route'
-    if (targets.some(({ id }) => !taskIds.includes(id))) return 'still sends requests to an old task'
-    const url = new URL(`${route.tls === 'off' ? 'http' : 'https'}://${route.host}${route.path}`)
+    if (first === undefined) return 'knows no task of the route'
+    if (targets.some(({ task }) => !taskIds.includes(task.id))) return 'still sends requests to an old task'
+    const url = new URL(
+      `${site.tls === 'off' ? 'http' : 'https'}://${place.host.replace('*', 'skep-probe')}${place.path}`,
+    )
     return withDeadline(this.#env, probeTimeoutMs, async (late) => {
       try {
         await proxy.reload(late)
-        const status = await proxy.ask(url, late)
-        return status === 502 || status === 504 ? `answers with ${status} ${STATUS_CODES[status]}` : undefined
+        const status = await proxy.ask(url, late, isGuarded(site))
+        const spoken = schemeErrors.includes(status)
+          ? await proxy.schemesAt(first.task.addresses[0] ?? '', first.route.port)
+          : []
+        const isUnanswered = status === 502 || status === 504
+        return (
+          schemeFault(first.route, spoken) ??
+          (isUnanswered ? `answers with ${status} ${STATUS_CODES[status]}` : undefined)
+        )
       } catch (error) {
         return late.aborted
           ? `gives no answer within ${probeTimeoutMs / 1000} seconds`
           : `gives no answer: ${errorText(error)}`
       }
     })
+  }
+
+  /** Returns the links to the proxies that run, by task ID. */
+  #running() {
+    const running = this.#started().filter(({ status }) => status.state === TaskState.Running)
+    return new Map(
+      running.flatMap((manager) => {
+        const link = manager.resolve()?.proxy
+        return link ? [[manager.task.id, link] as const] : []
+      }),
+    )
   }
 
   #started(): readonly TaskManager[] {
@@ -154,7 +185,13 @@ export class Proxies implements ProxyRoutes {
   }
 }
 
+function schemeFault({ host, path, port, scheme }: Route, spoken: readonly string[]): string | undefined {
+  const [right] = spoken
+  if (right === undefined || spoken.includes(scheme ?? 'http')) return undefined
+  return `finds that port ${port} speaks ${right}: write ${host}${path}:${port}${right === 'http' ? '' : `/${right}`} in skep.http`
+}
+
 function selfSigned(env: Env): ChainAndKey {
-  const { certPem, keyPem } = createRootCa(env, { commonName: 'no certificate for this name' })
+  const { certPem, keyPem } = createRootCa(env, { commonName: 'no certificate for this name', servesTls: true })
   return { chainPem: certPem, keyPem }
 }

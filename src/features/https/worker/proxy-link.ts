@@ -1,13 +1,16 @@
 import { closeSync } from 'node:fs'
 import { chmod, mkdir, rename, writeFile } from 'node:fs/promises'
-import { get, type Server } from 'node:http'
+import { get, type IncomingMessage, type Server } from 'node:http'
 import { Socket } from 'node:net'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
 import { backoffMs } from '../../../env/backoff.js'
+import { withDeadline } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { libc } from '../../../env/libc.js'
+import { readAtMost } from '../../../env/read-at-most.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
+import { wrongState } from '../../../model/errors.js'
 import { challengePort, proxyFolder, proxyNetwork } from '../../../model/sites.js'
 import type { LocalEndpoint } from '../../../worker/dataplane/local-endpoint.js'
 import { AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC } from '../../../worker/dataplane/netlink/constants.js'
@@ -15,11 +18,14 @@ import { socketAddress } from '../../../worker/dataplane/netlink/messages.js'
 import type { FileMount, ProxyContainer, ProxyLink } from '../../../worker/executor/interface.js'
 import { challengeServer } from './challenge-server.js'
 import { proxyVersionIn } from './proxy-version.js'
-import type { ProxyConfig } from './traefik-config.js'
+import { spokenSchemes } from './schemes.js'
+import { keyHeader, metricsPath, type ProxyConfig } from './traefik-config.js'
 
 const pollBackoff = { firstMs: 10, maxMs: 100 }
 /** The status of Traefik's service `noop@internal`. */
 const markerStatus = 418
+const maxMetricsBytes = 16 * 2 ** 20
+const greetingMs = 2000
 const [SOL_SOCKET, SO_REUSEADDR] = [1, 2]
 
 /**
@@ -53,8 +59,7 @@ export class TraefikLink implements ProxyLink {
       const markerPath = (await this.#write())?.markerPath
       const endpoint = this.#container.endpoints().find(({ networkId }) => networkId === proxyNetwork.id)
       if (this.#isClosed || markerPath === undefined || endpoint === undefined) return
-      const isLoaded =
-        markerPath === this.#loadedMarker || (await hasMarker(endpoint.sandbox, markerPath, signal))
+      const isLoaded = markerPath === this.#loadedMarker || (await this.#hasMarker(markerPath, signal))
       // Meanwhile, another call may have written a newer file.
       if (isLoaded && markerPath === this.#written?.markerPath && !this.#isClosed) {
         this.#loadedMarker = markerPath
@@ -65,10 +70,24 @@ export class TraefikLink implements ProxyLink {
     }
   }
 
-  ask(url: URL, signal: AbortSignal): Promise<number> {
-    const [endpoint] = this.#container.endpoints()
-    if (endpoint === undefined) return Promise.reject(new Error('its container has no network'))
-    return statusInside(endpoint.sandbox, url, signal)
+  async ask(url: URL, signal: AbortSignal, passesGuards = false): Promise<number> {
+    const response = await this.#get(url, signal, passesGuards)
+    return response.destroy().statusCode ?? 0
+  }
+
+  async metrics(signal: AbortSignal): Promise<string> {
+    const response = await this.#get(new URL(metricsPath, 'http://localhost'), signal, true)
+    const body = await readAtMost(response, maxMetricsBytes)
+    if (body === undefined) throw wrongState('its metrics are too long')
+    if (response.statusCode !== 200)
+      throw wrongState(
+        "it serves no metrics. Run 'skep http on', or give your own Traefik the flag --metrics.prometheus.manualrouting",
+      )
+    return body.toString()
+  }
+
+  schemesAt(address: string, port: number): Promise<readonly string[]> {
+    return withDeadline(this.#env, greetingMs, (late) => spokenSchemes(() => this.#dial(address, port), late))
   }
 
   version(containerId: string, signal: AbortSignal): Promise<string | undefined> {
@@ -81,6 +100,41 @@ export class TraefikLink implements ProxyLink {
     this.#server?.close().closeAllConnections()
     this.#server = undefined
     await this.#writes.idle()
+  }
+
+  #dial(address: string, port: number): Socket {
+    const [endpoint] = this.#container.endpoints()
+    if (endpoint === undefined) throw new Error('its container has no network')
+    return connectInside(endpoint.sandbox, address, port)
+  }
+
+  /** Sends a GET request to the proxy. Any certificate will do. */
+  #get(url: URL, signal: AbortSignal, withKey: boolean): Promise<IncomingMessage> {
+    return new Promise((resolve, reject) => {
+      const isSecure = url.protocol === 'https:'
+      const socket = this.#dial('127.0.0.1', isSecure ? 443 : 80)
+      const stream = isSecure
+        ? connect({ socket, servername: url.hostname, rejectUnauthorized: false })
+        : socket
+      const headers = {
+        Host: url.host,
+        'User-Agent': 'skep',
+        ...(withKey && { [keyHeader]: this.#written?.key ?? '' }),
+      }
+      get({ path: url.pathname, headers, signal, createConnection: () => stream }, resolve).on(
+        'error',
+        reject,
+      )
+    })
+  }
+
+  /** Whether the proxy has the route that only one version of the file contains. False if it does not listen yet. */
+  #hasMarker(path: string, signal: AbortSignal): Promise<boolean> {
+    // While the container starts, its namespace may not exist yet, or have no loopback address.
+    return this.ask(new URL(path, 'http://localhost'), signal, true).then(
+      (status) => status === markerStatus,
+      () => false,
+    )
   }
 
   /** @returns the configuration in the file, if this process has written one. */
@@ -117,34 +171,6 @@ export class TraefikLink implements ProxyLink {
       .on('error', (error) => this.#env.log.warn({ err: error }, 'cannot answer ACME challenges'))
       .listen({ fd })
   }
-}
-
-/** Whether the proxy has the route that only one version of the file contains. False if it does not listen yet. */
-function hasMarker(sandbox: string, path: string, signal: AbortSignal): Promise<boolean> {
-  // While the container starts, its namespace may not exist yet, or have no loopback address.
-  return statusInside(sandbox, new URL(path, 'http://localhost'), signal).then(
-    (status) => status === markerStatus,
-    () => false,
-  )
-}
-
-/** Sends a GET request to the proxy in a network namespace, and returns the status. Any certificate will do. */
-function statusInside(sandbox: string, url: URL, signal: AbortSignal): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const isSecure = url.protocol === 'https:'
-    const socket = connectInside(sandbox, '127.0.0.1', isSecure ? 443 : 80)
-    const stream = isSecure
-      ? connect({ socket, servername: url.hostname, rejectUnauthorized: false })
-      : socket
-    const headers = { Host: url.host, 'User-Agent': 'skep' }
-    const request = get(
-      { path: url.pathname, headers, signal, createConnection: () => stream },
-      (response) => {
-        resolve(response.statusCode ?? 0)
-        request.destroy()
-      },
-    ).on('error', reject)
-  })
 }
 
 /** Connects to an IPv4 address from a network namespace. @throws {SystemCallError} */

@@ -1,14 +1,15 @@
-import { createHash } from 'node:crypto'
 import { groupBy } from '../../../env/group-by.js'
-import type { DataPathEndpoint } from '../../../model/data-path.js'
+import { challengePort, type ChainAndKey, type Sites } from '../../../model/sites.js'
+import { targetsOf } from '../../../worker/dataplane/plan/balancing.js'
 import {
-  challengePath,
-  challengePort,
-  isSamePlace,
-  type ChainAndKey,
-  type Sites,
-} from '../../../model/sites.js'
-import { targetsOf, type Peers } from '../../../worker/dataplane/plan/balancing.js'
+  answeredBy,
+  hashOf,
+  onBothPorts,
+  siteEntries,
+  type TraefikEntry,
+  type SiteInput,
+} from './site-config.js'
+import { firstPriority, matcher } from './traefik-rules.js'
 
 /** The routes and certificates for a task with the label `skep.http.proxy`. */
 export interface ProxyConfig {
@@ -18,21 +19,33 @@ export interface ProxyConfig {
   readonly markerPath: string
   /** See `Sites.thumbprint`. */
   readonly thumbprint: string
+  /** Marks the requests of skepd, which pass all guards. The address would not do, because the PROXY protocol can claim any. */
+  readonly key: string
 }
 
-export interface ProxyInput {
+export interface ProxyInput extends Pick<SiteInput, 'endpoints' | 'peers'> {
   readonly sites: Sites
-  /** The tasks in the proxy network. */
-  readonly endpoints: readonly DataPathEndpoint[]
-  readonly peers: Peers
+  readonly key: string
   /** For unknown names. Without one, Traefik spends a second of each reload on a new RSA key. */
   readonly defaultCertificate: ChainAndKey
 }
 
-/** Traefik prefers the longer rule, which is the longer path. Skep's own routers come before all of those. */
-const firstPriority = 1_000_000
+/** Where each proxy answers a load balancer's health check, for any host name. */
+const healthPath = '/skep-health'
+export const metricsPath = '/skep-metrics'
+/** Carries `ProxyConfig.key`. */
+export const keyHeader = 'Skep-Key'
+
+/** Traefik has no middleware for a fixed answer, but an allow list that admits nobody gives one. */
+const answer = (rejectStatusCode: number) => ({
+  ipAllowList: { sourceRange: ['255.255.255.255'], rejectStatusCode },
+})
 
 const middlewares = {
+  'skep-200': answer(200),
+  'skep-403': answer(403),
+  'skep-503': answer(503),
+  'skep-drop-key': { headers: { customRequestHeaders: { [keyHeader]: '' } } },
   'skep-redirect': { redirectScheme: { scheme: 'https', permanent: true } },
   // Repeats only requests that were never sent, such as one to a task that has just crashed.
   'skep-retry': { retry: { attempts: 5 } },
@@ -42,6 +55,8 @@ const middlewares = {
 
 const serversTransports = {
   skep: {
+    // No certificate names a task's address.
+    insecureSkipVerify: true,
     // Traefik's own transport has this many. Others get only 2 by default.
     maxIdleConnsPerHost: 200,
     // Many servers close an idle connection after a few seconds. A request that meets this closing would fail.
@@ -52,62 +67,47 @@ const serversTransports = {
 /**
  * Returns the dynamic configuration for a Traefik with the entry points `web` and `websecure`. Pure.
  *
- * It lists tasks instead of a virtual IP, because a kept connection would stay with a task that stops. Each task has the
- * port of its own spec, so an update can change it.
+ * It lists tasks instead of a virtual IP, because a kept connection would stay with a task that stops.
  */
-export function traefikConfig({ sites, endpoints, peers, defaultCertificate }: ProxyInput): ProxyConfig {
+export function traefikConfig({ sites, endpoints, peers, key, defaultCertificate }: ProxyInput): ProxyConfig {
+  const { trusted, hidden } = sites
   const tasksOf = groupBy(endpoints, ({ serviceId }) => serviceId)
-  const balance = (
-    tasks: readonly DataPathEndpoint[],
-    portOf: (task: DataPathEndpoint) => number | undefined,
-  ) => {
-    const targets = targetsOf(
-      tasks.filter((task) => portOf(task) !== undefined),
-      peers,
-    )
-    const servers = targets.map((task) => ({ url: `http://${task.addresses[0]}:${portOf(task)}` }))
-    return { loadBalancer: { serversTransport: 'skep', servers } }
+  const ownRule = `${matcher('ClientIP', '127.0.0.1')} && ${matcher('Header', keyHeader, key)}`
+  const ownRouter = (path: string, service: string) => ({
+    entryPoints: ['web'],
+    rule: `${ownRule} && ${matcher('Path', path)}`,
+    service,
+    priority: firstPriority,
+  })
+  // The skepd of any proxy can answer, so challenges succeed while this node's is down.
+  const servers = targetsOf(
+    endpoints.filter(({ isProxy }) => isProxy),
+    peers,
+  ).map(({ addresses }) => ({ url: `http://${addresses[0]}:${challengePort}` }))
+  const http: Record<TraefikEntry[0], Record<string, object>> = {
+    routers: { 'skep-metrics': ownRouter(metricsPath, 'prometheus@internal') },
+    services: { 'skep-challenge': { loadBalancer: { serversTransport: 'skep', servers } } },
+    middlewares: { ...middlewares },
   }
-  const routers: Record<string, object> = {}
-  const services: Record<string, object> = {
-    // The skepd of any proxy can answer, so challenges succeed while this node's is down.
-    'skep-challenge': balance(endpoints, ({ isProxy }) => isProxy && challengePort),
-  }
-  for (const route of sites.routes) {
-    const { host, path, serviceId, tls } = route
-    // Without the hash, `a.b` and `a-b` would get the same name.
-    const name = `${host.replaceAll('.', '-')}-${hashOf(host + path)}`
-    // Before 3.7.9, Traefik passes the body of a CONNECT on as a request, whose response the next visitor gets.
-    const ofHost = `Host(\`${host}\`) && !Method(\`CONNECT\`)`
-    const rule = path === '' ? ofHost : `${ofHost} && (Path(\`${path}\`) || PathPrefix(\`${path}/\`))`
-    services[name] = balance(
-      tasksOf.get(serviceId) ?? [],
-      ({ routes }) => routes?.find((own) => isSamePlace(own, route))?.port,
-    )
-    const router = { entryPoints: ['web'], rule, service: name, middlewares: ['skep-retry'] }
-    routers[name] = tls === 'off' ? router : { ...router, entryPoints: ['websecure'], tls: {} }
-    if (tls !== 'off') routers[`${name}-redirect`] = { ...router, middlewares: ['skep-redirect'] }
-    if (tls === 'auto')
-      routers[`challenge-${hashOf(host)}`] = {
-        ...ownRouter(`${ofHost} && PathPrefix(\`${challengePath}\`)`, 'skep-challenge'),
-        middlewares: ['skep-limit', 'skep-retry'],
-      }
-  }
+  const entries = [
+    ...onBothPorts('skep-health', {
+      rule: matcher('Path', healthPath),
+      priority: firstPriority,
+      ...answeredBy('skep-200'),
+    }),
+    ...sites.services.flatMap((site) => [
+      ...siteEntries(site, { endpoints: tasksOf.get(site.serviceId) ?? [], peers, hidden, ownRule, trusted }),
+    ]),
+  ]
+  for (const [section, name, value] of entries) http[section][name] = value
   const tls = {
     stores: { default: { defaultCertificate: inline(defaultCertificate) } },
     ...(sites.certificates.length > 0 && { certificates: sites.certificates.map(inline) }),
   }
-  const config = { http: { routers, services, middlewares, serversTransports }, tls }
+  const config = { http: { ...http, serversTransports }, tls }
   const markerPath = `/skep-${hashOf(JSON.stringify(config))}`
-  routers['skep-marker'] = ownRouter(`ClientIP(\`127.0.0.1\`) && Path(\`${markerPath}\`)`, 'noop@internal')
-  return { text: JSON.stringify(config, undefined, 1), markerPath, thumbprint: sites.thumbprint }
+  http.routers['skep-marker'] = ownRouter(markerPath, 'noop@internal')
+  return { text: JSON.stringify(config, undefined, 1), markerPath, thumbprint: sites.thumbprint, key }
 }
 
-const ownRouter = (rule: string, service: string) => ({
-  entryPoints: ['web'],
-  rule,
-  service,
-  priority: firstPriority,
-})
 const inline = ({ chainPem, keyPem }: ChainAndKey) => ({ certFile: chainPem, keyFile: keyPem })
-const hashOf = (text: string) => createHash('sha256').update(text).digest('hex').slice(0, 24)

@@ -31,12 +31,20 @@ export function usageText(usage: Usage, selection: { readonly name: string; read
   const parts = [
     selection.name === '' ? nodes : services,
     selection.name === '' && selection.node === '' ? services : tasks,
+    siteLines(usage),
     charts(usage.history),
   ]
   return parts
     .filter((lines) => lines.length > 0)
     .map((lines) => lines.join('\n'))
     .join('\n\n')
+}
+
+function siteLines({ services }: Usage): readonly string[] {
+  const rows = services.flatMap(({ serviceName, traffic }) =>
+    traffic ? [[serviceName, String(traffic.requests), String(traffic.errors)]] : [],
+  )
+  return rows.length === 0 ? [] : table([['SITE', 'REQUESTS/MIN', 'ERRORS/MIN'], ...rows])
 }
 
 function cells({ nanoCpus, memoryBytes }: Record<'nanoCpus' | 'memoryBytes', ResourceUsage>): string[] {

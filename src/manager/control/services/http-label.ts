@@ -5,11 +5,15 @@ import { badRequest } from '../../../model/errors.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
 import { predefinedNetworkLabel, type Service } from '../../../model/objects.js'
 import {
+  authSecretOf,
+  isProxy,
+  matchesHost,
+  sitePlaces,
+  siteSecrets,
   isSamePlace,
   isSite,
   joinsProxyNetwork,
   proxyNetwork,
-  routesOf,
   tlsSecretOf,
 } from '../../../model/sites.js'
 import type { NetworkSpec, ServiceSpec } from '../../../model/spec/index.js'
@@ -21,6 +25,8 @@ import { isTaskDirty } from '../../orchestrator/dirty.js'
 import { certificateInSecret } from '../../policy/certificate-secret.js'
 import { findService } from '../lookup.js'
 import { normaliseNetworkSpec } from '../network-spec.js'
+import { usersInSecret } from '../../policy/password-secret.js'
+import { checkSeesClients, checkSiteSettings } from './site-settings.js'
 
 /** All sites share the proxy network, so its prefix is shorter than that of other networks by this many bits. */
 const extraAddressBits = 2
@@ -37,9 +43,13 @@ export function admitSite(tx: Tx, id: string): void {
     throw badRequest(
       `a service cannot name the network ${proxyNetwork.name}: it joins with the label skep.http`,
     )
+  checkSiteSettings(service.spec)
   if (!joinsProxyNetwork(service.spec.Labels)) return
   checkNetworks(targets.flatMap((target) => tx.networks.get(target)?.spec ?? []))
-  checkSecret(tx, service)
+  checkCertificate(tx, service)
+  checkUsers(tx, service)
+  for (const site of isProxy(service.spec.Labels) ? tx.services.by('http', 'site') : [service])
+    for (const proxy of tx.services.by('http', 'proxy')) checkSeesClients(proxy.spec, site.spec)
   for (const other of tx.services.list()) if (other.id !== service.id) checkClaims(tx, service, other)
   if (tx.networks.get(proxyNetwork.id) !== undefined) return
   const Subnet = `0.0.0.0/${(clusterOf(tx)?.subnetSize || defaultSubnetSize) - extraAddressBits}`
@@ -65,10 +75,11 @@ export function checkProxyNetwork(
     )
 }
 
-/** Returns the services that present the certificate in a secret. */
+/** Returns the services whose certificate or passwords are in a secret. */
 export function sitesWithSecret(view: View, name: string): readonly Service[] {
-  const presents = ({ Labels }: ServiceSpec) => tlsSecretOf(Labels)?.toLowerCase() === name.toLowerCase()
-  return view.services.list().filter((service) => siteSpecs(view, service).some(presents))
+  const usesIt = ({ Labels }: ServiceSpec) =>
+    siteSecrets(Labels).some((one) => one.name.toLowerCase() === name.toLowerCase())
+  return view.services.list().filter((service) => siteSpecs(view, service).some(usesIt))
 }
 
 /** Returns a service's spec, and the one to which its update may still roll back, if they have routes. */
@@ -98,7 +109,14 @@ function checkNetworks(networks: readonly NetworkSpec[]): void {
     )
 }
 
-function checkSecret(view: View, { spec: { Labels } }: Service): void {
+function checkUsers(view: View, { spec: { Labels } }: Service): void {
+  const secret = authSecretOf(Labels)
+  const users = secret === undefined ? [] : usersInSecret(view, secret)
+  if (typeof users === 'string')
+    throw badRequest(`${users}. Create one with: htpasswd -nB USER | docker secret create NAME -`)
+}
+
+function checkCertificate(view: View, { spec: { Labels } }: Service): void {
   const secret = tlsSecretOf(Labels)
   if (secret === undefined) return
   const certificate = certificateInSecret(view, secret)
@@ -106,7 +124,7 @@ function checkSecret(view: View, { spec: { Labels } }: Service): void {
     throw badRequest(
       `${certificate}. Create one with: cat fullchain.pem key.pem | docker secret create NAME -`,
     )
-  const uncovered = routesOf(Labels).find(({ host }) => !coversHost(certificate, host))
+  const uncovered = sitePlaces(Labels).find(({ host }) => !coversHost(certificate, host))
   if (uncovered !== undefined)
     throw badRequest(
       `the certificate in secret ${secret} is for ${certificate.names.join(', ')}, not for ${uncovered.host}`,
@@ -117,19 +135,19 @@ function checkSecret(view: View, { spec: { Labels } }: Service): void {
 function checkClaims(view: View, service: Service, other: Service): void {
   const isSameStack = stackOf(service) === stackOf(other)
   const claimed = (isSameStack ? [other.spec] : siteSpecs(view, other)).flatMap(({ Labels }) =>
-    routesOf(Labels),
+    sitePlaces(Labels),
   )
   if (claimed.length === 0) return
   const { Name: name } = other.spec
-  for (const route of routesOf(service.spec.Labels)) {
-    const { host, path, port } = route
-    if (!isSameStack && claimed.some((one) => one.host === host))
+  for (const route of sitePlaces(service.spec.Labels)) {
+    const { host, path } = route
+    if (!isSameStack && claimed.some((one) => matchesHost(one.host, host) || matchesHost(host, one.host)))
       throw badRequest(
-        `${host} belongs to another stack: remove it from the label skep.http of ${name}, and let that update finish`,
+        `${host} belongs to another stack: remove it from the labels of ${name}, and let that update finish`,
       )
     if (claimed.some((one) => isSamePlace(one, route)))
       throw badRequest(
-        `${host}${path} already leads to ${name}: add a path, such as ${host}${path}/api:${port}`,
+        `${host}${path} already leads to ${name}: remove it there, or add a path, such as ${host}${path}/api`,
       )
   }
 }

@@ -4,7 +4,7 @@ import { isNamedAfter } from '../../../model/access.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { isOneOff } from '../../../model/one-off.js'
 import { argv, inline } from '../../../model/shell.js'
-import { tlsSecretOf } from '../../../model/sites.js'
+import { siteSecrets } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../../model/stack.js'
 import { recordHomes } from '../../data/choices.js'
@@ -96,12 +96,12 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
 function withIds(tx: Tx, spec: ServiceSpec, configs: PlacedFiles, secrets: PlacedFiles): ServiceSpec {
   const { TaskTemplate: task = {} } = spec
   const { Configs = [], Secrets = [], ...container } = task.ContainerSpec ?? {}
-  const tlsSecret = tlsSecretOf(spec.Labels)
+  const renamed = siteSecrets(spec.Labels).map(
+    ({ label, name }) => [label, `secret:${secrets.find(name).name}`] as const,
+  )
   return {
     ...spec,
-    ...(tlsSecret !== undefined && {
-      Labels: { ...spec.Labels, 'skep.http.tls': `secret:${secrets.find(tlsSecret).name}` },
-    }),
+    Labels: { ...spec.Labels, ...Object.fromEntries(renamed) },
     TaskTemplate: {
       ...task,
       Networks: (task.Networks ?? []).map((network) => ({

@@ -5,7 +5,7 @@ import { isNamedAfter } from '../../../model/access.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { Config, Secret } from '../../../model/objects.js'
-import { tlsSecretOf } from '../../../model/sites.js'
+import { siteSecrets } from '../../../model/sites.js'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import type { Tx } from '../../../store/store.js'
@@ -108,9 +108,11 @@ export function* dropUnusedFiles(
   ]
   const kept = new Set(earlier.flatMap((spec) => filesOf(spec, kind)))
   const specs = [...earlier, ...tx.services.by('http', 'site').map(({ spec }) => spec)]
-  const presented = new Set(specs.map(({ Labels }) => tlsSecretOf(Labels)?.toLowerCase()))
+  const ofSites = new Set(
+    specs.flatMap(({ Labels }) => siteSecrets(Labels)).map(({ name }) => name.toLowerCase()),
+  )
   for (const { id, spec } of candidates) {
-    if (kept.has(id) || presented.has(spec.Name?.toLowerCase())) continue
+    if (kept.has(id) || ofSites.has(spec.Name?.toLowerCase() ?? '')) continue
     tx.remove(table, id)
     yield { kind, name: spec.Name ?? '', action: 'remove' }
   }

@@ -20,7 +20,7 @@ import {
 } from '../../../model/objects.js'
 import { statusAddress } from '../../../model/node-address.js'
 import { hostAddress } from '../../../model/peer-checks.js'
-import { isProxy, proxyNetwork, routesOf } from '../../../model/sites.js'
+import { guardsOf, isProxy, proxyNetwork, routesOf } from '../../../model/sites.js'
 import { isDesired, isRunning, mayRun } from '../../../model/task-predicates.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
 
@@ -85,6 +85,7 @@ export function endpointRow(
   const { id, nodeId, serviceId, status } = task
   const { labels } = task.serviceAnnotations
   if (nodeId === undefined || addresses.length === 0 || !mayRun(task)) return undefined
+  const guards = guardsOf(labels)
   const isWanted = isDesired(task) && status.isolated !== true && !isOutOfService(node)
   const serving = isWanted && isRunning(task) && status.serving !== false && status.portFault === undefined
   return {
@@ -98,7 +99,11 @@ export function endpointRow(
     ...(isWanted && !serving && { phase: isRunning(task) ? 'started' : 'starting' }),
     ...(isProxy(labels) && { isProxy: true }),
     // All stacks share the proxy network, so it has no DNS names.
-    ...(networkId === proxyNetwork.id && { names: [], routes: routesOf(labels) }),
+    ...(networkId === proxyNetwork.id && {
+      names: [],
+      routes: routesOf(labels),
+      ...(guards.length > 0 && { guards }),
+    }),
   }
 }
 

@@ -1,5 +1,6 @@
 import { nanosPerMs } from '../../../model/duration.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
+import { isSite } from '../../../model/sites.js'
 import {
   endedByItself,
   isDead,
@@ -9,7 +10,7 @@ import {
   newestTask,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { isPaused } from '../../../model/update-state.js'
+import { awaitsVerdict, isPaused } from '../../../model/update-state.js'
 import { isPrepared } from '../../policy/successors.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
 import { fillingTasks, isDrained, isLeaving, blocksSuccessor, orderOf } from '../slot.js'
@@ -80,7 +81,10 @@ export function planSlot(view: SlotView): SlotPlan {
   const left = live.filter((task) => !ended.includes(task))
   const replacement = replacementFor(ended, left, view)
   const winner = left.find((task) => !isDead(task) && isSettled(task, view))
-  const superseded = winner === undefined ? [] : left.filter((task) => task !== winner && !isDead(task))
+  // A canary is compared with the old version, of which its predecessor may be the only task.
+  const isBaseline = (task: Task) => awaitsVerdict(view.service) && isServing(task) && isDirtyTask(task, view)
+  const superseded =
+    winner === undefined ? [] : left.filter((task) => task !== winner && !isDead(task) && !isBaseline(task))
   const promoted: string[] = []
   const relieved: Task[] = []
   const prepared: string[] = []
@@ -204,7 +208,9 @@ function stopBeginsMs(task: Task, node: Node | undefined, nowMs: number): number
 
 function stopTimeoutMs(task: Task): number {
   const graceMs = (task.spec.ContainerSpec?.StopGracePeriod ?? 0) / nanosPerMs
-  return Math.max(oldTaskTimeoutMs, graceMs + stopMarginMs)
+  // A site has one period for its open requests, and another after its stop signal.
+  const periods = isSite(task.serviceAnnotations.labels) ? 2 : 1
+  return Math.max(oldTaskTimeoutMs, periods * graceMs + stopMarginMs)
 }
 
 function remainingMs(atMs: number | undefined, nowMs: number): number {

@@ -5,7 +5,13 @@ import type { Service, Task } from '../../../model/objects.js'
 import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
 import { isActiveTask, isDesired, isRunning, isServing } from '../../../model/task-predicates.js'
 import { counted } from '../../../model/units.js'
-import { isPaused, isRolledBack, isRollingBack, isUpdating } from '../../../model/update-state.js'
+import {
+  awaitsVerdict,
+  isPaused,
+  isRolledBack,
+  isRollingBack,
+  isUpdating,
+} from '../../../model/update-state.js'
 import { imageWaitText } from '../../policy/local-images.js'
 import { revisionsOf } from '../../policy/revisions.js'
 import type { View } from '../../../store/store.js'
@@ -149,6 +155,7 @@ function judge(
     portFaultText(view, service) ??
     holdups[0]?.text ??
     service.waitsFor
+  if (awaitsVerdict(service)) return underWay('the update tries a canary first', trouble)
   const outdated = slots.filter(({ isOutdated }) => isOutdated).length
   // Ignore a job's update status: jobs have no rolling updates, so after a rollback it stays `rollback_started`.
   if ((isUpdating(service) && !isJob(service.spec)) || outdated > 0) {

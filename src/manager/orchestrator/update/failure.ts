@@ -4,7 +4,7 @@ import { isDead, isLive } from '../../../model/task-predicates.js'
 import type { Patch } from '../../../store/action.js'
 import type { View } from '../../../store/schema.js'
 import { TaskState } from '../../../model/task-state.js'
-import { isRollingBack, isUpdating } from '../../../model/update-state.js'
+import { isJudgedByTraffic, isRollingBack, isUpdating } from '../../../model/update-state.js'
 import { updateRules } from '../spec.js'
 
 /**
@@ -17,6 +17,8 @@ export function isUpdateFailure(service: Service, task: Task, ranMs: number | un
   if (!isUpdating(service) || task.specVersion !== service.specVersion) return false
   if (!isDead(task) || !isLive(task)) return false
   if (task.status.state === TaskState.Orphaned || task.restart?.failedUpdate === true) return false
+  // Docker blames a release for the reboot of a host. An update that is judged by its traffic has better evidence.
+  if (task.status.failure === 'lost' && isJudgedByTraffic(service)) return false
   return ranMs === undefined || ranMs < updateRules(service).monitorMs
 }
 

@@ -1,7 +1,7 @@
 import { madeAtMs, type Service, type Task, type UpdateStatus } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { isLive, servesAsDesired } from '../../../model/task-predicates.js'
-import { isPaused, isRollingBack, isUpdating } from '../../../model/update-state.js'
+import { awaitsVerdict, isPaused, isRollingBack, isUpdating } from '../../../model/update-state.js'
 import { isReconnecting, placeKey, type SlotContext } from '../slot.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 import type { Place } from '../task.js'
@@ -21,6 +21,8 @@ import {
 export interface RolloutView extends SlotContext {
   readonly tasksOf: (key: string) => readonly Task[]
   readonly fitsInsteadOf: FitsInsteadOf
+  /** Whether a new task serves, and its verdict is still open. */
+  readonly hasCanary?: boolean
   readonly nowMs: number
   /** Wall-clock time, for the start and end times that users see. */
   readonly wallMs: number
@@ -126,6 +128,11 @@ export class Rollout {
     return true
   }
 
+  /** Takes a slot up again whose task is being replaced, so that the loss of a canary does not let the update go on. */
+  reopen(key: string, place: Place, nowMs: number): void {
+    this.#activate(key, place, nowMs)
+  }
+
   /** Starts a new scan of the service's slots. Call `scan` for each batch of slots, then `enqueue`. */
   beginScan(): void {
     this.#found = nothingFound()
@@ -205,7 +212,9 @@ export class Rollout {
     const { service, nowMs } = view
     const { parallelism, monitorMs } = updateRules(service)
     const dueMs = this.#settle(view)
-    const limit = Math.min(parallelism === 0 ? Infinity : parallelism, this.#mostActive)
+    const updateStatus = this.#begun(view)
+    const isOnTrial = awaitsVerdict({ ...service, ...(updateStatus && { updateStatus }) })
+    const limit = view.hasCanary ? 0 : Math.min(isOnTrial ? 1 : parallelism || Infinity, this.#mostActive)
     const most = Math.min(room, maxUpdates)
     const updates: SlotUpdate[] = []
     while (updates.length < most) {
@@ -224,8 +233,7 @@ export class Rollout {
     const tidied = updates.some(({ create }) => create === undefined)
     const more = tidied || isFull
     const waitingTaskIds = this.#newlyWaiting(view, most - updates.length)
-    if (this.#active.size > 0 || more) {
-      const updateStatus = this.#begun(view)
+    if (this.#active.size > 0 || more || view.hasCanary) {
       return {
         updates,
         waitingTaskIds,
@@ -345,7 +353,7 @@ export class Rollout {
 }
 
 function completed(service: Service, wallMs: number): UpdateStatus {
-  const { startedAtMs, stall } = service.updateStatus ?? {}
+  const { startedAtMs, stall, verdict } = service.updateStatus ?? {}
   const rollback = isRollingBack(service)
   return {
     state: rollback ? 'rollback_completed' : 'completed',
@@ -353,6 +361,7 @@ function completed(service: Service, wallMs: number): UpdateStatus {
     completedAtMs: wallMs,
     message: rollback ? 'rollback completed' : 'update completed',
     ...(stall !== undefined && { stall }),
+    ...(verdict !== undefined && { verdict }),
   }
 }
 

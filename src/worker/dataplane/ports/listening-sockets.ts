@@ -17,10 +17,13 @@ export const isOnLoopback = ({ address }: ListeningSocket): boolean => /^(127\.|
 /** IP protocol numbers, and the socket state to list: `TCP_LISTEN` (10), or `TCP_CLOSE` (7) for unconnected UDP. */
 const tcp = { name: 'tcp', number: 6, state: 10 }
 const udp = { name: 'udp', number: 17, state: 7 }
+const TCP_ESTABLISHED = 1
 
 /** The size of `struct inet_diag_msg`, and the attribute `INET_DIAG_SKV6ONLY`, which follows it. */
 const messageBytes = 72
 const ipv6OnlyAttribute = 11
+/** Offsets in that structure. */
+const [ownAddressAt, peerAddressAt] = [8, 24]
 
 /**
  * Lists the listening TCP and UDP sockets in a network namespace: see `man 7 sock_diag`. Avoids `/proc/net/tcp`, for
@@ -29,6 +32,22 @@ const ipv6OnlyAttribute = 11
  * @throws {SystemCallError} if the kernel lacks `tcp_diag` or `udp_diag`.
  */
 export function listeningSockets(namespace: string, withUdp = true): readonly ListeningSocket[] {
+  return listSockets(namespace, withUdp ? [tcp, udp] : [tcp], ownAddressAt)
+}
+
+/**
+ * Lists the established TCP connections in a network namespace, each with its own port and its peer's address.
+ * @throws {SystemCallError} if the kernel lacks `tcp_diag`.
+ */
+export function connections(namespace: string): readonly Pick<ListeningSocket, 'port' | 'address'>[] {
+  return listSockets(namespace, [{ ...tcp, state: TCP_ESTABLISHED }], peerAddressAt)
+}
+
+function listSockets(
+  namespace: string,
+  protocols: readonly (typeof tcp)[],
+  at: number,
+): readonly ListeningSocket[] {
   let socket: NetlinkSocket
   try {
     socket = new NetlinkSocket({ protocol: 'sockets', namespace })
@@ -38,7 +57,6 @@ export function listeningSockets(namespace: string, withUdp = true): readonly Li
     if (['ENOENT', 'EINVAL'].includes(String((error as NodeJS.ErrnoException).code))) return []
     throw error
   }
-  const protocols = withUdp ? [tcp, udp] : [tcp]
   try {
     return protocols.flatMap(({ name, number, state }) =>
       [AF_INET, AF_INET6].flatMap((family) => {
@@ -52,7 +70,7 @@ export function listeningSockets(namespace: string, withUdp = true): readonly Li
           .map(({ payload }) => ({
             port: `${name}/${payload.readUInt16BE(4)}`,
             address: attributeIp(
-              family === AF_INET ? payload.subarray(8, 12) : unmapped(payload.subarray(8, 24)),
+              family === AF_INET ? payload.subarray(at, at + 4) : unmapped(payload.subarray(at, at + 16)),
             ),
             isIpv6Only: decodeAttributes(payload, messageBytes).get(ipv6OnlyAttribute)?.[0] === 1,
           }))

@@ -11,6 +11,7 @@ import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus, type PortFault } from '../../../model/objects.js'
 import type { PortConfig } from '../../../model/spec/index.js'
+import { isDesired } from '../../../model/task-predicates.js'
 import {
   containerConfig,
   containerSpecOf,
@@ -50,13 +51,14 @@ import type { FileStore } from './file-store.js'
 import type { HealthRunner } from './health-runner.js'
 import type { ImageCache } from './image-cache.js'
 import type { Images } from './images.js'
-import { wasInterrupted, type HostLife } from './interruptions.js'
+import { ranBeforeBoot, wasInterrupted, type HostLife } from './interruptions.js'
 import { untilListening } from './listening.js'
 import type { LogLimits } from './log-limits.js'
 import { logQuery, readLog } from './log-reader.js'
 import { fileBindTargets } from './mount-points.js'
 import { checkMountOptions, withCreatedSources } from './old-engines.js'
 import { wasOomKilled } from './oom-kills.js'
+import { untilRequestsEnd } from './open-requests.js'
 import { ownerLabel, type Owner } from './owner.js'
 import { checkPlatform } from './platform.js'
 import { forPodman } from './podman.js'
@@ -418,15 +420,20 @@ export class DockerController implements Controller {
     this.#outcome = ended
     const { ExitCode, Error: text } = ended.State
     if (unhealthy) throw unhealthyError(ExitCode, lastCheckOf(container))
+    const failure = ranBeforeBoot(this.#host.life, ended) ? 'lost' : undefined
     const error = (await wasOomKilled(this.#host.env, ended))
       ? outOfMemoryError(ExitCode, this.#task.spec.Resources?.Limits?.MemoryBytes)
-      : exitError(ExitCode, text)
+      : exitError(ExitCode, text, failure)
     if (error !== undefined) throw error
     if (await this.#engineStep(signal, () => wasInterrupted(this.#host, ended, this.#watch.sawEnd, signal)))
-      throw new TaskError(interruptedText, { exitCode: 0 })
+      throw new TaskError(interruptedText, { exitCode: 0, failure })
   }
 
   async shutdown(signal: AbortSignal): Promise<void> {
+    const [endpoint] = this.#host.networks.endpoints(this.#task.id)
+    // Only a task that the managers stop has left the proxies. Any other would keep getting requests.
+    if (endpoint !== undefined && !isDesired(this.#task))
+      await untilRequestsEnd(this.#host.env, this.#task, endpoint.sandbox, signal)
     await this.#ended(signal)
     await this.#host.networks.release(this.#task, signal)
   }

@@ -28,6 +28,9 @@ export const systemHostLife = (env: Env): HostLife => ({
   isStopping: async () => isSystemService() && isSystemStopping(),
 })
 
+export const ranBeforeBoot = (life: HostLife, { State }: ContainerInspect): boolean =>
+  (parseTime(State.StartedAt) ?? Infinity) < life.bootedAtMs()
+
 /**
  * Whether a container has exited because its engine or its host stopped. Its exit code cannot tell, because many
  * programs exit with 0 at their stop signal.

@@ -189,3 +189,14 @@ test('a build secret needs a file that exists, or a value', () => {
   assert.throws(build('file: missing'), /services.a.build.secrets: cannot find \/project\/missing/)
   assert.throws(build('external: true'), /give it a file or a variable$/)
 })
+
+test('the swarm gets the secrets that only the labels of a site name', () => {
+  const { project } = split(`
+services:
+  web:
+    image: web
+    deploy: { labels: { skep.http.auth: 'secret:shop_users', skep.http.tls: 'secret:shop_cert' } }
+secrets: { users: { file: users }, cert: { file: cert.pem }, unused: { file: unused } }
+`)
+  assert.deepEqual(Object.keys(project.model.secrets), ['users', 'cert'])
+})

@@ -34,7 +34,7 @@ export async function page(
   change(tested)
   const metrics = new Metrics(collectors)
   metrics.measure('scheduling', 700)
-  const text = await metrics.text(env, { swarm, engine } as never)
+  const text = await metrics.text(env, { swarm, engine, daemon: { hostname: 'a' } } as never)
   await tested.app.close()
   return text
 }

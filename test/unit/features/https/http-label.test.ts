@@ -7,6 +7,7 @@ import { proxyNetwork } from '../../../../src/model/sites.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stack.js'
 import { newImportedRoot, newServerPem } from '../../../lib/certificates.js'
+import { aTask, newObject } from '../../../lib/builders.js'
 import { aSpec, Fixture } from '../../manager/control/fixture.js'
 
 const root = newImportedRoot()
@@ -44,7 +45,10 @@ test('a bad label is refused with an example, and changes nothing', async () => 
     'a.test:0',
     'a.test:65536',
     'A.test:80',
-    '*.a.test:80',
+    '*.test:80',
+    'a.*.test:80',
+    '*a.b.test:80',
+    'a.test:80/ftp',
     'a.test.:80',
     'bücher.test:80',
     '-a.test:80',
@@ -195,4 +199,104 @@ test('a deployer needs a grant for each name in its routes and in its certificat
   await ci.createSecret({ spec: certificate('shop_cert', 'a.test') })
   await create('a.test:80', 'secret:shop_cert')
   await assert.rejects(ci.removeNetwork({ id: proxyNetwork.id }))
+})
+
+const ann = 'ann:{SHA}CEo1Ae3vaEXy8eQZjsOiuBz1xrw='
+const passwords = (text: string, Name = 'shop_users') => ({ Name, Labels, Data: btoa(text) })
+const auth = { 'skep.http.auth': 'secret:shop_users' }
+const allow = { 'skep.http.allow': '10.1.2.3/8' }
+const labelled = (more: Record<string, string>, spec = site('shop_web', 'a.test:80')) => ({
+  ...spec,
+  Labels: { ...spec.Labels, ...more },
+})
+
+test('a setting that would have no effect, or could be bypassed, is refused with the one that works', async () => {
+  const { f } = await swarm()
+  const traefik = {
+    'traefik.http.routers.a.rule': 'a',
+    'traefik.http.middlewares.a.basicauth.users': 'a',
+    'traefik.http.middlewares.b.ipAllowList.sourceRange': 'a',
+  }
+  const cases: readonly (readonly [ServiceSpec, RegExp])[] = [
+    [
+      labelled(traefik),
+      /basicauth.users has no effect .* skep.http.auth=secret:NAME and skep.http.allow=CIDR$/,
+    ],
+    [aSpec({ Labels: { 'skep.http': 'a.test:80' } }, { Labels: traefik }), /use skep.http.auth/],
+    [labelled({ 'traefik.http.routers.a.middlewares': 'a@file' }), /middlewares has no effect/],
+    [labelled({ 'caddy.basic_auth.ann': 'a' }), /use skep.http.auth=/],
+    [labelled({ 'skep.publish-addr': '10.0.0.1' }), /use skep.http.allow/],
+    [labelled({ 'skep.ingress': 'local' }), /on the proxy's service/],
+    [labelled({ 'skep.lb.idle': '1h' }), /on the proxy's service/],
+    [labelled({ 'skep.lb': 'sourcehash', 'skep.update.errors': '5%' }), /needs skep.lb=roundrobin/],
+    [
+      { ...labelled(allow), EndpointSpec: { Ports: [{ TargetPort: 80, PublishMode: 'host' }] } },
+      /stop publishing port 80/,
+    ],
+    [aSpec({ Labels: allow }), /add skep.http=HOST:PORT/],
+    [aSpec({ Labels: { 'skep.update.errors': '5%' } }), /add skep.http=HOST:PORT/],
+    [labelled({ 'skep.update.errors': '0%' }), /such as 5%/],
+    [labelled({ 'skep.http.allow': '' }), /want addresses or subnets/],
+    [labelled({ 'skep.http.redirect': 'a.test' }), /also in skep.http/],
+    [
+      labelled({ 'skep.http.redirect': 'b.test' }, site('shop_web', '*.a.test:80', 'off')),
+      /cannot lead to a wildcard/,
+    ],
+    [site('shop_web', '*.a.test:80'), /bring your own with skep.http.tls=secret:NAME/],
+    [labelled(auth), /secret shop_users does not exist.*htpasswd/],
+  ]
+  for (const [spec, message] of cases)
+    await assert.rejects(f.addService(spec), { code: 'InvalidArgument', message }, String(message))
+  await f.addService(labelled(allow))
+  await assert.rejects(
+    f.addService(aSpec({ Name: 'proxy', Labels: { 'skep.http.proxy': 'true', 'skep.ingress': 'snat' } })),
+    /give proxy skep.ingress=preserve/,
+  )
+})
+
+test('redirected names and wildcards are claimed too', async () => {
+  const { f } = await swarm()
+  await f.addService(
+    labelled({ 'skep.http.redirect': 'www.a.test' }, site('shop_web', 'a.test:80,*.b.test:80', 'off')),
+  )
+  for (const host of ['www.a.test', '*.a.test', 'one.b.test'])
+    await assert.rejects(f.addService(site('blog_web', `${host}:80`, 'off')), /belongs to another stack/)
+  await assert.rejects(
+    f.addService(labelled({ 'skep.http.redirect': 'a.test' }, site('shop_b', 'c.test:80'))),
+    /a.test already leads to shop_web/,
+  )
+})
+
+test('a chain needs no newline before its key', async () => {
+  const { f, deploy } = await swarm()
+  const secret = certificate('shop_cert', '*.a.test')
+  await deploy(
+    [site('shop_web', '*.a.test:80', 'secret:shop_cert')],
+    [{ ...secret, Data: btoa(atob(secret.Data).replace('-\n-', '--')) }],
+  )
+  assert.equal(sitesOf(f.store.view).certificates.length, 1)
+})
+
+test('passwords must be hashes, which no error shows, and their secret stays while it is in use', async () => {
+  const { f, deploy } = await swarm()
+  for (const line of ['bob:sesame', `{{env}}${ann}`, `bob:$2y$31$${'a'.repeat(53)}`])
+    await assert.rejects(
+      deploy([labelled(auth)], [passwords(`${ann}\n${line}`)]),
+      /line 2 of secret \S+ is not USER:HASH/,
+    )
+  await assert.rejects(deploy([labelled(auth)], [passwords('# nobody')]), /must have 1 to/)
+  await deploy([labelled(auth)], [passwords(`# staff\r\n${ann}\r\n\r\n`)])
+  assert.deepEqual(sitesOf(f.store.view).services[0]?.auth, [ann])
+  await assert.rejects(f.control.removeSecret({ id: f.store.view.secrets.list()[0]?.id ?? '' }), /in use/)
+})
+
+test('a guard lasts as long as a task has it, and admits nobody without its secret', async () => {
+  const { f } = await swarm()
+  const { id: serviceId } = await f.addService(site('shop_web', 'a.test:80'))
+  const guards = () => sitesOf(f.store.view).services.flatMap((one) => [one.auth, one.allow])
+  const serviceAnnotations = { name: 'shop_web', labels: { ...auth, ...allow } }
+  await f.write((tx) => tx.create('tasks', newObject(aTask({ id: 'old', serviceId, serviceAnnotations }))))
+  assert.deepEqual(guards(), [[], ['10.0.0.0/8']])
+  await f.write((tx) => tx.remove('tasks', 'old'))
+  assert.deepEqual(guards(), [undefined, undefined])
 })

@@ -4,6 +4,9 @@ import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
 import { siteMetrics } from '../../../../src/features/https/metrics.js'
 import { aService } from '../../../lib/builders.js'
 import { page } from '../../daemon/metrics/page.js'
+import { TrafficMeter } from '../../../../src/features/https/worker/traffic-meter.js'
+import { runFor } from '../../../lib/run-for.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
 test('a site shows the state of its certificate, the cause of a failure, and the expiry', async () => {
   const site = aService({ id: 'site', spec: { Name: 'web', Labels: { 'skep.http': 'a.test:80' } } })
@@ -22,4 +25,24 @@ test('a site shows the state of its certificate, the cause of a failure, and the
     'skep_site_certificate_state{host="a.test",service="web",state="valid",cause="no-proxy"} 1',
     'skep_site_certificate_expiry_timestamp_seconds{host="a.test",service="web"} 4000000000',
   ])
+})
+
+test('a node with a proxy counts the requests and errors of each site', async () => {
+  const env = new SimulatedEnv()
+  const line = (code: number) =>
+    `traefik_service_requests_total{code="${code}",service="task-t1-site-http80@file"} ${count}\n`
+  let count = 0
+  const meter = new TrafficMeter(
+    env,
+    () => new Map([['proxy', { metrics: () => Promise.resolve(line(200) + line(500)) }]]),
+  )
+  meter.watch([{ serviceId: 'site', name: 'web', places: [], tls: 'off', balancing: 'roundrobin' }])
+  await runFor(env, 1000)
+  count = 3
+  await runFor(env, 10_000)
+  const text = await page(({ swarm }) => Object.assign(swarm, { workerParts: [{ shared: meter }] }), {
+    collectors: [siteMetrics],
+  })
+  assert.match(text, /^skep_site_requests_total\{.*service="web"\} 6$/m)
+  assert.match(text, /^skep_site_errors_total\{.*service="web"\} 3$/m)
 })

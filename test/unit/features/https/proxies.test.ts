@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { abortable } from '../../../../src/env/abortable.js'
 import type { DataPathEndpoint, NetworkTables } from '../../../../src/model/data-path.js'
-import { proxyNetwork, type Sites } from '../../../../src/model/sites.js'
+import { proxyNetwork, type ServedSite, type Sites } from '../../../../src/model/sites.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { Proxies } from '../../../../src/features/https/worker/proxies.js'
 import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
@@ -12,8 +12,17 @@ import { runFor } from '../../../lib/run-for.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
 const route = { host: 'a.test', path: '' }
+const site: ServedSite = {
+  serviceId: 'web',
+  name: 'web',
+  places: [route],
+  tls: 'auto',
+  balancing: 'roundrobin',
+}
 const sites: Sites = {
-  routes: [{ ...route, serviceId: 'web', tls: 'auto' }],
+  services: [site],
+  trusted: [],
+  hidden: [],
   certificates: [],
   thumbprint: '',
 }
@@ -38,7 +47,7 @@ function tablesOf(...tasks: DataPathEndpoint[]): NetworkTables {
 }
 
 /** A node with a running proxy, which loads its file when the test calls one of `loads`. */
-function node(httpStatus = 200) {
+function node(httpStatus = 200, schemes: readonly string[] = []) {
   const env = new SimulatedEnv()
   const loads: (() => void)[] = []
   const status = { state: TaskState.Running, timestampMs: 0, message: '' }
@@ -51,6 +60,8 @@ function node(httpStatus = 200) {
   }
   const controller = Object.assign(new FakeExecutor(env).controller(proxy, dependencies), {
     proxy: {
+      metrics: () => Promise.resolve(''),
+      schemesAt: () => Promise.resolve(schemes),
       ask: () => Promise.resolve(httpStatus),
       reload: (signal: AbortSignal) => abortable(signal, new Promise<void>((resolve) => loads.push(resolve))),
     },
@@ -103,4 +114,54 @@ test('a probe succeeds only if a task that it names has answered', async () => {
   assert.equal(await probe(502, task(1)), 'answers with 502 Bad Gateway')
   assert.equal(await probe(503), 'knows no task of the route')
   assert.equal(await probe(200, task(1), task(2)), 'still sends requests to an old task')
+})
+
+test('a probe names the scheme that a task speaks, if its route has another', async () => {
+  const probe = (httpStatus: number, ...schemes: string[]) => {
+    const { proxies, loads } = node(httpStatus, schemes)
+    proxies.setSites(sites)
+    proxies.setTables(tablesOf(task(1)), () => undefined)
+    const fault = proxies.probe({ ...route, taskIds: ['t1'] })
+    for (const load of loads) load()
+    return fault
+  }
+  assert.equal(
+    await probe(400, 'https'),
+    'finds that port 80 speaks https: write a.test:80/https in skep.http',
+  )
+  assert.equal(await probe(500, 'http', 'h2c'), undefined)
+})
+
+test('a protected task gets no request before the proxy knows its protection', () => {
+  const { proxies, targets } = node()
+  proxies.setTables(tablesOf(task(1, { guards: ['allow', 'auth'] })), () => undefined)
+  proxies.setSites({ ...sites, services: [{ ...site, allow: ['10.0.0.1'] }] })
+  assert.equal(targets(), null)
+  proxies.setSites({ ...sites, services: [{ ...site, allow: ['10.0.0.1'], auth: ['ann:hash'] }] })
+  assert.deepEqual(targets(), ['10.0.4.1:80'])
+})
+
+test("each router to a protected task has both guards, or needs skepd's key", () => {
+  const { proxies } = node()
+  proxies.setTables(tablesOf(task(1), task(2)), () => undefined)
+  for (const [auth, guard] of [
+    [['ann:hash'], 'auth-web'],
+    [[], 'skep-503'],
+  ] as const) {
+    proxies.setSites({
+      ...sites,
+      trusted: ['192.0.2.7'],
+      services: [{ ...site, balancing: 'sourcehash', allow: ['10.0.0.1'], auth }],
+    })
+    const { text, key } = proxies.config ?? assert.fail()
+    const { http } = JSON.parse(text) as {
+      http: { routers: Record<string, { rule: string; service: string; middlewares: string[] }> }
+    }
+    const open = Object.values(http.routers).filter(
+      ({ rule, service }) => !rule.includes(key) && !['noop@internal', 'skep-challenge'].includes(service),
+    )
+    assert.equal(open.length, 8)
+    for (const { middlewares } of open)
+      assert.match(middlewares.join(), new RegExp(`(direct|forwarded)-web,${guard}`))
+  }
 })

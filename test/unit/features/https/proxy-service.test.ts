@@ -21,3 +21,9 @@ test('the same options change nothing, and an empty --trust removes its flags', 
   assert.equal(argsOf(spec, /trustedips=192/)?.length, 2)
   assert.deepEqual(argsOf(proxySpec({ trust: '' }, spec), /trustedips/), [])
 })
+
+test("the proxy counts requests, but leaves a user's own metrics alone", () => {
+  const Args = ['--metrics.prometheus=true']
+  assert.equal(argsOf(proxySpec({}), /prometheus.manualrouting/)?.length, 1)
+  assert.deepEqual(argsOf(proxySpec({}, { TaskTemplate: { ContainerSpec: { Args } } }), /metrics/), Args)
+})

@@ -34,6 +34,8 @@ const labelLengths: Readonly<Record<string, number>> = {
   'skep.files': 65_536,
   'skep.http': 65_536,
   'skep.project-paths': 65_536,
+  'skep.http.allow': 4096,
+  'skep.http.redirect': 65_536,
   'skep.publish-addr': 4096,
   'traefik.http.routers.shop_a.rule': 4096,
 }

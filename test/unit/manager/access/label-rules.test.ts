@@ -40,6 +40,8 @@ const allowed: Labels = {
   'skep.cron.timezone': 'UTC',
   'skep.drain-delay': '1s',
   'skep.files': '["a"]',
+  'skep.http.allow': '10.0.0.0/8',
+  'skep.http.auth': 'secret:shop_key',
   'skep.http.tls': 'off',
   'skep.ingress': 'snat',
   'skep.ipc': 'private',
@@ -62,6 +64,7 @@ const allowed: Labels = {
   'skep.data': 'all',
   'skep.scratch': 'all',
   'skep.update.deadline': '1m',
+  'skep.update.errors': '5%',
   'skep.volume-copies': 'one',
 }
 
@@ -99,7 +102,11 @@ for (const { allows, refuses, needsGrant } of [service, container]) {
 
 test('a deployer may set no other label of the table without a grant', async () => {
   const shop = await Shop.open()
-  const samples: Labels = { 'skep.http': 'shop.test:80', 'skep.image': 'local' }
+  const samples: Labels = {
+    'skep.http': 'shop.test:80',
+    'skep.http.redirect': 'shop.test',
+    'skep.image': 'local',
+  }
   const others = Object.keys(labelTable).filter((key) => !(key in allowed))
   const isAllowed = (key: string) =>
     shop.judge('service', shopService('shop_web', { Labels: { [key]: samples[key] ?? '1' } })) === undefined
@@ -111,6 +118,10 @@ const host = 'host=shop.test'
 
 needsGrant({ 'skep.http': 'shop.test/api:80' }, host)
 needsGrant({ 'skep.http': 'shop.test:80,www.shop.test:80' }, 'host=www.shop.test', host)
+refuses({ 'skep.http': '*.shop.test:80' }, '', host)
+allows({ 'skep.http': '*.shop.test:80' }, 'host=*.shop.test')
+needsGrant({ 'skep.http.redirect': 'shop.test,www.shop.test' }, 'host=www.shop.test', host)
+needsGrant({ 'skep.http.auth': 'secret:zebra_key' }, 'secret=zebra_key', host)
 needsGrant({ 'skep.http.tls': 'secret:shop_wide' }, 'secret=shop_wide', host)
 needsGrant({ 'skep.http.tls': 'secret:zebra_key' }, 'secret=zebra_key', 'host=bank.test')
 needsGrant({ 'skep.http.tls': 'secret:shop_missing' }, 'secret=shop_missing', host)

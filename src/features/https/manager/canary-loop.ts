@@ -1,0 +1,94 @@
+import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
+import { isTaskDirty } from '../../../manager/orchestrator/dirty.js'
+import { statusTimeMs, updateRules } from '../../../manager/orchestrator/spec.js'
+import { applyVerdict, canaries } from '../../../manager/orchestrator/update/canary.js'
+import { readLabel } from '../../../model/labels/index.js'
+import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
+import { isJob } from '../../../model/service-mode.js'
+import { stackOf } from '../../../model/stack.js'
+import { isDead, servesAsDesired } from '../../../model/task-predicates.js'
+import { awaitsVerdict } from '../../../model/update-state.js'
+import type { View } from '../../../store/store.js'
+import type { CalleeOf } from '../../../wire/rpc/index.js'
+import { proxyNodes } from './proxy-state.js'
+import { askProxy } from './traffic.js'
+import { Trial, type TrialFacts } from './trial.js'
+
+const pollMs = 500
+
+/** Control loop that judges updates by their traffic. The counts stay in memory, so a new leader begins each trial again. */
+export function canaryLoop(calleeOf: CalleeOf): LoopFactory {
+  return ({ env, store, newQueue }) => {
+    const { view } = store
+    const queue = newQueue()
+    /** By service ID. */
+    const trials = new Map<string, Trial>()
+
+    function begin(service: Service): void {
+      const limit = readLabel(service.spec.Labels, 'skep.update.errors')
+      if (limit === undefined || trials.has(service.id)) return
+      trials.set(service.id, new Trial(limit, updateRules(service).monitorMs))
+      queue.add(wholeCluster)
+    }
+
+    /** Each node has its own run, so that a dead one delays no other. */
+    async function poll(node: Node): Promise<void> {
+      const asked = new Map(trials)
+      const report = await askProxy(calleeOf, node, [...asked.keys()])
+      for (const [id, trial] of asked) {
+        const service = view.services.get(id)
+        if (service !== undefined) trial.hear(node.id, report, trialFacts(view, service, env.monotonicMs()))
+      }
+    }
+
+    view.services.by('http', 'site').filter(awaitsVerdict).forEach(begin)
+    return {
+      name: 'canaries',
+      onChange({ table, id, before, after }) {
+        if (table !== 'services') return
+        const isOpen = after !== undefined && awaitsVerdict(after)
+        if (!isOpen || before?.specVersion !== after.specVersion) trials.delete(id)
+        if (isOpen) begin(after)
+      },
+      async tick({ signal }) {
+        queue.take()
+        if (trials.size === 0) return
+        queue.addAfter(wholeCluster, pollMs)
+        for (const node of proxyNodes(view))
+          if (!queue.isRunning(node.id)) queue.run(node.id, () => poll(node))
+        for (const [id, trial] of trials) {
+          const judged = view.services.get(id)
+          const verdict = judged && trial.verdict(trialFacts(view, judged, env.monotonicMs()))
+          if (judged === undefined || verdict === undefined || signal.aborted) continue
+          await store.update((tx) => {
+            const service = tx.services.get(id)
+            if (service?.specVersion === judged.specVersion) applyVerdict(tx, service, verdict)
+          })
+        }
+      },
+    }
+  }
+}
+
+function trialFacts(view: View, service: Service, nowMs: number): TrialFacts {
+  const tasks = view.tasks.by('service', service.id)
+  const isOld = (task: Task) => isTaskDirty(service, task, view.nodes.get(task.nodeId))
+  const beganAtMs = Math.min(
+    ...tasks.filter((task) => task.specVersion === service.specVersion).map(madeAtMs),
+  )
+  // A task that has ended earlier may be the canary of another bad release.
+  const old = tasks.filter((task) => isOld(task) && (!isDead(task) || statusTimeMs(task) > beganAtMs))
+  const neighbours = view.services
+    .by('stack', stackOf(service) ?? '')
+    .filter(
+      ({ id, spec }) =>
+        id !== service.id && !isJob(spec) && view.tasks.by('service', id).some(servesAsDesired),
+    )
+  return {
+    nowMs,
+    canaries: canaries(view, service),
+    oldIds: new Set(old.map(({ id }) => id)),
+    oldServes: old.some(servesAsDesired),
+    neighbours: neighbours.map(({ spec }) => spec.Name ?? ''),
+  }
+}

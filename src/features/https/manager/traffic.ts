@@ -1,0 +1,47 @@
+import { groupBy } from '../../../env/group-by.js'
+import { inTurns } from '../../../env/in-turns.js'
+import type { SiteTraffic } from '../../../manager/part.js'
+import { errorText } from '../../../model/errors.js'
+import { hostnameOf, type Node } from '../../../model/objects.js'
+import { isSite } from '../../../model/sites.js'
+import type { View } from '../../../store/store.js'
+import type { CalleeOf } from '../../../wire/rpc/index.js'
+import { sumCounts, trafficCall, type TrafficReport } from '../calls.js'
+import { failureText } from './plan.js'
+import { proxyNodes } from './proxy-state.js'
+
+const nodesAtOnce = 32
+
+/** Asks a node for the counts of its proxies. @returns them, or the reason why they are missing. */
+export async function askProxy(
+  calleeOf: CalleeOf,
+  node: Node,
+  serviceIds: readonly string[],
+): Promise<TrafficReport | string> {
+  try {
+    return await calleeOf(node.id).call(trafficCall, { serviceIds })
+  } catch (error) {
+    return failureText(`the proxy on ${hostnameOf(node)} gives no counts: ${errorText(error)}`)
+  }
+}
+
+/** Implements `ManagerPart.readTraffic`. */
+export async function readTraffic(
+  view: View,
+  calleeOf: CalleeOf,
+  serviceIds: readonly string[],
+): Promise<SiteTraffic> {
+  const siteIds = serviceIds.filter((id) => isSite(view.services.get(id)?.spec.Labels))
+  const nodes = siteIds.length > 0 ? proxyNodes(view) : []
+  const answers = await Promise.all(inTurns(nodes, nodesAtOnce, (node) => askProxy(calleeOf, node, siteIds)))
+  const reports = answers.filter((answer) => typeof answer !== 'string')
+  const bySite = groupBy(
+    reports.flatMap(({ tasks }) => tasks),
+    ({ serviceId }) => serviceId,
+  )
+  const sites = (reports.length > 0 ? siteIds : []).map((id) => {
+    const { requests, errors } = sumCounts((bySite.get(id) ?? []).map(({ lastMinute }) => lastMinute))
+    return [id, { requests, errors }] as const
+  })
+  return { sites: new Map(sites), warnings: answers.filter((answer) => typeof answer === 'string') }
+}

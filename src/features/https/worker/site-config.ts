@@ -1,0 +1,222 @@
+// The part of Traefik's configuration that serves one site. Pure.
+import { createHash } from 'node:crypto'
+import { groupBy } from '../../../env/group-by.js'
+import type { DataPathEndpoint } from '../../../model/data-path.js'
+import type { Route } from '../../../model/labels/http.js'
+import {
+  challengePath,
+  isSamePlace,
+  type ServedSite,
+  type SitePlace,
+  type Sites,
+} from '../../../model/sites.js'
+import { targetsOf, type Peers } from '../../../worker/dataplane/plan/balancing.js'
+import { taskServiceName } from './task-counters.js'
+import {
+  detoursRule,
+  firstPriority,
+  fromAny,
+  hostRule,
+  matcher,
+  placeRule,
+  priorityOf,
+  spellingsRule,
+  type Rank,
+} from './traefik-rules.js'
+
+export interface SiteInput extends Pick<Sites, 'trusted' | 'hidden'> {
+  /** The tasks in the proxy network. */
+  readonly endpoints: readonly DataPathEndpoint[]
+  readonly peers: Peers
+  /** Matches only the requests of this node's skepd. */
+  readonly ownRule: string
+}
+
+/** A named object in a section of Traefik's `http`. */
+export type TraefikEntry = readonly [
+  section: 'routers' | 'services' | 'middlewares',
+  name: string,
+  value: object,
+]
+
+interface Handler {
+  readonly service: string
+  readonly middlewares: readonly string[]
+}
+type Router = Handler & { readonly rule: string; readonly priority: number }
+
+export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 24)
+/** Lets a middleware answer, so that no request can reach a task. */
+export const answeredBy = (middleware: string): Handler => ({
+  service: 'noop@internal',
+  middlewares: [middleware],
+})
+
+export function* onBothPorts(name: string, router: Router): Generator<TraefikEntry> {
+  yield ['routers', `${name}-80`, { ...router, entryPoints: ['web'] }]
+  yield ['routers', `${name}-443`, { ...router, entryPoints: ['websecure'], tls: {} }]
+}
+
+/** Returns the tasks that get the requests of a place, each with its own route, so that an update can change a port. */
+export function placeTargets(
+  site: ServedSite,
+  place: SitePlace,
+  { endpoints, peers }: Pick<SiteInput, 'endpoints' | 'peers'>,
+) {
+  const routes = new Map<DataPathEndpoint, Route>()
+  for (const task of endpoints) {
+    const route = task.serviceId === site.serviceId && task.routes?.find((own) => isSamePlace(own, place))
+    // Tasks and sites arrive in separate messages, so a protected task may be known before its protection.
+    if (route && (task.guards ?? []).every((guard) => site[guard] !== undefined)) routes.set(task, route)
+  }
+  return targetsOf([...routes.keys()], peers).flatMap((task) => {
+    const route = routes.get(task)
+    return route ? { task, route } : []
+  })
+}
+
+export function* siteEntries(site: ServedSite, input: SiteInput): Generator<TraefikEntry> {
+  const { serviceId, allow: sourceRange, auth: users = [], tls } = site
+  if (users.length > 0)
+    yield [
+      'middlewares',
+      `auth-${serviceId}`,
+      { basicAuth: { users, realm: 'restricted', removeHeader: true } },
+    ]
+  if (sourceRange) yield ['middlewares', `direct-${serviceId}`, { ipAllowList: { sourceRange } }]
+  if (sourceRange && input.trusted.length > 0)
+    yield [
+      'middlewares',
+      `forwarded-${serviceId}`,
+      { ipAllowList: { sourceRange, ipStrategy: { excludedIPs: input.trusted } } },
+    ]
+  for (const place of site.places) {
+    const { host, path, redirectTo } = place
+    // Without the hash, `a.b` and `a-b` would get the same name.
+    const name = `${host.replace(/\W/g, '-')}-${hashOf(host + path)}`
+    if (redirectTo === undefined) yield* routeEntries(name, site, place, input)
+    else {
+      const replacement = `${tls === 'off' ? 'http' : 'https'}://${redirectTo}/\${1}`
+      yield [
+        'middlewares',
+        name,
+        { redirectRegex: { regex: '^[a-z]+://[^/]*/?(.*)', replacement, permanent: true } },
+      ]
+      yield* onBothPorts(name, {
+        rule: placeRule(place),
+        priority: priorityOf(place, 'direct'),
+        ...answeredBy(name),
+      })
+    }
+    // A CDN may redirect the authority to port 443.
+    if (tls === 'auto')
+      yield* onBothPorts(`challenge-${hashOf(host)}`, {
+        rule: `${hostRule(host)} && ${matcher('PathPrefix', challengePath)}`,
+        priority: firstPriority,
+        service: 'skep-challenge',
+        middlewares: ['skep-limit', 'skep-retry'],
+      })
+  }
+}
+
+function* routeEntries(
+  name: string,
+  site: ServedSite,
+  place: SitePlace,
+  input: SiteInput,
+): Generator<TraefikEntry> {
+  const tasks: string[] = []
+  for (const { task, route } of placeTargets(site, place, input)) {
+    const servers = [{ url: `${route.scheme ?? 'http'}://${task.addresses[0]}:${route.port}` }]
+    tasks.push(taskServiceName(task, route))
+    yield ['services', taskServiceName(task, route), { loadBalancer: { serversTransport: 'skep', servers } }]
+  }
+  yield ['services', name, balancer(site, tasks)]
+  for (const [at, { rank, conditions, ...handler }] of [...entrances(name, site, tasks, input)].entries()) {
+    const router = {
+      rule: [placeRule(place), ...conditions].join(' && '),
+      priority: priorityOf(place, rank),
+      ...handler,
+    }
+    if (site.tls !== 'off')
+      yield ['routers', `${name}-${at}-443`, { ...router, entryPoints: ['websecure'], tls: {} }]
+    // The redirect lets a request pass if a trusted balancer says that it came by HTTPS. So the guards must follow it.
+    const middlewares = [...(site.tls === 'off' ? [] : ['skep-redirect']), ...router.middlewares]
+    yield ['routers', `${name}-${at}-80`, { ...router, entryPoints: ['web'], middlewares }]
+  }
+  if (!isGuarded(site)) return
+  // A public route of the same host may lead to the same program, which may read a path otherwise than Traefik.
+  yield* onBothPorts(`${name}-spellings`, {
+    rule: spellingsRule(place),
+    priority: priorityOf(place, 'spellings'),
+    ...forbidden,
+  })
+  yield* onBothPorts(`detours-${hashOf(place.host)}`, {
+    rule: detoursRule(place.host),
+    priority: firstPriority,
+    ...forbidden,
+  })
+}
+
+export const isGuarded = ({ allow, auth }: ServedSite): boolean => (allow ?? auth) !== undefined
+const forbidden = answeredBy('skep-403')
+
+/** Lists the kinds of clients of a route, and what happens to each. @param tasks the names of the tasks' services. */
+function* entrances(
+  service: string,
+  site: ServedSite,
+  tasks: readonly string[],
+  { trusted, hidden, ownRule }: SiteInput,
+): Generator<Handler & { readonly rank: Rank; readonly conditions: readonly string[] }> {
+  const { serviceId, allow, auth, balancing } = site
+  const guards = (source: 'direct' | 'forwarded') => [
+    ...(allow ? [`${source}-${serviceId}`] : []),
+    ...(auth ? [auth.length > 0 ? `auth-${serviceId}` : 'skep-503'] : []),
+    'skep-retry',
+  ]
+  yield { rank: 'direct', conditions: [], service, middlewares: guards('direct') }
+  if (isGuarded(site))
+    yield { rank: 'probe', conditions: [ownRule], service, middlewares: ['skep-drop-key', 'skep-retry'] }
+  if (allow && hidden.length > 0) yield { rank: 'hidden', conditions: [fromAny(hidden)], ...forbidden }
+  if (trusted.length === 0) return
+  const forwardedFor = (pattern: string) => ({
+    conditions: [fromAny(trusted), matcher('HeaderRegexp', 'X-Forwarded-For', pattern)],
+    middlewares: guards('forwarded'),
+  })
+  if (allow) yield { rank: 'forwarded', service, ...forwardedFor('.') }
+  if (balancing === 'sourcehash' && tasks.length > 1)
+    for (const [task, ends] of shareAddresses(tasks))
+      yield { rank: 'sticky', service: task, ...forwardedFor(`^[^,]*(${ends.join('|')})(,|$)`) }
+}
+
+const hexDigits = Array.from('0123456789abcdef')
+/** Patterns for the last two characters of an address. */
+const addressEnds = ['[.:]', ...hexDigits].flatMap((first) => hexDigits.map((last) => first + last))
+
+/**
+ * Traefik hashes only the address of its peer, and a CDN has many. So forwarded clients are shared out by the end of their
+ * address. The highest score wins, so that a task that comes or goes moves only its own clients.
+ */
+function shareAddresses(tasks: readonly string[]): ReadonlyMap<string, readonly string[]> {
+  const rivals = tasks.map((name) => ({
+    name,
+    scores: createHash('shake128', { outputLength: 2 * addressEnds.length })
+      .update(name)
+      .digest(),
+  }))
+  return groupBy(addressEnds, (end) => {
+    const at = 2 * addressEnds.indexOf(end)
+    return rivals.reduce((a, b) => (b.scores.readUInt16BE(at) > a.scores.readUInt16BE(at) ? b : a)).name
+  })
+}
+
+function balancer({ balancing }: ServedSite, tasks: readonly string[]): object {
+  if (tasks.length === 0) return { loadBalancer: { serversTransport: 'skep', servers: [] } }
+  const services = tasks.map((name, at) => ({ name, weight: balancing === 'uneven' ? unevenWeight(at) : 1 }))
+  return balancing === 'sourcehash' ? { highestRandomWeight: { services } } : { weighted: { services } }
+}
+
+const goldenRatio = (1 + Math.sqrt(5)) / 2
+
+/** With equal weights, a client whose every second request fails would send all of those to one of two tasks. */
+const unevenWeight = (at: number) => Math.round(1000 * (1 + ((at * goldenRatio) % 1)))

@@ -1,0 +1,34 @@
+// Traefik counts by its services, so each port of each task is one. Pure.
+import type { DataPathEndpoint } from '../../../model/data-path.js'
+import type { Route } from '../../../model/labels/http.js'
+import { noCounts, sumCounts, type Counts } from '../calls.js'
+
+export interface TaskCounts {
+  readonly id: string
+  readonly serviceId: string
+  readonly counts: Counts
+}
+
+export const taskServiceName = ({ id, serviceId }: DataPathEndpoint, { port, scheme }: Route): string =>
+  `task-${id}-${serviceId}-${scheme ?? 'http'}${port}`
+
+const counterLine =
+  /^traefik_service_requests_total\{[^}\n]*\bcode="(\d+)"[^}\n]*\bservice="(task-(\w+)-(\w+)-\w+)@file"[^}\n]*\} (\d[\d.e+]*)$/gm
+/** For gRPC, Traefik counts its status instead: INTERNAL, UNAVAILABLE and DATA_LOSS. UNKNOWN may be a success. */
+const grpcErrors = [13, 14, 15]
+
+/** Reads the counters of tasks in Traefik's metrics. The keys are those of `taskServiceName`. */
+export function parseCounters(metrics: string): ReadonlyMap<string, TaskCounts> {
+  const found = new Map<string, TaskCounts>()
+  for (const [, status, name = '', id = '', serviceId = '', value] of metrics.matchAll(counterLine)) {
+    const [code, requests] = [Number(status), Number(value)]
+    const errors = code >= 500 || grpcErrors.includes(code) ? requests : 0
+    const unanswered = code === 502 || code === 504 ? requests : 0
+    found.set(name, {
+      id,
+      serviceId,
+      counts: sumCounts([found.get(name)?.counts ?? noCounts, { requests, errors, unanswered }]),
+    })
+  }
+  return found
+}

@@ -1,0 +1,54 @@
+// The rules and priorities of Traefik's routers. Pure. The labels' parsers allow no character that could end a quote.
+import { isWildcardHost, type SitePlace } from '../../../model/sites.js'
+
+/** Formats one condition, such as ``Path(`/api`)``. */
+export const matcher = (name: string, ...args: readonly string[]): string =>
+  `${name}(${args.map((arg) => `\`${arg}\``).join(', ')})`
+
+export const fromAny = (subnets: readonly string[]): string =>
+  `(${subnets.map((subnet) => matcher('ClientIP', subnet)).join(' || ')})`
+
+const literal = (text: string) => text.replaceAll('.', '[.]')
+
+export function hostRule(host: string): string {
+  const name = isWildcardHost(host)
+    ? matcher('HostRegexp', `^[a-z0-9_-]+${literal(host.slice(1))}[.]?$`)
+    : matcher('Host', host)
+  // Before 3.7.9, Traefik passes the body of a CONNECT on as a request, whose response the next visitor gets.
+  return `${name} && !${matcher('Method', 'CONNECT')}`
+}
+
+export function placeRule({ host, path }: SitePlace): string {
+  return path === ''
+    ? hostRule(host)
+    : `${hostRule(host)} && (${matcher('Path', path)} || ${matcher('PathPrefix', `${path}/`)})`
+}
+
+/** What some servers take for a slash, and for the start of a segment's parameters. Traefik leaves these encoded. */
+const slash = String.raw`(/|\\|%(25)*(2f|5c))`
+const semicolon = '(;|%(25)*3b)'
+const segmentEnd = String.raw`($|${slash}|${semicolon}|[\x00-\x20]|%3f|%23)`
+const separator = `((${semicolon}[^/]*)?${slash})+`
+
+/** Matches the paths that a server may read as this place, such as `/ADMIN` or `/admin;x` for `/admin`. */
+export function spellingsRule({ host, path }: SitePlace): string {
+  return `${hostRule(host)} && ${matcher('PathRegexp', `(?i)^${literal(path).replaceAll('/', separator)}[.]*${segmentEnd}`)}`
+}
+
+/** Matches the paths with a `.` or `..` that Traefik has not resolved, such as `/a/..;/admin`. They may lead anywhere. */
+export function detoursRule(host: string): string {
+  return `${hostRule(host)} && ${matcher('PathRegexp', `(?i)${slash}([.]|%(25)+2e){1,2}${segmentEnd}`)}`
+}
+
+/** The routers of one place, from the last that Traefik tries to the first. */
+const ranks = ['spellings', 'direct', 'forwarded', 'sticky', 'hidden', 'probe'] as const
+export type Rank = (typeof ranks)[number]
+
+/** For Skep's own routers, which come before all places. */
+export const firstPriority = 1_000_000
+const namePriority = 10_000
+
+/** A name comes before a wildcard, and then a longer path before a shorter one. */
+export function priorityOf({ host, path }: SitePlace, rank: Rank): number {
+  return (isWildcardHost(host) ? 1 : namePriority) + path.length * ranks.length + ranks.indexOf(rank)
+}

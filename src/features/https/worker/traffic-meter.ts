@@ -1,0 +1,119 @@
+import { withDeadline } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import type { ServedSite } from '../../../model/sites.js'
+import type { ProxyLink } from '../../../worker/executor/interface.js'
+import { countsSince, noCounts, sumCounts, type Counts, type TrafficReport } from '../calls.js'
+import { parseCounters, type TaskCounts } from './task-counters.js'
+
+/** Traefik also needs these reads, because only they make it forget the tasks that have gone. */
+const sampleMs = 5000
+/** A reading serves all callers for this long. */
+const freshMs = 200
+const timeoutMs = 2000
+const minuteMs = 60_000
+
+/** This node's running proxies, by task ID. */
+type RunningProxies = () => ReadonlyMap<string, Pick<ProxyLink, 'metrics'>>
+
+interface TaskTraffic {
+  readonly serviceId: string
+  total: Counts
+  recent: { readonly atMs: number; readonly counts: Counts }[]
+}
+
+/** Adds up the counters of this node's proxies, which end with each proxy and each task. */
+export class TrafficMeter {
+  readonly #env: Env
+  readonly #proxies: RunningProxies
+  /** Each proxy's last counters. Undefined for one that has run before the meter, and was not read yet. */
+  readonly #counters = new Map<string, ReadonlyMap<string, TaskCounts> | undefined>()
+  readonly #tasks = new Map<string, TaskTraffic>()
+  #sites = new Map<string, { readonly name: string; total: Counts }>()
+  #reading: Promise<void> = Promise.resolve()
+  #staleAtMs = -Infinity
+  #cancelTimer: (() => void) | undefined
+
+  constructor(env: Env, proxies: RunningProxies) {
+    this.#env = env
+    this.#proxies = proxies
+  }
+
+  /** Each site's counts since this node has begun to serve it. */
+  get totals(): Iterable<{ readonly name: string; readonly total: Counts }> {
+    return this.#sites.values()
+  }
+
+  /** Chooses the sites to count. Without any, the meter rests. */
+  watch(sites: readonly ServedSite[]): void {
+    this.#sites = new Map(
+      sites.map(({ serviceId, name }) => [
+        serviceId,
+        this.#sites.get(serviceId) ?? { name, total: noCounts },
+      ]),
+    )
+    if (sites.length === 0) {
+      this.#cancelTimer?.()
+      this.#cancelTimer = undefined
+    } else if (this.#cancelTimer === undefined) {
+      for (const id of this.#proxies().keys()) this.#counters.set(id, undefined)
+      this.#sample()
+    }
+  }
+
+  /** Returns the current counts of some sites' tasks. @throws if a proxy gives none. */
+  async report(serviceIds: readonly string[]): Promise<TrafficReport['tasks']> {
+    await this.#refresh()
+    const wanted = new Set(serviceIds)
+    return [...this.#tasks].flatMap(([id, { serviceId, total, recent }]) =>
+      wanted.has(serviceId)
+        ? { id, serviceId, total, lastMinute: sumCounts(recent.map(({ counts }) => counts)) }
+        : [],
+    )
+  }
+
+  #sample(): void {
+    this.#cancelTimer = this.#env.after(sampleMs, () => this.#sample())
+    // `report` gives the same error to those who need the counts.
+    this.#refresh().catch((error: unknown) =>
+      this.#env.log.debug({ err: error }, "cannot read a proxy's counters"),
+    )
+  }
+
+  #refresh(): Promise<void> {
+    if (this.#env.monotonicMs() < this.#staleAtMs) return this.#reading
+    this.#staleAtMs = Infinity
+    return (this.#reading = withDeadline(this.#env, timeoutMs, (late) => this.#read(late)).finally(() => {
+      this.#staleAtMs = this.#env.monotonicMs() + freshMs
+    }))
+  }
+
+  async #read(signal: AbortSignal): Promise<void> {
+    const proxies = this.#proxies()
+    for (const id of this.#counters.keys()) if (!proxies.has(id)) this.#counters.delete(id)
+    const counted = new Set<string>()
+    for (const [proxyId, proxy] of proxies) {
+      const now = parseCounters(await proxy.metrics(signal))
+      // What a proxy has counted before the meter began is of unknown age.
+      const before = this.#counters.has(proxyId) ? (this.#counters.get(proxyId) ?? now) : undefined
+      this.#counters.set(proxyId, now)
+      for (const [name, task] of now) {
+        counted.add(task.id)
+        this.#add({ ...task, counts: countsSince(before?.get(name)?.counts ?? noCounts, task.counts) })
+      }
+    }
+    const sinceMs = this.#env.monotonicMs() - minuteMs
+    for (const [id, task] of this.#tasks) {
+      task.recent = task.recent.filter(({ atMs }) => atMs > sinceMs)
+      if (task.recent.length === 0 && !counted.has(id)) this.#tasks.delete(id)
+    }
+  }
+
+  #add({ id, serviceId, counts }: TaskCounts): void {
+    const site = this.#sites.get(serviceId)
+    if (site === undefined || counts.requests === 0) return
+    const task = this.#tasks.get(id) ?? { serviceId, total: noCounts, recent: [] }
+    this.#tasks.set(id, task)
+    task.recent.push({ atMs: this.#env.monotonicMs(), counts })
+    for (const one of [site, task]) one.total = sumCounts([one.total, counts])
+  }
+}

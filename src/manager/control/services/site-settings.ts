@@ -1,0 +1,113 @@
+// Each setting that routes or restricts traffic works on every path to a site, or is refused here. Pure.
+import { badLabel, readLabel } from '../../../model/labels/index.js'
+import { isJob } from '../../../model/service-mode.js'
+import { guardsOf, isSite, isWildcardHost, routesOf, tlsOf } from '../../../model/sites.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+
+const ofOtherProxy = /^(traefik\.http\.|caddy(_\d+)?(\.|$))/i
+/** Skep's settings for words in the labels of other proxies. Those that protect a site come first. */
+const counterparts = [
+  [/\.(basic|digest|forward)_?auth/i, 'skep.http.auth=secret:NAME'],
+  [/\.(ip(allow|white)list|remote_ip)/i, 'skep.http.allow=CIDR'],
+  [/\.redir(ectregex|$)/i, 'skep.http.redirect=NAME'],
+  [/\.sticky/i, 'skep.lb=sourcehash'],
+  [/\.server\.scheme$/i, 'skep.http=HOST:PORT/h2c or skep.http=HOST:PORT/https'],
+] as const
+
+const refusal = (label: string, text: string) => badLabel(label, `the label ${label} ${text}`)
+const hashesClients = ({ Labels }: ServiceSpec) => readLabel(Labels, 'skep.lb') === 'sourcehash'
+
+/** @throws {SwarmError} InvalidArgument for a setting that would have no effect, or that clients could go around. */
+export function checkSiteSettings(spec: ServiceSpec): void {
+  if (isSite(spec.Labels)) {
+    for (const check of [checkOtherProxies, checkPorts, checkNames, checkCanary]) check(spec)
+    return
+  }
+  const stray = Object.keys(spec.Labels ?? {}).find((name) =>
+    /^skep\.(http\.(?!proxy$)|update\.errors$)/.test(name),
+  )
+  if (stray !== undefined)
+    throw refusal(stray, 'acts only in the proxy: add skep.http=HOST:PORT, or remove it')
+}
+
+/** @throws {SwarmError} InvalidArgument if a site needs the addresses of its clients, and the proxy does not see them. */
+export function checkSeesClients(proxy: ServiceSpec, site: ServiceSpec): void {
+  const needsAddress = hashesClients(site) || guardsOf(site.Labels).includes('allow')
+  if (needsAddress && readLabel(proxy.Labels, 'skep.ingress') === 'snat')
+    throw refusal(
+      hashesClients(site) ? 'skep.lb' : 'skep.http.allow',
+      `of ${site.Name} needs the client's address, which skep.ingress=snat hides: give ${proxy.Name} skep.ingress=preserve`,
+    )
+}
+
+function checkOtherProxies({ Labels, TaskTemplate: task }: ServiceSpec): void {
+  const names = Object.keys({ ...Labels, ...task?.ContainerSpec?.Labels }).filter((name) =>
+    ofOtherProxy.test(name),
+  )
+  const known = counterparts.flatMap(([word, setting]) => {
+    const name = names.find((one) => word.test(one))
+    return name === undefined ? [] : { name, setting }
+  })
+  const name = known[0]?.name ?? names[0]
+  if (name === undefined) return
+  const settings =
+    known.map(({ setting }) => setting).join(' and ') ||
+    'skep.http.auth, skep.http.allow or skep.http.redirect if you need them'
+  throw refusal(
+    name,
+    `has no effect on the routes in skep.http: remove the labels of the other proxy, and use ${settings}`,
+  )
+}
+
+function checkPorts({ Labels = {}, EndpointSpec: endpoint }: ServiceSpec): void {
+  const published = endpoint?.Ports ?? []
+  const [guard] = guardsOf(Labels)
+  const open = routesOf(Labels).find(({ port }) =>
+    published.some(({ TargetPort, Protocol }) => TargetPort === port && (Protocol || 'tcp') === 'tcp'),
+  )
+  if (guard !== undefined && open !== undefined)
+    throw refusal(
+      `skep.http.${guard}`,
+      `does not protect a published port: stop publishing port ${open.port}`,
+    )
+  const onProxy = "set it on the proxy's service"
+  if ('skep.lb.idle' in Labels)
+    throw refusal('skep.lb.idle', `has no effect on the routes in skep.http: ${onProxy}`)
+  if (published.length > 0) return
+  for (const [label, wayOut] of Object.entries({
+    'skep.publish-addr': 'use skep.http.allow=CIDR',
+    'skep.ingress': onProxy,
+  }))
+    if (label in Labels)
+      throw refusal(label, `acts only on published ports, and the site has none: ${wayOut}`)
+}
+
+function checkNames({ Labels }: ServiceSpec): void {
+  const hosts = routesOf(Labels).map(({ host }) => host)
+  const wildcard = hosts.find(isWildcardHost)
+  if (wildcard !== undefined && tlsOf(Labels).mode === 'auto')
+    throw refusal(
+      'skep.http',
+      `has the wildcard ${wildcard}, for which Skep cannot order a certificate: bring your own with skep.http.tls=secret:NAME`,
+    )
+  for (const name of readLabel(Labels, 'skep.http.redirect') ?? []) {
+    if (hosts.includes(name))
+      throw refusal(
+        'skep.http.redirect',
+        `has ${name}, which is also in skep.http: remove it from one of them`,
+      )
+    if (hosts.every(isWildcardHost))
+      throw refusal('skep.http.redirect', 'cannot lead to a wildcard: add a plain host name to skep.http')
+  }
+}
+
+function checkCanary(spec: ServiceSpec): void {
+  const label = 'skep.update.errors'
+  if (readLabel(spec.Labels, label) === undefined) return
+  if (isJob(spec)) throw refusal(label, 'has no effect on a job, which has no rolling update: remove it')
+  if (hashesClients(spec))
+    throw refusal(
+      label,
+      "needs skep.lb=roundrobin: with sourcehash, one client's errors would all count against one version",
+    )
+}

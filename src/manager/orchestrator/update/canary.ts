@@ -1,0 +1,42 @@
+// With `skep.update.errors`, an update stops after its first new task until the proxies' counts give a verdict.
+import type { Service, Task } from '../../../model/objects.js'
+import { servesAsDesired } from '../../../model/task-predicates.js'
+import { TaskState } from '../../../model/task-state.js'
+import { awaitsVerdict } from '../../../model/update-state.js'
+import { slotKey, type View } from '../../../store/schema.js'
+import type { Tx } from '../../../store/transaction.js'
+import { keepRevision } from '../../policy/revisions.js'
+import { isTaskDirty } from '../dirty.js'
+import { updateRules } from '../spec.js'
+import { stopUpdate } from './failure.js'
+
+export interface CanaryVerdict {
+  readonly kind: 'passed' | 'failed' | 'not judged'
+  readonly reason: string
+}
+
+/** Returns the new tasks that get requests while the update awaits its verdict. */
+export function canaries(view: View, service: Service): readonly Task[] {
+  if (!awaitsVerdict(service)) return []
+  return view.tasks
+    .by('service', service.id)
+    .filter((task) => servesAsDesired(task) && !isTaskDirty(service, task, view.nodes.get(task.nodeId)))
+}
+
+/** Lets the update go on, or applies its failure action. */
+export function applyVerdict(tx: Tx, service: Service, { kind, reason }: CanaryVerdict): void {
+  const { id, updateStatus: status } = service
+  if (status === undefined || !awaitsVerdict(service)) return
+  if (kind !== 'failed' || updateRules(service).failureAction === 'continue') {
+    tx.update('services', id, { updateStatus: { ...status, verdict: `${kind}: ${reason}` } })
+    return
+  }
+  // Even if the update only pauses, an old task that still serves gets its slot back.
+  for (const task of canaries(tx, service))
+    if (tx.tasks.by('slot', slotKey(task)).filter(servesAsDesired).length > 1)
+      tx.update('tasks', task.id, { desiredState: TaskState.Shutdown })
+  const stall = `because ${reason}`
+  const patch = stopUpdate(tx, service, status, stall, { stall })
+  if (patch.spec !== undefined) keepRevision(tx, service, 'failure')
+  tx.update('services', id, patch)
+}

@@ -1,0 +1,216 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { canaries } from '../../../src/manager/orchestrator/update/canary.js'
+import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import type { UpdateConfig } from '../../../src/model/spec/index.js'
+import { servesAsDesired } from '../../../src/model/task-predicates.js'
+import { isUpdating } from '../../../src/model/update-state.js'
+import { seeds } from '../seeds.js'
+import type { Cluster } from './cluster.js'
+import { faults } from './faults.js'
+import { Invariants } from './invariants.js'
+import type { Machine } from './machine.js'
+import { Operator } from './operator.js'
+import * as program from './program.js'
+import { runningContainer, SimulatedProxies } from './proxies.js'
+import { simulateHistory } from './simulation.js'
+import { pause } from './world.js'
+
+const build = { ...program, clusterVersion: latestClusterVersion }
+const requestGapMs = 20
+/** How long nodes need to notice that another is silent. */
+const silenceMs = 3000
+
+/** A site under steady traffic. Its image `bad` answers 500. */
+class Shop {
+  /** Whether a request fails whichever version gets it. */
+  fails: (number: number) => boolean = () => false
+  failed = 0
+  readonly #cluster: Cluster
+  readonly #replicas: number
+  readonly #proxies = new SimulatedProxies()
+  readonly #onSilent = new Map<Machine, (nodeIds: ReadonlySet<string>) => void>()
+  #releases = 0
+
+  constructor(cluster: Cluster, replicas: number) {
+    this.#cluster = cluster
+    this.#replicas = replicas
+    cluster.equip = (machine) => {
+      machine.newExecutor = () => this.#proxies.executorFor(machine)
+      machine.newDataPath = () => ({
+        description: { addr: '' },
+        setTables: () => Promise.resolve(),
+        watchSilentPeers: (listener) => this.#onSilent.set(machine, listener),
+      })
+    }
+  }
+
+  async open(): Promise<void> {
+    const cluster = this.#cluster
+    const operator = new Operator(cluster, new Invariants(cluster))
+    await operator.init(build)
+    for (const role of ['manager', 'manager'] as const) await operator.join(build, role)
+    const proxy = {
+      ...this.#spec('traefik'),
+      Name: 'proxy',
+      Labels: { 'skep.http.proxy': 'true' },
+      Mode: { Global: {} },
+    }
+    for (const spec of [proxy, this.#spec('good')])
+      assert.ok(await cluster.call(spec.Name, ({ control }) => control.createService({ spec })))
+    assert.ok(await cluster.until(30_000, () => this.images.length === this.#replicas))
+    this.#request(0)
+  }
+
+  /** The images of the tasks that serve. */
+  get images(): readonly unknown[] {
+    const { view, service } = this.#state ?? {}
+    return (view?.tasks.by('service', service?.id ?? '') ?? [])
+      .filter(servesAsDesired)
+      .map(({ spec }) => spec.ContainerSpec?.Image)
+  }
+
+  /** Updates the site, and returns how that has ended. @param meanwhile runs once a canary serves, and gets its machine. */
+  async release(
+    image: 'good' | 'bad',
+    config: UpdateConfig = {},
+    meanwhile?: (host: Machine) => Promise<void>,
+  ): Promise<string> {
+    const cluster = this.#cluster
+    await pause(cluster.world, 5000)
+    this.failed = 0
+    const { id, version } = this.#state?.service ?? assert.fail('no leader')
+    const spec = this.#spec(image, config)
+    await cluster.call('update', ({ control }) =>
+      control.updateService({ id, version, spec, registryAuthFrom: 'spec', rollback: 'none' }),
+    )
+    const tried = () => (this.#state ? canaries(this.#state.view, this.#state.service) : [])
+    assert.ok(await cluster.until(30_000, () => tried().length > 0, 50))
+    await pause(cluster.world, cluster.world.chance.between(100, 400))
+    assert.equal(tried().length, 1)
+    await meanwhile?.(
+      cluster.machines.find((one) => runningContainer(one, tried()[0]?.id ?? '')) ?? assert.fail(),
+    )
+    assert.ok(
+      await cluster.until(180_000, () => this.#state !== undefined && !isUpdating(this.#state.service)),
+    )
+    const { message, stall, verdict } = this.#state?.service.updateStatus ?? {}
+    return [message, stall ?? verdict ?? []].flat().join(' ')
+  }
+
+  async breakFor(
+    durationMs: number,
+    fault: 'kill' | 'power loss',
+    victim = this.#cluster.leader ?? assert.fail(),
+  ): Promise<void> {
+    const { world } = this.#cluster
+    const silent = fault === 'kill' ? [] : [victim.node?.status().nodeId ?? '']
+    const report = (nodeIds: readonly string[]) =>
+      this.#onSilent.forEach((listener, machine) => machine !== victim && listener(new Set(nodeIds)))
+    const repair = faults[fault]?.(this.#cluster, victim)
+    await pause(world, silenceMs)
+    report(silent)
+    await pause(world, durationMs - silenceMs)
+    await repair?.()
+    report([])
+  }
+
+  get #state() {
+    const view = this.#cluster.leader?.manager?.view
+    const service = view?.services.by('name', 'web')[0]
+    return view && service && { view, service }
+  }
+
+  #spec(Image: string, config: UpdateConfig = {}) {
+    return {
+      Name: 'web',
+      Labels: { 'skep.http': 'shop.test:80', 'skep.http.tls': 'off', 'skep.update.errors': '5%' },
+      Mode: { Replicated: { Replicas: this.#replicas } },
+      TaskTemplate: { ContainerSpec: { Image }, ForceUpdate: this.#releases++ },
+      UpdateConfig: { Parallelism: 0, Order: 'start-first', FailureAction: 'rollback', ...config },
+    }
+  }
+
+  #request(number: number): void {
+    const { machines, world } = this.#cluster
+    const { running } = this.#proxies
+    const status = running[number % running.length]?.[1].request((taskId) => {
+      const [container] = machines.flatMap((machine) => runningContainer(machine, taskId) ?? [])
+      if (container === undefined) return 504
+      return container.spec.image.includes('bad') || this.fails(number) ? 500 : 200
+    })
+    if (status !== 200) this.failed++
+    world.clock.after(requestGapMs, () => this.#request(number + 1))
+  }
+}
+
+function scene(name: string, play: (shop: Shop, cluster: Cluster) => Promise<void>): void {
+  test(name, async () => {
+    for (const seed of seeds(1, 2)) {
+      const { failure } = await simulateHistory(seed, async (cluster) => {
+        const shop = new Shop(cluster, seed % 2 === 0 ? 3 : 1)
+        await shop.open()
+        await play(shop, cluster)
+      })
+      assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
+    }
+  })
+}
+
+const rolledBack = /^rollback completed because (\d+) of \1 requests failed; before, 0 of \d+$/
+const completed = /^update completed (passed|not judged)/
+
+scene(
+  'a bad release meets its failure action, also after the loss of the leader or of its canary',
+  async (shop) => {
+    assert.match(await shop.release('bad'), rolledBack)
+    assert.ok(shop.failed < 100, `${shop.failed} requests failed`)
+    assert.match(await shop.release('bad', { Order: 'stop-first' }), rolledBack)
+    assert.match(await shop.release('bad', {}, () => shop.breakFor(8000, 'kill')), rolledBack)
+    assert.match(
+      await shop.release('bad', {}, (host) => shop.breakFor(30_000, 'power loss', host)),
+      /^rollback completed because/,
+    )
+    assert.match(await shop.release('bad', { FailureAction: 'pause' }), /^update paused because \d+ of/)
+    assert.deepEqual([...new Set(shop.images)], ['good'])
+    assert.match(await shop.release('bad', { FailureAction: 'continue' }), /^update completed failed: \d+ of/)
+    assert.match(
+      await shop.release('good'),
+      /^update completed passed: 0 of \d+ requests failed; before, (\d+) of \1$/,
+    )
+  },
+)
+
+scene(
+  'a good release stays while its database is down, or a client provokes errors',
+  async (shop, { world }) => {
+    const failing = (fails: Shop['fails']) => async () => {
+      await pause(world, world.chance.between(0, 2000))
+      shop.fails = fails
+    }
+    const patterns: Shop['fails'][] = [
+      (number) => number % 2 === 0,
+      (number) => number % 4 === 0,
+      () => world.chance.perMille(300),
+      () => true,
+    ]
+    for (const fails of patterns) {
+      shop.fails = () => false
+      assert.match(await shop.release('good', {}, failing(fails)), completed)
+      assert.ok(shop.failed > 20)
+    }
+    assert.match(await shop.release('good', { Order: 'stop-first' }), completed)
+  },
+)
+
+scene('a good release stays while a host loses power, or the leader changes', async (shop) => {
+  const slow = { Monitor: 20e9 }
+  assert.match(await shop.release('good', {}, () => shop.breakFor(8000, 'kill')), /^update completed passed/)
+  for (const durationMs of [5000, 45_000]) {
+    assert.match(
+      await shop.release('good', slow, (host) => shop.breakFor(durationMs, 'power loss', host)),
+      completed,
+    )
+    assert.ok(shop.failed > 10)
+  }
+})

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { TrafficMeter } from '../../../../src/features/https/worker/traffic-meter.js'
+import { runFor } from '../../../lib/run-for.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+
+const proxyWith = (byCode: Record<number, string>) => {
+  const lines = Object.entries(byCode).map(
+    ([code, count]) =>
+      `traefik_service_requests_total{code="${code}",method="GET",protocol="http",service="task-t1-web-http80@file"} ${count}`,
+  )
+  return { metrics: () => Promise.resolve(lines.join('\n')) }
+}
+
+test("a site's counts begin with the meter, and outlive proxies and tasks", async () => {
+  const env = new SimulatedEnv()
+  const proxies = new Map([['first', proxyWith({ 200: '1e+06' })]])
+  const meter = new TrafficMeter(env, () => proxies)
+  meter.watch([{ serviceId: 'web', name: 'web', places: [], tls: 'off', balancing: 'roundrobin' }])
+  await runFor(env, 1000)
+  proxies.set('first', proxyWith({ 200: '1.000005e+06', 404: '1', 500: '2' }))
+  await runFor(env, 50_000)
+  proxies.clear()
+  proxies.set('second', proxyWith({ 502: '3' }))
+  await runFor(env, 20_000)
+  const total = { requests: 11, errors: 5, unanswered: 3 }
+  assert.deepEqual(await meter.report(['web']), [
+    { id: 't1', serviceId: 'web', total, lastMinute: { requests: 3, errors: 3, unanswered: 3 } },
+  ])
+  assert.deepEqual(await meter.report(['other']), [])
+
+  proxies.set('second', proxyWith({}))
+  await runFor(env, 60_000)
+  assert.deepEqual([await meter.report(['web']), [...meter.totals]], [[], [{ name: 'web', total }]])
+})
