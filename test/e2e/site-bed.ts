@@ -115,18 +115,19 @@ export class SiteBed {
 
   /** Deploys a Compose file with the service `web`. Each `version` replaces its tasks. */
   deploy(stack: string, routes: string, { replicas = 2, version = 1 } = {}): Promise<CliResult> {
+    const deploy = {
+      replicas,
+      update_config: { monitor: '500ms', parallelism: 1 },
+      labels: { 'skep.http': routes },
+    }
+    return this.deployCompose(stack, {
+      services: { web: { image: 'site', environment: { NAME: stack, VERSION: String(version) }, deploy } },
+    })
+  }
+
+  deployCompose(stack: string, compose: object): Promise<CliResult> {
     const file = join(this.via.dir, `${stack}.yaml`)
-    const lines = [
-      'services:',
-      '  web:',
-      '    image: site',
-      `    environment: { NAME: ${stack}, VERSION: '${version}' }`,
-      '    deploy:',
-      `      replicas: ${replicas}`,
-      '      update_config: { monitor: 500ms, parallelism: 1 }',
-      `      labels: { skep.http: '${routes}' }`,
-    ]
-    writeFileSync(file, lines.join('\n'))
+    writeFileSync(file, JSON.stringify(compose))
     return this.skep('deploy', '-c', file, stack)
   }
 

@@ -18,6 +18,10 @@ var name = os.Getenv("NAME")
 
 // Responds with the application's name, the client's address, the scheme, the path and the length of the body.
 func describe(w http.ResponseWriter, r *http.Request) {
+	if os.Getenv("BROKEN") != "" || r.URL.Path == "/error" {
+		http.Error(w, "broken", http.StatusInternalServerError)
+		return
+	}
 	length, err := io.Copy(io.Discard, r.Body)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
