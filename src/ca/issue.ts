@@ -80,7 +80,11 @@ export function createRootCa(
   const der = signedDer(algorithm, key, [
     ...head(env, algorithm, name, validity(env.nowMs(), options.expiryMs ?? rootExpiryMs), name, spki),
     extensions(
-      keyUsage(keyUsageFlag.certSign, keyUsageFlag.crlSign, ...(options.servesTls ? [keyUsageFlag.digitalSignature] : [])),
+      keyUsage(
+        keyUsageFlag.certSign,
+        keyUsageFlag.crlSign,
+        ...(options.servesTls ? [keyUsageFlag.digitalSignature] : []),
+      ),
       extension(extensionOids.basicConstraints, true, sequence(boolean(true))),
       extension(extensionOids.subjectKeyIdentifier, false, octetString(keyIdOf(spki))),
     ),

@@ -63,7 +63,11 @@ describe('updates that are judged by their traffic', { skip: needs(...siteNeeds)
     const startMs = performance.now()
     const { code, stdout, stderr } = await action().finally(() => clearInterval(timer))
     const tookMs = Math.round(performance.now() - startMs)
-    const failed = (await Promise.all(results)).filter((isGood) => !isGood).length
+    const failedAtMs = (await Promise.all(results)).flatMap((isGood, at) =>
+      isGood ? [] : Math.round(beginMs - startMs + (1000 * at) / requestsPerSecond),
+    )
+    const failed = failedAtMs.length
+    if (failed > 0) t.diagnostic(`requests failed from ${failedAtMs[0]} to ${failedAtMs.at(-1)} ms`)
     agent.destroy()
     const output = stdout + stderr
     t.diagnostic(
@@ -121,6 +125,9 @@ describe('updates that are judged by their traffic', { skip: needs(...siteNeeds)
       )
       const [name] = (await bed.docker('service ps --format {{.Node}} shop_web')).split('\n')
       const victim = bed.swarm.hosts.host(Number(name?.at(-1)))
+      t.diagnostic(
+        `${victim.name} loses power: ${await bed.docker('service ps -f desired-state=running --format {{.Name}}@{{.Node}} shop_web skep-http')}`,
+      )
       await wait(2000)
       victim.cut('both')
       await victim.reboot()

@@ -211,6 +211,6 @@ scene('a good release stays while a host loses power, or the leader changes', as
       await shop.release('good', slow, (host) => shop.breakFor(durationMs, 'power loss', host)),
       completed,
     )
-    assert.ok(shop.failed > 10)
+    assert.ok(shop.failed > 10 && shop.failed < 200, `${shop.failed} requests failed`)
   }
 })

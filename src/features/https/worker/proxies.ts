@@ -192,6 +192,9 @@ function schemeFault({ host, path, port, scheme }: Route, spoken: readonly strin
 }
 
 function selfSigned(env: Env): ChainAndKey {
-  const { certPem, keyPem } = createRootCa(env, { commonName: 'no certificate for this name', servesTls: true })
+  const { certPem, keyPem } = createRootCa(env, {
+    commonName: 'no certificate for this name',
+    servesTls: true,
+  })
   return { chainPem: certPem, keyPem }
 }

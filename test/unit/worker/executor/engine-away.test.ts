@@ -201,7 +201,10 @@ describe('an engine outage', () => {
           outliveEngine()
           t.mock.method(life, 'bootedAtMs', later)
         }
-        await assert.rejects(endsUnseen(reboot), new TaskError(interruptedText, { exitCode: 0, failure: 'lost' }))
+        await assert.rejects(
+          endsUnseen(reboot),
+          new TaskError(interruptedText, { exitCode: 0, failure: 'lost' }),
+        )
       })
     }
   })
