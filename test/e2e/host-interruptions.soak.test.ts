@@ -75,7 +75,7 @@ describe('"skep host" is killed at each step, and runs again', { skip }, () => {
   step("another manager answers while the context's host does not", async () => {
     await lab.host(1).run('iptables -I INPUT -p tcp --dport 22 -j DROP')
     assert.match(await lab.run('skep exec -T db ls /d </dev/null'), /trying the manager ssh:[^]*\norder\n/)
-    assert.match(await lab.run('skep recover', { code: 1 }), /10\.201\.0\.1: ssh cannot log in/)
+    assert.match(await lab.run('skep swarm recover', { code: 1 }), /10\.201\.0\.1: ssh cannot log in/)
     await lab.host(1).run('iptables -D INPUT 1')
   })
 

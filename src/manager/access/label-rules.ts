@@ -53,7 +53,7 @@ const grantedRoutes: Rule<string> = (text, scope) =>
   judgeAll(routes.parse(text) ?? [], ({ host }) => grantedHost(host, scope))
 
 const grantedNames: Rule<string> = (text, scope) =>
-  (redirectedNames.parse(text) ?? []).map((host) => grantedHost(host, scope)).find(Boolean)
+  judgeAll(redirectedNames.parse(text) ?? [], (host) => grantedHost(host, scope))
 
 const ownPasswords: Rule<string> = (text, scope) =>
   ownOrGranted('secret')(secretName.parse(text) ?? text, scope)
