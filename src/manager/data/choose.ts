@@ -162,8 +162,16 @@ function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: Choice
         ? nodes.some((id) => id === nodeId)
         : node !== undefined && nodeMatches(constraints, node)
     }
-    const twin = twinsOf(view, spec, volume).find(({ id }) =>
-      placed(key).some((other) => other.serviceId === id && mayRun(other) && isInReach(other)),
+    // Between two of its tasks, as after a reboot, the twin still owns the data.
+    const returns = (other: Task) =>
+      isDesired(other) &&
+      requiredCopies(home).some(
+        (copy) => copy.users.includes(replicaName(other)) && !isNewTo(other.serviceId, [copy]),
+      )
+    const twin = twinsOf(view, spec, volume).find(
+      ({ id }) =>
+        view.tasks.by('service', id).some(returns) ||
+        placed(key).some((other) => other.serviceId === id && mayRun(other) && isInReach(other)),
     )
     if (twin !== undefined)
       return wait({ kind: 'twin', volume: volumeName(volume), serviceName: twin.spec.Name ?? '' })
