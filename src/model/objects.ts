@@ -647,7 +647,8 @@ export interface SavedSnapshot {
   readonly id: string
   /** See `accessTo`. */
   readonly generation: number
-  readonly volumes: readonly string[]
+  /** See `subjectOf`. */
+  readonly subject: string
   readonly atMs: number
   readonly clusterMs: number
 }

@@ -64,6 +64,7 @@ suite(
         await shows(/db.1 has failed over/)
         assert.notEqual((await home()).host, host)
         assert.equal(await status(), 'exited')
+        await shows(/could not fail over now: it has no backup of its present data/)
         host.heal()
         skepd.signal('SIGCONT')
         await lab.run(acknowledgeFailovers)

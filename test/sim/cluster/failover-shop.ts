@@ -15,6 +15,7 @@ import * as program from './program.js'
 import { pause } from './world.js'
 
 export const delayMs = 60_000
+export const image = 'app:1'
 const target = {
   url: 's3:https://s3/backups',
   credentials: '',
@@ -43,7 +44,8 @@ export class FailoverShop {
     this.bucket.onRestore = (name) => this.#restored.add(name)
     cluster.equip = (machine) => {
       machine.bucket = this.bucket
-      machine.engine.onStart(() => {
+      machine.engine.onStart(({ spec }) => {
+        if (spec.image !== image) return
         if (this.writers.length > 1)
           fail(`two writers: ${this.writers.map(({ name }) => name).join(' and ')}`)
         if ((this.starts.at(-1) ?? machine) !== machine && !this.#restored.delete(machine.name))
@@ -56,7 +58,9 @@ export class FailoverShop {
   /** The machine of each running container, as the engines know them. */
   get writers(): readonly Machine[] {
     return this.cluster.machines.flatMap((machine) =>
-      machine.engine.containers().flatMap(({ state }) => (state === 'running' ? machine : [])),
+      machine.engine
+        .containers()
+        .flatMap(({ state, spec }) => (state === 'running' && spec.image === image ? machine : [])),
     )
   }
 
@@ -87,7 +91,7 @@ export class FailoverShop {
     })
     await control.setBackupTarget({ target })
     const TaskTemplate = {
-      ContainerSpec: { Image: 'app:1', Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] },
+      ContainerSpec: { Image: image, Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] },
       RestartPolicy: { Condition: 'on-failure' },
     }
     await control.createService({
@@ -109,6 +113,16 @@ export class FailoverShop {
       registryAuthFrom: 'spec',
       rollback: 'none',
     })
+  }
+
+  /** Creates another service with these volumes. */
+  async add(Name: string, Image: string, volumes: readonly string[]): Promise<void> {
+    const Mounts = volumes.map((Source) => ({ Type: 'volume', Source, Target: `/${Source}` }))
+    const Mode = { Replicated: { Replicas: 1 } }
+    await this.manager.control.createService({
+      spec: { Name, Mode, TaskTemplate: { ContainerSpec: { Image, Mounts } } },
+    })
+    await this.wait(10_000)
   }
 
   async requestBackup(): Promise<void> {

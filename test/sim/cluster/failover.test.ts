@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { invented } from '../../lib/builds.js'
 import { seeds } from '../seeds.js'
 import { loadBuild, type Build } from './builds.js'
-import { delayMs, FailoverShop } from './failover-shop.js'
+import { delayMs, FailoverShop, image } from './failover-shop.js'
 import { faults } from './faults.js'
 import type { Machine } from './machine.js'
 import { simulateHistory } from './simulation.js'
@@ -44,6 +44,7 @@ const outages = [
 ]
 
 async function failOver(shop: FailoverShop, fault: string): Promise<void> {
+  await shop.backUp()
   const old = shop.home
   const repair = harm(shop, fault, old)
   await shop.wait(delayMs)
@@ -90,6 +91,7 @@ history('the status fails until a person has read which writes may be lost', asy
 history('a host that returns in any step keeps its data, unless the restore is done first', async (shop) => {
   const steps = ['checking', 'copying', 'stopping', 'installing']
   for (const [at, step] of steps.entries()) {
+    await shop.backUp()
     const old = shop.home
     const repair = harm(shop, shop.cluster.world.chance.pick(['power loss', 'kill']), old)
     await shop.wait(delayMs)
@@ -170,6 +172,19 @@ const refusals: Readonly<Record<string, Play>> = {
     shop.home.losePower()
     shop.bucket.isDown = false
   },
+  'no backup of its present data in this mode': async (shop) => {
+    await shop.relabel({ 'skep.backup.mode': 'live' })
+    shop.bucket.onPublish = () => undefined
+    await shop.backUp()
+    await shop.relabel({})
+    shop.home.losePower()
+  },
+  'another service shares its data': async (shop) => {
+    await shop.add('web', 'web:1', ['data', 'extra'])
+    harm(shop, 'isolation', shop.home)
+    await shop.wait(delayMs)
+    assert.equal(shop.writers.length, 1, 'it has stopped in vain')
+  },
   'its restore was cancelled': async (shop) => {
     shop.home.losePower()
     await shop.until('the restore', () => shop.moves.length > 0)
@@ -185,6 +200,31 @@ for (const [reason, play] of Object.entries(refusals)) {
     assert.match(shop.problems('no-failover'), new RegExp(`^db.1 does not fail over: .*${reason}`))
   })
 }
+
+history(
+  'a twin that waits for the data still waits after a failover, until the database is removed',
+  async (shop) => {
+    const old = shop.home
+    await shop.add('twin', image, ['data'])
+    old.losePower()
+    await shop.untilLeft(old)
+    await shop.wait(10_000)
+    assert.match(shop.problems('service'), /^service twin is pending/)
+    await shop.manager.control.removeService({ id: 'db' })
+    await shop.until('the twin', () => shop.starts.length === 3)
+  },
+)
+
+history('an alarm is removed with its label, even if the watchdog misses a call', async (shop) => {
+  const { tools } = shop.home
+  const watchdog = tools.watchdog.bind(tools)
+  await shop.relabel({ 'skep.failover': '' })
+  tools.watchdog = () => Promise.reject(new Error('no answer'))
+  await shop.wait(10_000)
+  tools.watchdog = watchdog
+  await shop.wait(delayMs)
+  assert.deepEqual([shop.starts.length, shop.writers.length], [1, 1])
+})
 
 history('random faults never give the database two writers', async (shop) => {
   const {
@@ -258,4 +298,12 @@ history('an update waits for a pause, and a pause that someone ends makes no bac
   paused.clear()
   await shop.settle()
   assert.match(shop.job?.failure?.error ?? '', /was unpaused/)
+
+  for (const container of shop.home.engine.containers()) paused.add(container.id)
+  await shop.requestBackup()
+  await shop.until('the second copy', () => shop.job?.run?.step === 'copying changes', 10)
+  await shop.wait(200)
+  paused.clear()
+  await shop.settle()
+  assert.equal(shop.job?.failure?.count, 2)
 })

@@ -17,7 +17,7 @@ import type { Tx } from '../../../store/store.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import type { Callee } from '../../../wire/rpc/index.js'
 import { backupCalls, type Repository } from '../calls.js'
-import { awaitsBackupKey, copiesToHold, type BackupPlan } from './plans.js'
+import { awaitsBackupKey, copiesToHold, subjectOf, type BackupPlan, type DataPlan } from './plans.js'
 import { withProgress } from './progress.js'
 
 const pollMs = 50
@@ -30,8 +30,6 @@ const maxSwarmCopies = 3
 export interface BackupContext extends SuccessorContext {
   readonly ownNodeId: string
 }
-
-type DataPlan = Extract<BackupPlan, { kind: 'data' }>
 
 export interface AttemptResult {
   readonly bytes: number
@@ -89,8 +87,8 @@ export class BackupAttempt {
     const { id, ...result } = await (plan.kind === 'data' ? this.#saveData(plan) : this.#saveSwarm())
     const published = await this.#callee.call(backupCalls.publish, { ...this.#task, id }, options)
     if (plan.kind !== 'data') return result
-    const [volumes, generation] = [plan.copies.map(({ source }) => source), this.#target.former?.length ?? 0]
-    return { ...result, snapshot: { id: published.id, generation, volumes, ...this.#copiedAt } }
+    const [subject, generation] = [subjectOf(plan), this.#target.former?.length ?? 0]
+    return { ...result, snapshot: { id: published.id, generation, subject, ...this.#copiedAt } }
   }
 
   /** Waits a while for the replica that a failed attempt has stopped. Call it after releasing the holds. */

@@ -56,7 +56,8 @@ export class FailoverLoop implements Loop {
       (table === 'volumeMoves' && before?.state !== after?.state) ||
       (table === 'localVolumes' && before?.users !== after?.users) ||
       (table === 'services' &&
-        before?.spec.Labels?.['skep.failover'] !== after?.spec.Labels?.['skep.failover']) ||
+        before?.spec !== after?.spec &&
+        after?.spec.Labels?.['skep.failover'] !== undefined) ||
       table === 'clusters'
     if (isRelevant && this.#manager.view.backups.size > 0) this.#queue.add(wholeCluster)
   }
@@ -85,7 +86,7 @@ export class FailoverLoop implements Loop {
     for (const { id, nodeId, leaseMs } of plans.flatMap(({ copies }) => copies)) {
       const { state, sinceMs } = view.nodes.get(nodeId)?.status ?? {}
       const hasLease = leaseMs === wanted.get(id) && this.#offeredAt.get(nodeId) === sinceMs
-      if (hasLease || state !== 'ready' || this.#offers.isRunning(nodeId)) continue
+      if (hasLease || !wanted.has(id) || state !== 'ready' || this.#offers.isRunning(nodeId)) continue
       this.#offers.run(nodeId, async (signal) => {
         await calleeOf(nodeId).call(backupCalls.offerLeases, null, { signal })
         this.#offeredAt.set(nodeId, sinceMs)

@@ -52,7 +52,7 @@ function prospectsOf(view: View, plan: FailoverPlan, nowMs: number): Findings {
   const { state = 'down', sinceMs } = view.nodes.get(nodeId)?.status ?? {}
   if (state !== 'down') {
     const hasSpare = fittingNodes(view, id, names).some((node) => node.id !== nodeId)
-    const reason = hasSpare ? unreadiness(view, plan, nowMs) : 'no other node can take it'
+    const reason = unreadiness(view, plan, nowMs) ?? (hasSpare ? undefined : 'no other node can take it')
     return reason === undefined ? {} : warn(`${id} could not fail over now: ${reason}`)
   }
   const move = activeMoveOf(view, names[0] ?? '')

@@ -1,14 +1,16 @@
-import { hostnameOfCopy } from '../../../manager/data/copies.js'
+import { hostnameOfCopy, serviceOfReplica } from '../../../manager/data/copies.js'
+import { mayMount } from '../../../manager/data/mounts.js'
+import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
 import { formatDuration, nanosPerMs } from '../../../model/duration.js'
 import { SwarmError } from '../../../model/errors.js'
-import { volumeKey } from '../../../model/local-volumes.js'
+import { overlaps, slotIn, volumeKey } from '../../../model/local-volumes.js'
 import { restartGraceMs } from '../../../model/node-absence.js'
 import type { LocalVolume, Node, VolumeMove } from '../../../model/objects.js'
 import { timetableOf } from '../../../model/timetable.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Store, View } from '../../../store/store.js'
 import type { Lease } from '../calls.js'
-import { backupPlans, isRebuilding, replicaData } from './plans.js'
+import { backupPlans, isRebuilding, subjectOf, type DataPlan } from './plans.js'
 
 /** The rules of `skep.failover`. `../DESIGN.md` shows why they allow no second writer. */
 
@@ -16,35 +18,57 @@ import { backupPlans, isRebuilding, replicaData } from './plans.js'
 const maxMissedRuns = 3
 
 /** A replica with the label `skep.failover`. */
-export interface FailoverPlan {
-  /** The replica, and the ID of its backup job. */
-  readonly id: string
-  readonly schedule: string
+export interface FailoverPlan extends DataPlan {
   readonly delayMs: number
-  /** All its data, saved or not. */
-  readonly copies: readonly LocalVolume[]
+  /** Says what ties it to its node, if anything does. It then gets no lease, which could only stop it in vain. */
+  readonly tie: string | undefined
   readonly nodeId: string
   readonly hostname: string
 }
 
 export const delayText = (delayMs: number): string => formatDuration(delayMs * nanosPerMs)
 
+/** Lists the plans by the age of their backups. So of replicas that share data, the one with the newest fails over. */
 export function failoverPlans(view: View): readonly FailoverPlan[] {
-  const rules = new Map(
-    backupPlans(view).map((plan) => [plan.id, plan.kind === 'data' ? plan.rules : undefined]),
-  )
-  if (rules.size === 0) return []
-  return replicaData(view).flatMap(({ replica: id, copies }) => {
-    const { schedule = '', failoverMs: delayMs } = rules.get(id) ?? {}
-    const [first] = copies
-    if (delayMs === undefined || first === undefined) return []
-    return { id, schedule, delayMs, copies, nodeId: first.nodeId, hostname: hostnameOfCopy(view, first) }
+  const savedAtMs = ({ id }: FailoverPlan) => view.backups.get(id)?.last?.snapshot?.clusterMs ?? 0
+  const plans = backupPlans(view).flatMap((plan): FailoverPlan | readonly [] => {
+    if (plan.kind !== 'data' || plan.rules.failoverMs === undefined) return []
+    const [first] = plan.copies
+    const { Replicas = Infinity } = serviceOfReplica(view, plan.id)?.spec.Mode?.Replicated ?? {}
+    if (first === undefined || (slotIn(plan.id) ?? 0) > Replicas) return []
+    const { nodeId } = first
+    const [hostname, tie] = [hostnameOfCopy(view, first), tieOf(view, plan, nodeId)]
+    return { ...plan, delayMs: plan.rules.failoverMs, nodeId, hostname, tie }
   })
+  return plans.toSorted((a, b) => savedAtMs(b) - savedAtMs(a))
+}
+
+/** A restore takes along all replicas that share the data. It must not tear them from their other data. */
+function tieOf(view: View, { id, copies }: DataPlan, nodeId: string): string | undefined {
+  const constraints = constraintsIn(serviceOfReplica(view, id)?.spec.TaskTemplate?.Placement)
+  if (
+    !view.nodes
+      .unsorted()
+      .some((node) => node.id !== nodeId && !node.witness && nodeMatches(constraints, node))
+  )
+    return 'no other node meets its constraints'
+  const isShared = (copy: LocalVolume) =>
+    copy.nodeId === nodeId && copies.some((own) => own.id === copy.id || overlaps(own, copy))
+  const left = view.localVolumes
+    .list()
+    .filter(isShared)
+    .flatMap(({ users }) => users.filter((replica) => serviceOfReplica(view, replica)))
+    .flatMap((replica) =>
+      view.localVolumes.by('replica', replica).filter((copy) => mayMount(view, replica, copy)),
+    )
+    .find((copy) => !copies.some((own) => own.id === copy.id))
+  // That service may belong to another stack, so this names neither it nor its data.
+  return left && 'another service shares its data, and has a data mount that this one lacks'
 }
 
 /** Returns the delay of each copy that needs a lease, by its ID. If services share a copy, the shortest one counts. */
 export function wantedLeases(plans: readonly FailoverPlan[]): ReadonlyMap<string, number> {
-  const longestFirst = plans.toSorted((a, b) => b.delayMs - a.delayMs)
+  const longestFirst = plans.filter(({ tie }) => tie === undefined).toSorted((a, b) => b.delayMs - a.delayMs)
   return new Map(
     longestFirst.flatMap(({ copies, delayMs }) => copies.map(({ id }) => [id, delayMs] as const)),
   )
@@ -91,13 +115,12 @@ export async function renewLeases(
 
 /** Says why a replica could not fail over if its node went down at `lostAtMs`, in cluster time. */
 export function unreadiness(view: View, plan: FailoverPlan, lostAtMs: number): string | undefined {
-  const { id, copies, schedule, hostname } = plan
+  const { id, copies, schedule, hostname, tie } = plan
+  if (tie !== undefined) return tie
   if (isRebuilding(view) || copies.some(({ isUnconfirmed }) => isUnconfirmed))
     return 'the swarm is being rebuilt'
   const snapshot = view.backups.get(id)?.last?.snapshot
-  if (snapshot === undefined) return 'it has no backup yet'
-  const unsaved = copies.find(({ source }) => !snapshot.volumes.includes(source))
-  if (unsaved !== undefined) return `its last backup lacks ${volumeKey(unsaved)}`
+  if (snapshot?.subject !== subjectOf(plan)) return 'it has no backup of its present data in this mode yet'
   const timetable = timetableOf({ schedule, timezone: 'UTC' })
   let staleAtMs = snapshot.atMs
   for (let runs = 0; runs < maxMissedRuns; runs++) staleAtMs = timetable.after(staleAtMs)

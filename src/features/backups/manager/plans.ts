@@ -56,6 +56,17 @@ export type BackupPlan = Pick<BackupJob, 'id' | 'repository'> & { readonly sched
     | { readonly kind: 'data'; readonly rules: BackupRules; readonly copies: readonly LocalVolume[] }
   )
 
+export type DataPlan = Extract<BackupPlan, { kind: 'data' }>
+
+/**
+ * Identifies the folders that a plan saves, and whether their copy is consistent. It changes with a restore, so a
+ * failover cannot bring back what a user has replaced.
+ */
+export function subjectOf({ copies, rules }: DataPlan): string {
+  const folders = copies.map(({ source, stamp }) => `${source} ${stamp?.id ?? ''}`).toSorted()
+  return JSON.stringify([rules.mode === 'live', folders])
+}
+
 /** The local data that one replica, such as `db.1`, has written and still mounts. */
 interface ReplicaData {
   readonly replica: string

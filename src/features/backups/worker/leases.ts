@@ -41,6 +41,8 @@ export class Leases {
   #held: readonly HeldLease[]
   /** The leases that the file and the watchdog have too. The leader relies only on these. */
   #secured: readonly Lease[]
+  /** The keys of ended leases whose alarms the watchdog may still have. */
+  readonly #toDisarm = new Set<string>()
   #resumed: Promise<void> | undefined
 
   constructor(context: WorkerContext, watchdog: Watchdog) {
@@ -112,7 +114,7 @@ export class Leases {
     const isSaved = isDeepStrictEqual(granted, reported) || (await this.#save(granted))
     this.#secured = isWatched && isSaved ? granted : []
     if (!isDeepStrictEqual(this.#secured, reported)) this.renewSoon()
-    else if (granted.length > 0) this.#queue.addAfter(renewal, renewEveryMs)
+    else if (granted.length > 0 || !isWatched) this.#queue.addAfter(renewal, renewEveryMs)
   }
 
   /** Replaces the leases. @returns whether the watchdog knows them. */
@@ -128,8 +130,11 @@ export class Leases {
       this.#queue.addAfter(key, sinceMs + shares.stop * delayMs - env.monotonicMs())
     this.#held = leases
     this.#change.notify()
-    const removals = Object.fromEntries(ended.map(({ key }) => [key, null]))
-    return (await this.#tell({ ...removals, ...this.#alarmsOf(leases) })) !== undefined
+    for (const { key } of ended) this.#toDisarm.add(key)
+    const removals = Object.fromEntries(Array.from(this.#toDisarm, (key) => [key, null]))
+    if ((await this.#tell({ ...removals, ...this.#alarmsOf(leases) })) === undefined) return false
+    this.#toDisarm.clear()
+    return true
   }
 
   #alarmsOf(leases: readonly HeldLease[]): NamedAlarms {

@@ -22,6 +22,7 @@ const pollMs = 100
 const patienceMs = 120_000
 /** The watchdog gives skepd this long to end a pause itself. */
 const watchdogDelayMs = 1000
+const disturbedText = 'a container was unpaused or stopped during the copy'
 
 /** Freezes tasks for `skep.backup.mode=pause`. No fault of a manager, the bucket or skepd leaves them frozen. */
 export class Pauses {
@@ -78,6 +79,9 @@ export class Pauses {
         await withAnySignal([signal, late], (either) => abortable(either, work())).catch((error: unknown) => {
           throw late.aborted ? tooLong(request) : error
         })
+        // A user who had paused a container may have let it run again.
+        for (const id of containerIdsOf(tasks).filter((other) => !paused.includes(other)))
+          if (await this.#freezer.isActive(id)) throw wrongState(disturbedText)
       }),
     ])
     const werePaused = await Promise.all(paused.map((id) => this.#unpause(id))).finally(() => {
@@ -85,7 +89,7 @@ export class Pauses {
       this.#ended.notify()
     })
     if (outcome.status === 'rejected') throw outcome.reason
-    if (werePaused.includes(false)) throw wrongState('a container was unpaused or stopped during the copy')
+    if (werePaused.includes(false)) throw wrongState(disturbedText)
     return Math.round(env.monotonicMs() - beganAtMs)
   }
 

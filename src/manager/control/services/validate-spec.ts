@@ -65,10 +65,11 @@ function validateBackup(spec: ServiceSpec): void {
       backupLabel,
       `label ${backupLabel} needs a service that follows its data: it must not be global, or have skep.scratch=all`,
     )
-  if (rules.failoverMs !== undefined && spec.TaskTemplate?.RestartPolicy?.Condition === 'none')
+  const { Condition, MaxAttempts = 0 } = spec.TaskTemplate?.RestartPolicy ?? {}
+  if (rules.failoverMs !== undefined && (Condition === 'none' || MaxAttempts > 0))
     throw badLabel(
       'skep.failover',
-      'label skep.failover needs a service that restarts: set its restart condition to any or on-failure',
+      'label skep.failover needs a service that restarts: set its restart condition to any or on-failure, without a limit of attempts',
     )
   validateBackupPaths(spec, rules)
 }
