@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { canaries } from '../../../src/manager/orchestrator/update/canary.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
-import type { UpdateConfig } from '../../../src/model/spec/index.js'
+import type { ServiceSpec, UpdateConfig } from '../../../src/model/spec/index.js'
 import { servesAsDesired } from '../../../src/model/task-predicates.js'
 import { isUpdating } from '../../../src/model/update-state.js'
 import { seeds } from '../seeds.js'
@@ -79,11 +79,7 @@ class Shop {
     const cluster = this.#cluster
     await pause(cluster.world, 5000)
     this.failed = 0
-    const { id, version } = this.#state?.service ?? assert.fail('no leader')
-    const spec = this.#spec(image, config)
-    await cluster.call('update', ({ control }) =>
-      control.updateService({ id, version, spec, registryAuthFrom: 'spec', rollback: 'none' }),
-    )
+    await this.change(this.#spec(image, config))
     const tried = () => (this.#state ? canaries(this.#state.view, this.#state.service) : [])
     assert.ok(await cluster.until(30_000, () => tried().length > 0, 50))
     await pause(cluster.world, cluster.world.chance.between(100, 400))
@@ -92,10 +88,21 @@ class Shop {
       cluster.machines.find((one) => runningContainer(one, tried()[0]?.id ?? '')) ?? assert.fail(),
     )
     assert.ok(
-      await cluster.until(180_000, () => this.#state !== undefined && !isUpdating(this.#state.service)),
+      await cluster.until(
+        180_000,
+        () => this.#state?.service.updateStatus !== undefined && !isUpdating(this.#state.service),
+      ),
     )
     const { message, stall, verdict } = this.#state?.service.updateStatus ?? {}
     return [message, stall ?? verdict ?? []].flat().join(' ')
+  }
+
+  async change(fields: ServiceSpec): Promise<void> {
+    const { id, version, spec: current } = this.#state?.service ?? assert.fail('no leader')
+    const spec = { ...current, ...fields }
+    await this.#cluster.call('update', ({ control }) =>
+      control.updateService({ id, version, spec, registryAuthFrom: 'spec', rollback: 'none' }),
+    )
   }
 
   async breakFor(
@@ -212,5 +219,18 @@ scene('a good release stays while a host loses power, or the leader changes', as
       completed,
     )
     assert.ok(shop.failed > 10 && shop.failed < 200, `${shop.failed} requests failed`)
+  }
+})
+
+scene('a bad release does not stay if the site changes during its trial', async (shop) => {
+  const changes: readonly (readonly [UpdateConfig, ServiceSpec])[] = [
+    [{}, { Mode: { Replicated: { Replicas: 4 } } }],
+    [{}, { TaskTemplate: { ContainerSpec: { Image: 'bad-too' } } }],
+    [{ Order: 'stop-first' }, {}],
+  ]
+  for (const [config, change] of changes) {
+    const outcome = await shop.release('bad', config, () => shop.change(change))
+    assert.deepEqual([...new Set(shop.images)], ['good'], outcome)
+    assert.match(outcome, /^rollback completed because/)
   }
 })

@@ -73,9 +73,8 @@ export function canaryLoop(calleeOf: CalleeOf): LoopFactory {
 function trialFacts(view: View, service: Service, nowMs: number): TrialFacts {
   const tasks = view.tasks.by('service', service.id)
   const isOld = (task: Task) => isTaskDirty(service, task, view.nodes.get(task.nodeId))
-  const beganAtMs = Math.min(
-    ...tasks.filter((task) => task.specVersion === service.specVersion).map(madeAtMs),
-  )
+  const isNew = (task: Task) => task.specVersion === service.specVersion || !(isOld(task) || isDead(task))
+  const beganAtMs = Math.min(...tasks.filter(isNew).map(madeAtMs))
   // A task that has ended earlier may be the canary of another bad release.
   const old = tasks.filter((task) => isOld(task) && (!isDead(task) || statusTimeMs(task) > beganAtMs))
   const neighbours = view.services

@@ -4,7 +4,7 @@ import { SwarmError, clusterError } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
-import { isMidUpdate } from '../../../model/update-state.js'
+import { awaitsVerdict, isMidUpdate } from '../../../model/update-state.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
 import { recordImages } from '../../policy/local-images.js'
@@ -135,6 +135,11 @@ function replacement(service: Service, spec: ServiceSpec, args: Args): Patch<Ser
     registryAuth: registryAuthOf(service, args),
     // With `--force`, the service starts right away instead of waiting for the services that it depends on.
     ...(forceOf(spec) !== forceOf(service.spec) && { waitsFor: undefined }),
+  }
+  // A release on trial must not become the target of a rollback, which nothing judges. If its tasks stay, so does its trial.
+  if (awaitsVerdict(service) && service.previousSpec !== undefined) {
+    const isSameRelease = isDeepStrictEqual(spec.TaskTemplate, service.spec.TaskTemplate)
+    return isSameRelease ? next : { ...next, updateStatus: undefined }
   }
   // When an update is retried, keep `previousSpec`, so that a rollback still returns to the spec from before the first
   // attempt. Docker overwrites it.
