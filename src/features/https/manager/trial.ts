@@ -8,7 +8,7 @@ const minRequests = 20
 const minDeviations = 4
 /** Longer than a node needs to notice that another is silent. Only then does a 502 or 504 count. */
 const settleMs = 6000
-/** How long a verdict may wait beyond the monitor period, for such errors or for a lost host. */
+/** How long a verdict may wait beyond the monitor period, for such errors, a lost host or a stopped service. */
 const patienceMs = 60_000
 
 /** The state of an update at one moment. */
@@ -53,6 +53,10 @@ export class Trial {
   #past: readonly Counts[] = []
   /** When a node that has reported before last failed to. */
   #missedAtMs = -Infinity
+  /** The service of the stack that was last seen without a serving task. */
+  #stopped = { name: '', atMs: -Infinity }
+  /** When errors were last put down to that service. */
+  #excusedAtMs = -Infinity
   #fault = 'no proxy is running'
 
   /** @param limit by how much the new version's share of errors may exceed the old one's, from 0 to 1. */
@@ -63,7 +67,7 @@ export class Trial {
 
   /** Takes a node's report, or the reason why it has given none. */
   hear(nodeId: string, report: TrafficReport | string, facts: TrialFacts): void {
-    const { nowMs, canaries, oldIds } = facts
+    const { nowMs, canaries, oldIds, oldServes } = facts
     this.#follow(facts)
     const source = this.#sources.get(nodeId) ?? { totals: undefined, samples: [], silentAtMs: -Infinity }
     const before = source.totals
@@ -88,7 +92,9 @@ export class Trial {
     const gain = (tasks: TrafficReport['tasks']) =>
       sumCounts(tasks.map(({ id, total }) => countsSince(before.get(id) ?? noCounts, total)))
     const old = gain(ofOld)
-    if (old.requests > 0) this.#past = [...this.#past.slice(-minRequests), old]
+    // The stop of the last old task may cut requests off, which says nothing about its version.
+    if (old.requests > 0 && (oldServes || old.unanswered === 0))
+      this.#past = [...this.#past.slice(-minRequests), old]
     // A canary counts from its second report on, so that both versions have served for the whole sample.
     const ofNew = report.tasks.filter(({ id }) => this.#canaryIds.includes(id) && before.has(id))
     if (ofNew.length > 0)
@@ -100,15 +106,19 @@ export class Trial {
     const { nowMs, canaries, oldServes, neighbours } = facts
     this.#follow(facts)
     for (const name of neighbours) this.#neighbours.add(name)
+    const gone = [...this.#neighbours].find((name) => !neighbours.includes(name))
+    if (gone !== undefined) this.#stopped = { name: gone, atMs: nowMs }
     if (canaries.length === 0) return undefined
     const sources = [...this.#sources.values()]
     const samples = sources.flatMap((source) => source.samples)
     const fresh = sumCounts(samples.map((sample) => sample.fresh))
     const old = oldServes ? sumCounts(samples.map((sample) => sample.old)) : worstEnd(this.#past)
     const reason = `${fresh.errors} of ${fresh.requests} requests failed; before, ${old.errors} of ${old.requests}`
-    const gone = [...this.#neighbours].find((name) => !neighbours.includes(name))
-    if (!oldServes && fresh.errors > 0 && gone !== undefined)
-      return { kind: 'not judged', reason: `${gone} has stopped, and no old task is left to compare with` }
+    // A service without a health check serves before it is ready, so its excuse lasts a little longer.
+    if (!oldServes && fresh.errors > 0 && nowMs - this.#stopped.atMs < settleMs) {
+      this.#excusedAtMs = nowMs
+      for (const source of sources) source.samples = []
+    }
     if (
       isWorse(sumCounts(sources.flatMap(settledCounts)), old, this.#limit) &&
       isWorse(fresh, old, this.#limit)
@@ -117,10 +127,18 @@ export class Trial {
 
     const isLost = sources.some(({ silentAtMs }) => nowMs - silentAtMs < settleMs + this.#monitorMs)
     const hasGap = fresh.requests < minRequests && nowMs - this.#missedAtMs < this.#monitorMs
-    const isInDoubt = isLost || hasGap || isWorse(fresh, old, this.#limit)
+    const isExcused = nowMs - this.#excusedAtMs < this.#monitorMs
+    const isInDoubt = isLost || isExcused || hasGap || isWorse(fresh, old, this.#limit)
     if (nowMs < this.#beganAtMs + this.#monitorMs + (isInDoubt ? patienceMs : 0)) return undefined
+    if (isExcused)
+      return {
+        kind: 'not judged',
+        reason: `${this.#stopped.name} has stopped, and no old task is left to compare with`,
+      }
     if (sources.length === 0 || hasGap) return { kind: 'not judged', reason: this.#fault }
-    if (fresh.requests >= minRequests && excess(fresh, old) < this.#limit) return { kind: 'passed', reason }
+    const baseline = old.requests >= minRequests ? old : noCounts
+    if (fresh.requests >= minRequests && excess(fresh, baseline) < this.#limit)
+      return { kind: 'passed', reason }
     return {
       kind: 'not judged',
       reason: isInDoubt

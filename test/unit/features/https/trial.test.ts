@@ -101,6 +101,34 @@ test('without an old task, its last requests are the baseline', () => {
   assert.match(afterSwap([counts(0, 900)], { neighbours: [] }), /not judged: db has stopped/)
 })
 
+test('a request that the stop of the old task cuts off does not excuse a bad release', () => {
+  assert.match(
+    play((second) => {
+      if (second === 0) return { old: counts(0, 900), canaries: [] }
+      if (second === 1) return { old: counts(1, 1, 1), canaries: [], oldServes: false }
+      return { old: noCounts, fresh: counts(20, 20), oldServes: false }
+    }),
+    /s failed: 20 of 20 requests failed; before, 0 of 900/,
+  )
+})
+
+test('a release with errors does not pass against a handful of old requests', () => {
+  assert.match(afterSwap([counts(0, 900), counts(1, 1)]), /s not judged: too little traffic/)
+})
+
+test('without an old task, the trial waits for a service of the stack that restarts', () => {
+  const restart = (backAt: number, failsUntil: number) =>
+    play((second) => ({
+      old: second === 0 ? counts(0, 900) : noCounts,
+      oldServes: second === 0,
+      neighbours: second === 0 || second >= backAt ? ['db'] : [],
+      ...(second < 2 ? { canaries: [] } : { fresh: counts(second < failsUntil ? 20 : 0, 20) }),
+    }))
+  assert.match(restart(4, Infinity), /^9s failed/)
+  assert.match(restart(2, 5), /^9s passed: 0 of/)
+  assert.match(restart(Infinity, 0), /^7s passed/)
+})
+
 test(
   'a database outside the stack that fails just after the only old task has stopped fails no update',
   { todo: 'with one replica and stop-first, its counts are those of a bad release' },
