@@ -26,7 +26,7 @@ import { certificateInSecret } from '../../policy/certificate-secret.js'
 import { findService } from '../lookup.js'
 import { normaliseNetworkSpec } from '../network-spec.js'
 import { usersInSecret } from '../../policy/password-secret.js'
-import { checkSeesClients, checkSiteSettings } from './site-settings.js'
+import { checkProtectedWildcards, checkSeesClients, checkSiteSettings } from './site-settings.js'
 
 /** All sites share the proxy network, so its prefix is shorter than that of other networks by this many bits. */
 const extraAddressBits = 2
@@ -51,6 +51,8 @@ export function admitSite(tx: Tx, id: string): void {
   for (const site of isProxy(service.spec.Labels) ? tx.services.by('http', 'site') : [service])
     for (const proxy of tx.services.by('http', 'proxy')) checkSeesClients(proxy.spec, site.spec)
   for (const other of tx.services.list()) if (other.id !== service.id) checkClaims(tx, service, other)
+  const ofStack = tx.services.by('http', 'site').filter((site) => stackOf(site) === stackOf(service))
+  checkProtectedWildcards(ofStack.map(({ spec }) => spec))
   if (tx.networks.get(proxyNetwork.id) !== undefined) return
   const Subnet = `0.0.0.0/${(clusterOf(tx)?.subnetSize || defaultSubnetSize) - extraAddressBits}`
   const spec = normaliseNetworkSpec({ Name: proxyNetwork.name, IPAM: { Config: [{ Subnet }] } })

@@ -1,7 +1,7 @@
 // Each setting that routes or restricts traffic works on every path to a site, or is refused here. Pure.
 import { badLabel, readLabel } from '../../../model/labels/index.js'
 import { isJob } from '../../../model/service-mode.js'
-import { guardsOf, isSite, isWildcardHost, routesOf, tlsOf } from '../../../model/sites.js'
+import { guardsOf, isSite, isWildcardHost, matchesHost, routesOf, tlsOf } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 
 const ofOtherProxy = /^(traefik\.http\.|caddy(_\d+)?(\.|$))/i
@@ -38,6 +38,27 @@ export function checkSeesClients(proxy: ServiceSpec, site: ServiceSpec): void {
       hashesClients(site) ? 'skep.lb' : 'skep.http.allow',
       `of ${site.Name} needs the client's address, which skep.ingress=snat hides: give ${proxy.Name} skep.ingress=preserve`,
     )
+}
+
+/**
+ * A plain name comes before a wildcard, so `www.example.org` would also get the requests for `*.example.org/admin`.
+ * @throws {SwarmError} InvalidArgument if that takes a protected path to another service, and no route asks for it.
+ */
+export function checkProtectedWildcards(sites: readonly ServiceSpec[]): void {
+  const routes = sites.flatMap((site) => routesOf(site.Labels).map((route) => ({ ...route, site })))
+  for (const { host: pattern, path, site } of routes) {
+    if (!isWildcardHost(pattern) || guardsOf(site.Labels).length === 0) continue
+    const named = routes.filter(({ host }) => host !== pattern && matchesHost(pattern, host))
+    const explicit = new Set(named.filter((route) => route.path === path).map(({ host }) => host))
+    const rival = named.find(
+      (route) => route.site !== site && path.startsWith(`${route.path}/`) && !explicit.has(route.host),
+    )
+    if (rival !== undefined)
+      throw badLabel(
+        'skep.http',
+        `${rival.host}${path} would lead to ${rival.site.Name} without the protection of ${site.Name}: add that route to skep.http of one of them`,
+      )
+  }
 }
 
 function checkOtherProxies({ Labels, TaskTemplate: task }: ServiceSpec): void {

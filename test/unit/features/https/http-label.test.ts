@@ -267,6 +267,17 @@ test('redirected names and wildcards are claimed too', async () => {
   )
 })
 
+test("a plain name cannot take a wildcard's protected path by accident", async () => {
+  const { deploy } = await swarm()
+  const admin = (more = '') => labelled(allow, site('shop_admin', `*.a.test/admin:80${more}`, 'off'))
+  const web = (routes: string) => site('shop_web', routes, 'off')
+  const refusal = /www.a.test\/admin would lead to shop_web without the protection of shop_admin/
+  await deploy([admin(), web('*.a.test:80,www.a.test/ad:80,a.test:80')])
+  await assert.rejects(deploy([web('www.a.test:80')]), refusal)
+  await deploy([admin(',www.a.test/admin:80'), web('www.a.test:80')])
+  await assert.rejects(deploy([admin()]), refusal)
+})
+
 test('a chain needs no newline before its key', async () => {
   const { f, deploy } = await swarm()
   const secret = certificate('shop_cert', '*.a.test')
