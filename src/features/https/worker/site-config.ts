@@ -186,12 +186,20 @@ function* entrances(
   if (allow) yield { rank: 'forwarded', service, ...forwardedFor('.') }
   if (balancing === 'sourcehash' && tasks.length > 1)
     for (const [task, ends] of shareAddresses(tasks))
-      yield { rank: 'sticky', service: task, ...forwardedFor(`^[^,]*(${ends.join('|')})(,|$)`) }
+      yield { rank: 'sticky', service: task, ...forwardedFor(clientEndingIn(ends)) }
 }
 
 const hexDigits = Array.from('0123456789abcdef')
 /** Patterns for the last two characters of an address. */
 const addressEnds = ['[.:]', ...hexDigits].flatMap((first) => hexDigits.map((last) => first + last))
+
+/** Matches the first address in `X-Forwarded-For`. Some balancers add the port, as in `192.0.2.7:50000` or `[::1]:50000`. */
+function clientEndingIn(ends: readonly string[]): string {
+  const end = `(${ends.join('|')})`
+  const mayHavePort = String.raw`([\d.]*|\[[^,\]]*)${end}\]?(:\d+)?`
+  const bareIpv6 = `[0-9a-f]*:[^,]*${end}`
+  return `^(${mayHavePort}|${bareIpv6})(,|$)`
+}
 
 /**
  * Traefik hashes only the address of its peer, and a CDN has many. So forwarded clients are shared out by the end of their

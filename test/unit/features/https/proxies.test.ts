@@ -165,3 +165,22 @@ test("each router to a protected task has both guards, or needs skepd's key", ()
       assert.match(middlewares.join(), new RegExp(`(direct|forwarded)-web,${guard}`))
   }
 })
+
+test('a forwarded client keeps its task, also if the balancer adds its port', () => {
+  const { proxies } = node()
+  proxies.setTables(tablesOf(task(1), task(2), task(3)), () => undefined)
+  proxies.setSites({ ...sites, trusted: ['192.0.2.7'], services: [{ ...site, balancing: 'sourcehash' }] })
+  const { http } = JSON.parse(proxies.config?.text ?? '') as {
+    http: { routers: Record<string, { rule: string }> }
+  }
+  const patterns = new Set(
+    Object.values(http.routers).flatMap(({ rule }) => /`X-Forwarded-For`, `(.*)`/.exec(rule)?.[1] ?? []),
+  )
+  const matches = (header: string) => [...patterns].filter((pattern) => new RegExp(pattern).test(header))
+  for (const address of ['10.0.0.1', '10.0.0.234', '::1', '2001:db8::12:34', '::ffff:10.0.0.1']) {
+    assert.equal(matches(address).length, 1, address)
+    const host = address.includes(':') ? `[${address}]` : address
+    for (let port = 50_000; port < 50_010; port++)
+      assert.deepEqual(matches(`${host}:${port}, 192.0.2.8`), matches(address), address)
+  }
+})
