@@ -52,7 +52,10 @@ export function admitSite(tx: Tx, id: string): void {
     for (const proxy of tx.services.by('http', 'proxy')) checkSeesClients(proxy.spec, site.spec)
   for (const other of tx.services.list()) if (other.id !== service.id) checkClaims(tx, service, other)
   const ofStack = tx.services.by('http', 'site').filter((site) => stackOf(site) === stackOf(service))
-  checkProtectedWildcards(ofStack.map(({ spec }) => spec))
+  checkProtectedWildcards(
+    service.spec,
+    ofStack.map(({ spec }) => spec),
+  )
   if (tx.networks.get(proxyNetwork.id) !== undefined) return
   const Subnet = `0.0.0.0/${(clusterOf(tx)?.subnetSize || defaultSubnetSize) - extraAddressBits}`
   const spec = normaliseNetworkSpec({ Name: proxyNetwork.name, IPAM: { Config: [{ Subnet }] } })

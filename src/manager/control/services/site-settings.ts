@@ -44,14 +44,19 @@ export function checkSeesClients(proxy: ServiceSpec, site: ServiceSpec): void {
  * A plain name comes before a wildcard, so `www.example.org` would also get the requests for `*.example.org/admin`.
  * @throws {SwarmError} InvalidArgument if that takes a protected path to another service, and no route asks for it.
  */
-export function checkProtectedWildcards(sites: readonly ServiceSpec[]): void {
+export function checkProtectedWildcards(changed: ServiceSpec, sites: readonly ServiceSpec[]): void {
   const routes = sites.flatMap((site) => routesOf(site.Labels).map((route) => ({ ...route, site })))
+  const places = new Set(routes.map(({ host, path }) => host + path))
+  // Only pairs with the changed site are compared, because a deployer may have thousands of routes.
+  const own = routes.filter(({ site }) => site.Name === changed.Name)
+  const others = routes.filter(({ site }) => site.Name !== changed.Name)
   for (const { host: pattern, path, site } of routes) {
     if (!isWildcardHost(pattern) || guardsOf(site.Labels).length === 0) continue
-    const named = routes.filter(({ host }) => host !== pattern && matchesHost(pattern, host))
-    const explicit = new Set(named.filter((route) => route.path === path).map(({ host }) => host))
-    const rival = named.find(
-      (route) => route.site !== site && path.startsWith(`${route.path}/`) && !explicit.has(route.host),
+    const rival = (site.Name === changed.Name ? others : own).find(
+      (route) =>
+        path.startsWith(`${route.path}/`) &&
+        matchesHost(pattern, route.host) &&
+        !places.has(route.host + path),
     )
     if (rival !== undefined)
       throw badLabel(
