@@ -259,7 +259,7 @@ test('writes beyond the share of the Raft log wait, and are refused if that woul
   assert.equal(store.view.services.countBy('name', 'shop_more'), 0)
   assert.equal((await send(ci, 'GET /swarm')).status, 403)
   assert.ok(
-    records().some(({ action }) => action === 'GET /swarm'),
+    records().some(({ action }) => action === 'inspect the swarm'),
     'a refusal still gets its record',
   )
 })

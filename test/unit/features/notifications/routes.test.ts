@@ -23,9 +23,9 @@ test('only an administrator sets and tests the receiver, and no record has its U
   }
   assert.deepEqual(statuses, [403, 403, 200, 200])
   assert.deepEqual(await summary(), [
-    'POST /swarm/update (shop): refused: not allowed',
-    'POST /skep/v1/notify/test (shop): refused: not allowed',
+    'update the swarm (shop): refused: not allowed',
+    'send a test notification (shop): refused: not allowed',
     'update swarm (undefined): ok',
-    'POST /skep/v1/notify/test (undefined): ok',
+    'send a test notification (undefined): ok',
   ])
 })
