@@ -1,7 +1,7 @@
 import type { CommandUnknownOpts } from 'commander'
 import { fullName } from './help.js'
 
-/** The replacements for commands of Docker and Compose that users also try with `skep`. */
+/** The replacements for commands and flags of Docker and Compose that users also try with `skep`. */
 const replacements = new Map([
   ['up', 'skep deploy'],
   ['build', 'skep deploy --build'],
@@ -13,6 +13,14 @@ const replacements = new Map([
   ['stop', 'docker service scale SERVICE=0'],
   ['stats', 'skep top'],
   ['rollback', 'skep history STACK --rollback N'],
+  ['compose', 'skep deploy'],
+  ['host ls', 'docker node ls'],
+  ['volume cancel', 'skep volume move NAME --cancel'],
+  ['deploy -f', '-c FILE'],
+  ['deploy --file', '-c FILE'],
+  ['deploy -p', 'skep deploy STACK'],
+  ['deploy --remove-orphans', '--prune'],
+  ['run -it', 'skep exec'],
   ...[
     'node',
     'secret',
@@ -26,6 +34,13 @@ const replacements = new Map([
   ].map((words) => [words, `docker ${words}`] as const),
 ])
 
+/** Other programs' words for Skep's verbs. */
+const synonyms = new Map([
+  ['create', 'add'],
+  ['delete', 'rm'],
+  ['remove', 'rm'],
+  ['list', 'ls'],
+])
 /** Other programs' words for `--dry-run`. */
 const previewFlags = new Set(['--plan', '--check', '--preview', '--diff'])
 /** These say nothing about their object, so `skep user rm` is no advice for `skep backup rm`. */
@@ -46,17 +61,22 @@ export async function adviseOnNearMiss(
     if (below === undefined) break
     ;[command, depth] = [below, depth + 1]
   }
-  const word = args[depth] ?? ''
+  const typed = args[depth] ?? ''
+  const word = synonyms.get(typed) ?? typed
+  const replacementOf = (last: string) => replacements.get([...args.slice(0, depth), last].join(' '))
   let uses: readonly string[] = []
   if (command.commands.length > 0 && /^\w/.test(word)) {
-    const replacement = replacements.get(args.slice(0, depth + 1).join(' '))
+    const replacement = replacementOf(word)
     if (replacement !== undefined) uses = [replacement]
     else if (depth === 0 || !commonVerbs.has(word)) uses = commandsNamed(await loadAll(), word)
+    else uses = commandsNamed(command, word)
   } else if (
     command.options.some(({ long }) => long === '--dry-run') &&
     args.some((one) => previewFlags.has(one))
   ) {
     uses = ['--dry-run']
+  } else {
+    uses = [...new Set(args)].flatMap((one) => (one.startsWith('-') && replacementOf(one)) || [])
   }
   command
     .showSuggestionAfterError(uses.length === 0)
