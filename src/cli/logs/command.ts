@@ -1,16 +1,15 @@
 import { stripVTControlCharacters } from 'node:util'
-import { Command, InvalidArgumentError } from 'commander'
+import { Command } from 'commander'
 import { DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import { errorText } from '../../model/errors.js'
-import { durationMs } from '../../model/labels/parsers.js'
 import { escapedLine, foreignLineBreak } from '../../model/printable.js'
-import { parseTime } from '../../model/time.js'
 import { call } from '../api/call.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
 import { findServices, projectHere } from '../names/index.js'
 import { isStdoutOpen } from '../output.js'
+import { timeOrDay } from '../times.js'
 import { readLogLines, type LogLine } from './lines.js'
 
 interface ReplicaLine extends LogLine {
@@ -103,9 +102,5 @@ async function slotOf(api: DaemonClient, id: string): Promise<string | number> {
 }
 
 function unixSeconds(text: string): number {
-  const agoMs = durationMs(text)
-  const ms = agoMs === undefined ? (parseTime(text) ?? parseTime(`${text}T00:00:00Z`)) : env.nowMs() - agoMs
-  if (ms === undefined)
-    throw new InvalidArgumentError('It must be like 24h, 2027-01-07 or 2027-01-07T12:00:00Z.')
-  return ms / 1000
+  return Date.parse(timeOrDay(text)) / 1000
 }

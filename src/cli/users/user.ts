@@ -5,12 +5,12 @@ import { DaemonClient } from '../../client/daemon-client.js'
 import { groupBy } from '../../env/group-by.js'
 import { userRoles } from '../../model/access.js'
 import { argv, commandLine } from '../../model/shell.js'
-import { durationMs } from '../../model/labels/parsers.js'
 import type { CredentialResponse } from '../../routes/schema/access.js'
 import { call } from '../api/call.js'
 import { timeText } from '../change-text.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 import { table } from '../table.js'
+import { longDurationMs } from '../times.js'
 import { checkOutput, isContextFile, probe, writeCredential } from './credential.js'
 import { offerGrants } from './offer.js'
 
@@ -123,7 +123,7 @@ function inheritanceLines({ user, existing, warnings }: CredentialResponse): rea
 }
 
 function seconds(text: string): number {
-  const ms = /^\d+d$/.test(text) ? Number.parseInt(text) * 86_400_000 : durationMs(text)
+  const ms = longDurationMs(text)
   if (ms === undefined) throw new InvalidArgumentError('It must be a duration such as 12h or 30d.')
   return Math.ceil(ms / 1000)
 }

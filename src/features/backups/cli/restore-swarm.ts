@@ -4,6 +4,7 @@ import { parseKeyFile, parseUnlockKey } from '../../../ca/index.js'
 import { call } from '../../../cli/api/call.js'
 import { formatOption, hostOption } from '../../../cli/flags.js'
 import { readKeyFile } from '../../../cli/key-file.js'
+import { timeOrDay } from '../../../cli/times.js'
 import { DaemonClient } from '../../../client/daemon-client.js'
 import { findOwnEndpoint } from '../../../client/endpoint.js'
 import { collect, readBackup, type BackupManifest } from '../../../node/backup/format.js'
@@ -17,7 +18,12 @@ of the old swarm first, because workers could follow either.`,
   )
   .argument('[FILE]')
   .option('--from <URL>', "Restore from the target of 'skep backup target' instead of a FILE")
-  .option('--at <TIME>', 'With --from, the newest backup until this time or day', '')
+  .option(
+    '--at <TIME>',
+    'With --from, the newest backup until this time, day or age',
+    (text) => timeOrDay(text),
+    '',
+  )
   .addOption(credentialsOption())
   .addOption(imageOption())
   .option('--key-file <FILE>', "File with the key of the backup, or with the swarm's unlock key of that time")

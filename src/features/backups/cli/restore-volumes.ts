@@ -1,5 +1,6 @@
 import { Command, Option } from 'commander'
 import { call } from '../../../cli/api/call.js'
+import { timeOrDay } from '../../../cli/times.js'
 import { volumeCommand } from '../../../cli/volume/command.js'
 import { followMove } from '../../../cli/volume/move.js'
 import { DaemonClient } from '../../../client/daemon-client.js'
@@ -13,7 +14,12 @@ export const restoreVolumesCommand = new Command('restore')
 name. A service or a stack stands for all its data. The data of one replica is restored together.`,
   )
   .argument('[VOLUME|SERVICE|STACK...]')
-  .option('--at <TIME>', 'The newest backup until this time, or until the end of this day in UTC', '')
+  .option(
+    '--at <TIME>',
+    'The newest backup until a time, the end of a day in UTC, or an age such as 24h',
+    (text) => timeOrDay(text),
+    '',
+  )
   .option(
     '--node <NODE>',
     'The node that gets the files (default: the one that had them, unless it is gone)',
