@@ -1,5 +1,6 @@
 import { posix } from 'node:path'
 import { groupBy } from '../../env/group-by.js'
+import { grantsOfKind, isNamedAfter, parseMountGrant } from '../../model/access.js'
 import { localMountsOf, parseVolumeName, replicaOf } from '../../model/local-volumes.js'
 import { isData } from '../../model/mount-kinds.js'
 import { nearest } from '../../model/nearest.js'
@@ -144,6 +145,33 @@ export function dataNamed(
     kind === 'data' ? `volume ${name}` : `${kind} ${name} (${data.join(', ')})`,
   )
   throw new Error(`${wanted} can mean ${choices.join(' or ')}: write the full name of each volume or path`)
+}
+
+/**
+ * Gives `SERVICE:PATH` the full name of its service, and a folder such as `./data` its path on the node. Keeps each part
+ * that is no short name in `stack`, and a suffix such as `:ro`.
+ */
+export function fullMount(all: readonly Meaning[], stack: string, mount: string): string {
+  const [key = '', ...rest] = mount.split(':')
+  const own = all.filter((one) => one.stack === stack)
+  const exists = (name: string) => own.some((one) => one.kind === 'service' && one.name === name)
+  const service = [key, serviceNameOf(stack, key)].find(exists) ?? key
+  const folders = own.filter(({ name, services }) => name.startsWith('/') && services.includes(service))
+  return [service, ...rest.map((part) => folders.find(({ short }) => short === part)?.name ?? part)].join(':')
+}
+
+/**
+ * Gives a grant `mount` its full names. Returns any other grant as it is.
+ * @throws {UnknownName} if the grant could never apply to a service of `stack`.
+ */
+export function fullGrant(all: readonly Meaning[], stack: string, grant: string): string {
+  const [wanted] = grantsOfKind([grant], 'mount')
+  if (wanted === undefined) return grant
+  const mount = fullMount(all, stack, wanted)
+  if (isNamedAfter(stack, mount) && parseMountGrant(mount).path.startsWith('/')) return `mount=${mount}`
+  throw new UnknownName(
+    `${grant} names no service and folder of stack ${stack}. If they are not deployed yet, write mount=${stack}_SERVICE:/PATH`,
+  )
 }
 
 /** Creates the error for a name without a meaning. It suggests only names that work in this folder. */

@@ -1,7 +1,9 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { call } from '../api/call.js'
+import { call, type Api } from '../api/call.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
+import { listServices } from '../names/index.js'
+import { fullGrant, meaningsIn } from '../names/meanings.js'
 import { table } from '../table.js'
 import { warnOfMounts } from './offer.js'
 
@@ -14,7 +16,7 @@ export const grantCommand = new Command('grant')
   network=NAME, secret=NAME, config=NAME, volume=NAME
   host=shop.example.org   in the rules of a proxy
   label=traefik           all labels of a proxy that start so
-  mount=shop_db:/srv/db   a path of the host, for one service. Add :ro if it only reads
+  mount=db:./data         a path of the host, for one service. Add :ro if it only reads
   tasks=500               the number of tasks`,
   )
   .argument('[STACK]')
@@ -25,9 +27,7 @@ export const grantCommand = new Command('grant')
   .action(async (stack, add, { rm: remove, host, format }) => {
     const api = new DaemonClient(host)
     if (stack === undefined && remove.length > 0) throw new Error('--rm needs a stack')
-    if (stack !== undefined && add.length + remove.length > 0)
-      await call(api, 'POST /skep/v1/stacks/{id}/grants', { id: stack, json: { add, remove } })
-    warnOfMounts(add)
+    if (stack !== undefined && add.length + remove.length > 0) await changeGrants(api, stack, add, remove)
     const all = await call(api, 'GET /skep/v1/grants')
     const shown = all.filter((one) => stack === undefined || one.stack === stack)
     const rows = shown.map((one) => [one.stack, one.grants.join(' ')])
@@ -37,3 +37,13 @@ export const grantCommand = new Command('grant')
         : table([['STACK', 'GRANTS'], ...rows]).join('\n'),
     )
   })
+
+async function changeGrants(api: Api, stack: string, added: readonly string[], removed: readonly string[]) {
+  const [services, stacks] = await Promise.all([listServices(api), call(api, 'GET /skep/v1/grants')])
+  const all = meaningsIn(services)
+  const { grants = [] } = stacks.find((one) => one.stack === stack) ?? {}
+  const add = added.map((grant) => fullGrant(all, stack, grant))
+  const remove = removed.map((grant) => (grants.includes(grant) ? grant : fullGrant(all, stack, grant)))
+  await call(api, 'POST /skep/v1/stacks/{id}/grants', { id: stack, json: { add, remove } })
+  warnOfMounts(add)
+}

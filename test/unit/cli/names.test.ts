@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findScope, findService } from '../../../src/cli/names/index.js'
-import { dataNamed, meaningOf, meaningsIn, unknownName } from '../../../src/cli/names/meanings.js'
+import { dataNamed, fullGrant, meaningOf, meaningsIn, unknownName } from '../../../src/cli/names/meanings.js'
 import { DaemonError } from '../../../src/client/daemon-client.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { replyTo } from '../../lib/replies.js'
@@ -78,4 +78,12 @@ test('an ID works, and the daemon judges every name while there is no leader', a
   await assert.rejects(findService(api, 'shop'), /shop stands for shop_a-b, .*: name one/)
   const leaderless = { json: () => Promise.reject(new DaemonError(500, 'no leader')) }
   assert.equal(await findScope(leaderless, 'shop_db'), 'shop_db')
+})
+
+test('a grant of a mount takes short names, and is refused if it could never apply', () => {
+  assert.equal(fullGrant(all, 'shop', 'mount=db:./postgres:ro'), 'mount=shop_db:/srv/pg:ro')
+  assert.equal(fullGrant(all, 'blog', 'mount=db:/srv'), 'mount=blog_db:/srv')
+  for (const grant of ['port=80', 'mount=shop_new:/srv']) assert.equal(fullGrant(all, 'shop', grant), grant)
+  for (const mount of ['bd:/srv', 'blog_db:/srv', 'web:./postgres', 'db'])
+    assert.throws(() => fullGrant(all, 'shop', `mount=${mount}`), /names no service and folder/, mount)
 })
