@@ -7,22 +7,23 @@ import type { Stack } from '../compose/stack/stack.js'
 import { applyStack, defaultTimeout, followService } from '../deploy/apply.js'
 import { awaitDaemon } from '../deploy/timeout.js'
 import { changeRows } from '../deploy/text.js'
-import { formatOption, hostOption, leaveDataOption, wholeNumber } from '../flags.js'
+import { formatOption, hostOption, leaveDataOption, nonEmpty, wholeNumber } from '../flags.js'
 import { historyText, timeText } from '../change-text.js'
-import { findService } from '../names/index.js'
+import { findService, listServices, stackHere } from '../names/index.js'
+import { fullMount, meaningsIn } from '../names/meanings.js'
 import { table } from '../table.js'
 
 export const historyCommand = new Command('history')
   .summary('List the specs of a service or the deployments of a stack, or go back to one')
   .description(
     `Lists the specs that a service had, or the deployments of a stack, the newest first: when, why or by whom, and what
-was changed. The values of environment variables are not shown.
+was changed. The values of environment variables are not shown. Without a name, lists this folder's Compose project.
 
 With --rollback, goes back to one of them. A service gets the rollback settings of that spec. A stack gets all its
 services, networks, configs and secrets back at once, as with 'skep deploy --prune'. The command waits for the
 services, and has the exit codes of 'skep deploy'.`,
   )
-  .argument('<SERVICE|STACK>')
+  .argument('[SERVICE|STACK]', '', nonEmpty)
   .option('--rollback <N>', 'Go back to revision or deployment N instead of listing them', wholeNumber(1))
   .addOption(leaveDataOption())
   .option('--dry-run', 'For a stack: only show what would change; exit with 10 if anything would', false)
@@ -39,8 +40,11 @@ services, and has the exit codes of 'skep deploy'.`,
       'Text for people, or what /skep/v1/services/ID/history or /skep/v1/stacks/ID/history answers',
     ),
   )
-  .action(async (wanted, values) => {
+  .action(async (given, values) => {
     const { rollback: number, format } = values
+    if (given === undefined && number !== undefined)
+      throw new Error('--rollback needs the name of a service or a stack')
+    const wanted = given ?? stackHere()
     const api = new DaemonClient(values.host)
     await awaitDaemon(api, parseDurationMs(values.timeout))
     const print = (response: unknown, text: string) =>
@@ -49,8 +53,14 @@ services, and has the exit codes of 'skep deploy'.`,
     const stack = await findStackHistory(api, wanted)
     if (stack !== undefined) {
       if (number === undefined) print(stack, stackHistoryText(stack))
-      else
-        process.exitCode = await applyStack(api, wanted, stackAt(stack, number), { ...values, prune: true })
+      else {
+        const leaveData = await fullMounts(api, wanted, values.leaveData)
+        process.exitCode = await applyStack(api, wanted, stackAt(stack, number), {
+          ...values,
+          leaveData,
+          prune: true,
+        })
+      }
       return
     }
     const name = await findService(api, wanted)
@@ -60,11 +70,20 @@ services, and has the exit codes of 'skep deploy'.`,
       return
     }
     if (values.dryRun) throw new Error(`--dry-run works only with stacks, and ${name} is a service`)
-    const query = { revision: number, leaveData: values.leaveData?.join('\n') }
+    const leaveData = await fullMounts(api, name, values.leaveData)
+    const query = { revision: number, leaveData: leaveData?.join('\n') }
     const response = await call(api, 'POST /skep/v1/services/{id}/rollback', { id: name, query })
     print(response, `service ${name} goes back to revision ${number}`)
     if (!values.detach) process.exitCode = await followService(api, response.serviceId, values)
   })
+
+/** Gives the values of `--leave-data` their full names. `scope` is the stack or service that goes back. */
+async function fullMounts(api: DaemonClient, scope: string, mounts: readonly string[] | undefined) {
+  if (mounts === undefined) return undefined
+  const all = meaningsIn(await listServices(api))
+  const { stack = scope } = all.find(({ name }) => name === scope) ?? {}
+  return mounts.map((mount) => fullMount(all, stack, mount))
+}
 
 /** Fetches a stack's history. Returns undefined if the stack does not exist. */
 function findStackHistory(api: DaemonClient, name: string): Promise<StackHistory | undefined> {

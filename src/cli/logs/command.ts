@@ -7,7 +7,7 @@ import { errorText } from '../../model/errors.js'
 import { escapedLine, foreignLineBreak } from '../../model/printable.js'
 import { call } from '../api/call.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
-import { findServices, projectHere } from '../names/index.js'
+import { findServices, stackHere } from '../names/index.js'
 import { isStdoutOpen } from '../output.js'
 import { timeOrDay } from '../times.js'
 import { readLogLines, type LogLine } from './lines.js'
@@ -74,9 +74,7 @@ name, prints those of this folder's Compose project. Exits with 1 if a log is in
 async function chooseServices(api: DaemonClient, names: readonly string[]): Promise<readonly string[]> {
   if (names.length > 0)
     return [...new Set((await Promise.all(names.map((name) => findServices(api, name)))).flat())]
-  const here = projectHere()
-  if (here === undefined) throw new Error('this folder has no Compose project: name a service or a stack')
-  return findServices(api, here.stack, 'stack')
+  return findServices(api, stackHere(), 'stack')
 }
 
 async function* readService(

@@ -118,3 +118,10 @@ export function projectHere(): Here | undefined {
     throw error
   }
 }
+
+/** Returns the stack that a command without a name means. @throws {Error} outside a Compose project. */
+export function stackHere(): string {
+  const here = projectHere()
+  if (here === undefined) throw new Error('this folder has no Compose project: name a service or a stack')
+  return here.stack
+}
