@@ -2,13 +2,18 @@ import { Command } from 'commander'
 import type { Environment } from '../compose/env-file.js'
 import { isOn, locateProject } from '../compose/locate.js'
 import { DaemonClient } from '../../client/daemon-client.js'
+import { parseDurationMs } from '../../model/duration.js'
 import { loadProject, type Project } from '../compose/project.js'
 import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
 import { formatOption, hostOption, leaveDataOption, repeated } from '../flags.js'
 import { defaultTimeout } from './apply.js'
 import { readIfThere } from '../files.js'
+import { listServices, projectHere } from '../names/index.js'
+import { meaningsIn } from '../names/meanings.js'
 import { deploy } from './deploy.js'
 import { withPosition } from './refusals.js'
+import { refuseServiceAsStack } from './stack-name.js'
+import { awaitDaemon } from './timeout.js'
 
 export const deployCommand = new Command('deploy')
   .summary('Deploy a Compose file, and wait until it runs')
@@ -45,14 +50,22 @@ failed or was rolled back, with 3 if time ran out, and with 4 if the stack runs 
   .addOption(hostOption())
   .addOption(formatOption('With --dry-run: text for people, or what /skep/v1/stacks/STACK/plan answers'))
   .action(async (name, values) => {
+    if (name !== undefined && /\.ya?ml$/.test(name))
+      throw new Error(`${name} is no name for a stack: put -c before a file`)
     const project = readProject(name, values)
     const prune = values.prune || isOn(project.environment['COMPOSE_REMOVE_ORPHANS'])
     const { name: stack, services } = project.model
     const leaveData = (values.leaveData ?? []).map((mount) =>
       mount.replace(/^[^:]+/, (key) => (Object.hasOwn(services, key) ? serviceNameOf(stack, key) : key)),
     )
+    const api = new DaemonClient(values.host)
+    const here = name !== undefined && Object.hasOwn(services, name) && !values.composeFile && projectHere()
+    if (here) {
+      await awaitDaemon(api, parseDurationMs(values.timeout))
+      refuseServiceAsStack(meaningsIn(await listServices(api)), stack, here)
+    }
     try {
-      process.exitCode = await deploy(new DaemonClient(values.host), project, { ...values, prune, leaveData })
+      process.exitCode = await deploy(api, project, { ...values, prune, leaveData })
     } catch (error) {
       throw withPosition(error, project)
     }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { refuseServiceAsStack } from '../../../src/cli/deploy/stack-name.js'
 import { findScope, findService } from '../../../src/cli/names/index.js'
 import { dataNamed, fullGrant, meaningOf, meaningsIn, unknownName } from '../../../src/cli/names/meanings.js'
 import { DaemonError } from '../../../src/client/daemon-client.js'
@@ -86,4 +87,10 @@ test('a grant of a mount takes short names, and is refused if it could never app
   for (const grant of ['port=80', 'mount=shop_new:/srv']) assert.equal(fullGrant(all, 'shop', grant), grant)
   for (const mount of ['bd:/srv', 'blog_db:/srv', 'web:./postgres', 'db'])
     assert.throws(() => fullGrant(all, 'shop', `mount=${mount}`), /names no service and folder/, mount)
+})
+
+test('a deployed service of the project does not become the name of a new stack', () => {
+  assert.throws(() => refuseServiceAsStack(all, 'web', here), /web is a service of stack shop/)
+  for (const name of ['shop', 'blog', 'staging']) refuseServiceAsStack(all, name, here)
+  refuseServiceAsStack(all, 'web', { ...here, stack: 'new' })
 })
