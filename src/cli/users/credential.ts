@@ -20,7 +20,8 @@ export const isContextFile = (output: string): boolean => output.endsWith('.dock
 /** Fails before the user exists, because a credential that cannot be written is lost. */
 export function checkOutput(output: string, replace: boolean): void {
   const taken = isContextFile(output) ? output : join(output, 'key.pem')
-  if (!replace && existsSync(taken)) throw new Error(`${taken} already exists: choose another --output`)
+  if (!replace && existsSync(taken))
+    throw new Error(`${taken} already exists: choose another --output, or add --replace to renew its user`)
   accessSync(isContextFile(output) || !existsSync(output) ? dirname(output) : output, constants.W_OK)
 }
 
