@@ -204,7 +204,8 @@ export function requiredTarget(view: View): BackupTarget {
  */
 export function findBackup(view: View, name: string, replica: string): BackupJob {
   const key = volumeKey(parseVolumeName(name))
-  const jobs = backupsOf(view, name).filter(({ id }) => replica === '' || id === replica)
+  const all = backupsOf(view, name)
+  const jobs = all.filter(({ id }) => replica === '' || id === replica)
   const owners = jobs.filter(({ id }) => copyUsedBy(view, id, key) !== undefined)
   if (new Set(owners.map(({ id }) => copyUsedBy(view, id, key))).size > 1) {
     const names = owners.map(({ id }) => id).toSorted()
@@ -216,7 +217,9 @@ export function findBackup(view: View, name: string, replica: string): BackupJob
     ...jobs,
   ]
   if (job !== undefined) return job
-  throw new SwarmError('NotFound', `${key} has no backup${replica && ` of ${replica}`}: see 'skep backup ls'`)
+  if (all.length === 0) throw new SwarmError('NotFound', `${key} has no backup: see 'skep backup ls'`)
+  const choices = all.map(({ id }) => id).toSorted()
+  throw new SwarmError('NotFound', `--replica must be ${choices.join(' or ')} for ${key}, not ${replica}`)
 }
 
 /** Leaves out the paths that another one contains. */

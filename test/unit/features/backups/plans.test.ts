@@ -150,6 +150,10 @@ test('replicas that share a copy have one backup, and those with their own must 
     /each have their own volume data: choose one with --replica/,
   )
   assert.equal(findBackup(view, 'data', 'shop_db.3').id, 'shop_db.3')
+  assert.throws(
+    () => findBackup(view, 'data', 'db'),
+    /--replica must be shop_db\.1 or .*shop_db\.3 for volume data, not db/,
+  )
   assert.throws(() => findBackup(view, 'other', ''), { code: 'NotFound' })
 })
 
