@@ -1,6 +1,8 @@
 import { InvalidArgumentError } from 'commander'
+import { silentLog } from '../env/log.js'
+import { systemEnv } from '../env/system.js'
 import { durationMs } from '../model/labels/parsers.js'
-import { parseTime } from '../model/time.js'
+import { formatTime, parseTime } from '../model/time.js'
 
 /** Like `durationMs`, but also takes whole days, such as `30d`. */
 export function longDurationMs(text: string): number | undefined {
@@ -8,12 +10,18 @@ export function longDurationMs(text: string): number | undefined {
 }
 
 /**
- * Turns an age such as `24h` into an RFC 3339 time. Returns a time or a day as it is.
+ * Parses a time, the start of a day in UTC, or an age such as `24h` into Unix ms.
  * @throws {InvalidArgumentError} for any other text.
  */
-export function timeOrDay(text: string, nowMs = new Date().getTime()): string {
+export function momentMs(text: string, nowMs: number): number {
   const ageMs = longDurationMs(text)
-  if (ageMs !== undefined) return new Date(nowMs - ageMs).toISOString()
-  if ((parseTime(text) ?? parseTime(`${text}T00:00:00Z`)) !== undefined) return text
+  const ms = ageMs === undefined ? (parseTime(text) ?? parseTime(`${text}T00:00:00Z`)) : nowMs - ageMs
+  if (ms !== undefined) return ms
   throw new InvalidArgumentError('It must be like 24h, 7d, 2027-01-07 or 2027-01-07T12:00:00Z.')
+}
+
+/** Turns an age into an RFC 3339 time. Returns a time or a day as it is. @throws like `momentMs`. */
+export function timeOrDay(text: string, nowMs = systemEnv(silentLog).nowMs()): string {
+  const ms = momentMs(text, nowMs)
+  return longDurationMs(text) === undefined ? text : formatTime(ms)
 }

@@ -9,7 +9,7 @@ import { call } from '../api/call.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
 import { findServices, stackHere } from '../names/index.js'
 import { isStdoutOpen } from '../output.js'
-import { timeOrDay } from '../times.js'
+import { momentMs } from '../times.js'
 import { readLogLines, type LogLine } from './lines.js'
 
 interface ReplicaLine extends LogLine {
@@ -100,5 +100,5 @@ async function slotOf(api: DaemonClient, id: string): Promise<string | number> {
 }
 
 function unixSeconds(text: string): number {
-  return Date.parse(timeOrDay(text)) / 1000
+  return momentMs(text, env.nowMs()) / 1000
 }

@@ -4,7 +4,7 @@ import { timeOrDay } from '../../../src/cli/times.js'
 
 test('an age counts back from now, and a time or a day stays', () => {
   const nowMs = Date.parse('2027-01-08T09:00:00Z')
-  for (const age of ['24h', '1d']) assert.equal(timeOrDay(age, nowMs), '2027-01-07T09:00:00.000Z')
+  for (const age of ['24h', '1d']) assert.equal(timeOrDay(age, nowMs), '2027-01-07T09:00:00Z')
   for (const text of ['2027-01-07', '2027-01-07T12:00:00+01:00']) assert.equal(timeOrDay(text, nowMs), text)
 })
 
