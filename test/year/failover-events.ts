@@ -16,8 +16,8 @@ export const failoverEvents = {
       await lab.until(`${service.name} to fail over`, () => lab.homeOf(service) !== home)
       for (let entries = 0; entries < 3; entries++) await lab.untilWrites(service)
       await lab.ok(acknowledgeFailovers)
-      home.host.heal()
       if (fault === 'power') await home.boot()
+      else home.host.heal()
       if (fault === 'SIGKILL') await home.skepd.restart()
       if (fault === 'SIGSTOP') home.skepd.signal('SIGCONT')
       home.isUp = true
