@@ -39,17 +39,12 @@ export const events = {
     await lab.ok(`docker node update --availability active ${home.name}`)
   },
 
-  async 'drain-with-data'({ lab, home, pick }) {
-    const drain = `skep drain --move-data --wait ${home.name}`
-    const target = pick(lab.servers.filter((server) => server !== home))
-    for (const { app } of lab.stacks.filter((stack) => lab.homeOf(stack.app) === home)) {
-      const { code, stdout, stderr } = await lab.run(drain)
-      assert.equal(code, 1)
-      assert.ok((stdout + stderr).includes(app.source))
-      await moveByHand(lab, app, target)
+  async 'drain-with-data'({ lab, home, stack: { app }, pick }) {
+    if (lab.homeOf(app) === home && pick([true, false])) {
+      await moveByHand(lab, app, pick(lab.servers.filter((server) => server !== home)))
       await lab.untilWrites(app)
     }
-    await lab.ok(drain)
+    await lab.ok(`skep drain --move-data --wait ${home.name}`)
     assert.deepEqual(await home.containers(), [])
     for (const { db } of lab.stacks) await lab.untilWrites(db)
     await lab.ok(`docker node update --availability active ${home.name}`)
@@ -389,7 +384,7 @@ async function changeRole(lab: Lab, server: Server, verb: 'promote' | 'demote'):
   await lab.until(`the new role of ${server.name}`, async () => (await isManager()) === (verb === 'promote'))
 }
 
-/** Moves a bind mount as `docs/hosts.md` says. */
+/** Moves a bind mount without Skep's help. */
 function moveByHand(lab: Lab, service: Service, target: Server): Promise<void> {
   return whileScaledTo0({ lab, service }, async () => {
     const [from, to] = [lab.homeOf(service).host.path(service.folder), target.host.path(service.folder)]
