@@ -146,7 +146,7 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
       'the network to go',
       async () => (await docker.run(['network', 'rm', 'clash'])).code === 0,
     )
-    const [, command = ''] = /`docker ([^`]+)`/.exec(way) ?? []
+    const [, command = ''] = /'docker ([^']+)'/.exec(way) ?? []
     await docker.ok(command.replace('SUBNET', '10.98.0.0/16'))
     await start()
     await isHealthy(host)

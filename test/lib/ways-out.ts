@@ -95,7 +95,9 @@ function serviceWays({ secret, config, network }: OtherStack): Readonly<Record<s
     'a published port': { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 443 }] } },
     'a domain': label('traefik.http.routers.shop_web.rule', 'Host(`bank.example.org`)'),
     'a host name': label('skep.http', 'bank.example.org:80'),
-    'a redirected name': label('skep.http.redirect', 'bank.example.org'),
+    'a redirected name': {
+      Labels: { 'skep.http': 'shop.example.org:80', 'skep.http.redirect': 'bank.example.org' },
+    },
     'the keys of all sites': label('skep.http.proxy', 'true'),
     'a log driver': { task: { LogDriver: { Name: 'syslog' } } },
     'an option of the default log driver': {

@@ -84,4 +84,12 @@ export const containerDifferences: readonly AcceptedDifference[] = [
     skep: /^false$/,
     only: '20.10',
   },
+  {
+    name: 'task-failure',
+    reason:
+      'Skep names the cause of a failure in a field, so that no client must read the text of the error.',
+    steps: /^task of unstartable$/,
+    at: /\.Status\.Failure$/,
+    skep: /^"start"$/,
+  },
 ]
