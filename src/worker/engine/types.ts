@@ -170,3 +170,6 @@ export interface EngineEvent {
   readonly time: number
   readonly timeNano: number
 }
+
+/** The number of failed health checks in a row that make a container unhealthy, unless it sets `Retries`. */
+export const defaultRetries = 3

@@ -1,4 +1,5 @@
 import type { ContainerInspect } from '../../../client/responses.js'
+import { defaultRetries } from '../../engine/types.js'
 
 /** Final states of a task's container. A task never restarts its container. */
 export const finishedStates: ReadonlySet<string> = new Set(['exited', 'dead', 'removing'])
@@ -13,8 +14,6 @@ export const isCreated = ({ State }: ContainerInspect): boolean =>
 export const hasEnded = ({ State }: ContainerInspect): boolean => !State.Running && !isInBetween(State.Status)
 
 export const isInBetween = (status: string): boolean => ['removing', 'stopping', 'stopped'].includes(status)
-
-export const defaultRetries = 3
 
 /**
  * True if Docker calls the container unhealthy only because it was paused. That lasts until a check succeeds, and no

@@ -5,7 +5,8 @@ import { sleep, type Env } from '../../../env/env.js'
 import { hasCode } from '../../../model/errors.js'
 import { parseTime } from '../../../model/time.js'
 import type { EngineApi } from '../../engine/api.js'
-import { defaultRetries, hasHealthCheck } from './container-states.js'
+import { defaultRetries } from '../../engine/types.js'
+import { hasHealthCheck } from './container-states.js'
 
 /** How late Podman's systemd timer may be before we run the health check ourselves. Timers are accurate to a second. */
 const timerSlackMs = 1500

@@ -1,5 +1,5 @@
 import { formatTime } from '../../../../model/time.js'
-import type { ContainerCreateBody } from '../../types.js'
+import { defaultRetries, type ContainerCreateBody } from '../../types.js'
 import type { SimulatedPort, SimContainer } from '../container.js'
 import type { SimWorld } from '../world.js'
 import { endpointsOf } from './endpoint-views.js'
@@ -113,7 +113,7 @@ export function containerInspect(world: SimWorld, container: SimContainer): obje
       ...(container.health !== 'none' && {
         Health: {
           Status: container.health,
-          FailingStreak: container.health === 'unhealthy' ? 1 : 0,
+          FailingStreak: container.health === 'unhealthy' ? body.Healthcheck?.Retries || defaultRetries : 0,
           Log: [],
         },
       }),
