@@ -55,6 +55,20 @@ test('skep run returns the exit code, and leaves neither a job nor a record', as
     assert.doesNotMatch(await get(path), /-run-/)
 })
 
+// This precedes the second deployment, which gives the crashing service a fresh start.
+test('skep status shows the first failure, and skep logs the whole project in order', async () => {
+  await eventually('the kept lines', async () =>
+    (await get('/skep/v1/status?name=shop')).includes('"lastLines":["boom'),
+  )
+  assert.match((await run('status', 'crash')).stdout, /^shop_crash first failed at .*\(3\)\n {2}\| boom/m)
+  const { stdout, stderr, code } = await run('logs', '-t', '--since', '1h')
+  assert.deepEqual([code, stderr], [0, ''])
+  assert.match(stdout, /^shop_web\.1 {3}\| \S+ hello/m)
+  assert.match(stdout, /^shop_crash\.1 \| \S+ boom/m)
+  const times = [...(stdout.match(/(?<=\| )\S+/g) ?? [])]
+  assert.deepEqual(times, times.toSorted())
+})
+
 test('a one-off task concerns neither the status nor a deployment, and Ctrl+C removes it', async (t) => {
   const child = spawn(process.execPath, [skepPath, 'run', '-H', skepd.host, 'shop_web', 'top'])
   t.after(() => child.kill())
@@ -74,17 +88,4 @@ test('docker inspect hides a variable with a secret', async () => {
     { Id: string },
   ]
   assert.match(await get(`/containers/${Id}/json`), /"URL=\(hidden\)"/)
-})
-
-test('skep status shows the first failure, and skep logs the whole project in order', async () => {
-  await eventually('the kept lines', async () =>
-    (await get('/skep/v1/status?name=shop')).includes('"lastLines":["boom'),
-  )
-  assert.match((await run('status', 'crash')).stdout, /^shop_crash first failed at .*\(3\)\n {2}\| boom/m)
-  const { stdout, stderr, code } = await run('logs', '-t', '--since', '1h')
-  assert.deepEqual([code, stderr], [0, ''])
-  assert.match(stdout, /^shop_web\.1 {3}\| \S+ hello/m)
-  assert.match(stdout, /^shop_crash\.1 \| \S+ boom/m)
-  const times = [...(stdout.match(/(?<=\| )\S+/g) ?? [])]
-  assert.deepEqual(times, times.toSorted())
 })
