@@ -20,9 +20,9 @@ const script = readFileSync('test/surfaces/try.pl', 'utf8')
 const ofDocker =
   /^\/run\/(docker\.pid|docker\/(?!plugins$|plugins\/skep).*|containerd(\/.*)?|xtables\.lock|mount(\/.*)?)$/
 
-/** Names that need systemd, a registry or other settings, or that belong to the kernel if it has WireGuard. */
+/** Names that need systemd, SSH, a registry or other settings, or that belong to the kernel if it has WireGuard. */
 const notOnThisHost =
-  /^(\/etc\/|\/tmp\/|\/var\/cache\/|udp …:(4789|5182.)$|\/run\/(docker.sock|skep-engine|skep\/…\/|wireguard)|DATA_ROOT\/((engine|migration|spawn)\/|pulled))/
+  /^(\/etc\/|\/tmp\/|\/var\/cache\/|udp …:(4789|5182.)$|\/run\/(docker.sock|skep-host.lock|skep-engine|skep\/…\/|wireguard)|DATA_ROOT\/((engine|migration|spawn)\/|pulled))/
 
 /** Flags of `docker run`, after the Compose files of these programs. The host's paths are below `/host`. */
 const containers = {
