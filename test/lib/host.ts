@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { importArchive, importBusybox } from './busybox.js'
-import { removeCgroups } from './cgroups.js'
+import { removeCgroups, thawCgroups } from './cgroups.js'
 import type { Site } from './cluster.js'
 import { dockerUsesNftables } from './current-docker.js'
 import type { DaemonProcess } from './daemon-process.js'
@@ -230,7 +230,9 @@ export class Host implements Site {
   }
 
   async #halt(): Promise<void> {
-    await this.#machine?.stop()
+    const stopped = this.#machine?.stop()
+    thawCgroups(cgroupParent(this.dir))
+    await stopped
     await this.#engine?.exit()
     await removeCgroups(cgroupParent(this.dir))
     await removePodmanCgroups(join(this.dir, 'root'))
