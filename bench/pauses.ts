@@ -29,7 +29,7 @@ export async function measurePauses(onRow: (row: Row) => void): Promise<void> {
       const load = lab.inTask(
         'db',
         `rm -f /done; pgbench -n -c 4 -R 50 -T 3600 &
-        until [ -e /done ]; do psql -qc checkpoint; sleep 1; done; kill $!`,
+        until [ -e /done ]; do psql -qc checkpoint; sleep 1; done; kill $!; wait`,
       )
       for (let round = 1; round <= rounds; round++) {
         await lab.run('skep backup now db')

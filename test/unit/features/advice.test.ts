@@ -102,11 +102,7 @@ function writeTroubles(tx: Tx, name: string): void {
   addTask('faulty', { state: TaskState.Preparing, err: name, dataFault: { index: 0 } })
   addService('shared', one, 'up')
   addTask('shared', { dataFault: { index: 0, writer: name } })
-  addService(
-    'idle',
-    { Labels: { 'skep.backup': '@daily', 'skep.backup.mode': 'live', 'skep.failover': '1m' } },
-    'down',
-  )
+  addService('idle', { Labels: { 'skep.backup': '@daily', 'skep.backup.mode': 'live' } }, 'down')
   addService('dropped', { TaskTemplate: {} }, 'up')
   addService('built', { Labels: { 'skep.image': 'local' } })
 
@@ -115,8 +111,13 @@ function writeTroubles(tx: Tx, name: string): void {
     ...job,
     id: `${name}idle.1`,
     failure: { error: name, count: 1 },
-    failoverObstacle: name,
   })
+  addService(
+    'stranded',
+    { ...one, Labels: { 'skep.backup': '@daily', 'skep.backup.mode': 'pause', 'skep.failover': '1m' } },
+    'down',
+  )
+  tx.create('backups', { ...job, id: `${name}stranded.1`, volumes: [], failoverObstacle: name })
   const move = { from: up, to: down, replace: false, totalBytes: 0, copiedBytes: 0, error: name }
   for (const state of ['copying', 'failed', 'done'] satisfies VolumeMove['state'][]) {
     const volumes = [name + state]
