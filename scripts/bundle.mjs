@@ -80,7 +80,9 @@ function joinFeatureParts(loaded) {
 
 /** Returns the sources of the features' own programs, by name. */
 function featurePrograms() {
-  const paths = readdirSync('src/features', { recursive: true }).filter((path) => path.endsWith('-main.ts'))
+  const paths = readdirSync('src/features', { recursive: true, encoding: 'utf8' }).filter((path) =>
+    path.endsWith('-main.ts'),
+  )
   return Object.fromEntries(paths.map((path) => [basename(path, '.ts'), `src/features/${path}`]))
 }
 
