@@ -7,7 +7,7 @@ export interface SshStep {
   readonly text: string
 }
 
-/** What a command of `skep host` will do. */
+/** The plan of a `skep host` command. */
 export interface HostPlan<Step extends SshStep = SshStep> {
   readonly steps: readonly Step[]
   readonly notes: readonly string[]

@@ -31,7 +31,7 @@ interface Sample {
   readonly old: Counts
 }
 
-/** What is known of one node's proxies. */
+/** The known state of the proxies on one node. */
 interface Source {
   /** The last report's counts by task ID. Undefined after a failed call. */
   totals: ReadonlyMap<string, Counts> | undefined

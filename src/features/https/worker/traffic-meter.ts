@@ -93,7 +93,7 @@ export class TrafficMeter {
     const counted = new Set<string>()
     for (const [proxyId, proxy] of proxies) {
       const now = parseCounters(await proxy.metrics(signal))
-      // What a proxy has counted before the meter began is of unknown age.
+      // The counts from before the meter began are of unknown age.
       const before = this.#counters.has(proxyId) ? (this.#counters.get(proxyId) ?? now) : undefined
       this.#counters.set(proxyId, now)
       for (const [name, task] of now) {
