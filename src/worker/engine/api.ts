@@ -53,8 +53,10 @@ export class EngineApi extends DockerClient {
     return readResponse(infoShape, 'GET /info', bodyOf(response))
   }
 
-  inspectContainer(ref: string, signal?: AbortSignal): Promise<ContainerInspect> {
-    return this.read(containerShape, 'GET', `/containers/${encodeURIComponent(ref)}/json`, { signal })
+  async inspectContainer(ref: string, signal?: AbortSignal): Promise<ContainerInspect> {
+    const ask = () => this.read(containerShape, 'GET', `/containers/${encodeURIComponent(ref)}/json`, { signal })
+    // Podman reads the process's files in /proc, and answers 500 if the process ends at that moment.
+    return (await tolerating(this.engine.kind === 'podman' ? [500] : [], ask())) ?? ask()
   }
 
   /** @returns undefined if there is no such container. */

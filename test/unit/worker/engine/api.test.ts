@@ -18,3 +18,11 @@ test("Podman removes an image through its own call, which keeps the image's pare
   await assert.rejects(remove(1, ['app:1: image not known']), { status: 404 })
   await assert.rejects(remove(2, ['image is in use by a container']), { status: 409 })
 })
+
+test('Podman is asked once more if a process ends while it inspects the container', async () => {
+  const engine = new FakeEngine()
+  engine.kind = 'podman'
+  const messages = ['read /proc/323/cgroup: no such process', 'a lasting fault']
+  engine.respond = () => ({ status: 500, json: { message: messages.shift() } })
+  await assert.rejects(new EngineApi(engine).inspectContainer('web'), /a lasting fault/)
+})
