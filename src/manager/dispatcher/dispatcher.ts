@@ -272,12 +272,10 @@ class Term implements SessionHost {
     }
     this.#liveness.heard(session.nodeId)
     switch (message.type) {
-      case 'heartbeat': {
-        const periodMs = this.#drawPeriodMs()
-        this.#liveness.heard(session.nodeId, periodMs)
-        session.send({ type: 'heartbeat', periodMs })
+      case 'heartbeat':
+        this.#liveness.heard(session.nodeId, this.#facts.heartbeatPeriodMs)
+        session.send({ type: 'heartbeat', periodMs: this.#drawPeriodMs() })
         break
-      }
       case 'description':
         session.descriptions.run(() =>
           this.#logged(

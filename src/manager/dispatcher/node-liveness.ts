@@ -33,6 +33,7 @@ const missedHeartbeats = 3
 const missedBeats = 1.3
 /** Number of heartbeat periods that a new leader gives nodes to reconnect. */
 const unknownGracePeriods = 4
+const twoProbesMs = 1.5 * probeIntervalMs
 
 /** `Status.Message` of a disconnected node. */
 const disconnectMessages: Readonly<Record<Evidence | 'none', string>> = {
@@ -46,10 +47,12 @@ interface Watched {
   periodMs: number
   /** Monotonic time of the node's last message. */
   lastHeardMs: number
-  allowedSilenceMs: number
   timerDueMs: number
   cancelTimer: () => void
 }
+
+/** The monotonic time at which a node is down, unless it or its host is heard from. */
+const deadlineOf = ({ lastHeardMs, periodMs }: Watched) => lastHeardMs + missedHeartbeats * periodMs
 
 export interface NodeLivenessHost {
   /** True for the leader's own node while its agent runs. That node keeps its tasks even if it is slow to connect. */
@@ -131,12 +134,11 @@ export class NodeLiveness {
     const watched: Watched = {
       periodMs,
       lastHeardMs: this.#env.monotonicMs(),
-      allowedSilenceMs: missedHeartbeats * periodMs,
       timerDueMs: 0,
       cancelTimer: () => undefined,
     }
     this.#watched.set(nodeId, watched)
-    this.#guard(nodeId, watched, watched.allowedSilenceMs)
+    this.#guard(nodeId, watched)
     await this.#writer.write((tx) => {
       const node = tx.nodes.get(nodeId)
       if (node === undefined || this.#watched.get(nodeId) !== watched) return
@@ -151,27 +153,29 @@ export class NodeLiveness {
     })
   }
 
-  /** Records a message from the node. `periodMs` is the time until its next heartbeat. */
+  /** Records a message from the node. `periodMs` is the time until its next heartbeat, without the jitter. */
   heard(nodeId: string, periodMs?: number): void {
     const watched = this.#watched.get(nodeId)
     if (watched === undefined) return
     watched.lastHeardMs = this.#env.monotonicMs()
     if (periodMs === undefined) return
     watched.periodMs = periodMs
-    watched.allowedSilenceMs = missedHeartbeats * periodMs
     // If the heartbeat period has shrunk, the running timer will fire too late. Restart it, but only if it would be
     // more than one period late.
-    const lateMs = watched.timerDueMs - (watched.lastHeardMs + watched.allowedSilenceMs)
+    const lateMs = watched.timerDueMs - deadlineOf(watched)
     if (lateMs <= periodMs) return
     watched.cancelTimer()
-    this.#guard(nodeId, watched, watched.allowedSilenceMs)
+    this.#guard(nodeId, watched)
   }
 
   /** Handles the end of a node's session. Does nothing if the node has already said that it is stopping or leaving. */
   lost(nodeId: string, closeCode: number | undefined): void {
-    if (!this.#watched.has(nodeId)) return
+    const watched = this.#watched.get(nodeId)
+    if (watched === undefined) return
     const node = this.#view.nodes.get(nodeId)
-    const lost = { cause: 'lost', graceMs: this.#timeoutMs } as const
+    // TCP may notice a dead host long after its last message. That must not start the time again.
+    const leftMs = Math.min(this.#timeoutMs, deadlineOf(watched) - this.#env.monotonicMs())
+    const lost = { cause: 'lost', graceMs: Math.max(reconnectMs, leftMs) } as const
     if (closeCode === CloseCode.GoingAway) {
       // The agent has closed the session itself, so its host is alive, even if no `stopping` message has arrived.
       // A witness (a vote-only Raft member) runs no tasks, so it is marked as down without a grace period.
@@ -250,20 +254,25 @@ export class NodeLiveness {
    * Starts the node's heartbeat timeout. Heartbeats do not normally reset the timer. Instead, when it fires, it checks
    * when the node was last heard from and waits out any remaining time.
    */
-  #guard(nodeId: string, watched: Watched, delayMs: number): void {
-    watched.timerDueMs = this.#env.monotonicMs() + delayMs
-    watched.cancelTimer = verdictTimer(this.#env, delayMs, () => {
-      const silentMs = this.#env.monotonicMs() - watched.lastHeardMs
-      if (silentMs < watched.allowedSilenceMs) {
-        this.#guard(nodeId, watched, watched.allowedSilenceMs - silentMs)
-        return
-      }
-      // The host may be up even though skepd hangs. If we can probe the host, allow time for two probes before marking
-      // the node as down.
-      if (this.#host.probeOf(nodeId) === undefined) this.#vanished(nodeId, 'lost')
-      else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: 1.5 * probeIntervalMs, elapsedMs: silentMs })
-      this.#host.onSilent(nodeId)
-    })
+  #guard(nodeId: string, watched: Watched): void {
+    const { lastHeardMs, periodMs } = watched
+    // The host may be up even though skepd hangs. So the probes begin early, unless that would cost a heartbeat.
+    const isProbed = this.#host.probeOf(nodeId) !== undefined
+    watched.timerDueMs = deadlineOf(watched) - (isProbed ? Math.min(twoProbesMs, periodMs / 2) : 0)
+    watched.cancelTimer = verdictTimer(
+      this.#env,
+      Math.max(0, watched.timerDueMs - this.#env.monotonicMs()),
+      () => {
+        if (watched.lastHeardMs !== lastHeardMs || watched.periodMs !== periodMs) {
+          this.#guard(nodeId, watched)
+          return
+        }
+        const elapsedMs = this.#env.monotonicMs() - lastHeardMs
+        if (this.#host.probeOf(nodeId) === undefined) this.#vanished(nodeId, 'lost')
+        else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: twoProbesMs, elapsedMs })
+        this.#host.onSilent(nodeId)
+      },
+    )
   }
 
   /**

@@ -81,9 +81,17 @@ test('a daemon that crashed while there was no leader has two minutes while its 
   await isDownAfter(120_000)
 })
 
-test('a host that loses power is DOWN after three heartbeats and two probes', async (t) => {
-  const { isDownAfter } = await start(t, false)
-  await isDownAfter(16_500)
+test('a host that loses power is DOWN after three heartbeats, within which it gets two probes', async (t) => {
+  const { host, isDownAfter } = await start(t, false)
+  await isDownAfter(15_000)
+  assert.equal(host.probes, 2)
+})
+
+test('a connection that breaks late does not start the three heartbeats again', async (t) => {
+  const { cluster, agent, isDownAfter } = await start(t, false)
+  await cluster.run(11_000)
+  agent.link.cut()
+  await isDownAfter(4000)
 })
 
 for (const hasNewLeader of [false, true])
