@@ -30,6 +30,9 @@ import { bestSuccessor, statusOf } from './status.js'
 /** A single-member cluster needs no heartbeats or elections, so its tick interval is multiplied by this factor. */
 const restingTicks = 50
 
+/** Heartbeats are most of an idle manager's work. TCP loses none, so few are enough for one election timeout. */
+const heartbeatsPerTimeout = 5
+
 /** Read request IDs count up from a random number below this limit, which keeps them within the safe integer range. */
 const maxFirstContext = 2 ** 47
 
@@ -96,6 +99,7 @@ export class RaftDriver {
       state: { ...state, appliedIndex: this.#appliedIndex },
       randomInt: (bound) => env.randomInt(bound),
       electionTicks: this.#electionTicks,
+      heartbeatTicks: Math.ceil(this.#electionTicks / heartbeatsPerTimeout),
       ...(options.maxMessageBytes === undefined ? {} : { maxMessageBytes: options.maxMessageBytes }),
       ...(options.rules === undefined ? {} : { rules: options.rules }),
     })

@@ -389,5 +389,5 @@ test('a sole member ticks rarely, and sends heartbeats immediately when another 
   assert.ok(timers.mock.callCount() <= 3, `${timers.mock.callCount()} ticks`)
   await driver.addMember('b', '127.0.0.2:2377')
   await env.advanceAsync(1000)
-  assert.ok(heartbeats >= 9, `${heartbeats} heartbeats`)
+  assert.equal(heartbeats, 5)
 })
