@@ -16,6 +16,7 @@ import { below, formatRow, header, type Row } from './lib/table.js'
 import { measureLimits } from './limits.js'
 import { measureMigration } from './migrate.js'
 import { measureNetworkControl } from './network-control.js'
+import { measureRivals, rivalFlags } from './rivals/suite.js'
 import { measureSimulatedNodes } from './simulated-nodes.js'
 import { measureStart } from './start.js'
 import { measureThroughput } from './throughput.js'
@@ -33,6 +34,7 @@ const { values } = parseArgs({
     workers: { type: 'string', default: '1000' },
     output: { type: 'string' },
     ...hostFlags,
+    ...rivalFlags,
     ...imageFlags,
     ...backupFlags,
   },
@@ -62,7 +64,10 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
   pauses: () => measurePauses(onRow),
   users: () => measureUsers(onRow),
   migrate: () => measureMigration(onRow),
-  // This suite prints its own table.
+  // These suites print their own tables.
+  rivals: async () => {
+    rows.push(...(await measureRivals(values)))
+  },
   host: async () => {
     rows.push(...(await measureHost(values)))
   },
@@ -94,7 +99,7 @@ const chosen = values.suite.split(',').map((name) => {
   if (suite === undefined) throw new Error(`unknown suite "${name}": use ${Object.keys(suites).join(', ')}`)
   return suite
 })
-if (values.suite !== 'host') console.error(header())
+if (!['host', 'rivals'].includes(values.suite)) console.error(header())
 for (const suite of chosen) await suite()
 const report = reportOf(env, rows)
 console.error(`\nreference work: ${report.referenceMs.toFixed(1)} ms; compare only runs with a similar value`)

@@ -8,8 +8,8 @@ import type { Host } from '../../test/lib/host.js'
 const ticksPerSecond = 100
 
 /** Each group of processes, with a pattern for the names of its executables. */
-const groups = { skep: /^node$/, daemons: /^(node|dockerd|containerd)$/, all: /./ }
-type Group = keyof typeof groups
+const groups = { skep: /^node$/, nomad: /^nomad$/, daemons: /^(node|nomad|dockerd|containerd)$/, all: /./ }
+export type Group = keyof typeof groups
 
 /** Sums a figure from one file in `/proc/PID` over all processes of a group. */
 function sumOf(host: Host, group: Group, file: string, figureOf: (text: string) => number): number {

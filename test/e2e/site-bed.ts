@@ -17,7 +17,7 @@ import { cachedFile } from '../lib/cache.js'
 import type { CliResult } from '../lib/docker-cli.js'
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
-import { ImageRoot } from '../lib/image.js'
+import { ImageRoot, type ImageConfig } from '../lib/image.js'
 import type { Need } from '../lib/needs.js'
 import { condaProgram, goProgram } from '../lib/packages.js'
 import { Pebble } from '../lib/pebble.js'
@@ -78,10 +78,10 @@ export class SiteBed {
   }
 
   /** Runs `skep http on` with Pebble and an image of Traefik. Importing its 266 MB first takes half a minute. */
-  async turnOn(): Promise<CliResult> {
+  async turnOn(...options: readonly string[]): Promise<CliResult> {
     this.#traefikImported ??= Promise.all(this.hosts.map((one) => importAppImage(one.socketPath, 'traefik')))
     await this.#traefikImported
-    return this.#httpOn('--image', 'traefik', '--read-timeout', '5m')
+    return this.#httpOn('--image', 'traefik', '--read-timeout', '5m', ...options)
   }
 
   /** Like `turnOn`, but saves the import: `skep http on` finds a proxy that mounts the program. */
@@ -246,15 +246,15 @@ export class SiteBed {
   }
 }
 
-/** Returns the path of the image `site`. It has the same ID on all engines, so that no node must copy it. */
-function siteImage(): string {
+/** Returns the path of an image with site.go. It has the same ID on all engines, so that no node must copy it. */
+export function siteImage(name = 'site', config: ImageConfig = {}): string {
   const program = goProgram('site', join(process.cwd(), 'test/e2e/site.go'))
-  return cachedFile('site.tar', [program], (scratch) => {
+  return cachedFile(`${name}.tar`, [program, JSON.stringify(config)], (scratch) => {
     const root = new ImageRoot()
     root.add(program, '/bin/site')
     // Traefik needs this loader.
     root.add('/lib64/ld-linux-x86-64.so.2')
-    return root.save('site:latest', { Cmd: ['site'] }, scratch)
+    return root.save(`${name}:latest`, { Cmd: ['site'], ...config }, scratch)
   })
 }
 

@@ -60,6 +60,7 @@ func main() {
 		time.Sleep(boot)
 	}
 	http.HandleFunc("/", describe)
+	http.HandleFunc("/health", func(http.ResponseWriter, *http.Request) {})
 	http.HandleFunc("/echo", echo)
 	ended, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	server := &http.Server{Addr: ":8080"}

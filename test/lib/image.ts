@@ -26,6 +26,8 @@ export interface ImageConfig {
   readonly StopSignal?: string
   readonly Volumes?: Readonly<Record<string, object>>
   readonly ExposedPorts?: Readonly<Record<string, object>>
+  /** `Interval` is in nanoseconds. */
+  readonly Healthcheck?: { readonly Test: readonly string[]; readonly Interval: number }
 }
 
 /** Builds an image's root file system from this machine's programs, because tests cannot reach a registry. */

@@ -3,19 +3,19 @@ import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { TestCluster } from './cluster.js'
+import { TestCluster, type Site } from './cluster.js'
 import type { CliResult } from './docker-cli.js'
 import type { Hosts } from './hosts.js'
 import type { Machine } from './machine.js'
 import { skepPath } from './programs.js'
 
 /** Makes each host a manager whose API listens on port 2375. */
-export async function managersOn(hosts: Hosts): Promise<TestCluster> {
+export async function managersOn(hosts: Hosts, sites: readonly Site[] = hosts.all): Promise<TestCluster> {
   const cluster = await TestCluster.start(
     hosts.all.length,
     ['--host', 'tcp://0.0.0.0:2375', '--allow-insecure-tcp'],
     {
-      sites: hosts.all,
+      sites,
       engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
     },
   )

@@ -23,7 +23,8 @@ mount -t sysfs sysfs /sys
 mount --move /run/cgroup /sys/fs/cgroup
 rmdir /run/cgroup
 mount --make-shared /run
-if mountpoint -q /tmp; then mount --make-shared /tmp; fi
+mountpoint -q /tmp || mount --rbind /tmp /tmp
+mount --make-shared /tmp
 cat /proc/sys/kernel/random/uuid >/run/boot_id
 mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
 echo 'nameserver 127.0.0.1' >/run/resolv.conf

@@ -1,0 +1,182 @@
+// One round for one orchestrator. It asks only the engines and the site, so that all three are measured alike.
+import assert from 'node:assert/strict'
+import { setTimeout } from 'node:timers/promises'
+import { second } from '../../src/model/duration.js'
+import { siteImage } from '../../test/e2e/site-bed.js'
+import { importAppImage } from '../../test/lib/app-images.js'
+import { eventually } from '../../test/lib/eventually.js'
+import type { Host } from '../../test/lib/host.js'
+import { Hosts } from '../../test/lib/hosts.js'
+import { apiAt, filters } from '../host/api.js'
+import { cpuMs, memoryMb, type Group } from '../host/processes.js'
+import { Clients } from './clients.js'
+import type { Orchestrator } from './orchestrator.js'
+
+const replicas = 3
+const savedRows = 1000
+const settleMs = 15_000
+const idleMs = 15_000
+/** The default of Skep and Docker. */
+const heartbeatMs = 5000
+const Healthcheck = {
+  Test: ['CMD', 'wget', '-q', '--spider', 'http://127.0.0.1:8080/health'],
+  Interval: 2 * second,
+}
+
+/** Takes one sample of a figure. The name ends with its unit. */
+export type Note = (name: string, value: number) => void
+
+export async function playRound(create: (hosts: Hosts) => Orchestrator, note: Note): Promise<void> {
+  const hosts = await Hosts.create(Array.from({ length: replicas }, () => ({ engine: 'docker-current' })))
+  let orchestrator: Orchestrator | undefined
+  try {
+    await Promise.all(hosts.all.map(prepare))
+    orchestrator = create(hosts)
+    await new Round(hosts, orchestrator, note).play()
+  } finally {
+    await orchestrator?.stop?.()
+    await hosts.stop()
+  }
+}
+
+async function prepare(host: Host): Promise<void> {
+  await host.startEngine()
+  await importAppImage(host.socketPath, 'postgres')
+  for (const archive of [siteImage(), siteImage('shop', { Healthcheck })])
+    await host.docker.ok(`load -i ${archive}`)
+  for (const image of ['postgres', 'site', 'shop']) await host.docker.ok(`tag ${image} ${image}:1`)
+}
+
+class Round {
+  readonly #hosts: Hosts
+  readonly #orchestrator: Orchestrator
+  readonly #note: Note
+
+  constructor(hosts: Hosts, orchestrator: Orchestrator, note: Note) {
+    this.#hosts = hosts
+    this.#orchestrator = orchestrator
+    this.#note = note
+  }
+
+  async play(): Promise<void> {
+    await this.#orchestrator.start()
+    const leader = await this.#orchestrator.leader()
+    await Promise.all([this.#orchestrator.startDatabase(leader), this.#deployOnEachHost()])
+    await query([leader], `create table orders as select generate_series(1, ${savedRows})`)
+    await this.#idle()
+    await this.#loseFollower(this.#hosts.host(leader.number === 3 ? 2 : 3))
+    await this.#update()
+    await this.#deployBroken()
+    // The updates may have left two replicas on one host.
+    await this.#orchestrator.deploy({ name: 'none', replicas: 0 })
+    await this.#runs(0, this.#hosts.all)
+    await Promise.all([this.#deployOnEachHost(), this.#orchestrator.protectDatabase?.()])
+    assert.equal((await this.#orchestrator.leader()).name, leader.name, 'the leader has changed')
+    await this.#loseLeader(leader)
+  }
+
+  async #idle(): Promise<void> {
+    const { processes } = this.#orchestrator
+    if (processes === undefined) return
+    await setTimeout(settleMs)
+    const beforeMs = this.#sum(cpuMs, processes)
+    await setTimeout(idleMs)
+    const usedMs = (this.#sum(cpuMs, processes) - beforeMs) / replicas
+    this.#note('idle daemon: memory, MB', this.#sum(memoryMb, processes) / replicas)
+    this.#note('idle daemon: CPU time per second, ms', (1000 * usedMs) / idleMs)
+  }
+
+  async #update(): Promise<void> {
+    const beforeMs = this.#sum(cpuMs, 'daemons')
+    const { seconds, failed } = await this.#clients().during(async () => {
+      for (const name of ['v2', 'v3', 'v4']) await this.#orchestrator.deploy({ name, replicas })
+    })
+    this.#note('three updates: time, s', seconds)
+    this.#note(
+      'three updates: CPU time of daemons and engines, s',
+      (this.#sum(cpuMs, 'daemons') - beforeMs) / 1000,
+    )
+    this.#note('three updates: failed requests', failed)
+  }
+
+  async #deployBroken(): Promise<void> {
+    const { failed } = await this.#clients().during(() =>
+      this.#orchestrator.deploy({ name: 'v5', replicas, isBroken: true }),
+    )
+    this.#note('a release answers 500: failed requests until the command ends', failed)
+    this.#note('a release answers 500: failed requests afterwards, %', await this.#clients().failedPercent())
+  }
+
+  async #loseFollower(host: Host): Promise<void> {
+    await this.#lose('a follower', host)
+    host.heal()
+    await Promise.all([host.startEngine(), this.#orchestrator.resume(host)])
+    await this.#serves()
+  }
+
+  async #loseLeader(host: Host): Promise<void> {
+    const { lostAtMs, others } = await this.#lose('the leader', host)
+    const count = await query(others, 'create table if not exists orders (); select count(*) from orders')
+    this.#note("the database's host is lost: until it answers, s", (performance.now() - lostAtMs) / 1000)
+    this.#note(`the database's host is lost: missing rows of ${savedRows}`, savedRows - Number(count))
+  }
+
+  /** Cuts a host's power. The clients use only the others, as they would behind a balancer. */
+  async #lose(who: string, host: Host) {
+    const others = this.#hosts.all.filter((one) => one !== host)
+    // Otherwise, each round would meet the heartbeats at the same point.
+    await setTimeout(Math.random() * heartbeatMs)
+    let lostAtMs = 0
+    const { seconds, failed, slow } = await this.#clients(others).during(async () => {
+      host.cut('both')
+      lostAtMs = performance.now()
+      await host.reboot()
+      await this.#runs(replicas, others)
+    })
+    this.#note(`${who} loses power: failed requests`, failed)
+    this.#note(`${who} loses power: requests slower than 1 s`, slow)
+    this.#note(`${who} loses power: until its replica runs again, s`, seconds)
+    return { lostAtMs, others }
+  }
+
+  async #deployOnEachHost(): Promise<void> {
+    await this.#orchestrator.deploy({ name: 'v1', replicas })
+    for (const host of this.#hosts.all) await this.#runs(1, [host])
+    await this.#serves()
+  }
+
+  async #runs(count: number, hosts: readonly Host[]): Promise<void> {
+    const isReached = async () => (await containers(hosts, 'shop')).length === count
+    await eventually(`${count} replicas`, isReached, { isTimed: true })
+  }
+
+  async #serves(): Promise<void> {
+    await eventually('the site on each host', async () => (await this.#clients().failedPercent()) === 0)
+  }
+
+  #clients(entries = this.#hosts.all): Clients {
+    return new Clients(this.#hosts.outside, entries)
+  }
+
+  #sum(measure: (host: Host, group: Group) => number, group: Group): number {
+    return this.#hosts.all.reduce((sum, host) => sum + measure(host, group), 0)
+  }
+}
+
+/** Lists the running containers of an image. */
+async function containers(hosts: readonly Host[], image: string) {
+  const lists = hosts.map(async (host) => {
+    const listed = await apiAt(host.socketPath)('GET', `/containers/json?${filters({ ancestor: [image] })}`)
+    return (listed as readonly { Id: string }[]).map(({ Id }) => ({ host, id: Id }))
+  })
+  return (await Promise.all(lists)).flat()
+}
+
+/** Waits until PostgreSQL answers on one of the hosts. */
+function query(hosts: readonly Host[], sql: string): Promise<string> {
+  const ask = async () => {
+    const [db] = await containers(hosts, 'postgres')
+    return db?.host.docker.ok(`exec -i ${db.id} psql -h 127.0.0.1 -U postgres -qAt -v ON_ERROR_STOP=1`, sql)
+  }
+  return eventually('PostgreSQL', ask, { isTimed: true })
+}

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict'
+import { copyFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { proxySpec } from '../../src/features/https/cli/proxy-service.js'
+import { Bucket, importRestic } from '../../test/lib/bucket.js'
+import type { TestCluster } from '../../test/lib/cluster.js'
+import type { Host } from '../../test/lib/host.js'
+import type { Hosts } from '../../test/lib/hosts.js'
+import { Laptop, managersOn } from '../../test/lib/laptop.js'
+import { apiAt } from '../host/api.js'
+import { siteName, traefikPath, type Orchestrator } from './orchestrator.js'
+import { createDatabase, leaderNumber, webService } from './stacks.js'
+
+/** Skep, with the proxy of `skep http on`. */
+export function skep(hosts: Hosts): Orchestrator {
+  const laptop = new Laptop(hosts.outside)
+  const bucket = new Bucket()
+  let cluster: TestCluster | undefined
+  const node = (number = 1) => cluster?.node(number) ?? assert.fail('Skep has not started')
+  return {
+    processes: 'skep',
+    async start() {
+      cluster = await managersOn(hosts, hosts.all.map(withOwnNode))
+      const { TaskTemplate, ...spec } = proxySpec({ image: 'site', replicas: hosts.all.length })
+      const Mounts = [{ Type: 'bind', Source: traefikPath(), Target: '/bin/traefik' }]
+      const ContainerSpec = { ...TaskTemplate?.ContainerSpec, Command: ['traefik'], Mounts }
+      await apiAt(node().skepd.socketPath)('POST', '/services/create', {
+        ...spec,
+        TaskTemplate: { ...TaskTemplate, ContainerSpec },
+      })
+      await laptop.ok('skep http on')
+    },
+    resume: (host) => node(host.number).skepd.restart('SIGKILL'),
+    leader: async () => hosts.host(await leaderNumber(node().docker)),
+    async deploy(release) {
+      // The timed updates have no trial, so that all three do the same work.
+      const trial = release.isBroken ? ['skep.update.errors=5%'] : []
+      const web = webService(release, [`skep.http=${siteName}:8080`, 'skep.http.tls=off', ...trial])
+      laptop.write('compose.yaml', JSON.stringify({ services: { web } }))
+      const { code, stdout, stderr } = await laptop.run('skep deploy web')
+      assert.ok(code === 0 || (release.isBroken && code === 2), stdout + stderr)
+    },
+    startDatabase: (host) => createDatabase(node().docker, host.number),
+    async protectDatabase() {
+      await Promise.all([
+        bucket.start(hosts.outside),
+        ...hosts.all.map(({ socketPath }) => importRestic(socketPath)),
+      ])
+      laptop.write('aws.ini', bucket.credentials)
+      await laptop.ok(`skep backup target ${bucket.url} --credentials aws.ini --key-file backup.key`)
+      const labels = ['skep.backup=@hourly', 'skep.backup.mode=pause', 'skep.failover=1m']
+      await node().docker.ok(`service update --detach --label-add ${labels.join(' --label-add ')} db`)
+      await laptop.ok('skep backup now db')
+    },
+    async stop() {
+      await cluster?.stop()
+      await bucket.remove()
+    },
+  }
+}
+
+/** Gives a host a copy of Node.js. Otherwise the hosts would share its pages, which would lower their PSS. */
+function withOwnNode(host: Host) {
+  const program = join(host.dir, 'node')
+  copyFileSync(process.execPath, program)
+  return { address: host.address, wrap: (_node: string, ...args: string[]) => host.wrap(program, ...args) }
+}
