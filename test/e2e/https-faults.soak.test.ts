@@ -74,7 +74,7 @@ describe('HTTPS under faults', { skip: needs(...siteNeeds, 'wireguard') }, () =>
       await leader.kill()
       await eventually('the renewal', () => bed.pebble.counts.certificates > 1)
       await leader.restart()
-      await eventually('the new certificate at both proxies', async () => {
+      await eventually('the new certificate at each proxy', async () => {
         const served = await Promise.all(Array.from({ length: 8 }, certificate))
         return served.every((one) => one.serialNumber !== current.serialNumber)
       })
@@ -163,7 +163,8 @@ describe('HTTPS under faults', { skip: needs(...siteNeeds, 'wireguard') }, () =>
     await bed.serves(shop)
     await bed.serves('http://old.test')
     await bed.docker('service rm mine')
-    succeeded(await bed.turnOn())
+    // The next test needs a host that forwards its clients.
+    succeeded(await bed.turnOn('--replicas', '2'))
   })
 
   test('after a host with a proxy and a task loses power, the others answer before it counts as down', async (t) => {

@@ -31,7 +31,8 @@ describe('HTTPS with one label, on three hosts', { skip: needs(...siteNeeds) }, 
       'wrong.test': [host(1).address, clientAddress],
     })
     await bed.docker('service create -d --name typo --replicas 0 -l skep.http=wrong.test:80 site')
-    succeeded(await bed.turnOn())
+    // One host has no proxy. It must forward its clients, and get no keys.
+    succeeded(await bed.turnOn('--replicas', '2'))
   })
   after(() => bed.stop())
 

@@ -35,7 +35,11 @@ Ordering a certificate agrees to the terms of the certificate authority.`,
   .option('--email <ADDRESS>', 'The contact for the certificate authority')
   .option('--acme <URL>', "The ACME directory (default: Let's Encrypt)")
   .option('--image <IMAGE>', `Another image of Traefik 3 (default: ${defaultImage})`, nonEmpty)
-  .option('--replicas <COUNT>', 'The number of proxies (default: 2)', wholeNumber(1))
+  .option(
+    '--replicas <COUNT>',
+    'The number of proxies (default: one for each node, from 2 to 5)',
+    wholeNumber(1),
+  )
   .option(
     '--trust <SUBNETS>',
     'Believe X-Forwarded-For from these load balancers, separated by commas',
@@ -66,7 +70,12 @@ Ordering a certificate agrees to the terms of the certificate authority.`,
     )
     const existing = services.find(isOwnProxy)
     const tag = options.image ?? (existing ? undefined : defaultImage)
-    const spec = proxySpec({ ...options, image: tag && (await pinImage(api, tag)) }, existing?.Spec)
+    const nodes = (await call(api, 'GET /nodes')).filter(({ Spec }) => Spec.Availability === 'active')
+    const spec = proxySpec(
+      { ...options, image: tag && (await pinImage(api, tag)) },
+      existing?.Spec,
+      nodes.length,
+    )
     process.exitCode = await deployProxy(api, spec, existing, format)
     const { problems } = await call(api, 'GET /skep/v1/status')
     if (existing === undefined && !force && problems.some(({ kind }) => kind === 'proxy-port')) {

@@ -30,14 +30,13 @@ const formerArgs = onEntryPoints(`${readTimeoutFlag}=1h`)
 const defaultMemoryBytes = 512 * 2 ** 20
 /** Go collects garbage harder at this share of the limit. The rest is for the program's code and the kernel's buffers. */
 const heapShare = 0.8
-const defaultMode = { Replicated: { Replicas: 2 } }
+const replicaRange = { least: 2, most: 5 }
 const rollout = { Parallelism: 1, Order: 'start-first' }
 
 const defaultSpec: ServiceSpec = {
   Name: proxyName,
-  // Both replicas may start on one node. They must spread as soon as there is another.
+  // Several replicas may start on one node. They must spread as soon as there is another.
   Labels: { 'skep.http.proxy': 'true', 'skep.placement.strategy': 'spread', 'skep.rebalance': 'auto' },
-  Mode: defaultMode,
   TaskTemplate: {
     ContainerSpec: {
       Image: followedImage(programs.traefik),
@@ -69,11 +68,20 @@ export interface ProxyOptions {
   readonly memory?: number
 }
 
-/** Returns the spec of the proxy. An existing one keeps everything that the options do not name, except 0 replicas. */
-export function proxySpec({ replicas, ...options }: ProxyOptions, spec = defaultSpec): ServiceSpec {
+/**
+ * Returns the spec of the proxy. An existing one keeps everything that the options do not name, except 0 replicas.
+ * @param nodes how many nodes can run tasks. In a small swarm, each gets a proxy, so that its clients depend on no other.
+ */
+export function proxySpec(
+  { replicas, ...options }: ProxyOptions,
+  spec = defaultSpec,
+  nodes = 1,
+): ServiceSpec {
+  const isOff = spec.Mode === undefined || spec.Mode.Replicated?.Replicas === 0
+  const onEachNode = Math.min(Math.max(nodes, replicaRange.least), replicaRange.most)
   return {
     ...spec,
-    ...(spec.Mode?.Replicated?.Replicas === 0 && { Mode: defaultMode }),
+    ...(isOff && { Mode: { Replicated: { Replicas: onEachNode } } }),
     ...(replicas !== undefined && { Mode: { Replicated: { Replicas: replicas } } }),
     TaskTemplate: proxyTemplate(options, spec),
   }

@@ -59,8 +59,12 @@ const serversTransports = {
     insecureSkipVerify: true,
     // Traefik's own transport has this many. Others get only 2 by default.
     maxIdleConnsPerHost: 200,
-    // Many servers close an idle connection after a few seconds. A request that meets this closing would fail.
-    forwardingTimeouts: { dialTimeout: '2s', idleConnTimeout: '1s' },
+    forwardingTimeouts: {
+      // TCP would repeat a lost SYN after a second. `skep-retry` is sooner, and tries another task.
+      dialTimeout: '750ms',
+      // Many servers close an idle connection after a few seconds. A request that meets this closing would fail.
+      idleConnTimeout: '1s',
+    },
   },
 }
 

@@ -158,7 +158,10 @@ function serviceTargets(
   const reachable = endpoints.filter((endpoint) =>
     endpoint.nodeId === nodeId ? localByTask.has(endpoint.id) : options.ingress !== 'local',
   )
-  return targetsOf(reachable, input).flatMap((endpoint) =>
+  const targets = targetsOf(reachable, input)
+  // A proxy balances by itself. A detour through another node's proxy would only add a host that can fail.
+  const ownProxies = targets.filter((endpoint) => endpoint.isProxy === true && endpoint.nodeId === nodeId)
+  return (ownProxies.length > 0 ? ownProxies : targets).flatMap((endpoint) =>
     endpoint.nodeId === nodeId
       ? (localByTask.get(endpoint.id)?.addresses ?? [])
       : meshAddresses(network, endpoint, ipv6 && nodes.get(endpoint.nodeId)?.ipv6 === true),

@@ -27,3 +27,10 @@ test("the proxy counts requests, but leaves a user's own metrics alone", () => {
   assert.equal(argsOf(proxySpec({}), /prometheus.manualrouting/)?.length, 1)
   assert.deepEqual(argsOf(proxySpec({}, { TaskTemplate: { ContainerSpec: { Args } } }), /metrics/), Args)
 })
+
+test('a new proxy gets a replica for each node of a small swarm, and an existing one keeps its number', () => {
+  const replicas = (nodes: number, existing?: ServiceSpec) =>
+    proxySpec({}, existing, nodes).Mode?.Replicated?.Replicas
+  assert.deepEqual([replicas(1), replicas(3), replicas(100)], [2, 3, 5])
+  assert.deepEqual([replicas(3, proxySpec({ replicas: 1 })), replicas(3, proxySpec({ replicas: 0 }))], [1, 3])
+})

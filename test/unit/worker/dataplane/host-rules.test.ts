@@ -243,6 +243,16 @@ test("a published port's rules follow the service's options", () => {
   }
 })
 
+test("a node sends clients to its own HTTPS proxy, and to another node's only while its own does not serve", () => {
+  const rules = (serving: boolean) => {
+    const tasks = [task(1, { isProxy: true, serving }), task(2, { isProxy: true })]
+    return planOf({ tasks, gateway: ipv4Gateway })
+      .rules('sk_to-tcp-8080')
+      ?.map((rule) => rule.split(' to ')[1])
+  }
+  assert.deepEqual([rules(true), rules(false)], [['172.18.0.3:80'], ['241.0.0.12:80']])
+})
+
 test('an idle timeout also applies to connections that enter at other nodes', () => {
   const { rules, objects } = planOf({ options: { idleMs: 5000 }, gateway: ipv4Gateway })
   assert.deepEqual(
