@@ -92,13 +92,15 @@ export class PeerProbes {
     })
   }
 
-  /** Polls a probe and returns whether it is still pending. If it is not, closes it and records the result. */
+  /** Polls a probe, records the result, and returns whether it is still pending. If it is not, closes it. */
   #isPending(open: OpenProbe): boolean {
     const state = open.probe.state()
+    // A probe counts as missed after one tick, and its late reply takes that back. A local error counts too, because it
+    // would also block the containers' packets.
+    if (state === 'responded') open.peer.missed = 0
+    else if (open.ticks === 0) open.peer.missed++
     if (state === 'pending' && ++open.ticks < timeoutTicks) return true
     open.probe.close()
-    // A local error counts as a miss too, because it would also block the containers' packets.
-    open.peer.missed = state === 'responded' ? 0 : open.peer.missed + 1
     return false
   }
 

@@ -36,17 +36,29 @@ function start(t: TestContext) {
   return { env, dead, asked, changes, probes }
 }
 
-test('a peer that stops responding counts as silent within three seconds, until it responds again', async (t) => {
+test('a peer that stops responding counts as silent within two seconds, until it responds again', async (t) => {
   const { env, dead, changes, probes } = start(t)
   probes.update(tablesOf(3))
   await env.advanceAsync(5000)
   assert.deepEqual(changes, [])
   dead.add(2)
-  await env.advanceAsync(3000)
+  await env.advanceAsync(2000)
   assert.deepEqual(changes, [['node-2']])
   dead.clear()
   await env.advanceAsync(1000)
   assert.deepEqual(changes, [['node-2'], []])
+})
+
+test('a peer whose replies take 900 ms is not silent', () => {
+  const env = new SimulatedEnv()
+  const probe: Probe = () => {
+    const dueMs = env.monotonicMs() + 900
+    return { state: () => (env.monotonicMs() < dueMs ? 'pending' : 'responded'), close: () => undefined }
+  }
+  const probes = new PeerProbes(env, probe, () => assert.fail('the peer became silent'))
+  probes.update(tablesOf(2))
+  env.advance(10_000)
+  probes.close()
 })
 
 test('only nodes that local containers send to are probed', async (t) => {
@@ -101,11 +113,11 @@ test('draining containers, local ones and those of unknown nodes cause no probes
   assert.deepEqual(asked, [3])
 })
 
-test('a peer is silent after exactly three timeouts, and remains so in new tables unless its index changes', (t) => {
+test('a peer is silent after exactly three missed probes, and remains so in new tables unless its index changes', (t) => {
   const { env, dead, changes, probes } = start(t)
   dead.add(2)
   probes.update(tablesOf(2))
-  env.advance(2499)
+  env.advance(1999)
   assert.equal(changes.length, 0)
   env.advance(1)
   probes.update(tablesOf(2))
@@ -120,7 +132,7 @@ test('a change is reported also if the number of silent peers stays the same', (
   dead.add(2).add(4)
   env.advance(5000)
   dead.add(3)
-  env.advance(1500)
+  env.advance(1000)
   dead.delete(2)
   env.advance(1000)
   assert.deepEqual(changes, [
