@@ -24,20 +24,40 @@ export function placeRule({ host, path }: SitePlace): string {
     : `${hostRule(host)} && (${matcher('Path', path)} || ${matcher('PathPrefix', `${path}/`)})`
 }
 
-/** What some servers take for a slash, and for the start of a segment's parameters. Traefik leaves these encoded. */
-const slash = String.raw`(/|\\|%(25)*(2f|5c))`
+/** What some servers take for a slash, for a dot, and for the start of a segment's parameters. Traefik leaves these encoded. */
+const slash = String.raw`([/\\\x{ff0f}\x{ff3c}]|%(25)*(2f|5c))`
+const dot = String.raw`([.\x{2024}\x{2025}\x{fe52}\x{ff0e}]|%(25)+2e)`
 const semicolon = '(;|%(25)*3b)'
 const segmentEnd = String.raw`($|${slash}|${semicolon}|[\x00-\x20]|%3f|%23)`
 const separator = `((${semicolon}[^/]*)?${slash})+`
 
-/** Matches the paths that a server may read as this place, such as `/ADMIN` or `/admin;x` for `/admin`. */
+/** Anything but plain ASCII. A server may drop it, decode it again, or fold it into a letter. */
+const odd = String.raw`([^!-~]|%[\da-fu]*)`
+/** A character of a segment that may end up as ASCII: Latin letters in all their forms, marks, blanks and invalid bytes. */
+const nearAscii = String.raw`[\x00-.0-\x{36f}\x{1680}\x{180e}\x{1d00}-\x{24ff}\x{3000}\x{fb00}-\x{fb06}\x{fe00}-\x{ffff}\x{1d400}-\x{1d7ff}]`
+/** One character, or the letters for which one can stand, as `ß` does. */
+const glyphs = /s[st]|ff?[il]|ff|./gi
+
+function spellingsOf(glyph: string): string {
+  if (glyph === '/') return `${odd}*${separator}`
+  return `${odd}*(${glyph.length > 1 ? glyph.replace(/./g, spellingsOf) : literal(glyph)}|${odd})`
+}
+
+/** Matches the paths that a server may read as this place, such as `/ADMIN`, `/admin;x` or `/admın` for `/admin`. */
 export function spellingsRule({ host, path }: SitePlace): string {
-  return `${hostRule(host)} && ${matcher('PathRegexp', `(?i)^${literal(path).replaceAll('/', separator)}[.]*${segmentEnd}`)}`
+  const starts = [
+    `${path.replace(glyphs, spellingsOf)}([.]|${odd})*`,
+    // The first pattern alone would also match each long word in another script.
+    `(${separator}${nearAscii}+){${path.split('/').length - 1}}`,
+  ]
+  return [hostRule(host), ...starts.map((start) => matcher('PathRegexp', `(?i)^${start}${segmentEnd}`))].join(
+    ' && ',
+  )
 }
 
 /** Matches the paths with a `.` or `..` that Traefik has not resolved, such as `/a/..;/admin`. They may lead anywhere. */
 export function detoursRule(host: string): string {
-  return `${hostRule(host)} && ${matcher('PathRegexp', `(?i)${slash}([.]|%(25)+2e){1,2}${segmentEnd}`)}`
+  return `${hostRule(host)} && ${matcher('PathRegexp', `(?i)${slash}${dot}{1,2}${segmentEnd}`)}`
 }
 
 /** The routers of one place, from the last that Traefik tries to the first. */
