@@ -1,5 +1,6 @@
 import type { Route, Tls } from './labels/http.js'
 import { readValidLabel } from './labels/index.js'
+import type { ServiceSpec } from './spec/index.js'
 
 /** A site is a service with the label `skep.http`. A proxy is a Traefik with the label `skep.http.proxy`. */
 
@@ -65,6 +66,22 @@ export const isProxy = (labels: Labels): boolean => labels?.['skep.http.proxy'] 
 export const joinsProxyNetwork = (labels: Labels): boolean => isSite(labels) || isProxy(labels)
 
 export const isSamePlace = (a: SitePlace, b: SitePlace): boolean => a.host === b.host && a.path === b.path
+export const hasRoute = (routes: readonly Route[], place: SitePlace): boolean =>
+  routes.some((route) => isSamePlace(route, place))
+
+/** Whether a plain name's route takes a wildcard's longer path, as `www.example.org` takes `*.example.org/admin`. */
+export const shadows = ({ host, path, redirectTo }: SitePlace, wildcard: SitePlace): boolean =>
+  redirectTo === undefined &&
+  host !== wildcard.host &&
+  wildcard.path.startsWith(`${path}/`) &&
+  matchesHost(wildcard.host, host)
+
+/** Returns a route whose port clients can also reach without the proxy. */
+export function publishedRoute({ Labels, EndpointSpec: endpoint }: ServiceSpec): Route | undefined {
+  return routesOf(Labels).find(({ port }) =>
+    endpoint?.Ports?.some(({ TargetPort, Protocol }) => TargetPort === port && (Protocol || 'tcp') === 'tcp'),
+  )
+}
 
 /** A certificate with its intermediates, and its private key. */
 export interface ChainAndKey {

@@ -1,11 +1,13 @@
 import type { Service, Task, UpdateStatus } from '../../../model/objects.js'
 import { isInProtectedStart } from '../../../model/protected-start.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
 import { isDead, isLive } from '../../../model/task-predicates.js'
 import type { Patch } from '../../../store/action.js'
 import type { View } from '../../../store/schema.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isJudgedByTraffic, isRollingBack, isUpdating } from '../../../model/update-state.js'
 import { updateRules } from '../spec.js'
+import { rollbackSpec } from './rollback-spec.js'
 
 /**
  * Whether an ended task counts as a failure of the current update. It does if it has the new spec and ended within the
@@ -40,7 +42,7 @@ export function afterUpdateFailure(view: View, service: Service, task: Task): Pa
 
 /**
  * Pauses or rolls back a failed update, depending on its failure action. A rollback that fails is always paused.
- * So is an update whose rollback would stop a task in a protected start.
+ * So is an update whose rollback would stop a task in a protected start, or open a protected site.
  * @param reason the end of the status message, such as `due to failure of task x`.
  * @param kept extra fields to store in `updateStatus` on rollback. They remain after the rollback has completed.
  */
@@ -59,19 +61,32 @@ export function stopUpdate(
   if (failureAction === 'rollback' && service.previousSpec !== undefined) {
     const isProtected = (task: Task) => task.specVersion === service.specVersion && isInProtectedStart(task)
     const starting = view.tasks.by('service', service.id).find(isProtected)
-    if (starting === undefined) return rollback(service, { ...kept, message: `update rolled back ${reason}` })
-    const message = `update paused ${reason}; not rolled back, because task ${starting.id} is still starting`
+    const spec = rollbackSpec(service.spec, service.previousSpec)
+    if (starting === undefined && spec !== undefined)
+      return rollback(service, spec, { ...kept, message: `update rolled back ${reason}` })
+    const obstacle = starting
+      ? `task ${starting.id} is still starting`
+      : "that would remove the site's new protection"
+    const message = `update paused ${reason}; not rolled back, because ${obstacle}`
     return { updateStatus: { ...status, state: 'paused', message } }
   }
   return { updateStatus: { ...status, state: 'paused', message: `update paused ${reason}` } }
 }
 
 /** Restores the previous spec and clears `previousSpec`, so that an automatic rollback cannot itself be rolled back. */
-function rollback(service: Service, why: Pick<UpdateStatus, 'message' | 'stall'>): Patch<Service> {
+function rollback(
+  service: Service,
+  spec: ServiceSpec,
+  why: Pick<UpdateStatus, 'message' | 'stall'>,
+): Patch<Service> {
   const { startedAtMs } = service.updateStatus ?? {}
   return {
-    spec: service.previousSpec ?? service.spec,
-    specVersion: service.previousSpecVersion ?? service.specVersion,
+    spec,
+    // A spec with kept guards is a new one. The next update takes a later index of the log as its version.
+    specVersion:
+      spec === service.previousSpec
+        ? (service.previousSpecVersion ?? service.specVersion)
+        : service.specVersion + 1,
     registryAuth: service.previousRegistryAuth,
     previousSpec: undefined,
     previousSpecVersion: undefined,
