@@ -55,9 +55,9 @@ interface Judgeable {
 export const isJudgedByTraffic = ({ spec }: Judgeable): boolean =>
   spec.Labels?.['skep.update.errors'] !== undefined
 
-/** Whether the update may not go beyond its canary yet. A rollback has none. */
-export const awaitsVerdict = (service: Judgeable): boolean =>
-  isJudgedByTraffic(service) &&
-  isUpdating(service) &&
-  !isRollback(service) &&
-  service.updateStatus?.verdict === undefined
+/** Whether the spec needs a verdict before it may replace all tasks. A rollback needs none. */
+export const lacksVerdict = (service: Judgeable): boolean =>
+  isJudgedByTraffic(service) && !isRollback(service) && service.updateStatus?.verdict === undefined
+
+/** Whether a running update may not go beyond its canary yet. */
+export const awaitsVerdict = (service: Judgeable): boolean => lacksVerdict(service) && isUpdating(service)

@@ -6,6 +6,8 @@ import { hasPlatform } from '../../model/platform.js'
 import type { EndpointSpec, TaskSpec } from '../../model/spec/index.js'
 import { isLive } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
+import { isMidUpdate } from '../../model/update-state.js'
+import type { View } from '../../store/schema.js'
 import { sameValue } from './equal.js'
 
 type DirtyTask = Pick<
@@ -39,6 +41,14 @@ export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node |
     return !sameValue(desired.Placement, task.spec.Placement) && !mayStay(task.spec, desired, node)
   }
   return true
+}
+
+/** Whether an update or a rollback is running, is paused, or has yet to begin. */
+export function hasUnfinishedUpdate(view: View, service: Service): boolean {
+  if (service.updateStatus !== undefined) return isMidUpdate(service)
+  return view.tasks
+    .by('service', service.id)
+    .some((task) => isLive(task) && isTaskDirty(service, task, view.nodes.get(task.nodeId)))
 }
 
 /** Whether new registry credentials require replacing the task. They do not if it has already pulled its image. */

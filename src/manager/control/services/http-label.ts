@@ -18,10 +18,8 @@ import {
 } from '../../../model/sites.js'
 import type { NetworkSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
-import { isLive } from '../../../model/task-predicates.js'
-import { isMidUpdate } from '../../../model/update-state.js'
 import type { Tx, View } from '../../../store/store.js'
-import { isTaskDirty } from '../../orchestrator/dirty.js'
+import { hasUnfinishedUpdate } from '../../orchestrator/dirty.js'
 import { certificateInSecret } from '../../policy/certificate-secret.js'
 import { findService } from '../lookup.js'
 import { normaliseNetworkSpec } from '../network-spec.js'
@@ -89,16 +87,10 @@ export function sitesWithSecret(view: View, name: string): readonly Service[] {
 
 /** Returns a service's spec, and the one to which its update may still roll back, if they have routes. */
 function siteSpecs(view: View, service: Service): readonly ServiceSpec[] {
-  const { id, spec, previousSpec = {}, updateStatus } = service
-  const isUnfinished = () =>
-    updateStatus === undefined
-      ? view.tasks
-          .by('service', id)
-          .some((task) => isLive(task) && isTaskDirty(service, task, view.nodes.get(task.nodeId)))
-      : isMidUpdate(service)
+  const { spec, previousSpec = {} } = service
   return [
     ...(isSite(spec.Labels) ? [spec] : []),
-    ...(isSite(previousSpec.Labels) && isUnfinished() ? [previousSpec] : []),
+    ...(isSite(previousSpec.Labels) && hasUnfinishedUpdate(view, service) ? [previousSpec] : []),
   ]
 }
 

@@ -4,9 +4,10 @@ import { SwarmError, clusterError } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
-import { awaitsVerdict, isMidUpdate } from '../../../model/update-state.js'
+import { isMidUpdate, isPaused, lacksVerdict } from '../../../model/update-state.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
+import { hasUnfinishedUpdate } from '../../orchestrator/dirty.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, revisionsOf } from '../../policy/revisions.js'
 import { dataOf, leaveDroppedData } from '../../data/services.js'
@@ -65,7 +66,7 @@ export function changeService(tx: Tx, args: Args, checkPorts = checkPortConflict
   if (spec.Name !== service.spec.Name) {
     throw clusterError('Unimplemented', 'renaming services is not supported')
   }
-  const patch = args.rollback === 'previous' ? rollback(tx, service) : replacement(service, spec, args)
+  const patch = args.rollback === 'previous' ? rollback(tx, service) : replacement(tx, service, spec, args)
   checkIngressPresent(tx, patch.spec ?? spec)
   mustAllowOptions(tx, patch.spec ?? spec, service.spec)
   checkDeclaredData(patch.spec ?? spec, service.spec)
@@ -128,7 +129,7 @@ function registryAuthOf(service: Service, args: Args): string | undefined {
   return service.previousRegistryAuth
 }
 
-function replacement(service: Service, spec: ServiceSpec, args: Args): Patch<Service> {
+function replacement(tx: Tx, service: Service, spec: ServiceSpec, args: Args): Patch<Service> {
   const next = {
     spec,
     specVersion: args.version,
@@ -136,10 +137,16 @@ function replacement(service: Service, spec: ServiceSpec, args: Args): Patch<Ser
     // With `--force`, the service starts right away instead of waiting for the services that it depends on.
     ...(forceOf(spec) !== forceOf(service.spec) && { waitsFor: undefined }),
   }
-  // A release on trial must not become the target of a rollback, which nothing judges. If its tasks stay, so does its trial.
-  if (awaitsVerdict(service) && service.previousSpec !== undefined) {
-    const isSameRelease = isDeepStrictEqual(spec.TaskTemplate, service.spec.TaskTemplate)
-    return isSameRelease ? next : { ...next, updateStatus: undefined }
+  // A release that has not passed its trial must not become the target of a rollback, which nothing judges.
+  if (lacksVerdict(service) && service.previousSpec !== undefined && hasUnfinishedUpdate(tx, service)) {
+    if (!isDeepStrictEqual(spec.TaskTemplate, service.spec.TaskTemplate))
+      return { ...next, updateStatus: undefined }
+    // The release keeps its canary. A new update would replace another old task first.
+    if (!isPaused(service)) return next
+    return {
+      ...next,
+      updateStatus: { state: 'updating', startedAtMs: tx.nowMs, message: 'update in progress' },
+    }
   }
   // When an update is retried, keep `previousSpec`, so that a rollback still returns to the spec from before the first
   // attempt. Docker overwrites it.
