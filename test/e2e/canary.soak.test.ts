@@ -24,8 +24,9 @@ describe('updates that are judged by their traffic', { skip: needs(...siteNeeds)
     {
       replicas = 3,
       constraints = [],
+      labels = {},
       ...update
-    }: { replicas?: number; constraints?: string[]; monitor?: string } = {},
+    }: { replicas?: number; constraints?: string[]; labels?: object; monitor?: string } = {},
   ) {
     const web = {
       image: 'site',
@@ -35,7 +36,7 @@ describe('updates that are judged by their traffic', { skip: needs(...siteNeeds)
         replicas,
         placement: { constraints },
         update_config: { failure_action: 'rollback', ...update },
-        labels: { 'skep.http': 'shop.test:8080', 'skep.update.errors': '5%' },
+        labels: { 'skep.http': 'shop.test:8080', 'skep.update.errors': '5%', ...labels },
       },
     }
     return bed.deployCompose('shop', { services: { web } })
@@ -115,6 +116,25 @@ describe('updates that are judged by their traffic', { skip: needs(...siteNeeds)
     assert.equal(code, 0, output)
     const [, errors, requests] = /(\d+) of (\d+) requests failed/.exec(output) ?? []
     assert.ok(Math.abs(Number(errors) / Number(requests) - 0.5) < 0.25, output)
+  })
+
+  test('a good release stays although a client provokes errors on a route that it adds', async (t) => {
+    const labels = { 'skep.http': 'shop.test:8080,shop.test/error:8080' }
+    const { code, output } = await underLoad(t, () => deploy('v4', { replicas: 1, labels }), ['/', '/error'])
+    assert.equal(code, 0, output)
+    assert.match(output, /canary passed: 0 of/)
+  })
+
+  test('a release that never answers is rolled back', async () => {
+    const over = new AbortController()
+    const clients = Array.from({ length: 8 }, async () => {
+      while (!over.signal.aborted)
+        await Promise.allSettled([bed.curl(bed.via, '--max-time', '6', 'https://shop.test'), wait(1000)])
+    })
+    const { code, stdout, stderr } = await deploy('hanging', { replicas: 1 }).finally(() => over.abort())
+    await Promise.all(clients)
+    assert.equal(code, 2, stdout + stderr)
+    assert.match(stderr, /rolled back because (\d+) of \1 requests failed/)
   })
 
   test("a good release stays although its canary's host loses power", async (t) => {

@@ -136,7 +136,10 @@ describe('real sites', { skip: needs(...siteNeeds, 'apt', 'packages') }, () => {
     const paths =
       String.raw`/admin /admin/ //admin /./admin /a/../admin /%61dmin /a/%2e%2e/admin /ADMIN /admin;a /;a/admin /admin%2f
       /%2Fadmin /admin%20 /admin%00 /admin. /admin\a /a/..;/admin /a%2f..%2fadmin /a/..%5cadmin /a/%252e%252e/admin /admin/open/..%2f
-      /.well-known/acme-challenge/../../admin /skep-health/../admin`.split(/\s+/)
+      /.well-known/acme-challenge/../../admin /skep-health/../admin /%2561dmin /%25%36%31dmin /%25u0061dmin /admin%a0
+      /admin%c2%a0/a /adm%C4%B1n /ADM%C4%B0N /%EF%BD%81dmin /ad%C2%ADmin /%20admin /%c1%a1dmin /admin%EF%BC%8Fa /%2561dmin/%D1%8F`.split(
+        /\s+/,
+      )
     const attempts = [
       ...paths.map((path) => [`https://shop.test${path}`]),
       ...['SHOP.test', 'shop.test.', 'shop.test:443', 'shop.test.:1'].map((host) => [
@@ -155,6 +158,7 @@ describe('real sites', { skip: needs(...siteNeeds, 'apt', 'packages') }, () => {
       '/admin.css',
       '/admin/open',
       '/a%2fb',
+      ...['/привет', '/añadir', '/100%'].map((path) => encodeURI(path)),
       '/.well-known/a',
       '/skep-metrics',
     ])
@@ -230,6 +234,38 @@ describe('real sites', { skip: needs(...siteNeeds, 'apt', 'packages') }, () => {
     assert.match(await curl('--cacert', rootFile, 'https://a.app.test'), /^a /)
     for (const host of ['app.test', 'a.b.app.test', 'b.app.test.evil'])
       assert.equal(await status(`https://${host}`), 404)
+  })
+
+  test("a wildcard's protected path stays closed when a third service gives up that path of a plain name", async () => {
+    const at = (place: string, more = {}) =>
+      site(place, { 'skep.http': `${place}:8080`, 'skep.http.tls': 'off', ...more })
+    const services = {
+      admin: at('*.wild.test/admin', { 'skep.http.allow': '192.0.2.7' }),
+      web: at('www.wild.test'),
+      third: at('www.wild.test/admin'),
+    }
+    succeeded(await bed.deployCompose('wild', { services }))
+    await bed.serves('http://www.wild.test/admin')
+    await bed.docker('service rm wild_third')
+    await eventually('403', async () => (await status('http://www.wild.test/admin')) === 403)
+    assert.equal(await status('http://www.wild.test'), 200)
+  })
+
+  test('a failed deployment is rolled back, but the allow list that it has added stays', async () => {
+    const web = (NAME: string, more = {}) => {
+      const { deploy, ...service } = site(NAME, {
+        'skep.http': 'back.test:8080',
+        'skep.http.tls': 'off',
+        ...more,
+      })
+      return { ...service, deploy: { ...deploy, update_config: { failure_action: 'rollback' } } }
+    }
+    succeeded(await bed.deployCompose('back', { services: { web: web('old') } }))
+    const broken = { ...web('new', { 'skep.http.allow': clientAddress }), command: ['missing'] }
+    const { code, stdout, stderr } = await bed.deployCompose('back', { services: { web: broken } })
+    assert.equal(code, 2, stdout + stderr)
+    assert.match(await curl('http://back.test'), /^old /)
+    assert.equal(await status('--interface', front.balancer, 'http://back.test'), 403)
   })
 
   test('gRPC and a server for TLS work with a scheme, and the probe names a wrong one', async () => {

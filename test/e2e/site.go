@@ -18,6 +18,10 @@ var name = os.Getenv("NAME")
 
 // Responds with the application's name, the client's address, the scheme, the path and the length of the body.
 func describe(w http.ResponseWriter, r *http.Request) {
+	if name == "hanging" {
+		<-r.Context().Done()
+		return
+	}
 	if os.Getenv("BROKEN") != "" || r.URL.Path == "/error" {
 		http.Error(w, "broken", http.StatusInternalServerError)
 		return

@@ -22,7 +22,7 @@ export const probeCall = defineNodeCall({
 })
 
 const Count = Type.Integer({ minimum: 0, maximum: 2 ** 48 })
-/** `unanswered` counts those `errors` for which a lost host may be to blame: 502 and 504. */
+/** `unanswered` counts those `errors` for which a lost host may be to blame, such as 502 and 504. */
 const CountsSchema = Type.Object({ requests: Count, errors: Count, unanswered: Count })
 export type Counts = Spec<typeof CountsSchema>
 
@@ -45,7 +45,8 @@ const TrafficReportSchema = Type.Object({
     Type.Object({
       id: Type.String(),
       serviceId: Type.String(),
-      total: CountsSchema,
+      /** The totals by which a canary is judged. */
+      judged: CountsSchema,
       lastMinute: CountsSchema,
     }),
   ),

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { canaries } from '../../../src/manager/orchestrator/update/canary.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import type { Task } from '../../../src/model/objects.js'
 import type { ServiceSpec, UpdateConfig } from '../../../src/model/spec/index.js'
 import { servesAsDesired } from '../../../src/model/task-predicates.js'
 import { isUpdating } from '../../../src/model/update-state.js'
@@ -21,11 +22,14 @@ const requestGapMs = 20
 /** How long nodes need to notice that another is silent. */
 const silenceMs = 3000
 
-/** A site under steady traffic. Its image `bad` answers 500. */
+/** A site under steady traffic. Its image `bad` answers 500, and the clients of `hanging` give up. */
 class Shop {
   /** Whether a request fails whichever version gets it. */
   fails: (number: number) => boolean = () => false
   failed = 0
+  /** Further labels of the next releases. */
+  labels: Readonly<Record<string, string>> = {}
+  readonly operator: Operator
   readonly #cluster: Cluster
   readonly #replicas: number
   readonly #proxies = new SimulatedProxies()
@@ -33,6 +37,7 @@ class Shop {
   #releases = 0
 
   constructor(cluster: Cluster, replicas: number) {
+    this.operator = new Operator(cluster, new Invariants(cluster))
     this.#cluster = cluster
     this.#replicas = replicas
     cluster.equip = (machine) => {
@@ -47,7 +52,7 @@ class Shop {
 
   async open(): Promise<void> {
     const cluster = this.#cluster
-    const operator = new Operator(cluster, new Invariants(cluster))
+    const { operator } = this
     await operator.init(build)
     for (const role of ['manager', 'manager'] as const) await operator.join(build, role)
     const proxy = {
@@ -62,17 +67,18 @@ class Shop {
     this.#request(0)
   }
 
-  /** The images of the tasks that serve. */
-  get images(): readonly unknown[] {
+  get serving(): readonly Task[] {
     const { view, service } = this.#state ?? {}
-    return (view?.tasks.by('service', service?.id ?? '') ?? [])
-      .filter(servesAsDesired)
-      .map(({ spec }) => spec.ContainerSpec?.Image)
+    return (view?.tasks.by('service', service?.id ?? '') ?? []).filter(servesAsDesired)
+  }
+
+  get images(): readonly unknown[] {
+    return this.serving.map(({ spec }) => spec.ContainerSpec?.Image)
   }
 
   /** Updates the site, and returns how that has ended. @param meanwhile runs once a canary serves, and gets its machine. */
   async release(
-    image: 'good' | 'bad',
+    image: 'good' | 'bad' | 'hanging',
     config: UpdateConfig = {},
     meanwhile?: (host: Machine) => Promise<void>,
   ): Promise<string> {
@@ -87,8 +93,13 @@ class Shop {
     await meanwhile?.(
       cluster.machines.find((one) => runningContainer(one, tried()[0]?.id ?? '')) ?? assert.fail(),
     )
+    return this.outcome()
+  }
+
+  /** Waits for the end of the update, and describes it. */
+  async outcome(): Promise<string> {
     assert.ok(
-      await cluster.until(
+      await this.#cluster.until(
         180_000,
         () => this.#state?.service.updateStatus !== undefined && !isUpdating(this.#state.service),
       ),
@@ -131,7 +142,12 @@ class Shop {
   #spec(Image: string, config: UpdateConfig = {}) {
     return {
       Name: 'web',
-      Labels: { 'skep.http': 'shop.test:80', 'skep.http.tls': 'off', 'skep.update.errors': '5%' },
+      Labels: {
+        'skep.http': 'shop.test:80',
+        'skep.http.tls': 'off',
+        'skep.update.errors': '5%',
+        ...this.labels,
+      },
       Mode: { Replicated: { Replicas: this.#replicas } },
       TaskTemplate: { ContainerSpec: { Image }, ForceUpdate: this.#releases++ },
       UpdateConfig: { Parallelism: 0, Order: 'start-first', FailureAction: 'rollback', ...config },
@@ -144,6 +160,7 @@ class Shop {
     const status = running[number % running.length]?.[1].request((taskId) => {
       const [container] = machines.flatMap((machine) => runningContainer(machine, taskId) ?? [])
       if (container === undefined) return 504
+      if (container.spec.image.includes('hanging')) return 499
       return container.spec.image.includes('bad') || this.fails(number) ? 500 : 200
     })
     if (status !== 200) this.failed++
@@ -151,17 +168,23 @@ class Shop {
   }
 }
 
-function scene(name: string, play: (shop: Shop, cluster: Cluster) => Promise<void>): void {
-  test(name, async () => {
-    for (const seed of seeds(1, 2)) {
-      const { failure } = await simulateHistory(seed, async (cluster) => {
-        const shop = new Shop(cluster, seed % 2 === 0 ? 3 : 1)
-        await shop.open()
-        await play(shop, cluster)
-      })
-      assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
-    }
-  })
+/** @param sizes the numbers of replicas with which each seed is played. */
+function scene(
+  name: string,
+  sizes: readonly number[],
+  play: (shop: Shop, cluster: Cluster) => Promise<void>,
+): void {
+  for (const replicas of sizes)
+    test(`${name} (replicas: ${replicas})`, async () => {
+      for (const seed of seeds(1, 2)) {
+        const { failure } = await simulateHistory(seed, async (cluster) => {
+          const shop = new Shop(cluster, replicas)
+          await shop.open()
+          await play(shop, cluster)
+        })
+        assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
+      }
+    })
 }
 
 const rolledBack = /^rollback completed because (\d+) of \1 requests failed; before, 0 of \d+$/
@@ -169,10 +192,11 @@ const completed = /^update completed (passed|not judged)/
 
 scene(
   'a bad release meets its failure action, also after the loss of the leader or of its canary',
+  [1, 3],
   async (shop) => {
     assert.match(await shop.release('bad'), rolledBack)
     assert.ok(shop.failed < 100, `${shop.failed} requests failed`)
-    assert.match(await shop.release('bad', { Order: 'stop-first' }), rolledBack)
+    assert.match(await shop.release('hanging'), rolledBack)
     assert.match(await shop.release('bad', {}, () => shop.breakFor(8000, 'kill')), rolledBack)
     assert.match(
       await shop.release('bad', {}, (host) => shop.breakFor(30_000, 'power loss', host)),
@@ -190,6 +214,7 @@ scene(
 
 scene(
   'a good release stays while its database is down, or a client provokes errors',
+  [1, 3],
   async (shop, { world }) => {
     const failing = (fails: Shop['fails']) => async () => {
       await pause(world, world.chance.between(0, 2000))
@@ -206,11 +231,10 @@ scene(
       assert.match(await shop.release('good', {}, failing(fails)), completed)
       assert.ok(shop.failed > 20)
     }
-    assert.match(await shop.release('good', { Order: 'stop-first' }), completed)
   },
 )
 
-scene('a good release stays while a host loses power, or the leader changes', async (shop) => {
+scene('a good release stays while a host loses power, or the leader changes', [1, 3], async (shop) => {
   const slow = { Monitor: 20e9 }
   assert.match(await shop.release('good', {}, () => shop.breakFor(8000, 'kill')), /^update completed passed/)
   for (const durationMs of [5000, 45_000]) {
@@ -222,15 +246,40 @@ scene('a good release stays while a host loses power, or the leader changes', as
   }
 })
 
-scene('a bad release does not stay if the site changes during its trial', async (shop) => {
-  const changes: readonly (readonly [UpdateConfig, ServiceSpec])[] = [
-    [{}, { Mode: { Replicated: { Replicas: 4 } } }],
-    [{}, { TaskTemplate: { ContainerSpec: { Image: 'bad-too' } } }],
-    [{ Order: 'stop-first' }, {}],
+scene('a bad release does not stay if the site changes during its trial', [1], async (shop) => {
+  const changes: readonly ServiceSpec[] = [
+    { Mode: { Replicated: { Replicas: 4 } } },
+    { TaskTemplate: { ContainerSpec: { Image: 'bad-too' } } },
   ]
-  for (const [config, change] of changes) {
-    const outcome = await shop.release('bad', config, () => shop.change(change))
+  for (const change of changes) {
+    const outcome = await shop.release('bad', {}, () => shop.change(change))
     assert.deepEqual([...new Set(shop.images)], ['good'], outcome)
-    assert.match(outcome, /^rollback completed because/)
+    assert.match(outcome, rolledBack)
   }
+})
+
+scene('stop-first keeps a good task to compare with, and to return to', [2], async (shop) => {
+  const Order = 'stop-first'
+  assert.match(await shop.release('bad', { Order }, () => shop.change({})), rolledBack)
+  assert.match(await shop.release('bad', { Order, FailureAction: 'pause' }), /^update paused/)
+  await shop.change({})
+  assert.match(await shop.outcome(), /^update paused/)
+  assert.match(await shop.release('bad', { Order }), rolledBack)
+  assert.deepEqual(shop.images, ['good', 'good'])
+  shop.fails = () => shop.serving.some(({ serviceAnnotations }) => 'swapped' in serviceAnnotations.labels)
+  shop.labels = { swapped: '' }
+  assert.match(await shop.release('good', { Order }), completed)
+  assert.ok(shop.failed > 100)
+})
+
+scene('a rollback keeps a new allow list, and a drain ends a long trial', [1], async (shop, cluster) => {
+  shop.labels = { 'skep.http.allow': '192.0.2.7' }
+  assert.match(await shop.release('bad'), rolledBack)
+  const { nodeId = '', serviceAnnotations } = shop.serving[0] ?? assert.fail()
+  assert.deepEqual([shop.images, serviceAnnotations.labels['skep.http.allow']], [['good'], '192.0.2.7'])
+  const outcome = await shop.release('good', { Monitor: 30e9 }, async () => {
+    await shop.operator.updateNode(nodeId, { Availability: 'drain' })
+    assert.ok(await cluster.until(15_000, () => shop.serving.every((task) => task.nodeId !== nodeId)))
+  })
+  assert.match(outcome, /^update completed not judged: a drain has ended the trial early \(0 of/)
 })

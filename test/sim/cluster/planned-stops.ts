@@ -64,7 +64,8 @@ export class PlannedStops {
     // A drain stops the tasks that no other node could ever take.
     const hasData = spec.ContainerSpec?.Mounts?.some(({ Type }) => Type === 'volume') === true
     const isAlone = view.nodes.list().filter(({ witness }) => witness !== true).length === 1
-    return !(node.spec.Availability === 'drain' && (hasData || isAlone))
+    const isGlobal = task.slot === 0
+    return !(node.spec.Availability === 'drain' && (hasData || isAlone || isGlobal))
   }
 
   /** A container needs its cluster volume, which the old task still has. So the image must do for such a task. */

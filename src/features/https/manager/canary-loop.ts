@@ -1,15 +1,16 @@
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import { isTaskDirty } from '../../../manager/orchestrator/dirty.js'
-import { statusTimeMs, updateRules } from '../../../manager/orchestrator/spec.js'
+import { isDrained } from '../../../manager/orchestrator/slot.js'
+import { updateRules } from '../../../manager/orchestrator/spec.js'
 import { applyVerdict, canaries } from '../../../manager/orchestrator/update/canary.js'
 import { readLabel } from '../../../model/labels/index.js'
-import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
-import { isJob } from '../../../model/service-mode.js'
-import { stackOf } from '../../../model/stack.js'
-import { isDead, servesAsDesired } from '../../../model/task-predicates.js'
+import type { Node, Service } from '../../../model/objects.js'
+import { hasRoute, routesOf } from '../../../model/sites.js'
+import { servesAsDesired } from '../../../model/task-predicates.js'
 import { awaitsVerdict } from '../../../model/update-state.js'
 import type { View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
+import { unevenWeights } from '../uneven-weights.js'
 import { proxyNodes } from './proxy-state.js'
 import { askProxy } from './traffic.js'
 import { Trial, type TrialFacts } from './trial.js'
@@ -71,23 +72,23 @@ export function canaryLoop(calleeOf: CalleeOf): LoopFactory {
 }
 
 function trialFacts(view: View, service: Service, nowMs: number): TrialFacts {
-  const tasks = view.tasks.by('service', service.id)
-  const isOld = (task: Task) => isTaskDirty(service, task, view.nodes.get(task.nodeId))
-  const isNew = (task: Task) => task.specVersion === service.specVersion || !(isOld(task) || isDead(task))
-  const beganAtMs = Math.min(...tasks.filter(isNew).map(madeAtMs))
-  // A task that has ended earlier may be the canary of another bad release.
-  const old = tasks.filter((task) => isOld(task) && (!isDead(task) || statusTimeMs(task) > beganAtMs))
-  const neighbours = view.services
-    .by('stack', stackOf(service) ?? '')
-    .filter(
-      ({ id, spec }) =>
-        id !== service.id && !isJob(spec) && view.tasks.by('service', id).some(servesAsDesired),
-    )
+  const { id, spec, previousSpec = spec, previousSpecVersion = 0 } = service
+  const nodeOf = (nodeId: string | undefined) => view.nodes.get(nodeId)
+  const serving = view.tasks.by('service', id).filter(servesAsDesired)
+  const routes = routesOf(spec.Labels)
+  const old = serving.filter(
+    (task) =>
+      isTaskDirty(service, task, nodeOf(task.nodeId)) &&
+      routesOf(task.serviceAnnotations.labels).some((route) => hasRoute(routes, route)),
+  )
+  // Any other old task may be the canary of another bad release.
+  const previous = { spec: previousSpec, specVersion: previousSpecVersion }
+  const proven = old.filter((task) => !isTaskDirty(previous, task, nodeOf(task.nodeId)))
   return {
     nowMs,
     canaries: canaries(view, service),
-    oldIds: new Set(old.map(({ id }) => id)),
-    oldServes: old.some(servesAsDesired),
-    neighbours: neighbours.map(({ spec }) => spec.Name ?? ''),
+    controls: proven.length > 0 ? proven : old,
+    weights: unevenWeights(serving),
+    holdsUpDrain: serving.some((task) => isDrained(task, nodeOf)),
   }
 }

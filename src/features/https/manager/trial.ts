@@ -1,4 +1,5 @@
 import type { CanaryVerdict } from '../../../manager/orchestrator/update/canary.js'
+import type { Task } from '../../../model/objects.js'
 import { countsSince, noCounts, sumCounts, type Counts, type TrafficReport } from '../calls.js'
 
 /** Fewer errors fail no update, and fewer requests pass none. */
@@ -6,30 +7,36 @@ const minErrors = 10
 const minRequests = 20
 /** How many standard deviations the new version must be worse. It is high, because each report is another chance to err. */
 const minDeviations = 4
-/** Longer than a node needs to notice that another is silent. Only then does a 502 or 504 count. */
+/** Longer than a node needs to notice that another is silent. Only then does an unanswered request count. */
 const settleMs = 6000
-/** How long a verdict may wait beyond the monitor period, for such errors, a lost host or a stopped service. */
+/** How long a verdict may wait beyond the monitor period, for open requests or a lost host. */
 const patienceMs = 60_000
+/** The longest monitor period while a drain waits for the verdict. */
+const hurriedMs = 10_000
+/** A canary that has answered less than this share of its requests may hang. */
+const minAnswered = 1 / 3
+
+type TriedTask = Pick<Task, 'id' | 'nodeId'>
 
 /** The state of an update at one moment. */
 export interface TrialFacts {
   /** Monotonic. */
   readonly nowMs: number
   /** The new tasks that serve. */
-  readonly canaries: readonly { readonly id: string; readonly nodeId?: string }[]
-  /** The tasks of older versions, including those that this update has stopped. */
-  readonly oldIds: ReadonlySet<string>
-  readonly oldServes: boolean
-  /** The names of the stack's other services that have a serving task. */
-  readonly neighbours: readonly string[]
+  readonly canaries: readonly TriedTask[]
+  /** The old tasks that serve beside them. */
+  readonly controls: readonly TriedTask[]
+  /** By task ID. The proxies share out the requests in these proportions. */
+  readonly weights: ReadonlyMap<string, number>
+  readonly holdsUpDrain: boolean
 }
 
-/** What one node's proxies have sent to both versions in the same time. */
-interface Sample {
-  readonly atMs: number
+/** The counts of both versions in the same time. */
+interface Pair {
   readonly fresh: Counts
   readonly old: Counts
 }
+type Sample = Pair & { readonly atMs: number }
 
 /** The known state of the proxies on one node. */
 interface Source {
@@ -37,26 +44,26 @@ interface Source {
   totals: ReadonlyMap<string, Counts> | undefined
   /** The first is the sum of those that have settled. */
   samples: readonly Sample[]
-  /** When it last could not reach a canary's node. */
+  /** The next sample. It ends only when an old task answers, because until then a fault may have hit both versions. */
+  next: Pair
+  /** All counts, including those from before the canary's first answer. */
+  seen: Pair
+  /** When it last could not reach a canary, or any old task. */
   silentAtMs: number
 }
+
+const noPair: Pair = { fresh: noCounts, old: noCounts }
+const noEvidence = { samples: [], next: noPair, seen: noPair }
 
 /** Compares the requests of a new version with those of the old one. It does no I/O. */
 export class Trial {
   readonly #limit: number
   readonly #monitorMs: number
   readonly #sources = new Map<string, Source>()
-  readonly #neighbours = new Set<string>()
   #canaryIds: readonly string[] = []
   #beganAtMs = 0
-  /** The old version's requests, newest last, for an update that leaves no old task beside the canary. */
-  #past: readonly Counts[] = []
   /** When a node that has reported before last failed to. */
   #missedAtMs = -Infinity
-  /** The service of the stack that was last seen without a serving task. */
-  #stopped = { name: '', atMs: -Infinity }
-  /** When errors were last put down to that service. */
-  #excusedAtMs = -Infinity
   #fault = 'no proxy is running'
 
   /** @param limit by how much the new version's share of errors may exceed the old one's, from 0 to 1. */
@@ -67,84 +74,72 @@ export class Trial {
 
   /** Takes a node's report, or the reason why it has given none. */
   hear(nodeId: string, report: TrafficReport | string, facts: TrialFacts): void {
-    const { nowMs, canaries, oldIds, oldServes } = facts
+    const { nowMs, canaries, controls } = facts
     this.#follow(facts)
-    const source = this.#sources.get(nodeId) ?? { totals: undefined, samples: [], silentAtMs: -Infinity }
+    const source = this.#sources.get(nodeId) ?? { ...noEvidence, totals: undefined, silentAtMs: -Infinity }
     const before = source.totals
     if (typeof report === 'string') {
       // The node may be cut off, so its latest and its next counts say nothing.
       source.totals = undefined
       source.samples = source.samples.slice(0, 1)
+      source.next = noPair
       this.#fault = report
       if (this.#sources.has(nodeId)) this.#missedAtMs = nowMs
       return
     }
-    const ofOld = report.tasks.filter(({ id }) => oldIds.has(id))
-    if (!this.#sources.has(nodeId))
-      this.#past = [sumCounts(ofOld.map(({ lastMinute }) => lastMinute)), ...this.#past]
     this.#sources.set(nodeId, source)
-    source.totals = new Map(report.tasks.map(({ id, total }) => [id, total]))
-    if (canaries.some((task) => report.silent.includes(task.nodeId ?? ''))) {
-      source.silentAtMs = nowMs
-      source.samples = []
-    }
+    const totals = (source.totals = new Map(report.tasks.map(({ id, judged }) => [id, judged])))
+    const isSilent = (task: TriedTask) => report.silent.includes(task.nodeId ?? '')
+    if (canaries.some(isSilent) || (controls.length > 0 && controls.every(isSilent)))
+      Object.assign(source, noEvidence, { silentAtMs: nowMs })
     if (before === undefined || nowMs - source.silentAtMs < settleMs) return
-    const gain = (tasks: TrafficReport['tasks']) =>
-      sumCounts(tasks.map(({ id, total }) => countsSince(before.get(id) ?? noCounts, total)))
-    const old = gain(ofOld)
-    // The stop of the last old task may cut requests off, which says nothing about its version.
-    if (old.requests > 0 && (oldServes || old.unanswered === 0))
-      this.#past = [...this.#past.slice(-minRequests), old]
+    const gain = (tasks: readonly TriedTask[]) =>
+      sumCounts(tasks.map(({ id }) => countsSince(before.get(id) ?? noCounts, totals.get(id) ?? noCounts)))
+    const old = gain(controls)
+    source.seen = sumPairs([source.seen, { fresh: gain(canaries), old }])
     // A canary counts from its second report on, so that both versions have served for the whole sample.
-    const ofNew = report.tasks.filter(({ id }) => this.#canaryIds.includes(id) && before.has(id))
-    if (ofNew.length > 0)
-      source.samples = merged([...source.samples, { atMs: nowMs, fresh: gain(ofNew), old }], nowMs - settleMs)
+    const known = canaries.filter(({ id }) => before.has(id))
+    if (known.length === 0) return
+    source.next = sumPairs([source.next, { fresh: gain(known), old }])
+    if (answered(old) === 0) return
+    source.samples = merged([...source.samples, { ...source.next, atMs: nowMs }], nowMs - settleMs)
+    source.next = noPair
   }
 
   /** @returns undefined while the trial must go on. */
   verdict(facts: TrialFacts): CanaryVerdict | undefined {
-    const { nowMs, canaries, oldServes, neighbours } = facts
+    const { nowMs, canaries, controls, holdsUpDrain } = facts
     this.#follow(facts)
-    for (const name of neighbours) this.#neighbours.add(name)
-    const gone = [...this.#neighbours].find((name) => !neighbours.includes(name))
-    if (gone !== undefined) this.#stopped = { name: gone, atMs: nowMs }
     if (canaries.length === 0) return undefined
     const sources = [...this.#sources.values()]
-    const samples = sources.flatMap((source) => source.samples)
-    const fresh = sumCounts(samples.map((sample) => sample.fresh))
-    const old = oldServes ? sumCounts(samples.map((sample) => sample.old)) : worstEnd(this.#past)
-    const reason = `${fresh.errors} of ${fresh.requests} requests failed; before, ${old.errors} of ${old.requests}`
-    // A service without a health check serves before it is ready, so its excuse lasts a little longer.
-    if (!oldServes && fresh.errors > 0 && nowMs - this.#stopped.atMs < settleMs) {
-      this.#excusedAtMs = nowMs
-      for (const source of sources) source.samples = []
-    }
-    if (
-      isWorse(sumCounts(sources.flatMap(settledCounts)), old, this.#limit) &&
-      isWorse(fresh, old, this.#limit)
-    )
-      return { kind: 'failed', reason }
+    const compared = sumPairs(sources.flatMap(({ samples }) => samples))
+    // A proxy counts a request at its end, and among long requests the failed ones end first. So open ones count as good.
+    const sent = sentToCanaries(compared.old.requests, facts)
+    const open = { ...noCounts, requests: Math.max(0, sent - compared.fresh.requests) }
+    const isBad = (fresh: Counts) => isWorse(sumCounts([fresh, open]), compared.old, this.#limit)
+    if (isBad(compared.fresh) && isBad(sumCounts(sources.flatMap(settledCounts))))
+      return { kind: 'failed', reason: inWords(compared) }
 
-    const isLost = sources.some(({ silentAtMs }) => nowMs - silentAtMs < settleMs + this.#monitorMs)
-    const hasGap = fresh.requests < minRequests && nowMs - this.#missedAtMs < this.#monitorMs
-    const isExcused = nowMs - this.#excusedAtMs < this.#monitorMs
-    const isInDoubt = isLost || isExcused || hasGap || isWorse(fresh, old, this.#limit)
-    if (nowMs < this.#beganAtMs + this.#monitorMs + (isInDoubt ? patienceMs : 0)) return undefined
-    if (isExcused)
-      return {
-        kind: 'not judged',
-        reason: `${this.#stopped.name} has stopped, and no old task is left to compare with`,
-      }
-    if (sources.length === 0 || hasGap) return { kind: 'not judged', reason: this.#fault }
+    const { fresh, old } = sumPairs([compared, ...sources.map(({ next }) => next)])
+    const seen = sumPairs(sources.map((source) => source.seen))
+    const monitorMs = Math.min(this.#monitorMs, holdsUpDrain ? hurriedMs : Infinity)
+    const isLost = sources.some(({ silentAtMs }) => nowMs - silentAtMs < settleMs + monitorMs)
+    const hasGap = fresh.requests < minRequests && nowMs - this.#missedAtMs < monitorMs
+    const hangs = answered(seen.fresh) + 1 < minAnswered * sentToCanaries(answered(seen.old), facts)
+    const isInDoubt = isLost || hasGap || hangs || isBad(compared.fresh)
+    const ageMs = nowMs - this.#beganAtMs
+    if (ageMs < monitorMs + (isInDoubt ? patienceMs : 0)) return undefined
+
+    const numbers = inWords({ fresh, old })
+    if (sources.length === 0 || hasGap) return notJudged(this.#fault)
+    if (ageMs < this.#monitorMs) return notJudged(`a drain has ended the trial early (${numbers})`)
+    if (hangs) return notJudged(`the canary has left most of its requests open (${numbers})`)
     const baseline = old.requests >= minRequests ? old : noCounts
     if (fresh.requests >= minRequests && excess(fresh, baseline) < this.#limit)
-      return { kind: 'passed', reason }
-    return {
-      kind: 'not judged',
-      reason: isInDoubt
-        ? 'the proxies have lost contact with a node'
-        : `too little traffic (${reason}). A longer update_config.monitor sees more`,
-    }
+      return { kind: 'passed', reason: numbers }
+    if (controls.length === 0) return notJudged(`no old task serves the same routes (${numbers})`)
+    if (isLost) return notJudged('the proxies have lost contact with a node')
+    return notJudged(`too little traffic (${numbers}). A longer update_config.monitor sees more`)
   }
 
   /** Begins again with the first canary, and whenever one has gone, because its last errors may be its host's. */
@@ -152,17 +147,25 @@ export class Trial {
     const ids = canaries.map(({ id }) => id)
     if (this.#canaryIds.length === 0 || this.#canaryIds.some((id) => !ids.includes(id))) {
       this.#beganAtMs = nowMs
-      for (const source of this.#sources.values()) source.samples = []
+      for (const source of this.#sources.values()) Object.assign(source, noEvidence)
     }
     this.#canaryIds = ids
   }
 }
 
+const notJudged = (reason: string): CanaryVerdict => ({ kind: 'not judged', reason })
+const inWords = ({ fresh, old }: Pair) =>
+  `${fresh.errors} of ${fresh.requests} requests failed; before, ${old.errors} of ${old.requests}`
+
+const sumPairs = (pairs: readonly Pair[]): Pair => ({
+  fresh: sumCounts(pairs.map(({ fresh }) => fresh)),
+  old: sumCounts(pairs.map(({ old }) => old)),
+})
+
 /** Joins the samples up to a time into one, so that a long trial needs no more memory than a short one. */
 function merged(samples: readonly Sample[], untilMs: number): readonly Sample[] {
   const early = samples.filter(({ atMs }) => atMs <= untilMs)
-  const sum = (key: 'fresh' | 'old') => sumCounts(early.map((sample) => sample[key]))
-  return [{ atMs: untilMs, fresh: sum('fresh'), old: sum('old') }, ...samples.slice(early.length)]
+  return [{ ...sumPairs(early), atMs: untilMs }, ...samples.slice(early.length)]
 }
 
 /** Returns the canaries' counts without the requests that may yet turn out to have met a lost host. */
@@ -173,13 +176,14 @@ function settledCounts({ samples }: Source): readonly Counts[] {
   })
 }
 
-/** Returns the end of a history with the highest share of errors, so that a fault that has just begun counts in full. */
-function worstEnd(past: readonly Counts[]): Counts {
-  return past
-    .map((_, at) => sumCounts(past.slice(at)))
-    .reduce((worst, end) => (excess(end, worst) > 0 ? end : worst), sumCounts(past))
+/** Returns how many requests the canaries get while the old tasks get `toOld`. */
+function sentToCanaries(toOld: number, { canaries, controls, weights }: TrialFacts): number {
+  const weigh = (tasks: readonly TriedTask[]) =>
+    tasks.reduce((sum, { id }) => sum + (weights.get(id) ?? 0), 0)
+  return controls.length > 0 ? (toOld * weigh(canaries)) / weigh(controls) : 0
 }
 
+const answered = ({ requests, unanswered }: Counts) => requests - unanswered
 const errorShare = ({ requests, errors }: Counts) => errors / (requests || 1)
 const excess = (fresh: Counts, old: Counts) => errorShare(fresh) - errorShare(old)
 

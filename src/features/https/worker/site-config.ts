@@ -5,12 +5,16 @@ import type { DataPathEndpoint } from '../../../model/data-path.js'
 import type { Route } from '../../../model/labels/http.js'
 import {
   challengePath,
+  hasRoute,
   isSamePlace,
+  isWildcardHost,
+  shadows,
   type ServedSite,
   type SitePlace,
   type Sites,
 } from '../../../model/sites.js'
 import { targetsOf, type Peers } from '../../../worker/dataplane/plan/balancing.js'
+import { unevenWeights } from '../uneven-weights.js'
 import { taskServiceName } from './task-counters.js'
 import {
   detoursRule,
@@ -44,6 +48,12 @@ interface Handler {
   readonly middlewares: readonly string[]
 }
 type Router = Handler & { readonly rule: string; readonly priority: number }
+
+/** A task's service in a balancer. */
+interface Share {
+  readonly name: string
+  readonly weight: number
+}
 
 export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 24)
 /** Lets a middleware answer, so that no request can reach a task. */
@@ -125,13 +135,19 @@ function* routeEntries(
   place: SitePlace,
   input: SiteInput,
 ): Generator<TraefikEntry> {
-  const tasks: string[] = []
+  const onTrial = site.balancing === 'uneven' ? input.endpoints.filter(({ serving }) => serving) : []
+  const weights = unevenWeights(onTrial)
+  // A route that the update adds leads only to the canary, so nothing tells whether its errors are the release's fault.
+  const isJudged = onTrial.every(({ routes = [] }) => hasRoute(routes, place))
+  const shares: Share[] = []
   for (const { task, route } of placeTargets(site, place, input)) {
     const servers = [{ url: `${route.scheme ?? 'http'}://${task.addresses[0]}:${route.port}` }]
-    tasks.push(taskServiceName(task, route))
-    yield ['services', taskServiceName(task, route), { loadBalancer: { serversTransport: 'skep', servers } }]
+    const service = taskServiceName(task, route, isJudged)
+    shares.push({ name: service, weight: weights.get(task.id) ?? 1 })
+    yield ['services', service, { loadBalancer: { serversTransport: 'skep', servers } }]
   }
-  yield ['services', name, balancer(site, tasks)]
+  yield ['services', name, balancer(site, shares)]
+  const tasks = shares.map((share) => share.name)
   for (const [at, { rank, conditions, ...handler }] of [...entrances(name, site, tasks, input)].entries()) {
     const router = {
       rule: [placeRule(place), ...conditions].join(' && '),
@@ -146,16 +162,28 @@ function* routeEntries(
   }
   if (!isGuarded(site)) return
   // A public route of the same host may lead to the same program, which may read a path otherwise than Traefik.
-  yield* onBothPorts(`${name}-spellings`, {
-    rule: spellingsRule(place),
-    priority: priorityOf(place, 'spellings'),
-    ...forbidden,
-  })
+  yield* refuseSpellings(place)
   yield* onBothPorts(`detours-${hashOf(place.host)}`, {
     rule: detoursRule(place.host),
     priority: firstPriority,
     ...forbidden,
   })
+}
+
+/** Refuses the requests for a place that no route of that place takes. */
+const refuseSpellings = (place: SitePlace) =>
+  onBothPorts(`spellings-${hashOf(place.host + place.path)}`, {
+    rule: spellingsRule(place),
+    priority: priorityOf(place, 'spellings'),
+    ...forbidden,
+  })
+
+/** Keeps plain names from answering for the protected paths of wildcards. A removal or a rollback can leave such a pair. */
+export function* shadowEntries(sites: readonly ServedSite[]): Generator<TraefikEntry> {
+  for (const site of sites.filter(isGuarded))
+    for (const wildcard of site.places.filter(({ host }) => isWildcardHost(host)))
+      for (const place of sites.flatMap((other) => (other === site ? [] : other.places)))
+        if (shadows(place, wildcard)) yield* refuseSpellings({ host: place.host, path: wildcard.path })
 }
 
 export const isGuarded = ({ allow, auth }: ServedSite): boolean => (allow ?? auth) !== undefined
@@ -218,13 +246,7 @@ function shareAddresses(tasks: readonly string[]): ReadonlyMap<string, readonly 
   })
 }
 
-function balancer({ balancing }: ServedSite, tasks: readonly string[]): object {
-  if (tasks.length === 0) return { loadBalancer: { serversTransport: 'skep', servers: [] } }
-  const services = tasks.map((name, at) => ({ name, weight: balancing === 'uneven' ? unevenWeight(at) : 1 }))
+function balancer({ balancing }: ServedSite, services: readonly Share[]): object {
+  if (services.length === 0) return { loadBalancer: { serversTransport: 'skep', servers: [] } }
   return balancing === 'sourcehash' ? { highestRandomWeight: { services } } : { weighted: { services } }
 }
-
-const goldenRatio = (1 + Math.sqrt(5)) / 2
-
-/** With equal weights, a client whose every second request fails would send all of those to one of two tasks. */
-const unevenWeight = (at: number) => Math.round(1000 * (1 + ((at * goldenRatio) % 1)))

@@ -5,6 +5,7 @@ import {
   answeredBy,
   hashOf,
   onBothPorts,
+  shadowEntries,
   siteEntries,
   type TraefikEntry,
   type SiteInput,
@@ -99,6 +100,7 @@ export function traefikConfig({ sites, endpoints, peers, key, defaultCertificate
       priority: firstPriority,
       ...answeredBy('skep-200'),
     }),
+    ...shadowEntries(sites.services),
     ...sites.services.flatMap((site) => [
       ...siteEntries(site, { endpoints: tasksOf.get(site.serviceId) ?? [], peers, hidden, ownRule, trusted }),
     ]),

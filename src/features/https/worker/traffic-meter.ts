@@ -17,7 +17,7 @@ type RunningProxies = () => ReadonlyMap<string, Pick<ProxyLink, 'metrics'>>
 
 interface TaskTraffic {
   readonly serviceId: string
-  total: Counts
+  judged: Counts
   recent: { readonly atMs: number; readonly counts: Counts }[]
 }
 
@@ -64,9 +64,9 @@ export class TrafficMeter {
   async report(serviceIds: readonly string[]): Promise<TrafficReport['tasks']> {
     await this.#refresh()
     const wanted = new Set(serviceIds)
-    return [...this.#tasks].flatMap(([id, { serviceId, total, recent }]) =>
+    return [...this.#tasks].flatMap(([id, { serviceId, judged, recent }]) =>
       wanted.has(serviceId)
-        ? { id, serviceId, total, lastMinute: sumCounts(recent.map(({ counts }) => counts)) }
+        ? { id, serviceId, judged, lastMinute: sumCounts(recent.map(({ counts }) => counts)) }
         : [],
     )
   }
@@ -98,7 +98,9 @@ export class TrafficMeter {
       this.#counters.set(proxyId, now)
       for (const [name, task] of now) {
         counted.add(task.id)
-        this.#add({ ...task, counts: countsSince(before?.get(name)?.counts ?? noCounts, task.counts) })
+        const gain = (key: 'counts' | 'judged') =>
+          countsSince(before?.get(name)?.[key] ?? noCounts, task[key])
+        this.#add({ ...task, counts: gain('counts'), judged: gain('judged') })
       }
     }
     const sinceMs = this.#env.monotonicMs() - minuteMs
@@ -108,12 +110,13 @@ export class TrafficMeter {
     }
   }
 
-  #add({ id, serviceId, counts }: TaskCounts): void {
+  #add({ id, serviceId, counts, judged }: TaskCounts): void {
     const site = this.#sites.get(serviceId)
     if (site === undefined || counts.requests === 0) return
-    const task = this.#tasks.get(id) ?? { serviceId, total: noCounts, recent: [] }
+    const task = this.#tasks.get(id) ?? { serviceId, judged: noCounts, recent: [] }
     this.#tasks.set(id, task)
     task.recent.push({ atMs: this.#env.monotonicMs(), counts })
-    for (const one of [site, task]) one.total = sumCounts([one.total, counts])
+    task.judged = sumCounts([task.judged, judged])
+    site.total = sumCounts([site.total, counts])
   }
 }

@@ -1,8 +1,17 @@
 // Each setting that routes or restricts traffic works on every path to a site, or is refused here. Pure.
 import { badLabel, readLabel } from '../../../model/labels/index.js'
 import { isJob } from '../../../model/service-mode.js'
-import { guardsOf, isSite, isWildcardHost, matchesHost, routesOf, tlsOf } from '../../../model/sites.js'
+import {
+  guardsOf,
+  isSite,
+  isWildcardHost,
+  publishedRoute,
+  routesOf,
+  shadows,
+  tlsOf,
+} from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
+import { updateRules } from '../../orchestrator/spec.js'
 
 const ofOtherProxy = /^(traefik\.http\.|caddy(_\d+)?(\.|$))/i
 /** Skep's settings for words in the labels of other proxies. Those that protect a site come first. */
@@ -53,10 +62,7 @@ export function checkProtectedWildcards(changed: ServiceSpec, sites: readonly Se
   for (const { host: pattern, path, site } of routes) {
     if (!isWildcardHost(pattern) || guardsOf(site.Labels).length === 0) continue
     const rival = (site.Name === changed.Name ? others : own).find(
-      (route) =>
-        path.startsWith(`${route.path}/`) &&
-        matchesHost(pattern, route.host) &&
-        !places.has(route.host + path),
+      (route) => shadows(route, { host: pattern, path }) && !places.has(route.host + path),
     )
     if (rival !== undefined)
       throw badLabel(
@@ -85,12 +91,11 @@ function checkOtherProxies({ Labels, TaskTemplate: task }: ServiceSpec): void {
   )
 }
 
-function checkPorts({ Labels = {}, EndpointSpec: endpoint }: ServiceSpec): void {
+function checkPorts(spec: ServiceSpec): void {
+  const { Labels = {}, EndpointSpec: endpoint } = spec
   const published = endpoint?.Ports ?? []
   const [guard] = guardsOf(Labels)
-  const open = routesOf(Labels).find(({ port }) =>
-    published.some(({ TargetPort, Protocol }) => TargetPort === port && (Protocol || 'tcp') === 'tcp'),
-  )
+  const open = publishedRoute(spec)
   if (guard !== undefined && open !== undefined)
     throw refusal(
       `skep.http.${guard}`,
@@ -135,5 +140,10 @@ function checkCanary(spec: ServiceSpec): void {
     throw refusal(
       label,
       "needs skep.lb=roundrobin: with sourcehash, one client's errors would all count against one version",
+    )
+  if (spec.Mode?.Replicated?.Replicas === 1 && updateRules({ spec }).order === 'stop-first')
+    throw refusal(
+      label,
+      'needs an old task beside the new one: run two replicas, or set update_config.order (--update-order) to start-first',
     )
 }

@@ -2,12 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { guardedControl } from '../../../../src/manager/access/index.js'
 import { sitesOf } from '../../../../src/features/https/manager/proxy-state.js'
+import { stopUpdate } from '../../../../src/manager/orchestrator/update/failure.js'
 import { predefinedNetworkLabel } from '../../../../src/model/objects.js'
 import { proxyNetwork } from '../../../../src/model/sites.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stack.js'
 import { newImportedRoot, newServerPem } from '../../../lib/certificates.js'
-import { aTask, newObject } from '../../../lib/builders.js'
+import { aService, aTask, newObject } from '../../../lib/builders.js'
 import { aSpec, Fixture } from '../../manager/control/fixture.js'
 
 const root = newImportedRoot()
@@ -235,6 +236,7 @@ test('a setting that would have no effect, or could be bypassed, is refused with
     ],
     [aSpec({ Labels: allow }), /add skep.http=HOST:PORT/],
     [aSpec({ Labels: { 'skep.update.errors': '5%' } }), /add skep.http=HOST:PORT/],
+    [labelled({ 'skep.update.errors': '5%' }), /run two replicas, or .* start-first/],
     [labelled({ 'skep.update.errors': '0%' }), /such as 5%/],
     [labelled({ 'skep.http.allow': '' }), /want addresses or subnets/],
     [labelled({ 'skep.http.redirect': 'a.test' }), /also in skep.http/],
@@ -310,4 +312,25 @@ test('a guard lasts as long as a task has it, and admits nobody without its secr
   assert.deepEqual(guards(), [[], ['10.0.0.0/8']])
   await f.write((tx) => tx.remove('tasks', 'old'))
   assert.deepEqual(guards(), [undefined, undefined])
+})
+
+test('an automatic rollback keeps the guards of the update, and pauses if they do not fit', () => {
+  const { view } = new Fixture().store
+  const fail = (previousSpec: ServiceSpec) => {
+    const spec = { ...labelled(allow), UpdateConfig: { FailureAction: 'rollback' } }
+    return stopUpdate(
+      view,
+      aService({ id: 'web', spec, previousSpec }),
+      { state: 'updating', message: '' },
+      'for a test',
+    )
+  }
+  assert.deepEqual(fail(labelled(auth)).spec, labelled({ ...auth, ...allow }))
+  assert.deepEqual(fail(labelled({ 'skep.http.allow': '0.0.0.0/0' })).spec, labelled(allow))
+  assert.deepEqual(fail(aSpec({})).spec, aSpec({}))
+  for (const previous of [
+    site('shop_web', 'a.test:80,b.test:80'),
+    { ...labelled({}), EndpointSpec: { Ports: [{ TargetPort: 80 }] } },
+  ])
+    assert.match(fail(previous).updateStatus?.message ?? '', /^update paused .* the site's new protection$/)
 })

@@ -5,6 +5,7 @@ import type { DataPathEndpoint, NetworkTables } from '../../../../src/model/data
 import { proxyNetwork, type ServedSite, type Sites } from '../../../../src/model/sites.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { Proxies } from '../../../../src/features/https/worker/proxies.js'
+import { parseCounters } from '../../../../src/features/https/worker/task-counters.js'
 import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
 import { aTask } from '../../../lib/builders.js'
 import { FakeExecutor } from '../../../lib/fake-executor.js'
@@ -183,4 +184,42 @@ test('a forwarded client keeps its task, also if the balancer adds its port', ()
     for (let port = 50_000; port < 50_010; port++)
       assert.deepEqual(matches(`${host}:${port}, 192.0.2.8`), matches(address), address)
   }
+})
+
+test('a route that only the canary has is counted, but not judged', () => {
+  const { proxies } = node()
+  const places = [route, { ...route, path: '/new' }]
+  proxies.setTables(
+    tablesOf(task(1), task(2, { routes: places.map((place) => ({ ...place, port: 80 })) })),
+    () => undefined,
+  )
+  proxies.setSites({ ...sites, services: [{ ...site, places, balancing: 'uneven' }] })
+  const lines = [...new Set(proxies.config?.text.match(/task-[\w-]+/g))].map(
+    (name) => `traefik_service_requests_total{code="500",service="${name}@file"} 7`,
+  )
+  assert.deepEqual(
+    [...parseCounters(lines.join('\n')).values()].map(
+      ({ id, counts, judged }) => `${id} ${judged.errors}/${counts.errors}`,
+    ),
+    ['t1 7/7', 't2 7/7', 't2 0/7'],
+  )
+})
+
+test("a plain name refuses a wildcard's protected path, unless it has a route for it", () => {
+  const { proxies } = node()
+  proxies.setTables(tablesOf(), () => undefined)
+  const firstRouter = (...paths: string[]) => {
+    const admin = { ...site, serviceId: 'admin', places: [{ host: '*.a.test', path: '/admin' }], auth: [] }
+    const places = paths.map((path) => ({ host: 'www.a.test', path }))
+    proxies.setSites({ ...sites, services: [admin, { ...site, tls: 'off', places }] })
+    const { http } = JSON.parse(proxies.config?.text ?? '') as {
+      http: { routers: Record<string, { rule: string; priority: number; middlewares: string[] }> }
+    }
+    const ofName = Object.values(http.routers).filter(({ rule }) => rule.includes('www.a.test'))
+    return ofName.reduce((a, b) => (b.priority > a.priority ? b : a))
+  }
+  assert.deepEqual(
+    [[''], ['', '/admin'], ['/ad']].map((paths) => firstRouter(...paths).middlewares.includes('skep-403')),
+    [true, false, false],
+  )
 })

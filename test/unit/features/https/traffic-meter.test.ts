@@ -18,14 +18,15 @@ test("a site's counts begin with the meter, and outlive proxies and tasks", asyn
   const meter = new TrafficMeter(env, () => proxies)
   meter.watch([{ serviceId: 'web', name: 'web', places: [], tls: 'off', balancing: 'roundrobin' }])
   await runFor(env, 1000)
-  proxies.set('first', proxyWith({ 200: '1.000005e+06', 404: '1', 500: '2' }))
+  proxies.set('first', proxyWith({ 200: '1.000005e+06', 499: '1', 500: '2' }))
   await runFor(env, 50_000)
   proxies.clear()
   proxies.set('second', proxyWith({ 502: '3' }))
   await runFor(env, 20_000)
   const total = { requests: 11, errors: 5, unanswered: 3 }
+  const judged = { requests: 11, errors: 6, unanswered: 4 }
   assert.deepEqual(await meter.report(['web']), [
-    { id: 't1', serviceId: 'web', total, lastMinute: { requests: 3, errors: 3, unanswered: 3 } },
+    { id: 't1', serviceId: 'web', judged, lastMinute: { requests: 3, errors: 3, unanswered: 3 } },
   ])
   assert.deepEqual(await meter.report(['other']), [])
 

@@ -20,15 +20,15 @@ function play(script: (second: number) => Second): string {
     const tasks = Object.entries(totals).map(([id, total]) => ({
       id,
       serviceId: 'web',
-      total,
+      judged: total,
       lastMinute: total,
     }))
     const facts = {
       nowMs: 1000 * second,
       canaries: [{ id: 'fresh', nodeId: 'n2' }],
-      oldIds: new Set(['old']),
-      oldServes: true,
-      neighbours: ['db'],
+      controls: [{ id: 'old', nodeId: 'n3' }],
+      weights: new Map(tasks.map(({ id }) => [id, 1])),
+      holdsUpDrain: false,
       ...more,
     }
     trial.hear('n1', fault ?? { tasks, silent }, facts)
@@ -56,7 +56,7 @@ test('only an excess beyond the limit and beyond chance fails an update', () => 
     /^5s not judged: too little traffic/,
   )
   assert.match(
-    play(() => ({ fresh: counts(0, 1) })),
+    play(() => ({ fresh: counts(0, 1), old: counts(0, 1) })),
     /^5s not judged: too little traffic \(0 of 5/,
   )
   assert.equal(
@@ -85,54 +85,50 @@ test("unanswered requests count only if the canary's node stays in contact", () 
   )
 })
 
-/** The only old task has answered so, second by second. Then the canary fails all its requests. */
-const afterSwap = (past: readonly Counts[], more: Second = {}) =>
-  play((second) => {
-    const old = past[second]
-    return old ? { old, canaries: [] } : { old: noCounts, fresh: counts(20, 20), oldServes: false, ...more }
-  })
-
-test('without an old task, its last requests are the baseline', () => {
+test('errors count against a release only while an old task answers', () => {
+  const fromSecond3 = (more: (second: number) => Second) =>
+    play((second) => (second < 3 ? { fresh: counts(0, 20) } : { fresh: counts(20, 20), ...more(second) }))
   assert.match(
-    afterSwap([counts(0, 900), counts(0, 20)]),
-    /^\d+s failed: 20 of 20 requests failed; before, 0 of 920/,
+    fromSecond3(() => ({})),
+    /^\ds failed/,
   )
-  assert.match(afterSwap([counts(0, 900), counts(20, 20)]), /s passed/)
-  assert.match(afterSwap([counts(0, 900)], { neighbours: [] }), /not judged: db has stopped/)
-})
-
-test('a request that the stop of the old task cuts off does not excuse a bad release', () => {
   assert.match(
-    play((second) => {
-      if (second === 0) return { old: counts(0, 900), canaries: [] }
-      if (second === 1) return { old: counts(1, 1, 1), canaries: [], oldServes: false }
-      return { old: noCounts, fresh: counts(20, 20), oldServes: false }
-    }),
-    /s failed: 20 of 20 requests failed; before, 0 of 900/,
+    fromSecond3(() => ({ controls: [] })),
+    /^5s not judged: no old task .*60 of 100/,
+  )
+  // The host of the old task and the database is cut off for a while.
+  assert.match(
+    fromSecond3((second) =>
+      second < 10 ? { old: counts(1, 1, 1), silent: second >= 5 ? ['n3'] : [] } : { fresh: counts(0, 20) },
+    ),
+    /s passed: 0 of/,
   )
 })
 
-test('a release with errors does not pass against a handful of old requests', () => {
-  assert.match(afterSwap([counts(0, 900), counts(1, 1)]), /s not judged: too little traffic/)
+test('a release without errors needs no old task to pass', () => {
+  assert.match(
+    play(() => ({ fresh: counts(0, 20), controls: [] })),
+    /^5s passed/,
+  )
 })
 
-test('without an old task, the trial waits for a service of the stack that restarts', () => {
-  const restart = (backAt: number, failsUntil: number) =>
-    play((second) => ({
-      old: second === 0 ? counts(0, 900) : noCounts,
-      oldServes: second === 0,
-      neighbours: second === 0 || second >= backAt ? ['db'] : [],
-      ...(second < 2 ? { canaries: [] } : { fresh: counts(second < failsUntil ? 20 : 0, 20) }),
-    }))
-  assert.match(restart(4, Infinity), /^9s failed/)
-  assert.match(restart(2, 5), /^9s passed: 0 of/)
-  assert.match(restart(Infinity, 0), /^7s passed/)
+test('the verdict waits for the clients of a canary that hangs', () => {
+  assert.match(
+    play((second) => (second < 30 ? {} : { fresh: counts(20, 20, 20) })),
+    /^3\ds failed/,
+  )
+  assert.match(
+    play(() => ({})),
+    /^65s not judged: the canary has left most of its requests open/,
+  )
 })
 
-test(
-  'a database outside the stack that fails just after the only old task has stopped fails no update',
-  { todo: 'with one replica and stop-first, its counts are those of a bad release' },
-  () => {
-    assert.doesNotMatch(afterSwap([counts(0, 900)]), /^\d+s failed/)
-  },
-)
+test('long requests fail no update, although those that clients abandon end first', () => {
+  const weights = new Map(Object.entries({ fresh: 2, old: 1 }))
+  const verdict = play((second) => ({
+    weights,
+    old: counts(5, 50, 5),
+    fresh: counts(10, second < 25 ? 10 : 100, 10),
+  }))
+  assert.match(verdict, /^\d+s (passed|not judged)/)
+})

@@ -1,0 +1,10 @@
+const goldenRatio = (1 + Math.sqrt(5)) / 2
+
+/**
+ * Returns the weights of a site's serving tasks during a trial, by task ID. With equal weights, a client whose every
+ * second request fails would send all of those to one of two tasks.
+ */
+export function unevenWeights(tasks: readonly { readonly id: string }[]): ReadonlyMap<string, number> {
+  const ids = tasks.map(({ id }) => id).sort()
+  return new Map(ids.map((id, at) => [id, Math.round(1000 * (1 + ((at * goldenRatio) % 1)))]))
+}
