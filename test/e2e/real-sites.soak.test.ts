@@ -189,7 +189,10 @@ describe('real sites', { skip: needs(...siteNeeds, 'apt', 'packages') }, () => {
     const knocking = (async () => {
       while (!over.signal.aborted)
         for (const address of bed.addresses) seen.push(await statusAt(address, 'https://shop.test/admin'))
-    })()
+    })().catch(async (error: unknown) => {
+      t.diagnostic(await bed.logs())
+      throw error
+    })
     try {
       succeeded(await deployShop(users.slice(1)))
       await bed.docker('service update -q --force skep-http')
