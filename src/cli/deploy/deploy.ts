@@ -25,7 +25,6 @@ const steps: readonly DeployStep[] = [
   images.uploadBuilds,
   images.keepImageVolumes,
   stack.tieByData,
-  stack.chooseUpdateOrder,
   images.storeBuilds,
 ]
 

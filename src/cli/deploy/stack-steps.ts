@@ -5,7 +5,6 @@ import { call } from '../api/call.js'
 import { servicesWithFoundData } from '../compose/files/found-data.js'
 import { placeBinds } from '../compose/files/place.js'
 import { deployedDataMounts } from '../compose/stack/local-data.js'
-import { withStartFirst } from '../compose/stack/update-order.js'
 import { bindFacts, withoutNodePaths } from './bind-facts.js'
 import type { DeployContext } from './context.js'
 import type { DeployStep } from './draft.js'
@@ -80,10 +79,6 @@ export const tieByData: DeployStep = async (draft, context) => {
   )
   return { services, homes: [...draft.homes, ...homes] }
 }
-
-export const chooseUpdateOrder: DeployStep = ({ services }, { written }) => ({
-  services: services.map((spec) => withStartFirst(spec, written.dependencies)),
-})
 
 function filesOf({ api, known, options, isDeployer, managerId }: DeployContext) {
   return {

@@ -7,7 +7,7 @@ import { isAwaited } from './dependencies.js'
 /**
  * Makes updates and rollbacks start a new task before they stop the old one, if the two can safely overlap. Any order
  * in the Compose file takes precedence. This replaces no task, because the order is not part of a task's spec.
- * @param spec must already mount the volumes of its image.
+ * @param spec must mount the volumes of its image, unless the result is only for a dry run.
  */
 export function withStartFirst(spec: ServiceSpec, dependencies: readonly Dependency[]): ServiceSpec {
   const { UpdateConfig: update, RollbackConfig: rollback } = spec
