@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { tryParseJson } from './json.js'
 import { localMountsIn, targetOf } from './local-volumes.js'
-import { isDeclaredScratch } from './mount-kinds.js'
+import { isData, isDeclaredScratch } from './mount-kinds.js'
 import { commandLine } from './shell.js'
 import type { Mount, ServiceSpec } from './spec/index.js'
 
@@ -60,6 +60,17 @@ export function writableMounts(spec: ServiceSpec): readonly Mount[] {
 /** Returns the writable mounts that a deployment protects: all but the declared scratch. */
 export function protectedMounts(spec: ServiceSpec): readonly Mount[] {
   return writableMounts(spec).filter((mount) => !isDeclaredScratch(spec, targetOf(mount)))
+}
+
+/** Returns the `Target` of each mount that is data, on a node or elsewhere. */
+export function dataTargets(spec: ServiceSpec): readonly string[] {
+  const [local, kept] = [localMountsIn(spec), protectedMounts(spec)]
+  return (spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter((mount, at) => {
+      const onNode = local.find(({ index }) => index === at)
+      return onNode === undefined ? kept.includes(mount) : isData(spec, onNode)
+    })
+    .map(({ Target = '' }) => Target)
 }
 
 export function mountAt({ TaskTemplate: task }: ServiceSpec, target: string): Mount | undefined {

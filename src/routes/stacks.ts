@@ -27,6 +27,7 @@ import { lines, strictBoolean, type Query } from './http/query.js'
 import { takenNames } from './networks/create.js'
 import { isNetworkPlugin } from './networks/plugins.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
+import { streamLogs } from './services/logs.js'
 import { specChanges } from './services/spec-changes.js'
 import { reachWarning } from './networks/reach.js'
 import { printable } from '../model/printable.js'
@@ -78,6 +79,14 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         `{"stackName":${JSON.stringify(params.id)},"deployments":[${deployments.join(',')}]}\n`,
       )
     },
+  )
+
+  app.get<WithId>('/skep/v1/stacks/:id/logs', { schema: operations.logs }, (request, reply) =>
+    streamLogs(context, request, reply, (view) => {
+      const stack = view.services.by('stack', request.params.id)
+      if (stack.length === 0) throw new SwarmError('NotFound', `stack ${request.params.id} not found`)
+      return { stack }
+    }),
   )
 
   app.get('/skep/v1/service-data', { schema: operations.data }, async ({ access }, reply) => {

@@ -6,6 +6,7 @@ import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
 import { hasCode, SwarmError } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
+import { dataTargets } from '../model/service-data.js'
 import type { SiteState } from '../model/sites.js'
 import { stackOf } from '../model/stack.js'
 import { formatTime } from '../model/time.js'
@@ -52,12 +53,14 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
         const state = serviceState(view, service, nowMs)
         // Compute stability only if the request names a service or stack: it is too slow for a whole swarm.
         const stability = name !== '' && { stability: stabilityOf(view, service, state, nowMs) }
+        const dataMounts = name === '' ? [] : dataTargets(service.spec)
         const cron = cronStateOf(service, env.nowMs())
         const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
         return {
           ...describe(view, service, state),
           ...stability,
           ...((name !== '' || state.state === 'failing') && describeFirstFailure(view, service)),
+          ...(dataMounts.length > 0 && { dataMounts }),
           ...(cron && { cron }),
           ...(sites.length > 0 && { sites }),
         }

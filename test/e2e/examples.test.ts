@@ -23,9 +23,9 @@ const session = words(`
   TaskList TaskInspect TaskLogs TaskExplain NodeDrainPlan Usage Prune ServiceUpdate ServiceList ServiceInspect
   ServiceLogs ServiceHistory SwarmStatus SwarmWatch Doctor ServiceRollback Rebalance SystemEvents ServiceDelete
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
-  NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy StackHistory SwarmBackup SwarmRecover
+  NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy StackHistory StackLogs SwarmBackup SwarmRecover
   SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeUse NodeVolumeForget
-  ServiceRun ServiceProbe PathCompare PathFind ImageStore ServiceDataList
+  ServiceRun ServiceProbe Traffic PathCompare PathFind ImageStore ServiceDataList
   UserWhoami UserCreate UserList GrantUpdate GrantList ImageUpload AuditList UserDelete KeyRotate KeyList
   NotifyTest ProblemAcknowledge NodeDelete SwarmLeave SwarmRestore SwarmUnlock
 `)

@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { parseUnlockKey } from '../../ca/index.js'
+import { memoize } from '../../env/memoize.js'
 import { hostnameOfCopy, isMissing, isRestorable, serviceOfReplica } from '../../manager/data/copies.js'
 import {
   accessTo,
@@ -16,11 +17,13 @@ import { existingCluster } from '../../model/cluster-of.js'
 import { secondOf } from '../../model/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import { parseImageReference } from '../../model/image-reference.js'
-import { parseVolumeName } from '../../model/local-volumes.js'
+import { parseVolumeName, replicaName, volumeKey } from '../../model/local-volumes.js'
 import type { BackupTarget, LocalVolume } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
 import type { Spec } from '../../model/spec/index.js'
+import { mayRun } from '../../model/task-predicates.js'
 import { formatTime, parseTime } from '../../model/time.js'
+import { timetableOf } from '../../model/timetable.js'
 import type { ManagerReader } from '../../routes/backend.js'
 import type { Plain, RouteContext } from '../../routes/context.js'
 import { strictBoolean } from '../../routes/http/query.js'
@@ -52,6 +55,10 @@ import {
 import { restoreSwarm } from './worker/restore-swarm.js'
 
 const path = '/skep/v1/backups'
+
+interface RestoreRequest {
+  readonly Body: Spec<typeof VolumeRestoreRequestSchema>
+}
 
 /** The routes behind `skep backup`, `skep volume restore` and `skep swarm restore --from`. */
 export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, events }: RouteContext): void {
@@ -107,11 +114,43 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     return { replica: id, repository, snapshots }
   }
 
+  /** Chooses the snapshot of a restore, and makes the checks that need the target or the nodes. */
+  async function prepareRestore({ access, body }: FastifyRequest<RestoreRequest>) {
+    const { at = '', node = '', as = '' } = body
+    const names = [...new Set(body.names?.map((name) => parseVolumeName(name).source))]
+    if (names.length === 0 || (as !== '' && names.length > 1))
+      throw badRequest('name the volumes to restore, and only one with --as')
+    const untilMs = limitOf(at)
+    const { view } = await access.manager()
+    const nodeId = node && findReadyNode(view, node).id
+    const { replica, repository, snapshots } = await snapshotsOf(view, names, body.replica)
+    const found = chooseSnapshot(snapshots, untilMs, env.nowMs())
+    if (found === undefined)
+      throw new SwarmError(
+        'NotFound',
+        `no backup${at && ` until ${at}`} has ${names.join(' and ')}: see ${inline(argv('skep backup ls', ...names.slice(0, 1)))}`,
+      )
+    if (as === '' && body.replace !== true) {
+      const { mustBeLost } = await import('./manager/survivors.js')
+      const inspect = inspectThrough(env, (id) => swarm.calleeOf(id))
+      await mustBeLost(view, inspect, { replica, names, atMs: found.timeMs })
+    }
+    const part = {
+      repository: accessTo(requiredTarget(view), repository, found.generation),
+      id: found.id,
+      paths: outermost(names).map((name) => snapshotPath(parseVolumeName(name))),
+    }
+    const { bytes } =
+      found.pathCount === names.length ? found : await ownNode().call(backupCalls.measure, part)
+    const snapshot = { repository, generation: found.generation, id: found.id, atMs: found.timeMs, bytes }
+    return { names, as: parseVolumeName(as).source, node: nodeId, replica, snapshot }
+  }
+
   app.get(path, { schema: operations.list }, async ({ access }, reply) => {
     const manager = await access.manager()
     const { url: target = '', image = '' } = existingCluster(manager.view).backupTarget ?? {}
     const savedNames = [...new Set(manager.view.backups.list().flatMap(({ volumes }) => volumes))]
-    const backups = backupStates(manager).filter(
+    const backups = backupStates(manager, env.nowMs()).filter(
       ({ name }) => access.restriction?.seesLocalVolume(name) ?? true,
     )
     return sendJson(reply, {
@@ -180,43 +219,33 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     )
   })
 
-  app.post<{ Body: Spec<typeof VolumeRestoreRequestSchema> }>(
+  app.post<RestoreRequest>(
+    `${path}/restore-plan`,
+    { schema: operations.planRestore },
+    async (request, reply) => {
+      const args = await prepareRestore(request)
+      const { planRestore } = await import('./manager/writes.js')
+      const { view } = await request.access.manager()
+      const { volumes, from, to } = planRestore(view, args)
+      const tasks = volumes
+        .flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
+        .filter((task) => mayRun(task) && [from.nodeId, to.nodeId].includes(task.nodeId ?? ''))
+      const stops = [...new Set(tasks.map(replicaName))].toSorted()
+      return sendJson(reply, {
+        volumes,
+        hostname: to.hostname,
+        restoredFrom: secondOf(args.snapshot.atMs),
+        stops,
+      })
+    },
+  )
+
+  app.post<RestoreRequest>(
     `${path}/restore-volumes`,
     { schema: operations.restoreVolumes },
-    async ({ access, body: { at = '', node = '', as = '', ...body } }, reply) => {
-      const names = [...new Set(body.names?.map((name) => parseVolumeName(name).source))]
-      if (names.length === 0 || (as !== '' && names.length > 1))
-        throw badRequest('name the volumes to restore, and only one with --as')
-      const untilMs = limitOf(at)
-      const { view, control } = await access.manager()
-      const nodeId = node && findReadyNode(view, node).id
-      const { replica, repository, snapshots } = await snapshotsOf(view, names, body.replica)
-      const found = chooseSnapshot(snapshots, untilMs, env.nowMs())
-      if (found === undefined)
-        throw new SwarmError(
-          'NotFound',
-          `no backup${at && ` until ${at}`} has ${names.join(' and ')}: see ${inline(argv('skep backup ls', ...names.slice(0, 1)))}`,
-        )
-      if (as === '' && body.replace !== true) {
-        const { mustBeLost } = await import('./manager/survivors.js')
-        const inspect = inspectThrough(env, (id) => swarm.calleeOf(id))
-        await mustBeLost(view, inspect, { replica, names, atMs: found.timeMs })
-      }
-      const part = {
-        repository: accessTo(requiredTarget(view), repository, found.generation),
-        id: found.id,
-        paths: outermost(names).map((name) => snapshotPath(parseVolumeName(name))),
-      }
-      const { bytes } =
-        found.pathCount === names.length ? found : await ownNode().call(backupCalls.measure, part)
-      const snapshot = { repository, generation: found.generation, id: found.id, atMs: found.timeMs, bytes }
-      const { id } = await control.restoreVolume({
-        names,
-        as: parseVolumeName(as).source,
-        node: nodeId,
-        replica,
-        snapshot,
-      })
+    async (request, reply) => {
+      const args = await prepareRestore(request)
+      const { id } = await (await request.access.manager()).control.restoreVolume(args)
       return sendJson(reply, moveResponse((await swarm.manager()).view, id), 202)
     },
   )
@@ -236,8 +265,13 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
 }
 
 /** Lists each replica's data with the state of its backup, and then the swarm's own jobs. */
-function backupStates({ view, clock }: ManagerReader): readonly BackupState[] {
+function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly BackupState[] {
   const plans = new Map(backupPlans(view).map((plan) => [plan.id, plan]))
+  const moves = view.volumeMoves.list().toSorted((a, b) => a.createdAtMs - b.createdAtMs)
+  const lastRestores = new Map(moves.map(({ id, restore }) => [restore?.replica, id]))
+  const nextRun = memoize((schedule: string) =>
+    formatTime(timetableOf({ schedule, timezone: 'UTC' }).after(unixMs)),
+  )
   const isLost = (copy: LocalVolume) => copy.newerOn === undefined && isMissing(view, copy)
   const stateOf = (
     name: string,
@@ -246,6 +280,7 @@ function backupStates({ view, clock }: ManagerReader): readonly BackupState[] {
   ): BackupState => {
     const job = view.backups.get(name)
     const { run, last, isRequested } = job ?? {}
+    const restoreId = lastRestores.get(name)
     const leftOut = copies
       .flatMap((copy) => (isLeftOut(serviceOfReplica(view, name), name, copy) ? copy.source : []))
       .toSorted()
@@ -257,6 +292,8 @@ function backupStates({ view, clock }: ManagerReader): readonly BackupState[] {
       ...(leftOut.length > 0 && { leftOut }),
       hostname: copies[0] === undefined ? '' : hostnameOfCopy(view, copies[0]),
       schedule: plan?.schedule ?? '',
+      ...(plan && !isRebuilding(view) && { nextRunAt: nextRun(plan.schedule) }),
+      ...(plan?.kind === 'data' && { mode: plan.rules.mode }),
       activity: run?.step ?? (isRequested ? 'waiting' : 'idle'),
       doneBytes: run?.doneBytes ?? 0,
       totalBytes: run?.totalBytes ?? 0,
@@ -265,6 +302,7 @@ function backupStates({ view, clock }: ManagerReader): readonly BackupState[] {
       ...(last && { lastSuccessAt: formatTime(last.atMs) }),
       ...(last && plan?.kind !== 'check' && { sizeBytes: last.bytes }),
       ...(last?.stoppedMs !== undefined && { stoppedMs: last.stoppedMs }),
+      ...(restoreId !== undefined && { lastRestore: moveResponse(view, restoreId) }),
     }
   }
   return [

@@ -62,3 +62,16 @@ export const trafficCall = defineNodeCall({
   reply: TrafficReportSchema,
   limits: { requestBytes: megabytes, replyBytes: megabytes, timeoutMs: 3000, perPeer: 8 },
 })
+
+export const trafficMinutes = 60
+const PerMinute = Type.Array(Count, { maxItems: trafficMinutes })
+const SiteHourSchema = Type.Object({ serviceId: Type.String(), requests: PerMinute, errors: PerMinute })
+export type SiteHour = Spec<typeof SiteHourSchema>
+
+/** Asks a node for the counts of some sites in each minute of the last hour, the newest last. */
+export const trafficHourCall = defineNodeCall({
+  name: 'read-traffic-hour',
+  request: Type.Object({ serviceIds: Type.Array(Type.String()) }),
+  reply: Type.Array(SiteHourSchema),
+  limits: { requestBytes: megabytes, replyBytes: 2 * megabytes, timeoutMs: 5000, perPeer: 8 },
+})

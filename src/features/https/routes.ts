@@ -1,19 +1,43 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
+import { currentRevision, revisionsOf } from '../../manager/policy/revisions.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import { hostnameOf } from '../../model/objects.js'
 import { isSimulatedNode } from '../../model/simulated-nodes.js'
-import { routesOf, urlOf } from '../../model/sites.js'
+import { isSite, routesOf, urlOf } from '../../model/sites.js'
 import { runsAsDesired } from '../../model/task-predicates.js'
+import { formatTime } from '../../model/time.js'
 import { probeCall, type SiteProbe } from './calls.js'
 import type { RequestAccess } from '../../routes/access/request-access.js'
 import type { View } from '../../store/store.js'
-import type { WithId } from '../../routes/context.js'
+import type { Plain, WithId } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
-import { probeOperation } from '../../routes/schema/sites.js'
+import { probeOperation, trafficOperation } from '../../routes/schema/sites.js'
+import { selectServices } from '../../routes/status.js'
 
 /** A swarm may have a proxy on every node. */
 const maxProxies = 3
+
+export function siteRoutes(app: FastifyInstance): void {
+  trafficRoute(app)
+  probeRoute(app)
+}
+
+/** The route behind the dashboard's graphs of sites. */
+function trafficRoute(app: FastifyInstance): void {
+  app.get<Plain>('/skep/v1/traffic', { schema: trafficOperation }, async ({ access, query }, reply) => {
+    const { view, wholeView } = await access.manager()
+    const services = selectServices(view, query['name'] ?? '').filter(({ spec }) => isSite(spec.Labels))
+    const { readTrafficHour } = await import('./manager/traffic.js')
+    const ids = services.map(({ id }) => id)
+    const { hours, warnings } = await readTrafficHour(wholeView, (id) => access.calleeOf(id), ids)
+    const sites = services.map((service) => {
+      const revisions = [...revisionsOf(view, service.id), currentRevision(view, service)]
+      return { ...hours.get(service.id), deployedAt: revisions.map(({ setAtMs }) => formatTime(setAtMs)) }
+    })
+    return sendJson(reply, { sites, warnings })
+  })
+}
 
 /** The route with which `skep deploy` tries a site. It needs neither DNS nor a certificate. */
 export function probeRoute(app: FastifyInstance): void {

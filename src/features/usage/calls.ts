@@ -1,10 +1,12 @@
 import { Type } from 'typebox'
+import { addSeries } from '../../model/series.js'
 import type { Spec } from '../../model/spec/index.js'
 import { defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
 
 /** The interval between samples in a node's CPU and memory history, which covers one hour. */
 export const usageStepMs = 15_000
 export const usageSteps = 240
+export const stepsPerMinute = 60_000 / usageStepMs
 
 /** A CPU or memory value. The upper limit keeps the sum of many values within 64 bits. */
 const Amount = Type.Integer({ minimum: 0, maximum: 2 ** 50 })
@@ -19,6 +21,8 @@ const UsageReportSchema = Type.Object({
   disk: Type.Optional(Type.Object({ freeBytes: Bytes, totalBytes: Bytes })),
   /** Samples, oldest first. They have no timestamps, so the nodes' clocks do not have to agree. */
   history: Type.Object({ nanoCpus: Series, memoryBytes: Series }),
+  /** The used bytes of `disk`, one sample per minute. */
+  diskHistory: Type.Optional(Type.Array(Bytes, { maxItems: usageSteps / stepsPerMinute })),
 })
 export type UsageReport = Spec<typeof UsageReportSchema>
 export type UsageSeries = UsageReport['history']
@@ -34,13 +38,8 @@ export const usageCall = defineNodeCall({
   limits: { requestBytes: megabytes, replyBytes: 256 * kilobytes, timeoutMs: 5000, perPeer: 4 },
 })
 
-/** Sums usage histories sample by sample. They may differ in length, so they are aligned at their newest sample. */
+/** Sums usage histories sample by sample. */
 export function sumOfSeries(parts: readonly UsageSeries[]): UsageSeries {
-  const sum = (key: keyof UsageSeries) => {
-    const length = Math.max(0, ...parts.map((part) => part[key].length))
-    return Array.from({ length }, (_, step) =>
-      parts.reduce((total, part) => total + (part[key].at(step - length) ?? 0), 0),
-    )
-  }
+  const sum = (key: keyof UsageSeries) => addSeries(parts.map((part) => part[key]))
   return { nanoCpus: sum('nanoCpus'), memoryBytes: sum('memoryBytes') }
 }

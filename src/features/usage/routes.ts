@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { findNode } from '../../manager/control/lookup.js'
 import type { Plain } from '../../routes/context.js'
+import { strictBoolean } from '../../routes/http/query.js'
 import { sendJson } from '../../routes/http/response.js'
 import { usageOperation } from '../../routes/schema/usage.js'
 import { selectServices } from '../../routes/status.js'
@@ -11,6 +12,7 @@ export function usageRoute(app: FastifyInstance): void {
     const { view, wholeView, parts } = await access.manager()
     const { name = '', node = '' } = query
     const selection = {
+      lastHour: strictBoolean(query, 'lastHour'),
       ...(name !== '' && { serviceIds: selectServices(view, name).map(({ id }) => id) }),
       ...(node !== '' && { node: findNode(view, node) }),
     }

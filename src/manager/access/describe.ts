@@ -1,3 +1,4 @@
+import { serviceNameIn } from '../../model/local-volumes.js'
 import { stackOf } from '../../model/stack.js'
 import type { AuditAttempt } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
@@ -21,6 +22,7 @@ interface Names {
   readonly role?: string
   readonly digest?: string
   readonly step?: string
+  readonly replica?: string
 }
 
 const finders: Readonly<Record<string, (view: View, ref: string) => Labelled>> = {
@@ -52,11 +54,13 @@ export function describeWrite(view: View, write: keyof Control, args: unknown): 
     role,
     digest,
     step,
+    replica,
   } = args as Names
   const [verb, ...nouns] = write.split(/(?=[A-Z])/).map((word) => word.toLowerCase())
   const object = (id === undefined ? undefined : tryFind(view, nouns.join(), id)) ?? spec ?? options
   const named = typeof stack === 'string' ? stack : undefined
-  const owner = write === 'deployStack' ? name : (named ?? (object && stackOf({ spec: object })))
+  const owned = replica === undefined ? object : tryFind(view, 'service', serviceNameIn(replica))
+  const owner = write === 'deployStack' ? name : (named ?? (owned && stackOf({ spec: owned })))
   const words = [
     rollback === 'previous' ? 'rollback' : verb,
     ...nouns,

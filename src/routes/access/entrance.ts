@@ -23,7 +23,7 @@ const inProcess: ApiCaller = { name: localCallerName, from: 'this process' }
 
 /** Requests that change nothing, although they are not a GET, and those that continue a recorded exec. */
 const unrecorded =
-  /^(GET|HEAD|OPTIONS) |^POST \/exec\/|^POST \/(auth|containers\/[^/]+\/(wait|resize)|skep\/v1\/stacks\/[^/]+\/plan)$/
+  /^(GET|HEAD|OPTIONS) |^POST \/exec\/|^POST \/(auth|containers\/[^/]+\/(wait|resize)|skep\/v1\/(stacks\/[^/]+\/|backups\/restore-)plan)$/
 
 /** Every request and every upgrade passes here first. It learns who calls, and whether that role may. */
 export class Entrance {

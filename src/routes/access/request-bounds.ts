@@ -31,7 +31,7 @@ export const requestBounds = {
     ...each(word, 'details follow insertDefaults prune replace size status stderr stdout timestamps verbose'),
     ...each(
       word,
-      'h w limit noticeStream revision since tail timeout until version registryAuthFrom rollback scope',
+      'h w lastHour limit noticeStream revision since tail timeout until version registryAuthFrom rollback scope',
     ),
     ...each(name, 'author basis name node stack url user'),
     filters: 12 * kilobytes,

@@ -19,7 +19,7 @@ export const operationsByRole: Readonly<Record<ApiRole, readonly string[]>> = {
     GET /networks/, GET /networks/*, GET /secrets, GET /secrets/:id, GET /configs, GET /configs/:id,
     GET /volumes, GET /volumes/*, GET /skep/v1/volumes, GET /skep/v1/backups,
     GET /skep/v1/status, GET /skep/v1/usage, GET /skep/v1/watch, WS /skep/v1/watch, GET /skep/v1/tasks/:id/explain,
-    GET /skep/v1/services/:id/history, GET /skep/v1/stacks/:id/history,
+    GET /skep/v1/services/:id/history, GET /skep/v1/stacks/:id/history, GET /skep/v1/stacks/:id/logs, GET /skep/v1/traffic,
     GET /skep/v1/whoami, GET /skep/v1/grants, GET /skep/v1/audit,
     GET /openapi.json, GET /ui, GET /ui/*, GET /ui/assets/:name`),
   deploy: words(`
@@ -43,7 +43,7 @@ export const operationsByRole: Readonly<Record<ApiRole, readonly string[]>> = {
     POST /skep/v1/volumes/use, POST /skep/v1/volumes/forget,
     POST /skep/v1/volume-moves, GET /skep/v1/volume-moves/:id, POST /skep/v1/volume-moves/:id/cancel,
     POST /skep/v1/backups/target, DELETE /skep/v1/backups/target, POST /skep/v1/backups/run,
-    POST /skep/v1/backups/image, POST /skep/v1/backups/take-over,
+    POST /skep/v1/backups/image, POST /skep/v1/backups/take-over, POST /skep/v1/backups/restore-plan,
     GET /skep/v1/backups/snapshots, POST /skep/v1/backups/restore-volumes, POST /skep/v1/backups/restore-swarm,
     GET /skep/v1/doctor, GET /skep/v1/path, GET /skep/v1/paths, POST /skep/v1/prune, POST /skep/v1/rebalance,
     POST /skep/v1/problems/:id/acknowledge, POST /skep/v1/notify/test, POST /skep/v1/images/store,

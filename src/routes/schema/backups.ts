@@ -57,6 +57,8 @@ const BackupStateSchema = responseStruct(
     leftOut: optional(texts('Those of `volumes` that the label `skep.backup.paths` leaves out.')),
     hostname: text('The node with the replica’s data. Otherwise empty.'),
     schedule: text('A cron schedule in UTC. Empty if this data has no backup.'),
+    nextRunAt: optional(time('The next time of the schedule. Absent while the swarm only reads its target.')),
+    mode: optional(oneOf(['live', 'pause', 'stop'], 'What a backup does to the replica.')),
     activity: oneOf(['idle', 'waiting', ...backupSteps], 'The current step.'),
     doneBytes: int64('Progress of a step that copies.'),
     totalBytes: int64('The goal of `doneBytes`, or 0.'),
@@ -65,6 +67,7 @@ const BackupStateSchema = responseStruct(
     lastSuccessAt: optional(time('End of the last success.')),
     sizeBytes: optional(int64('Size of the files at the last success.')),
     stoppedMs: optional(int64('How long the last success kept the replica down.')),
+    lastRestore: optional(VolumeMoveSchema),
   },
   'The state of one backup, or data without one.',
 )
@@ -94,6 +97,18 @@ const BackupSnapshotSchema = responseStruct(
   'One complete copy.',
 )
 export type BackupSnapshot = Spec<typeof BackupSnapshotSchema>
+
+const RestorePlanSchema = responseStruct(
+  'RestorePlan',
+  {
+    volumes: texts('The volumes and host paths that get the files of the backup.'),
+    hostname: text('The node that gets them.'),
+    restoredFrom: time('The time of the backup.'),
+    stops: texts('The replicas that use these volumes now.'),
+  },
+  'What a restore would do.',
+)
+export type RestorePlan = Spec<typeof RestorePlanSchema>
 
 const StartedBackupsSchema = responseStruct(
   'StartedBackups',
@@ -169,6 +184,15 @@ export const backupOperations = {
       200: { description: 'The copies in the target, oldest first.', schema: list(BackupSnapshotSchema) },
     },
     errors: [400, 404, 500, 503],
+  }),
+  planRestore: operation({
+    tag: 'Skep',
+    id: 'BackupRestorePlan',
+    summary: 'Preview the restore of volumes',
+    description: 'Makes the checks of `BackupRestoreVolumes`, and changes nothing.',
+    body: VolumeRestoreRequestSchema,
+    responses: { 200: { description: 'The plan.', schema: RestorePlanSchema } },
+    errors: [400, 404, 409, 500, 503],
   }),
   restoreVolumes: operation({
     tag: 'Skep',

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { certificateStates, siteFailures } from '../../model/sites.js'
-import { flag, int64, text, type Spec } from '../../model/spec/schema.js'
+import { flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { idParams, operation } from './operation.js'
 import { oneOf, optional, responseStruct, time } from './response.js'
 
@@ -43,5 +43,36 @@ export const probeOperation = operation({
       ),
     },
   },
+  errors: [400, 404, 500, 503],
+})
+
+const SiteHistorySchema = responseStruct(
+  'SiteHistory',
+  {
+    serviceId: text('ID of the service.'),
+    requests: list(
+      int64('A count.'),
+      'Requests that the proxies have sent to its tasks. Empty until a proxy has counted.',
+    ),
+    errors: list(int64('A count.'), 'Those that have failed with 5xx.'),
+    deployedAt: list(time('A time.'), 'When the service got each spec of its history, oldest first.'),
+  },
+  'Up to an hour of a service with the label `skep.http`, with a count for each minute, the newest last.',
+)
+
+const TrafficHistorySchema = responseStruct(
+  'TrafficHistory',
+  { sites: list(SiteHistorySchema, 'The sites.'), warnings: texts('The reasons why counts are missing.') },
+  'The requests and errors of sites.',
+)
+export type TrafficHistory = Spec<typeof TrafficHistorySchema>
+
+export const trafficOperation = operation({
+  tag: 'Skep',
+  id: 'Traffic',
+  summary: 'Get the requests and errors of the last hour',
+  description: 'Asks the nodes that run a proxy now. A node forgets its counts when its daemon restarts.',
+  query: { name: text('Only this service or stack.') },
+  responses: { 200: { description: 'The counts.', schema: TrafficHistorySchema } },
   errors: [400, 404, 500, 503],
 })

@@ -11,6 +11,7 @@ import { example, flag, int64, list, struct, text } from '../../model/spec/schem
 import { responseStruct, oneOf, optional, time } from './response.js'
 import { leaveData, SpecChangeSchema } from './history.js'
 import { flagArgument, operation } from './operation.js'
+import { logArguments, logResponse } from './services.js'
 
 const DependencySchema = struct(
   'StackDependency',
@@ -202,6 +203,17 @@ export const stackOperations = {
     responses: {
       200: { description: 'The deployments.', schema: StackHistorySchema },
     },
+    errors: [400, 404, 500, 503],
+  }),
+  logs: operation({
+    tag: 'Skep',
+    id: 'StackLogs',
+    summary: 'Get the logs of a stack',
+    description:
+      'Like `ServiceLogs`, for all services that the stack has now. Every message has a header, even one from a terminal.',
+    params,
+    query: logArguments,
+    responses: { 200: logResponse },
     errors: [400, 404, 500, 503],
   }),
   plan: operation({

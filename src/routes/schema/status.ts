@@ -74,6 +74,9 @@ const ServiceStateSchema = responseStruct(
     ),
     lastChange: optional(LastChangeSchema),
     firstFailure: optional(FirstFailureSchema),
+    dataMounts: optional(
+      list(text('`Target` of a mount.'), 'Only with `name`. The mounts that are data, not scratch.'),
+    ),
     cron: optional(CronStateSchema),
     sites: optional(list(SiteStateSchema, 'The routes in the label `skep.http`.')),
   },

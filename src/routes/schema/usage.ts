@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { example, int64, list, text, type Spec } from '../../model/spec/schema.js'
 import { nodeId } from './objects.js'
-import { operation } from './operation.js'
+import { flagArgument, operation } from './operation.js'
 import { optional, responseStruct } from './response.js'
 
 const ResourceUsageSchema = responseStruct(
@@ -27,9 +27,19 @@ const NodeDiskSchema = responseStruct(
   'The file system that holds the engine’s images and volumes.',
 )
 
+const NodeHourSchema = responseStruct(
+  'NodeHour',
+  {
+    nanoCpus: list(int64('Billionths of a CPU.'), 'Average use of CPUs.'),
+    memoryBytes: list(int64('Bytes.'), 'Average use of memory.'),
+    diskBytes: list(int64('Bytes.'), 'The used part of the disk.'),
+  },
+  'Up to an hour of one node, with a value for each minute, the newest last. With `name`, CPUs and memory are those of its tasks.',
+)
+
 const NodeUsageSchema = responseStruct(
   'NodeUsage',
-  { ...node, ...resources, disk: optional(NodeDiskSchema) },
+  { ...node, ...resources, disk: optional(NodeDiskSchema), lastHour: optional(NodeHourSchema) },
   'What a host uses, including the processes that belong to no task.',
 )
 
@@ -99,6 +109,7 @@ export const usageOperation = operation({
   query: {
     name: text('Only the tasks of this service or stack.'),
     node: text('Only this node and its tasks. An ID or a name.'),
+    lastHour: flagArgument('Adds `lastHour` to each node.'),
   },
   responses: { 200: { description: 'What is used.', schema: UsageSchema } },
   errors: [400, 404, 500, 503],

@@ -17,8 +17,11 @@ import { ResponseStream } from '../http/stream.js'
 import { timestampNs } from '../http/timestamps.js'
 import { LogEncoder } from './log-encoder.js'
 
-/** The service or task whose logs are requested. */
-export type LogTarget = { readonly service: Service } | { readonly task: Task }
+/** The service, the task, or the services of the stack whose logs are requested. */
+export type LogTarget =
+  | { readonly service: Service }
+  | { readonly task: Task }
+  | { readonly stack: readonly Service[] }
 
 const multiplexedStream = 'application/vnd.docker.multiplexed-stream'
 const rawStream = 'application/vnd.docker.raw-stream'
@@ -54,12 +57,15 @@ export async function streamLogs(
   const contentType =
     framed && !isOlderThan(request.apiVersion, multiplexedSince) ? multiplexedStream : rawStream
   const time = request.access.allowance?.time
-  time?.spend(
-    taskLogCostMs * ('task' in target ? 1 : manager.view.tasks.countBy('service', target.service.id)),
+  const selector = selectorOf(target)
+  const tasks = selector.serviceIds.reduce(
+    (sum, id) => sum + manager.view.tasks.countBy('service', id),
+    selector.taskIds.length,
   )
+  time?.spend(taskLogCostMs * tasks)
   const stream = new ResponseStream(request, reply, contentType, closing)
   try {
-    for await (const { messages, absent = [] } of manager.logs(selectorOf(target), options, stream.signal)) {
+    for await (const { messages, absent = [] } of manager.logs(selector, options, stream.signal)) {
       await time?.turn()
       if (stream.signal.aborted) break
       // Report unavailable nodes on stderr, but not in a raw TTY stream, where it would look like the task's output.
@@ -120,6 +126,7 @@ function parseTail(text: string): number {
 }
 
 function hasTerminal(target: LogTarget): boolean {
+  if ('stack' in target) return false
   const spec = 'service' in target ? target.service.spec.TaskTemplate : target.task.spec
   if (spec?.ContainerSpec === undefined) {
     throw new SwarmError('Unknown', 'logs only supported on container tasks')
@@ -128,6 +135,7 @@ function hasTerminal(target: LogTarget): boolean {
 }
 
 function selectorOf(target: LogTarget): LogSelector {
+  if ('stack' in target) return { serviceIds: target.stack.map(({ id }) => id), taskIds: [] }
   return 'service' in target
     ? { serviceIds: [target.service.id], taskIds: [] }
     : { serviceIds: [], taskIds: [target.task.id] }

@@ -47,6 +47,7 @@ import {
   swarmPlan,
 } from './plans.js'
 
+type RestoreArgs = Parameters<Control['restoreVolume']>[0]
 type TargetArgs = Parameters<Control['setBackupTarget']>[0]
 
 export function setBackupTarget({ store }: ControlContext, args: TargetArgs): Promise<void> {
@@ -110,59 +111,68 @@ export function startBackup(
 export function createRestore(
   env: Env,
   tx: Tx,
-  { names, as, node, replica, snapshot }: Parameters<Control['restoreVolume']>[0],
+  args: RestoreArgs,
   failedOn: readonly string[] = [],
 ): { id: string } {
+  const { names, as, node, snapshot } = args
   const [first = ''] = names
-  const bad = (as === '' ? names : [as]).find((name) => !restoredNamePattern.test(name))
-  if (bad !== undefined)
-    throw badRequest(`"${bad}" is neither a volume's name nor a plain absolute path: set --as`)
   const running = activeMoveOf(tx, as || first)
   if (
     running?.restore?.snapshot.id === snapshot.id &&
     (node === '' || findNode(tx, node).id === running.to.nodeId)
   )
     return { id: running.id }
-  if (as !== '' && copiesOf(tx, parseVolumeName(as)).some(({ users }) => users.length > 0))
+  return createMove(tx, { id: newId(env), ...planRestore(tx, args, failedOn) })
+}
+
+/** Decides what a restore replaces, and where. @throws {SwarmError} if the store shows an obstacle. */
+export function planRestore(
+  view: View,
+  { names, as, node, replica, snapshot }: RestoreArgs,
+  failedOn: readonly string[] = [],
+) {
+  const bad = (as === '' ? names : [as]).find((name) => !restoredNamePattern.test(name))
+  if (bad !== undefined)
+    throw badRequest(`"${bad}" is neither a volume's name nor a plain absolute path: set --as`)
+  if (as !== '' && copiesOf(view, parseVolumeName(as)).some(({ users }) => users.length > 0))
     throw wrongState(`a service has its data in ${volumeKey(parseVolumeName(as))}: choose another name`)
 
-  const used = names.flatMap((name) => copyUsedBy(tx, replica, volumeKey(parseVolumeName(name))) ?? [])
+  const used = names.flatMap((name) => copyUsedBy(view, replica, volumeKey(parseVolumeName(name))) ?? [])
   const replaced = as === '' ? names : []
   const unsaved = replaced
     .map(parseVolumeName)
-    .find((volume) => isLeftOut(serviceOfReplica(tx, replica), replica, volume))
+    .find((volume) => isLeftOut(serviceOfReplica(view, replica), replica, volume))
   if (unsaved !== undefined)
     throw wrongState(
       `skep.backup.paths leaves out ${volumeKey(unsaved)}, so ${replica} must not start on an earlier backup of it: restore that with --as`,
     )
-  const target = node === '' ? chooseNode(tx, replica, replaced, used[0], failedOn) : findNode(tx, node)
-  checkTarget(tx, target)
+  const target = node === '' ? chooseNode(view, replica, replaced, used[0], failedOn) : findNode(view, node)
+  checkTarget(view, target)
   const to = { nodeId: target.id, hostname: hostnameOf(target) }
   const [source] = as === '' ? used : []
-  if (source !== undefined) checkWholeReplica(tx, replica, used, source, target)
-  const resident = residentOn(tx, replica, replaced, target)
+  if (source !== undefined) checkWholeReplica(view, replica, used, source, target)
+  const resident = residentOn(view, replica, replaced, target)
   if (resident !== undefined)
     throw wrongState(`${resident} has its own data there on ${to.hostname}: choose another node`)
 
   // A folder takes its subfolders along, so their tasks must stop too.
-  const below = tx.localVolumes
+  const below = view.localVolumes
     .unsorted()
     .filter((copy) => copy.nodeId === target.id && replaced.some((name) => isBelow(copy.source, name)))
   const volumes = as === '' ? [...new Set([...names, ...below.map((copy) => copy.source)])] : [as]
-  for (const name of volumes) mustNotBeMoving(tx, name)
+  for (const name of volumes) mustNotBeMoving(view, name)
   const sources = outermost(names).map((name) => ({
     name: as || name,
     path: snapshotPath(parseVolumeName(name)),
-    labels: labelsOfPlainVolume(tx, replica, as || name),
+    labels: labelsOfPlainVolume(view, replica, as || name),
   }))
-  return createMove(tx, {
-    id: newId(env),
+  return {
     volumes,
-    from: source === undefined ? to : { nodeId: source.nodeId, hostname: hostnameOfCopy(tx, source) },
+    from: source === undefined ? to : { nodeId: source.nodeId, hostname: hostnameOfCopy(view, source) },
     to,
     replace: as === '',
     restore: { snapshot, sources, ...(as === '' && { replica, names }) },
-  })
+  }
 }
 
 /**

@@ -1,6 +1,6 @@
 import { handle } from '../../../wire/rpc/server.js'
 import type { WorkerContext, WorkerPart } from '../../../worker/agent/part.js'
-import { probeCall, trafficCall } from '../calls.js'
+import { probeCall, trafficCall, trafficHourCall } from '../calls.js'
 import { Proxies } from './proxies.js'
 
 export function httpsOnWorker({ env, tasks }: WorkerContext): WorkerPart & { readonly proxies: Proxies } {
@@ -10,5 +10,6 @@ export function httpsOnWorker({ env, tasks }: WorkerContext): WorkerPart & { rea
     return fault === undefined ? {} : { fault }
   })
   const traffic = handle(trafficCall, ({ serviceIds }) => proxies.traffic(serviceIds))
-  return { calls: () => [probe, traffic], proxies, shared: proxies.meter }
+  const hour = handle(trafficHourCall, ({ serviceIds }) => proxies.meter.reportHour(serviceIds))
+  return { calls: () => [probe, traffic, hour], proxies, shared: proxies.meter }
 }

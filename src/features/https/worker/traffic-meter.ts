@@ -1,9 +1,11 @@
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
+import { inSlices } from '../../../env/turns.js'
 import type { ServedSite } from '../../../model/sites.js'
 import type { ProxyLink } from '../../../worker/executor/interface.js'
-import { countsSince, noCounts, sumCounts, type Counts, type TrafficReport } from '../calls.js'
+import { countsSince, noCounts, sumCounts, type Counts, type SiteHour, type TrafficReport } from '../calls.js'
 import { parseCounters, type TaskCounts } from './task-counters.js'
+import { TrafficHour } from './traffic-hour.js'
 
 /** Traefik also needs these reads, because only they make it forget the tasks that have gone. */
 const sampleMs = 5000
@@ -28,7 +30,7 @@ export class TrafficMeter {
   /** Each proxy's last counters. Undefined for one that has run before the meter, and was not read yet. */
   readonly #counters = new Map<string, ReadonlyMap<string, TaskCounts> | undefined>()
   readonly #tasks = new Map<string, TaskTraffic>()
-  #sites = new Map<string, { readonly name: string; total: Counts }>()
+  #sites = new Map<string, { readonly name: string; readonly hour: TrafficHour; total: Counts }>()
   #reading: Promise<void> = Promise.resolve()
   #staleAtMs = -Infinity
   #cancelTimer: (() => void) | undefined
@@ -40,7 +42,7 @@ export class TrafficMeter {
 
   /** Each site's counts since this node has begun to serve it. */
   get totals(): Iterable<{ readonly name: string; readonly total: Counts }> {
-    return this.#sites.values()
+    return Array.from(this.#sites.values(), ({ name, total }) => ({ name, total }))
   }
 
   /** Chooses the sites to count. Without any, the meter rests. */
@@ -48,7 +50,11 @@ export class TrafficMeter {
     this.#sites = new Map(
       sites.map(({ serviceId, name }) => [
         serviceId,
-        this.#sites.get(serviceId) ?? { name, total: noCounts },
+        this.#sites.get(serviceId) ?? {
+          name,
+          hour: new TrafficHour(this.#env.monotonicMs()),
+          total: noCounts,
+        },
       ]),
     )
     if (sites.length === 0) {
@@ -69,6 +75,17 @@ export class TrafficMeter {
         ? { id, serviceId, judged, lastMinute: sumCounts(recent.map(({ counts }) => counts)) }
         : [],
     )
+  }
+
+  /** Returns the last hour of some sites. @throws if a proxy gives no counts. */
+  async reportHour(serviceIds: readonly string[]): Promise<readonly SiteHour[]> {
+    await this.#refresh()
+    const hours: SiteHour[] = []
+    await inSlices(this.#env, serviceIds, (serviceId) => {
+      const counts = this.#sites.get(serviceId)?.hour.read(this.#env.monotonicMs())
+      if (counts !== undefined) hours.push({ serviceId, ...counts })
+    })
+    return hours
   }
 
   #sample(): void {
@@ -118,5 +135,6 @@ export class TrafficMeter {
     task.recent.push({ atMs: this.#env.monotonicMs(), counts })
     task.judged = sumCounts([task.judged, judged])
     site.total = sumCounts([site.total, counts])
+    site.hour.add(counts, this.#env.monotonicMs())
   }
 }

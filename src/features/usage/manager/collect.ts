@@ -2,9 +2,10 @@ import { groupBy } from '../../../env/group-by.js'
 import { reservedOn } from '../../../manager/scheduler/index.js'
 import { errorText } from '../../../model/errors.js'
 import { hostnameOf, type Node } from '../../../model/objects.js'
+import { runsOf, totalOfSeries } from '../../../model/series.js'
 import { isDead, isDesired, isRunning } from '../../../model/task-predicates.js'
 import type { View } from '../../../store/schema.js'
-import { sumOfSeries, usageCall, usageStepMs, type UsageReport } from '../calls.js'
+import { stepsPerMinute, sumOfSeries, usageCall, usageStepMs, type UsageReport } from '../calls.js'
 import type { SwarmBackend } from '../../../routes/backend.js'
 import { inTurns } from '../../../env/in-turns.js'
 import type { ResourceUsage, Usage } from '../../../routes/schema/usage.js'
@@ -19,13 +20,15 @@ export interface UsageSelection {
   readonly serviceIds?: string[]
   /** The only node to query. Defaults to all nodes. */
   readonly node?: Node
+  /** Adds each node's own history. */
+  readonly lastHour?: boolean
 }
 
 /** Collects resource usage from the nodes, and adds reservations and limits. Warns about nodes that send no report. */
 export async function collectUsage(
   swarm: NodeAccess,
   view: View,
-  { serviceIds, node: only }: UsageSelection,
+  { serviceIds, node: only, lastHour }: UsageSelection,
 ): Promise<Usage> {
   const nodes = (only === undefined ? view.nodes.list() : [only]).filter(({ witness }) => witness !== true)
   const selected = serviceIds && new Set(serviceIds)
@@ -34,7 +37,11 @@ export async function collectUsage(
       const { report, warning } = await ask(swarm, node, serviceIds)
       const all = taskRows(view, node, report)
       const tasks = all.filter(({ serviceId }) => selected?.has(serviceId) ?? true)
-      return { row: nodeRow(view, node, report), tasks, history: report?.history, warning }
+      const row = {
+        ...nodeRow(view, node, report),
+        ...(lastHour && report && { lastHour: byMinute(report) }),
+      }
+      return { row, tasks, history: report?.history, warning }
     }),
   )
   const collator = new Intl.Collator('en', { numeric: true })
@@ -69,6 +76,16 @@ async function ask(
     }
   } catch (error) {
     return { warning: errorText(error) }
+  }
+}
+
+function byMinute({ history, diskHistory = [] }: UsageReport) {
+  const averages = (series: readonly number[]) =>
+    runsOf(series, stepsPerMinute).map((minute) => Math.round(totalOfSeries(minute) / minute.length))
+  return {
+    nanoCpus: averages(history.nanoCpus),
+    memoryBytes: averages(history.memoryBytes),
+    diskBytes: diskHistory,
   }
 }
 

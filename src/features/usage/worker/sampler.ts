@@ -8,7 +8,7 @@ import type { NewWorkerPart } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 import type { AssignedTask } from '../../../worker/executor/interface.js'
 import type { Counters, Meter, Reading } from '../../../worker/executor/meter.js'
-import { usageCall, usageStepMs, type UsageReport } from '../calls.js'
+import { stepsPerMinute, usageCall, usageStepMs, usageSteps, type UsageReport } from '../calls.js'
 import { UsageHistory, type Use } from './history.js'
 
 /** A reading younger than this is reused. That limits the cost of frequent requests, and avoids noisy CPU rates. */
@@ -41,6 +41,8 @@ export class UsageSampler {
   #beforeLatest: Reading | undefined
   /** The counter values when the history was last updated. The next data point is measured against them. */
   #recorded: Reading | undefined
+  #steps = 0
+  #diskHistory: readonly number[] = []
   #cancelStep: () => void = () => undefined
 
   constructor(env: Env, meter: Meter, tasks: LocalTasks) {
@@ -101,6 +103,7 @@ export class UsageSampler {
       tasks: Array.from(tasks, ([id, use]) => ({ id, ...use })),
       ...(disk !== undefined && { disk: { freeBytes: disk.freeBytes, totalBytes: disk.totalBytes } }),
       history: this.#history.read(serviceIds),
+      diskHistory: this.#diskHistory,
     }
   }
 
@@ -115,6 +118,14 @@ export class UsageSampler {
       ([serviceId, own]) => [serviceId, own.flatMap(({ id }) => uses.tasks.get(id) ?? [])] as const,
     )
     this.#history.add(uses.node, new Map(services))
+    if (this.#steps++ % stepsPerMinute === 0) await this.#recordDisk()
+  }
+
+  async #recordDisk(): Promise<void> {
+    const disk = await this.diskSpace()
+    // A series has no times, so it cannot have a gap.
+    const samples = disk === undefined ? [] : [...this.#diskHistory, disk.totalBytes - disk.freeBytes]
+    this.#diskHistory = samples.slice(-usageSteps / stepsPerMinute)
   }
 }
 

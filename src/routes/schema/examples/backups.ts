@@ -33,6 +33,15 @@ export const backupExamples: Examples = {
       { id: '5f3a9c1e'.repeat(8), repository: 'services/db', time: at('09:30:02'), sizeBytes: 2_147_483_648 },
     ],
   },
+  BackupRestorePlan: {
+    body: { names: ['db_data'] },
+    response: {
+      volumes: ['db_data'],
+      hostname: aMove.from.hostname,
+      restoredFrom: at('09:30:02'),
+      stops: ['db.1'],
+    },
+  },
   BackupRestoreVolumes: {
     body: { names: ['db_data'] },
     response: { ...aMove, to: aMove.from, restoredFrom: at('09:30:02') },

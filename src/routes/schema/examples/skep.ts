@@ -81,6 +81,7 @@ export const skepExamples: Examples = {
     },
   },
   PathFind: { query: { paths: '/mnt/media' }, response: { nodes: [{ ...node1, paths: ['/mnt/media'] }] } },
+  StackLogs: { id: 'shop', query: { stdout: true, stderr: true, tail: '20' }, output: '-' },
   StackHistory: {
     id: 'shop',
     response: {
@@ -201,6 +202,13 @@ export const skepExamples: Examples = {
     id: 'shop',
     query: { url: 'https://shop.example.org' },
     response: { reached: false, reason: 'the proxy on node-1 answers with 502' },
+  },
+  Traffic: {
+    query: { name: 'shop' },
+    response: {
+      sites: [{ serviceId: ofService.serviceId, requests: [], errors: [], deployedAt: [at('09:30:07.08')] }],
+      warnings: [],
+    },
   },
   ServiceHistory: {
     id: 'web',

@@ -131,3 +131,15 @@ test('a node cannot report on the tasks of another node, or send impossible valu
     [undefined, 1e8],
   )
 })
+
+test('on request, each node has its own last hour, with the average of each minute', async (t) => {
+  const { app, reports, top } = setUp(t)
+  reports.set('a', { ...reportOf([], [9, 1, 1, 3, 3]), diskHistory: [5, 6] })
+  const { nodes } = (await app.inject('/skep/v1/usage?lastHour=true')).json<Usage>()
+  assert.deepEqual(nodes[0]?.lastHour, {
+    nanoCpus: [9e8, 2e8],
+    memoryBytes: [9 * mib, 2 * mib],
+    diskBytes: [5, 6],
+  })
+  assert.equal((await top()).nodes[0]?.lastHour, undefined)
+})

@@ -109,3 +109,11 @@ test('with too many former services, the one that left first loses its history',
     [[1, 1, 1], [], [1, 0]],
   )
 })
+
+test('the disk is measured once a minute, and its history covers an hour', async (t) => {
+  const { env, meter, sampler } = setUp()
+  const { mock } = t.mock.method(meter, 'diskSpace')
+  for (let step = 0; step < 2 * usageSteps; step++) await env.advanceAsync(usageStepMs)
+  assert.equal(mock.callCount(), 120)
+  assert.deepEqual((await sampler.report()).diskHistory, Array(60).fill(20 * 2 ** 30))
+})
