@@ -12,7 +12,7 @@ const bin = fileURLToPath(new URL('../dist/bin/', import.meta.url))
 const address = '127.0.0.1'
 
 /** Starts the demo swarm. Returns its URL, and a function that stops it. */
-export async function startDemo({ port = 2875, workers = 4 } = {}) {
+async function startDemo({ port = 2875, workers = 4 } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'skep-demo-'))
   const url = `http://${address}:${port}`
   const children = []
@@ -87,12 +87,12 @@ export async function startDemo({ port = 2875, workers = 4 } = {}) {
 }
 
 /** Waits for a condition. */
-export async function until(isDone) {
+async function until(isDone) {
   while (!(await isDone())) await delay(200)
 }
 
 /** Creates two running stacks, a pending task, a failing task, and an update that was rolled back. */
-export async function fillDemo({ call }) {
+async function fillDemo({ call }) {
   const stack = (name) => ({ 'com.docker.stack.namespace': name })
   const create = (name, image, { labels = {}, container = {}, template = {}, mode, ...spec } = {}) =>
     call('POST', '/services/create', {
@@ -196,10 +196,8 @@ export async function fillDemo({ call }) {
   await until(async () => (await stateOf('shop_worker')) === 'failing')
 }
 
-if (argv[1] === fileURLToPath(import.meta.url)) {
-  const demo = await startDemo({ port: Number(argv[2] ?? 2875), workers: Number(argv[3] ?? 4) })
-  for (const signal of ['SIGINT', 'SIGTERM'])
-    process.once(signal, () => void demo.stop().then(() => process.exit(0)))
-  await fillDemo(demo)
-  console.log(`The dashboard is at ${demo.url}/ui`)
-}
+const demo = await startDemo({ port: Number(argv[2] ?? 2875), workers: Number(argv[3] ?? 4) })
+for (const signal of ['SIGINT', 'SIGTERM'])
+  process.once(signal, () => void demo.stop().then(() => process.exit(0)))
+await fillDemo(demo)
+console.log(`The dashboard is at ${demo.url}/ui`)

@@ -1,14 +1,17 @@
 import { effect } from '@preact/signals'
-import { render } from 'preact'
+import { render, type ComponentType } from 'preact'
 import { argv } from '../../src/model/shell.js'
 import { get } from './api/http.js'
 import { connection, connect, refreshStatus, swarm } from './api/live.js'
 import { useLoaded } from './api/use.js'
+import { user } from './api/user.js'
 import attentionIcon from './icons/attention.svg'
 import calmIcon from './icons/skep.svg'
 import { listenToKeys, Help } from './keys.js'
-import { pages } from './menu.js'
+import { menu } from './menu.js'
 import { count } from './model/format.js'
+import { AuditPage } from './pages/audit.js'
+import { BackupPage } from './pages/backup.js'
 import { BackupsPage } from './pages/backups.js'
 import { ChangesPage } from './pages/changes.js'
 import { NetworkPage, NetworksPage } from './pages/networks.js'
@@ -18,7 +21,11 @@ import { NowPage } from './pages/now.js'
 import { ObjectsPage } from './pages/objects.js'
 import { ServicePage } from './pages/service.js'
 import { ServicesPage } from './pages/services.js'
+import { SitesPage } from './pages/sites.js'
+import { StackPage } from './pages/stack.js'
+import { StacksPage } from './pages/stacks.js'
 import { SwarmPage } from './pages/swarm.js'
+import { UsersPage } from './pages/users.js'
 import { Command } from './parts/copy.js'
 import { Dialogs } from './parts/dialog.js'
 import { Drawer } from './parts/drawer.js'
@@ -26,34 +33,30 @@ import { openPalette, Palette } from './parts/palette.js'
 import { Sentence } from './parts/sentence.js'
 import { followLinks, route } from './router.js'
 
+const routes = new Map<string, ComponentType<{ readonly id: string }>>([
+  ['', NowPage],
+  ['stacks', StacksPage],
+  ['stacks/ID', StackPage],
+  ['services', ServicesPage],
+  ['services/ID', ServicePage],
+  ['sites', SitesPage],
+  ['backups', BackupsPage],
+  ['backups/ID', BackupPage],
+  ['nodes', NodesPage],
+  ['nodes/ID', NodePage],
+  ['networks', NetworksPage],
+  ['networks/ID', NetworkPage],
+  ['objects', ObjectsPage],
+  ['swarm', SwarmPage],
+  ['changes', ChangesPage],
+  ['audit', AuditPage],
+  ['users', UsersPage],
+])
+
 function Page() {
-  const [kind = '', id] = route.value.parts
-  switch (`${kind}${id === undefined ? '' : '/'}`) {
-    case '':
-      return <NowPage />
-    case 'services':
-      return <ServicesPage />
-    case 'services/':
-      return <ServicePage key={id} id={id ?? ''} />
-    case 'nodes':
-      return <NodesPage />
-    case 'nodes/':
-      return <NodePage key={id} id={id ?? ''} />
-    case 'changes':
-      return <ChangesPage />
-    case 'networks':
-      return <NetworksPage />
-    case 'networks/':
-      return <NetworkPage key={id} id={id ?? ''} />
-    case 'objects':
-      return <ObjectsPage />
-    case 'backups':
-      return <BackupsPage />
-    case 'swarm':
-      return <SwarmPage />
-    default:
-      return <p>There is no such page.</p>
-  }
+  const [kind = '', id = ''] = route.value.parts
+  const Found = routes.get(id === '' ? kind : `${kind}/ID`)
+  return Found === undefined ? <p>There is no such page.</p> : <Found key={id} id={id} />
 }
 
 function App() {
@@ -67,18 +70,25 @@ function App() {
         <a class="logo" href="/ui">
           <img src={calmIcon} alt="" width="26" height="26" /> Skep
         </a>
-        <ul>
-          {pages.map(({ title, path }) => (
-            <li key={path}>
-              <a href={path} aria-current={path === `/ui${current && `/${current}`}` ? 'page' : undefined}>
-                {title}
-              </a>
-            </li>
-          ))}
-        </ul>
+        {menu.map((pages, at) => (
+          <ul key={at}>
+            {pages.map(({ title, path }) => (
+              <li key={path}>
+                <a href={path} aria-current={path === `/ui${current && `/${current}`}` ? 'page' : undefined}>
+                  {title}
+                </a>
+              </li>
+            ))}
+          </ul>
+        ))}
         <button type="button" class="quiet" onClick={openPalette}>
           Search <kbd>Ctrl K</kbd>
         </button>
+        {user.name !== '' && (
+          <small>
+            {user.name} · {user.role}
+          </small>
+        )}
       </nav>
       <div class="body">
         {value.state === 'lost' && (

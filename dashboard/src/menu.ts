@@ -1,11 +1,23 @@
-/** The pages of the menu. Pressing `g` and then `key` opens a page. */
-export const pages = [
-  { title: 'Now', path: '/ui', key: 'n' },
-  { title: 'Services', path: '/ui/services', key: 's' },
-  { title: 'Nodes', path: '/ui/nodes', key: 'o' },
-  { title: 'Changes', path: '/ui/changes', key: 'c' },
-  { title: 'Networks', path: '/ui/networks', key: 'w' },
-  { title: 'Objects', path: '/ui/objects', key: 'b' },
-  { title: 'Backups', path: '/ui/backups', key: 'k' },
-  { title: 'Swarm', path: '/ui/swarm', key: 'm' },
-] as const
+/** The menu's groups: applications, infrastructure and people. Pressing `g` and then `key` opens a page. */
+export const menu = [
+  [
+    { title: 'Now', path: '/ui', key: 'n' },
+    { title: 'Stacks', path: '/ui/stacks', key: 't' },
+    { title: 'Services', path: '/ui/services', key: 's' },
+    { title: 'Sites', path: '/ui/sites', key: 'i' },
+    { title: 'Backups', path: '/ui/backups', key: 'k' },
+  ],
+  [
+    { title: 'Nodes', path: '/ui/nodes', key: 'o' },
+    { title: 'Networks', path: '/ui/networks', key: 'w' },
+    { title: 'Objects', path: '/ui/objects', key: 'b' },
+    { title: 'Swarm', path: '/ui/swarm', key: 'm' },
+  ],
+  [
+    { title: 'Changes', path: '/ui/changes', key: 'c' },
+    { title: 'Audit log', path: '/ui/audit', key: 'a' },
+    { title: 'Users', path: '/ui/users', key: 'u' },
+  ],
+]
+
+export const pages = menu.flat()

@@ -116,6 +116,8 @@ test('access to skep ui', { skip: needs('chromium') }, async (t) => {
       const pages = {
         '': 'Capacity',
         '/changes': 'created',
+        '/backups': 'The swarm makes no backups',
+        '/users': 'There are no users',
         [`/services/${web}`]: 'What changed',
         '/swarm': 'certificate',
       }

@@ -136,15 +136,15 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     const spec = { ...specOf('shop'), Labels: { 'skep.http': 'shop.test:80' } }
     const { ID } = (await call('POST', '/services/create', spec)) as { ID: string }
     await open(`/services/${ID}`, 'Sites')
-    await page.getByRole('row', { name: /https:\/\/shop\.test.*missing.*no proxy is running/ }).waitFor()
+    await page.locator('.site', { hasText: /https:\/\/shop\.test.*missing.*no proxy is running/ }).waitFor()
     // Simulated tasks get no requests.
-    await page.route('**/skep/v1/usage?*', async (route) => {
-      const usage = (await (await route.fetch()).json()) as { services: object[] }
-      const services = usage.services.map((row) => ({ ...row, traffic: { requests: 3012, errors: 31 } }))
-      await route.fulfill({ json: { ...usage, services } })
+    await page.route('**/skep/v1/traffic?*', async (route) => {
+      const traffic = (await (await route.fetch()).json()) as { sites: object[] }
+      const sites = traffic.sites.map((site) => ({ ...site, requests: [3012], errors: [31] }))
+      await route.fulfill({ json: { ...traffic, sites } })
     })
-    await open('/services', 'Sites')
-    await page.getByRole('row', { name: /https:\/\/shop\.test.* 3012 31 / }).waitFor()
+    await open('/sites', 'shop.test')
+    await page.locator('.site', { hasText: /minute 3,012 .*1 deployment.*minute 31 / }).waitFor()
     await page.unrouteAll({ behavior: 'wait' })
     await call('DELETE', `/services/${ID}`)
   })

@@ -228,7 +228,9 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
       const pages = {
         '/swarm': 'Managers',
         [`/services/${ID}`]: 'Change image',
-        '/changes': 'deploy stack shop',
+        '/changes': 'shop_web created',
+        '/audit': 'deploy stack shop',
+        '/stacks/shop': 'Deployment 1',
       }
       for (const [path, text] of Object.entries(pages)) {
         await page.goto(`${origin}/ui${path}`)

@@ -31,6 +31,31 @@ export class TestBrowser {
     return this.#browser.close()
   }
 
+  /**
+   * Checks the current page on a phone and on a desktop, in dark and light, and saves a picture of each.
+   * @param prefix the beginning of the pictures' paths.
+   * @returns the violations, and each width that the page exceeds.
+   */
+  async review(prefix: string): Promise<readonly string[]> {
+    const { page } = this
+    const faults = []
+    for (const width of [390, 1400]) {
+      await page.setViewportSize({ width, height: 900 })
+      if (Number(await page.evaluate('document.documentElement.scrollWidth')) > width)
+        faults.push(`${prefix} is wider than ${width}`)
+      for (const colorScheme of ['dark', 'light'] as const) {
+        const path = `${prefix}-${width}-${colorScheme}.png`
+        await page.emulateMedia({ colorScheme })
+        const violations = await this.violations(
+          colorScheme === 'dark' ? ['color-contrast', 'link-in-text-block'] : undefined,
+        )
+        faults.push(...violations.map((violation) => `${path} ${violation}`))
+        await page.screenshot({ path, fullPage: true, clip: { x: 0, y: 0, width, height: 2400 } })
+      }
+    }
+    return faults
+  }
+
   /** The violations that axe finds in the current page: `color-contrast: .quiet`. @param rules default: all. */
   async violations(rules?: readonly string[]): Promise<readonly string[]> {
     if ((await this.page.evaluate('typeof axe')) === 'undefined') await this.page.evaluate(axe.source)

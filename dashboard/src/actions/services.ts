@@ -4,7 +4,7 @@ import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { serviceName } from '../api/derived.js'
 import { call, get } from '../api/http.js'
 import { refreshStatus } from '../api/live.js'
-import type { Revision, Service } from '../api/types.js'
+import type { History, Service } from '../api/types.js'
 import { count } from '../model/format.js'
 import type { Action } from '../parts/dialog.js'
 
@@ -134,12 +134,18 @@ export function restart(service: Service, tasks: number): Action {
   }
 }
 
-export function rollBack(service: Service, { revision, spec }: Revision): Action {
+export function rollBack(service: Service, revision: number): Action {
   const name = serviceName(service)
   return {
     title: `Go back to revision ${revision} of ${name}`,
     verb: 'Roll back',
-    preview: () => ({ changes: specChanges(service.Spec, spec) }),
+    preview: async () => {
+      const { revisions } = await get<History>(`/skep/v1/services/${service.ID}/history`)
+      const [now, wanted] = [revisions[0], revisions.find((one) => one.revision === revision)]
+      return now && wanted
+        ? { changes: specChanges(now.spec, wanted.spec) }
+        : { refusal: 'This revision is no longer stored.' }
+    },
     command: () => argv('skep history', name, { '--rollback': String(revision) }),
     run: async () => {
       await call('POST', `/skep/v1/services/${service.ID}/rollback?revision=${revision}`)

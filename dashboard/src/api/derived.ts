@@ -1,6 +1,8 @@
 import { computed, signal } from '@preact/signals'
+import { stackLabel } from '../../../src/model/stack.js'
 import { group } from '../model/group.js'
-import { hasFailed, isActive } from '../model/slots.js'
+import { isSettled } from '../model/marks.js'
+import { hasFailed, isActive, isInCrashLoop, slotsOf } from '../model/slots.js'
 import { swarm, tables } from './live.js'
 import type { Node, Service, ServiceState } from './types.js'
 
@@ -9,7 +11,8 @@ import type { Node, Service, ServiceState } from './types.js'
 export const tasksByService = computed(() => group(tables.task.value.values(), ({ ServiceID }) => ServiceID))
 export const tasksByNode = computed(() => group(tables.task.value.values(), ({ NodeID }) => NodeID))
 
-const byName = (a: string, b: string) => a.localeCompare(b, 'en', { numeric: true })
+const collator = new Intl.Collator('en', { numeric: true })
+export const byName = (a: string, b: string): number => collator.compare(a, b)
 
 export const nodes = computed(() =>
   [...tables.node.value.values()].sort((a, b) => byName(hostname(a), hostname(b))),
@@ -17,6 +20,8 @@ export const nodes = computed(() =>
 export const services = computed(() =>
   [...tables.service.value.values()].sort((a, b) => byName(serviceName(a), serviceName(b))),
 )
+export const servicesByStack = computed(() => group(services.value, stackOf))
+export const serviceNamed = computed(() => new Map(services.value.map((one) => [serviceName(one), one])))
 /** The names of the services that have an open problem. */
 export const troubled = computed(() => new Set(swarm.value?.problems.flatMap(({ services }) => services)))
 
@@ -33,6 +38,18 @@ export const stateOf = computed(
     new Map((swarm.value?.services ?? []).map((state): [string, ServiceState] => [state.serviceId, state])),
 )
 
+export const slotsOfService = (id: string) =>
+  slotsOf(tasksByService.value.get(id) ?? [], tables.service.value.get(id)?.Spec.Mode)
+
+/** The IDs of the tasks that run at the moment, but whose replica keeps crashing. */
+export const crashLooping = computed(() => {
+  const unsettled = swarm.value?.services.filter(({ state }) => !isSettled(state)) ?? []
+  const slots = unsettled.flatMap(({ serviceId, state }) =>
+    slotsOfService(serviceId).filter((slot) => isInCrashLoop(slot, state)),
+  )
+  return new Set(slots.map(({ current }) => current.ID))
+})
+
 export const hostname = ({ ID, Description }: Node): string => Description.Hostname ?? ID
 /**
  * The address at which other nodes reach a node. Prefers a manager's advertised one, because its session comes from
@@ -41,6 +58,7 @@ export const hostname = ({ ID, Description }: Node): string => Description.Hostn
 export const nodeAddress = ({ Status, ManagerStatus }: Node): string =>
   ManagerStatus?.Addr?.replace(/:\d+$/, '') ?? Status.Addr ?? ''
 export const serviceName = ({ ID, Spec }: Service): string => Spec.Name ?? ID
+export const stackOf = ({ Spec }: Service): string | undefined => Spec.Labels?.[stackLabel] || undefined
 
 /** Returns a node's name, or its ID if the node no longer exists. */
 export function nodeName(id: string | undefined): string {
@@ -49,23 +67,8 @@ export function nodeName(id: string | undefined): string {
   return node === undefined ? `${id.slice(0, 12)} (removed)` : hostname(node)
 }
 
-export interface Reserved {
-  readonly nanoCpus: number
-  readonly memoryBytes: number
-  readonly tasks: number
-}
-
-/** Resources that the tasks of a node have reserved. */
-export function reservedOn(nodeId: string): Reserved {
-  const tasks = (tasksByNode.value.get(nodeId) ?? []).filter(isActive)
-  let nanoCpus = 0
-  let memoryBytes = 0
-  for (const { Spec } of tasks) {
-    nanoCpus += Spec.Resources?.Reservations?.NanoCPUs ?? 0
-    memoryBytes += Spec.Resources?.Reservations?.MemoryBytes ?? 0
-  }
-  return { nanoCpus, memoryBytes, tasks: tasks.length }
-}
+export const taskCountOn = (nodeId: string): number =>
+  tasksByNode.value.get(nodeId)?.filter(isActive).length ?? 0
 
 const newest = (objects: Iterable<{ readonly Version: { readonly Index?: number } }>): number => {
   let version = 0

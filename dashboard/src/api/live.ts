@@ -140,17 +140,21 @@ async function listAll(isWanted: () => boolean): Promise<void> {
 
 let statusTimer: ReturnType<typeof setTimeout> | undefined
 let statusDue = Infinity
+/** The swarm has changed since the last request for the status began. */
+let isStatusStale = false
 
 /** Reloads the services' states after `delayMs`, and periodically from then on. */
 export function refreshStatus(delayMs = statusPauseMs): void {
+  isStatusStale = true
   const due = Date.now() + delayMs
   if (due >= statusDue) return
   clearTimeout(statusTimer)
   statusDue = due
   statusTimer = setTimeout(() => {
+    isStatusStale = false
     const again = () => {
       statusDue = Infinity
-      refreshStatus(statusAgeMs)
+      refreshStatus(isStatusStale ? statusPauseMs : statusAgeMs)
     }
     get<SwarmState>('/skep/v1/status').then(
       (state) => {

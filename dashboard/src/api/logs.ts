@@ -14,8 +14,8 @@ const stderr = 2
 const escapes = /\u001b\[[0-9;?]*[A-Za-z]/g
 
 /**
- * Streams the logs of a service or task, until they end or `signal` aborts.
- * @param target `services/ID` or `tasks/ID`
+ * Streams the logs of a stack, service or task, until they end or `signal` aborts.
+ * @param target `skep/v1/stacks/NAME`, `services/ID` or `tasks/ID`
  * @throws {ApiError}
  */
 export async function readLogs(
@@ -71,8 +71,8 @@ function join(first: Uint8Array, second: Uint8Array): Uint8Array<ArrayBuffer> {
 /** Parses log lines, which start with their time and origin: `2026-… com.docker.swarm.node.id=…,…task.id=… text`. */
 function linesOf(content: string, isError: boolean): readonly LogLine[] {
   return content
-    .replace(/\n$/, '')
-    .split('\n')
+    .replace(/\r?\n$/, '')
+    .split(/\r?\n/)
     .map((line) => {
       const [, time = '', taskId = '', text = line] =
         /^(\S+) \S*com\.docker\.swarm\.task\.id=(\w+)\S* ?(.*)$/.exec(line) ?? []

@@ -8,7 +8,26 @@ import type { WatchMessageSchema } from '../../../src/routes/schema/watch.js'
 
 /** The dashboard's names for the API's responses. They come from the schemas behind openapi/openapi.json. */
 
-export type { Explanation, SpecChange } from '../../../src/routes/schema/types.js'
+export type {
+  AuditResponse as AuditRecord,
+  GrantsResponse as Grants,
+  UserResponse as User,
+} from '../../../src/routes/schema/access.js'
+export type {
+  BackupList,
+  BackupSnapshot,
+  BackupState,
+  RestorePlan,
+} from '../../../src/routes/schema/backups.js'
+export type { SiteResponse as Site, TrafficHistory } from '../../../src/routes/schema/sites.js'
+export type {
+  DeployPlan,
+  Explanation,
+  History,
+  PlannedChange,
+  SpecChange,
+  StackHistory,
+} from '../../../src/routes/schema/types.js'
 export type { DrainPlan }
 
 export type Node = Api.NodeResponse
@@ -25,6 +44,7 @@ export type ServiceState = SwarmState['services'][number]
 export type StateName = ServiceState['state']
 export type Problem = SwarmState['problems'][number] & Partial<SwarmState['acknowledged'][number]>
 export type Revision = Api.History['revisions'][number]
+export type Deployment = Api.StackHistory['deployments'][number]
 export type NodeVerdict = Api.Explanation['nodes'][number]
 export type ResourceUse = NodeVerdict['nanoCpus']
 export type DrainedTask = DrainPlan['tasks'][number]

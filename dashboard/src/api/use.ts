@@ -1,4 +1,6 @@
+import { signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
+import { get } from './http.js'
 
 export interface Loaded<T> {
   readonly data?: T
@@ -19,5 +21,44 @@ export function useLoaded<T>(key: string, load: () => Promise<T>): Loaded<T> {
     }
     // oxlint-disable-next-line react-hooks/exhaustive-deps -- `key` says when `load` does something else.
   }, [key])
+  return loaded
+}
+
+/** A request may make the manager call every node. So a pause lasts this many times longer than the request took. */
+const pauseFactor = 10
+
+/** Reads a path again and again while the tab is visible. @returns a function that stops that. */
+export function poll<T>(path: string, minPauseMs: number, show: (loaded: Loaded<T>) => void): () => void {
+  let isOpen = true
+  let timer: number | undefined
+  async function load(): Promise<void> {
+    const startMs = performance.now()
+    if (!document.hidden) {
+      const loaded = await get<T>(path).then(
+        (data) => ({ data }),
+        (error: unknown) => ({ error: (error as Error).message }),
+      )
+      if (!isOpen) return
+      show(loaded)
+    }
+    timer = window.setTimeout(
+      () => void load(),
+      Math.max(minPauseMs, pauseFactor * (performance.now() - startMs)),
+    )
+  }
+  void load()
+  return () => {
+    isOpen = false
+    clearTimeout(timer)
+  }
+}
+
+/** The number of actions that the user has tried in this tab. */
+export const actionCount = signal(0)
+
+/** Follows data that is not in the watch. It is also read at once after each action. */
+export function usePolled<T>(path: string, minPauseMs = 10_000): Loaded<T> {
+  const [loaded, setLoaded] = useState<Loaded<T>>({})
+  useEffect(() => poll<T>(path, minPauseMs, setLoaded), [path, minPauseMs, actionCount.value])
   return loaded
 }

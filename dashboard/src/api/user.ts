@@ -1,9 +1,12 @@
 import { get } from './http.js'
+import type { User } from './types.js'
 
-const { role } = await get<{ readonly role: string }>('/skep/v1/whoami').catch(() => ({
-  // The page reports the cause when its other calls fail too. The daemon enforces the real role.
+// The page reports the cause of a failure when its other calls fail too. The daemon enforces the real role.
+export const user = await get<User>('/skep/v1/whoami').catch((): User => ({
+  name: '',
   role: 'admin',
+  stacks: [],
 }))
 
-export const isAdministrator = role === 'admin'
-export const isViewer = role === 'view'
+export const isAdministrator = user.role === 'admin'
+export const isViewer = user.role === 'view'

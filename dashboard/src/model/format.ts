@@ -13,15 +13,43 @@ export const cpus = (nanoCpus: number): string => String(Math.round(nanoCpus / 1
 export const count = (number: number, noun: string): string =>
   `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`
 
-/** Formats a relative time: `just now`, `40 s ago`, `3 days ago`. */
-export function ago(time: number | string, now: number): string {
-  const seconds = Math.round((now - new Date(time).getTime()) / 1000)
-  if (seconds < 5) return 'just now'
-  if (seconds < 60) return `${seconds} s ago`
-  if (seconds < 3600) return `${Math.round(seconds / 60)} min ago`
-  if (seconds < 172_800) return `${Math.round(seconds / 3600)} h ago`
-  return `${Math.round(seconds / 86_400)} days ago`
+function duration(ms: number): string {
+  const seconds = Math.round(ms / 1000)
+  if (seconds < 60) return `${seconds} s`
+  if (seconds < 3600) return `${Math.round(seconds / 60)} min`
+  return seconds < 172_800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} days`
 }
+
+/** Formats a past time: `just now`, `40 s ago`, `3 days ago`. */
+export function ago(time: number | string, now: number): string {
+  const ms = now - new Date(time).getTime()
+  return ms < 5000 ? 'just now' : `${duration(ms)} ago`
+}
+
+/** Formats a future time: `in 3 h`. */
+export const ahead = (time: string, now: number): string =>
+  `in ${duration(Math.max(0, Date.parse(time) - now))}`
+
+const calendar = new Intl.DateTimeFormat('en', {
+  weekday: 'short',
+  month: 'short',
+  day: 'numeric',
+  hour: '2-digit',
+  minute: '2-digit',
+  hourCycle: 'h23',
+  timeZoneName: 'short',
+})
+
+/** Formats a time in the browser's time zone: `Sun, Dec 27, 03:00 GMT+1`. */
+export const dateText = (time: string): string => calendar.format(new Date(time))
+
+const list = new Intl.ListFormat('en-GB')
+/** Formats `a, b and c`. */
+export const listText = (items: readonly string[]): string => list.format(items)
+
+/** Removes the prefix of a stack: `shop_web` becomes `web`. */
+export const nameInStack = (name: string, stack: string | undefined): string =>
+  stack !== undefined && name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name
 
 /** Shortens `docker.io/library/nginx:1.27@sha256:…` to `nginx:1.27`. */
 export function shortImage(image: string): string {
@@ -34,7 +62,10 @@ export function pathName(path: string): string {
   return path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, '').replace('Mode.Replicated.Replicas', 'Replicas')
 }
 
+/** Formats a value of a spec. A mounted secret, config or volume shows only its name and place. */
 export function value(of: unknown): string {
-  if (of === undefined) return '–'
-  return typeof of === 'string' ? of : JSON.stringify(of)
+  if (typeof of === 'string') return of
+  if (Array.isArray(of)) return of.map(value).join(', ')
+  const { SecretName, ConfigName, Source, Target } = (of ?? {}) as Readonly<Record<string, string>>
+  return SecretName ?? ConfigName ?? (Source && Target ? `${Source}:${Target}` : JSON.stringify(of))
 }

@@ -1,5 +1,5 @@
 import type { StateName, Task } from '../api/types.js'
-import { lastFailureOf, type Slot } from './slots.js'
+import { hasFailed, isInCrashLoop, lastFailureOf, type Slot } from './slots.js'
 
 /** A status icon with its own shape and colour. It always has a word beside it, or in its title. */
 export type Mark = 'ok' | 'done' | 'busy' | 'wait' | 'fail' | 'pause' | 'back' | 'off'
@@ -32,9 +32,13 @@ export function markOfTask({ NodeID, Status }: Pick<Task, 'NodeID' | 'Status'>):
   return marksOfTasks[Status.State] ?? (NodeID === undefined ? 'wait' : 'busy')
 }
 
-/** Returns a replica's status icon. A replica in a crash loop shows as failing, even if its next task is starting. */
-export function markOfSlot(slot: Slot): Mark {
-  return lastFailureOf(slot) === undefined ? markOfTask(slot.current) : 'fail'
+/** Returns a replica's status icon. A replica in a crash loop shows as failing, even if its next task runs. */
+export function markOfSlot(slot: Slot, state?: StateName): Mark {
+  const hasExited = state === 'exited' && slot.current.Status.State === 'complete'
+  const isToBlame = state === 'failing' && hasFailed(slot.earlier[0]?.Status.State ?? '')
+  return hasExited || isToBlame || isInCrashLoop(slot, state) || lastFailureOf(slot) !== undefined
+    ? 'fail'
+    : markOfTask(slot.current)
 }
 
 export function isSettled(state: StateName): boolean {

@@ -1,4 +1,4 @@
-import type { Service, Task } from '../api/types.js'
+import type { Service, StateName, Task } from '../api/types.js'
 
 /** One replica of a service, with its current task and its earlier tasks. */
 export interface Slot {
@@ -50,6 +50,25 @@ export function lastFailureOf({ current, earlier }: Slot): Task | undefined {
   const [last] = earlier
   const isStarting = isActive(current) && current.Status.State !== 'running' && current.NodeID !== undefined
   return isStarting && last !== undefined && hasFailed(last.Status.State) ? last : undefined
+}
+
+/** Whether a running task is only the next attempt of a service whose tasks keep ending. */
+export function isInCrashLoop({ current, earlier: [last] }: Slot, state: StateName | undefined): boolean {
+  // An update that starts its new task first leaves the old one running when it fails.
+  const before = last !== undefined && last.CreatedAt < current.CreatedAt ? last.Status.State : ''
+  return (
+    (state === 'failing' || state === 'paused') &&
+    current.Status.State === 'running' &&
+    (hasFailed(before) || before === 'complete')
+  )
+}
+
+/** Returns the task that has most recently ended although it should not have. */
+export function lastDeath(tasks: readonly Task[], mode: Service['Spec']['Mode']): Task | undefined {
+  const isServer = (mode?.ReplicatedJob ?? mode?.GlobalJob) === undefined
+  return tasks
+    .filter(({ Status }) => hasFailed(Status.State) || (Status.State === 'complete' && isServer))
+    .sort((a, b) => (a.Status.Timestamp < b.Status.Timestamp ? 1 : -1))[0]
 }
 
 /** Returns a replica's name, such as `web.3`, or just the service name for a global service. */

@@ -3,7 +3,6 @@ import { lastChange, lastFailure } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'
 import { useLoaded } from '../api/use.js'
 import { momentOf, timeline } from '../model/timeline.js'
-import { Audit } from '../parts/audit.js'
 import { Failures } from '../parts/failures.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { Timeline } from '../parts/timeline.js'
@@ -33,10 +32,11 @@ export function ChangesPage() {
           />
           Failed tasks
         </label>
+        <div class="buttons">
+          <a href="/ui/audit">Who changed what</a>
+        </div>
       </header>
       {error !== undefined && <p class="error">{error}</p>}
-      <Audit version={lastChange.value} />
-      <h2>Events</h2>
       <Failures moments={all} />
       {data !== undefined && <Timeline moments={moments.slice(0, shown)} />}
       {moments.length > shown && <p class="quiet">The newest {shown}. Filter to find older ones.</p>}

@@ -7,7 +7,7 @@ import { ask, mayAct } from '../parts/dialog.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { Table, type Column } from '../parts/table.js'
 import { navigate } from '../router.js'
-import { Fact } from './service.js'
+import { Fact } from '../parts/layout.js'
 
 interface Endpoint {
   readonly key: string

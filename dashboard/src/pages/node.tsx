@@ -11,7 +11,7 @@ import { TaskButtons, TaskState } from '../parts/slots.js'
 import { Table, type Column } from '../parts/table.js'
 import { navigate } from '../router.js'
 import { NodeState, roleText } from './nodes.js'
-import { Fact } from './service.js'
+import { Fact, Section } from '../parts/layout.js'
 
 const nameOf = (task: Task) =>
   slotName(tables.service.value.get(task.ServiceID ?? '')?.Spec.Name ?? task.ID, task)
@@ -54,10 +54,9 @@ export function NodePage({ id }: { readonly id: string }) {
         <Fact name="Disk">{used?.disk && <DiskMeter disk={used.disk} />}</Fact>
       </dl>
       <Charts of={used} limitName="total" />
-      <section aria-labelledby="tasks">
-        <h2 id="tasks">Tasks</h2>
+      <Section title="Tasks">
         <Table label="Tasks" columns={columns} rows={tasks} keyOf={({ ID }) => ID} empty="It has no tasks." />
-      </section>
+      </Section>
     </>
   )
 }

@@ -1,16 +1,20 @@
-import { hostname, lastChange, nodes, reservedOn } from '../api/derived.js'
+import { hostname, lastChange, nodes, taskCountOn } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'
-import { swarm, tables } from '../api/live.js'
+import { swarm } from '../api/live.js'
 import type { Node } from '../api/types.js'
+import { usageOfNode, useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
-import { count } from '../model/format.js'
-import { isActive } from '../model/slots.js'
+import { bytes, count, cpus } from '../model/format.js'
 import { momentOf, timeline } from '../model/timeline.js'
-import { CpuBar, MemoryBar } from '../parts/node-bars.js'
-import { MarkIcon, State } from '../parts/mark.js'
+import { Spark } from '../parts/chart.js'
+import { UsageWarnings } from '../parts/charts.js'
+import { Section } from '../parts/layout.js'
+import { MarkIcon } from '../parts/mark.js'
 import { Problems } from '../parts/problems.js'
 import { Table, type Column } from '../parts/table.js'
 import { Timeline } from '../parts/timeline.js'
+import { NodeState } from './nodes.js'
+import { StackCards, statesByStack } from './stacks.js'
 
 const shownChanges = 10
 const dayMs = 86_400_000
@@ -36,67 +40,75 @@ export function NowPage() {
         </p>
       )}
       <Problems />
-      <section aria-labelledby="capacity">
-        <h2 id="capacity">Capacity</h2>
-        <TaskCounts />
+      {statesByStack.value.size > 0 && (
+        <Section title="Stacks">
+          <StackCards most={8} />
+        </Section>
+      )}
+      <Section title="Capacity">
+        <small>What each host uses now. The graphs go back up to an hour.</small>
         <Capacity />
-      </section>
-      <section aria-labelledby="changes">
-        <h2 id="changes">Last changes</h2>
+      </Section>
+      <Section title="Last changes">
         <LastChanges />
-      </section>
+      </Section>
     </>
   )
 }
 
-/** Shows how many tasks are running, waiting or starting. */
-function TaskCounts() {
-  const active = [...tables.task.value.values()].filter(isActive)
-  const running = active.filter(({ Status }) => Status.State === 'running').length
-  const waiting = active.filter(({ NodeID }) => NodeID === undefined).length
-  const starting = active.length - running - waiting
-  const parts = [
-    { mark: 'ok', text: `${running} running`, share: running },
-    { mark: 'busy', text: `${starting} starting`, share: starting },
-    { mark: 'wait', text: `${waiting} waiting for a node`, share: waiting },
-  ] as const
+interface Load {
+  readonly used?: number
+  readonly limit?: number
+  readonly minutes: readonly number[] | undefined
+}
+
+function loadsOf({ ID }: Node): Readonly<Record<'cpu' | 'memory' | 'disk', Load>> {
+  const { nanoCpus, memoryBytes, disk, lastHour } = usageOfNode.value.get(ID) ?? {}
+  const space = disk && { used: disk.totalBytes - disk.freeBytes, limit: disk.totalBytes }
+  return {
+    cpu: { ...nanoCpus, minutes: lastHour?.nanoCpus },
+    memory: { ...memoryBytes, minutes: lastHour?.memoryBytes },
+    disk: { ...space, minutes: lastHour?.diskBytes },
+  }
+}
+
+function Gauge({ used, limit, minutes = [], text }: Load & { readonly text: (amount: number) => string }) {
+  if (used === undefined || !limit) return <span class="quiet">–</span>
   return (
-    <div class="counts">
-      <span class="stack" aria-hidden>
-        {parts.map(
-          ({ mark, share }) => share > 0 && <span key={mark} class={mark} style={{ flexGrow: share }} />,
-        )}
-      </span>
+    <div class="gauge">
+      <Spark values={minutes} top={limit} />
       <span>
-        {count(active.length, 'task')}:{' '}
-        {parts
-          .filter(({ share }) => share > 0)
-          .map(({ mark, text }) => (
-            <State key={mark} mark={mark}>
-              {text}
-            </State>
-          ))}
+        <b>{Math.min(100, Math.round((100 * used) / limit))}%</b>
+        <small>
+          {text(used)} of {text(limit)}
+        </small>
       </span>
     </div>
   )
 }
 
 const capacityColumns: readonly Column<Node>[] = [
-  { title: 'Node', cell: (node) => <a href={`/ui/nodes/${node.ID}`}>{hostname(node)}</a> },
-  { title: 'Tasks', kind: 'number', cell: ({ ID }) => reservedOn(ID).tasks },
-  { title: 'CPUs reserved', cell: (node) => <CpuBar node={node} /> },
-  { title: 'Memory reserved', cell: (node) => <MemoryBar node={node} /> },
+  {
+    title: 'Node',
+    cell: (node) => (
+      <>
+        <a href={`/ui/nodes/${node.ID}`}>{hostname(node)}</a>{' '}
+        <small>{count(taskCountOn(node.ID), 'task')}</small>
+      </>
+    ),
+  },
+  { title: 'State', cell: (node) => <NodeState node={node} /> },
+  { title: 'CPUs', cell: (node) => <Gauge {...loadsOf(node).cpu} text={cpus} /> },
+  { title: 'Memory', cell: (node) => <Gauge {...loadsOf(node).memory} text={bytes} /> },
+  { title: 'Disk', cell: (node) => <Gauge {...loadsOf(node).disk} text={bytes} /> },
 ]
 
-/** Shows the nodes with the highest share of reserved resources. */
+/** Shows what the busiest hosts really use, now and in the last hour. */
 function Capacity() {
-  const share = ({ ID, Description: { Resources } }: Node) => {
-    const { nanoCpus, memoryBytes } = reservedOn(ID)
-    return Math.max(nanoCpus / (Resources?.NanoCPUs ?? 1), memoryBytes / (Resources?.MemoryBytes ?? 1))
-  }
-  const all = nodes.value.filter(
-    ({ Status, Spec }) => Status.State === 'ready' && Spec.Availability === 'active',
-  )
+  useUsage('lastHour=true')
+  const share = (node: Node) =>
+    Math.max(...Object.values(loadsOf(node)).map(({ used = 0, limit = Infinity }) => used / limit))
+  const all = nodes.value
   const fullest =
     all.length <= busiestNodes ? all : all.toSorted((a, b) => share(b) - share(a)).slice(0, busiestNodes)
   return (
@@ -106,8 +118,9 @@ function Capacity() {
         columns={capacityColumns}
         rows={fullest}
         keyOf={({ ID }) => ID}
-        empty="No node takes tasks."
+        empty=""
       />
+      <UsageWarnings />
       {all.length > fullest.length && (
         <p class="quiet">
           The {busiestNodes} fullest of <a href="/ui/nodes">{all.length} nodes</a>

@@ -3,7 +3,7 @@ import { now, serviceName, services } from '../api/derived.js'
 import { tables } from '../api/live.js'
 import type { DataObject, Service } from '../api/types.js'
 import { ago } from '../model/format.js'
-import { ask, mayAct } from '../parts/dialog.js'
+import { ask, mayAct, mayAdminister } from '../parts/dialog.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { Table, type Column } from '../parts/table.js'
 
@@ -83,8 +83,9 @@ const columns: readonly Column<Item>[] = [
   },
   {
     title: 'Action',
+    kind: 'actions',
     cell: (item) =>
-      mayAct &&
+      (item.kind === 'volume' ? mayAdminister : mayAct) &&
       item.isLocal !== true && (
         <button
           type="button"

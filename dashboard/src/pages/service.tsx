@@ -1,27 +1,27 @@
-import type { ComponentChildren } from 'preact'
 import { changeImage, removeService, replicasOf, restart, rollBack, scale } from '../actions/services.js'
-import { now, serviceName, stateOf, tasksByService } from '../api/derived.js'
+import { now, serviceName, stackOf, stateOf, tasksByService } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'
 import { get } from '../api/http.js'
 import { tables } from '../api/live.js'
 import type { Port, Revision, Service } from '../api/types.js'
 import { usageOfService, useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
-import { lastRunText, nextRunText } from '../model/cron.js'
-import { ago, bytes, count, cpus, shortImage } from '../model/format.js'
+import { lastRunText, scheduleText } from '../model/cron.js'
+import { ago, bytes, count, cpus, dateText, shortImage } from '../model/format.js'
 import { isSettled } from '../model/marks.js'
 import { hasFailed, isActive, slotsOf } from '../model/slots.js'
 import { momentOf, momentOfRevision, timeline } from '../model/timeline.js'
 import { Charts } from '../parts/charts.js'
-import { ask, mayAct } from '../parts/dialog.js'
-import { showLogs } from '../parts/drawer.js'
-import { Sites } from '../parts/sites.js'
+import { ActionButton, ask, mayAct } from '../parts/dialog.js'
+import { LogsButton } from '../parts/drawer.js'
+import { Fact, Section, StackLink } from '../parts/layout.js'
+import { Mounts, Variables } from '../parts/settings.js'
+import { SitesSection } from '../parts/sites.js'
 import { Slots } from '../parts/slots.js'
 import { Timeline } from '../parts/timeline.js'
 import { Problems, ServiceMark } from '../parts/problems.js'
 import { Why } from '../parts/why.js'
 import { navigate } from '../router.js'
-import { stackOf } from './services.js'
 
 const dayMs = 86_400_000
 
@@ -49,31 +49,20 @@ function Details({ service }: { readonly service: Service }) {
         <h1>{serviceName(service)}</h1>
         {state !== undefined && <ServiceMark {...state} />}
         <div class="buttons">
-          <button type="button" onClick={() => showLogs({ service: id })}>
-            Logs
-          </button>
+          <LogsButton service={id} />
           {mayAct && (
             <>
-              {replicas !== undefined && (
-                <button type="button" onClick={() => ask(scale(service))}>
-                  Scale
-                </button>
-              )}
-              <button type="button" onClick={() => ask(changeImage(service))}>
-                Change image
-              </button>
+              {replicas !== undefined && <ActionButton action={scale(service)}>Scale</ActionButton>}
+              <ActionButton action={changeImage(service)}>Change image</ActionButton>
               {state?.cron === undefined && (
-                <button type="button" onClick={() => ask(restart(service, active))}>
-                  Restart
-                </button>
+                <ActionButton action={restart(service, active)}>Restart</ActionButton>
               )}
-              <button
-                type="button"
-                class="danger"
-                onClick={() => ask(removeService(service, active, () => navigate('/ui/services')))}
+              <ActionButton
+                look="danger"
+                action={removeService(service, active, () => navigate('/ui/services'))}
               >
                 Remove
-              </button>
+              </ActionButton>
             </>
           )}
         </div>
@@ -85,17 +74,17 @@ function Details({ service }: { readonly service: Service }) {
       <Problems
         matches={({ kind, services }) => kind !== 'service' && services.includes(serviceName(service))}
       />
-      <Sites of={[state]} />
+      {state !== undefined && <SitesSection of={[state]} scope={id} />}
       <Charts of={usageOfService.value.get(id)} limitName="limit" />
-      <section aria-labelledby="tasks">
-        <h2 id="tasks">Tasks</h2>
+      <Section title="Tasks">
         <Slots name={serviceName(service)} slots={slots} />
-      </section>
-      <section aria-labelledby="history">
-        <h2 id="history">What changed</h2>
+      </Section>
+      <Mounts service={service} />
+      <Variables service={service} />
+      <Section title="What changed">
         {history.error !== undefined && <p class="error">{history.error}</p>}
         <History service={service} revisions={revisions} />
-      </section>
+      </Section>
     </>
   )
 }
@@ -109,10 +98,11 @@ function Facts({ service }: { readonly service: Service }) {
     [NanoCPUs > 0 && `${cpus(NanoCPUs)} CPUs`, MemoryBytes > 0 && `${bytes(MemoryBytes)} of memory`]
       .filter(Boolean)
       .join(', ')
+  const stack = stackOf(service)
   const networks = template.Networks ?? []
   return (
     <dl class="facts">
-      <Fact name="Stack">{stackOf(service)}</Fact>
+      <Fact name="Stack">{stack && <StackLink name={stack} />}</Fact>
       <Fact name="Image">{shortImage(container.Image ?? '')}</Fact>
       <Fact name="Runs">{modeText(service)}</Fact>
       <CronFacts service={service} />
@@ -138,21 +128,11 @@ function CronFacts({ service }: { readonly service: Service }) {
   if (cron === undefined) return null
   return (
     <>
-      <Fact name="Schedule">{`${cron.schedule} (${cron.timezone})`}</Fact>
+      <Fact name="Schedule">{scheduleText(cron.schedule, cron.timezone)}</Fact>
       <Fact name="Current run">{cron.run && `started ${ago(cron.run.startedAt, now.value)}`}</Fact>
       <Fact name="Last run">{lastRunText(cron, now.value)}</Fact>
-      <Fact name="Next run">{nextRunText(cron)}</Fact>
+      <Fact name="Next run">{dateText(cron.nextRunAt)}</Fact>
     </>
-  )
-}
-
-export function Fact({ name, children }: { readonly name: string; readonly children: ComponentChildren }) {
-  if (children === '' || children === false || children === undefined) return null
-  return (
-    <div>
-      <dt>{name}</dt>
-      <dd>{children}</dd>
-    </div>
   )
 }
 
@@ -195,7 +175,7 @@ function History({ service, revisions }: HistoryProps) {
   return (
     <Timeline
       moments={timeline([...revisions.map(momentOfRevision), ...(events.data ?? [])])}
-      onRollBack={mayAct ? (revision) => ask(rollBack(service, revision)) : undefined}
+      onRollBack={mayAct ? ({ revision }) => ask(rollBack(service, revision)) : undefined}
     />
   )
 }

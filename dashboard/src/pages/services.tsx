@@ -1,25 +1,23 @@
-import { now, serviceName, services, stateOf, tasksByService } from '../api/derived.js'
+import { byName, now, serviceName, services, stackOf, stateOf } from '../api/derived.js'
 import type { Service } from '../api/types.js'
 import { usageOfService, useUsage } from '../api/usage.js'
 import { swarm } from '../api/live.js'
 import { cronSummary } from '../model/cron.js'
-import { shortImage } from '../model/format.js'
-import { slotsOf } from '../model/slots.js'
+import { nameInStack, shortImage } from '../model/format.js'
 import { UsageWarnings } from '../parts/charts.js'
 import { Dots } from '../parts/dots.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { ServiceMark } from '../parts/problems.js'
 import { usageColumns } from '../parts/meter.js'
-import { Sites } from '../parts/sites.js'
+import { StackLink } from '../parts/layout.js'
 import { Table, type Column } from '../parts/table.js'
 
-const stackLabel = 'com.docker.stack.namespace'
-export const stackOf = ({ Spec }: Service): string => Spec.Labels?.[stackLabel] ?? ''
-
-const columns: readonly Column<Service>[] = [
+export const serviceColumns: readonly Column<Service>[] = [
   {
     title: 'Service',
-    cell: (service) => <a href={`/ui/services/${service.ID}`}>{nameInStack(service)}</a>,
+    cell: (service) => (
+      <a href={`/ui/services/${service.ID}`}>{nameInStack(serviceName(service), stackOf(service))}</a>
+    ),
   },
   {
     title: 'State',
@@ -30,10 +28,14 @@ const columns: readonly Column<Service>[] = [
   },
   {
     title: 'Tasks',
-    cell: ({ ID, Spec }) => <Dots slots={slotsOf(tasksByService.value.get(ID) ?? [], Spec.Mode)} />,
+    cell: ({ ID }) => <Dots serviceId={ID} />,
   },
   ...usageColumns(({ ID }: Service) => usageOfService.value.get(ID), { isBrief: true }),
   { title: 'Image', cell: ({ Spec }) => shortImage(Spec.TaskTemplate?.ContainerSpec?.Image ?? '') },
+]
+
+const columns: readonly Column<Service>[] = [
+  ...serviceColumns,
   {
     title: 'Reason',
     kind: 'wide',
@@ -42,17 +44,10 @@ const columns: readonly Column<Service>[] = [
       const problem = swarm.value?.problems.find(({ services }) => services.includes(serviceName(service)))
       const cron = state?.cron && cronSummary(state.cron, now.value)
       const reason = state?.reason || (problem?.text ?? cron)
-      return <span title={reason}>{reason}</span>
+      return reason && <span title={reason}>{reason}</span>
     },
   },
 ]
-
-/** Returns a service's name without its stack prefix: `shop_web` becomes `web`. */
-function nameInStack(service: Service): string {
-  const name = serviceName(service)
-  const stack = stackOf(service)
-  return stack !== '' && name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name
-}
 
 export function ServicesPage() {
   useUsage()
@@ -64,7 +59,7 @@ export function ServicesPage() {
       service.Spec.TaskTemplate?.ContainerSpec?.Image,
     ),
   )
-  const stacks = found.toSorted((a, b) => stackOf(a).localeCompare(stackOf(b), 'en'))
+  const stacks = found.toSorted((a, b) => byName(stackOf(a) ?? '', stackOf(b) ?? ''))
   return (
     <>
       <header>
@@ -76,10 +71,10 @@ export function ServicesPage() {
         columns={columns}
         rows={stacks}
         keyOf={({ ID }) => ID}
-        headingOf={(service) => stackOf(service) || 'Without a stack'}
+        headingOf={(service) => stackOf(service) ?? ''}
+        heading={(stack) => (stack === '' ? 'Without a stack' : <StackLink name={stack} />)}
         empty={services.value.length === 0 ? 'There are no services.' : 'No service matches.'}
       />
-      <Sites of={stacks.map(({ ID }) => stateOf.value.get(ID))} />
       <UsageWarnings />
     </>
   )

@@ -11,6 +11,7 @@ import { count } from '../model/format.js'
 import type { Mark } from '../model/marks.js'
 import { Command } from '../parts/copy.js'
 import { ask, mayAdminister } from '../parts/dialog.js'
+import { Section } from '../parts/layout.js'
 import { State } from '../parts/mark.js'
 import { Table, type Column } from '../parts/table.js'
 
@@ -58,8 +59,7 @@ export function SwarmPage() {
           </div>
         )}
       </header>
-      <section aria-labelledby="managers">
-        <h2 id="managers">Managers</h2>
+      <Section title="Managers">
         <p>
           {spare <= 0
             ? 'The swarm can lose none of them: without a majority of managers, it accepts no changes. Running tasks continue. A swarm with three managers can lose one.'
@@ -72,13 +72,12 @@ export function SwarmPage() {
           keyOf={({ ID }) => ID}
           empty="None."
         />
-      </section>
+      </Section>
       {isAdministrator && <Examination />}
       {mayAdminister && (
-        <section aria-labelledby="join">
-          <h2 id="join">Add a node</h2>
+        <Section title="Add a node">
           <Join address={leader?.ManagerStatus?.Addr ?? ''} />
-        </section>
+        </Section>
       )}
     </>
   )
@@ -146,8 +145,7 @@ function Examination() {
     .flatMap((node) => node.findings.map((finding) => ({ ...finding, node: node.hostname })))
     .sort((a, b) => worstFirst[a.result] - worstFirst[b.result])
   return (
-    <section aria-labelledby="health">
-      <h2 id="health">Health</h2>
+    <Section title="Health">
       {error !== undefined && <p class="error">{error}</p>}
       {data === undefined && error === undefined && <p class="quiet">Examining…</p>}
       {data !== undefined && (
@@ -164,6 +162,6 @@ function Examination() {
           Examine all {nodes.value.length} nodes
         </button>
       )}
-    </section>
+    </Section>
   )
 }

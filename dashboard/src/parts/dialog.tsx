@@ -1,9 +1,12 @@
 import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Argv } from '../../../src/model/shell.js'
-import type { SpecChange } from '../api/types.js'
-import { Changes } from './changes.js'
+import { ApiError } from '../api/http.js'
+import type { PlannedChange, SpecChange } from '../api/types.js'
+import { actionCount, useLoaded } from '../api/use.js'
+import { Changes, ObjectChanges } from './changes.js'
 import { Command } from './copy.js'
+import { Await } from './layout.js'
 import { isAdministrator, isViewer } from '../api/user.js'
 
 /** A user action that changes the swarm. A dialog previews its effect first. */
@@ -16,7 +19,7 @@ export interface Action {
   readonly preview: (values: Values) => Preview | Promise<Preview>
   /** Returns the equivalent terminal command. */
   readonly command: (values: Values) => Argv
-  readonly run: (values: Values) => Promise<unknown>
+  readonly run: (values: Values, preview: Preview) => Promise<unknown>
   /** The notice that is shown once the daemon has accepted the action. */
   readonly done: string
 }
@@ -32,6 +35,9 @@ export interface Field {
 
 export interface Preview {
   readonly changes?: readonly SpecChange[]
+  readonly objects?: readonly PlannedChange[]
+  /** Identifies the state on which the daemon has based this preview. */
+  readonly basis?: string
   /** Consequences of the action. */
   readonly notes?: readonly string[]
   readonly warnings?: readonly string[]
@@ -53,6 +59,21 @@ export function ask(action: Action): void {
   current.value = action
 }
 
+interface ActionButtonProps {
+  readonly action: Action
+  readonly look?: 'quiet' | 'primary' | 'danger'
+  readonly children: string
+}
+
+/** Opens the dialog of an action. */
+export function ActionButton({ action, look, children }: ActionButtonProps) {
+  return (
+    <button type="button" class={look} title={action.title} onClick={() => ask(action)}>
+      {children}
+    </button>
+  )
+}
+
 export function Dialogs() {
   const action = current.value
   return (
@@ -71,31 +92,39 @@ function ActionDialog({ action }: { readonly action: Action }) {
   const [values, setValues] = useState<Values>(
     Object.fromEntries(fields.map(({ name, value }) => [name, value])),
   )
-  const preview = usePreview(action, values)
-  const [error, setError] = useState('')
+  const [failures, setFailures] = useState<readonly string[]>([])
+  // A failed attempt renews the preview, because the swarm may have changed.
+  const loaded = useLoaded(JSON.stringify([values, failures]), async () => action.preview(values))
+  const preview = loaded.data
   const [isBusy, setBusy] = useState(false)
   useEffect(() => dialog.current?.showModal(), [])
   const isReady = preview !== undefined && preview.refusal === undefined && !isBusy
 
-  const run = async () => {
+  const run = async (accepted: Preview) => {
     setBusy(true)
     try {
-      await action.run(values)
+      await action.run(values, accepted)
       dialog.current?.close()
       notice.value = action.done
       setTimeout(() => (notice.value = ''), noticeMs)
     } catch (refusal) {
-      setError((refusal as Error).message)
+      setFailures([...failures, failureText(refusal)])
     } finally {
       setBusy(false)
+      actionCount.value++
     }
   }
   return (
-    <dialog ref={dialog} aria-labelledby="dialog-title" onClose={() => (current.value = undefined)}>
+    <dialog
+      ref={dialog}
+      aria-labelledby="dialog-title"
+      onCancel={(event) => isBusy && event.preventDefault()}
+      onClose={() => (current.value = undefined)}
+    >
       <form
         onSubmit={(event) => {
           event.preventDefault()
-          if (isReady) void run()
+          if (isReady) void run(preview)
         }}
       >
         <h2 id="dialog-title">{title}</h2>
@@ -112,20 +141,20 @@ function ActionDialog({ action }: { readonly action: Action }) {
           </label>
         ))}
         <div class="preview" aria-live="polite">
-          {preview === undefined ? <p class="quiet">Preparing the preview…</p> : <Outcome {...preview} />}
+          <Await loaded={loaded}>{(outcome) => <Outcome {...outcome} />}</Await>
         </div>
         <Command words={action.command(values)} />
-        {error !== '' && (
+        {failures.length > 0 && (
           <p class="error" role="alert">
-            {error}
+            {failures.at(-1)}
           </p>
         )}
         <div class="buttons">
-          <button type="button" onClick={() => dialog.current?.close()}>
+          <button type="button" disabled={isBusy} onClick={() => dialog.current?.close()}>
             Cancel
           </button>
           <button type="submit" class={isDangerous ? 'danger' : 'primary'} disabled={!isReady}>
-            {verb}
+            {isBusy ? 'Working…' : verb}
           </button>
         </div>
       </form>
@@ -133,10 +162,11 @@ function ActionDialog({ action }: { readonly action: Action }) {
   )
 }
 
-function Outcome({ changes = [], notes = [], warnings = [], refusal }: Preview) {
+function Outcome({ changes = [], objects = [], notes = [], warnings = [], refusal }: Preview) {
   return (
     <>
       {changes.length > 0 && <Changes changes={changes} />}
+      {objects.length > 0 && <ObjectChanges objects={objects} />}
       {notes.length > 0 && (
         <ul class="notes">
           {notes.map((note) => (
@@ -154,18 +184,8 @@ function Outcome({ changes = [], notes = [], warnings = [], refusal }: Preview) 
   )
 }
 
-/** Returns the action's preview, or undefined while it is loading. Ignores responses for earlier values. */
-function usePreview(action: Action, values: Values): Preview | undefined {
-  const [preview, setPreview] = useState<Preview | undefined>()
-  useEffect(() => {
-    let isCurrent = true
-    const show = (made: Preview) => isCurrent && setPreview(made)
-    Promise.resolve()
-      .then(() => action.preview(values))
-      .then(show, (error: unknown) => show({ refusal: (error as Error).message }))
-    return () => {
-      isCurrent = false
-    }
-  }, [action, values])
-  return preview
+/** A lost connection does not prove that the daemon has done nothing. `skep ui` reports one with 502. */
+function failureText(error: unknown): string {
+  const isUncertain = error instanceof ApiError && [0, 502].includes(error.status)
+  return `${isUncertain ? 'The outcome is unknown' : 'This has failed'}: ${(error as Error).message}`
 }

@@ -1,4 +1,4 @@
-import type { Slot } from '../model/slots.js'
+import { slotsOfService, stateOf } from '../api/derived.js'
 import { markOfSlot, type Mark } from '../model/marks.js'
 import { MarkIcon } from './mark.js'
 
@@ -15,8 +15,8 @@ const words: Readonly<Record<Mark, string>> = {
 }
 
 /** Shows one status icon per replica or, for many replicas, a count per icon. */
-export function Dots({ slots }: { readonly slots: readonly Slot[] }) {
-  const marks = slots.map(markOfSlot)
+export function Dots({ serviceId }: { readonly serviceId: string }) {
+  const marks = slotsOfService(serviceId).map((slot) => markOfSlot(slot, stateOf.value.get(serviceId)?.state))
   const counts = new Map<Mark, number>()
   for (const mark of marks) counts.set(mark, (counts.get(mark) ?? 0) + 1)
   const label = [...counts].map(([mark, number]) => `${number} ${words[mark]}`).join(', ')

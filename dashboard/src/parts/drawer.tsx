@@ -15,25 +15,22 @@ type Content =
 
 const content = signal<Content | undefined>(undefined)
 
-export function showLogs(of: { readonly service: string } | { readonly task: Task }): void {
-  if ('service' in of) {
-    const name = tables.service.value.get(of.service)?.Spec.Name ?? of.service
-    content.value = {
-      kind: 'logs',
-      target: `services/${of.service}`,
-      name,
-      command: argv('docker service logs --follow', name),
-    }
-    return
-  }
-  const { ID } = of.task
-  content.value = {
-    kind: 'logs',
-    target: `tasks/${ID}`,
-    name: taskTitle(of.task),
-    command: argv('docker service logs --follow', ID),
-  }
+type LogSource = { readonly stack: string } | { readonly service: string } | { readonly task: Task }
+
+export function showLogs(of: LogSource): void {
+  const show = (target: string, name: string, command = argv('skep logs --follow', name)) =>
+    (content.value = { kind: 'logs', target, name, command })
+  if ('stack' in of) show(`skep/v1/stacks/${encodeURIComponent(of.stack)}`, of.stack)
+  else if ('task' in of)
+    show(`tasks/${of.task.ID}`, taskTitle(of.task), argv('docker service logs --follow', of.task.ID))
+  else show(`services/${of.service}`, tables.service.value.get(of.service)?.Spec.Name ?? of.service)
 }
+
+export const LogsButton = (of: LogSource) => (
+  <button type="button" onClick={() => showLogs(of)}>
+    Logs
+  </button>
+)
 
 /** Opens a terminal in the task's container. */
 export function showTerminal(task: Task, containerId: string): void {

@@ -17,7 +17,7 @@ export function Failures({ moments }: { readonly moments: readonly Moment[] }) {
   if (most === 0) return null
   const total = perMinute.reduce((sum, number) => sum + number)
   return (
-    <figure>
+    <figure class="failures">
       <svg class="fail" viewBox={`0 0 ${minutes * 4} ${height}`} aria-hidden>
         {perMinute.map((number, at) => {
           const tall = (number / most) * height

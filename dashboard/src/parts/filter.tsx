@@ -24,3 +24,25 @@ export function matchesFilter(...texts: readonly (string | undefined)[]): boolea
     .split(/\s+/)
     .every((word) => text.includes(word))
 }
+
+/** Returns the option of the `Choice` with this name, or '' for all. */
+export const chosen = (name: string): string => route.value.query.get(name) ?? ''
+
+/** A menu that filters a list. Like the text, the option is kept in the URL. */
+export function Choice({ name, options }: { readonly name: string; readonly options: readonly string[] }) {
+  const all = [...new Set([...options, chosen(name)])].filter(Boolean).sort()
+  return (
+    <select
+      aria-label={`Only this ${name}`}
+      value={chosen(name)}
+      onChange={({ currentTarget }) => setQuery(name, currentTarget.value)}
+    >
+      <option value="">All {name}s</option>
+      {all.map((option) => (
+        <option key={option} value={option}>
+          {option}
+        </option>
+      ))}
+    </select>
+  )
+}

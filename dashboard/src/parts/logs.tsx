@@ -1,19 +1,17 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { tables } from '../api/live.js'
 import { readLogs, type LogLine } from '../api/logs.js'
-import { useLoaded } from '../api/use.js'
 import { slotName } from '../model/slots.js'
 
 const tail = 200
 const keptLines = 2000
-const lastLines = 20
 
 interface Numbered extends LogLine {
   readonly number: number
 }
 
 /**
- * Follows the logs of a service or a task. Only while its tab is visible: browsers allow six connections to one address,
+ * Follows the logs of a stack, service or task. Only while its tab is visible: browsers allow six connections to one address,
  * and all tabs share them.
  */
 export function Logs({ target }: { readonly target: string }) {
@@ -68,39 +66,22 @@ export function Logs({ target }: { readonly target: string }) {
 const inOrder = (lines: readonly Numbered[]) =>
   lines.toSorted((a, b) => (a.time === b.time ? a.number - b.number : a.time < b.time ? -1 : 1))
 
-function Line({ taskId, isError, text }: LogLine) {
+const clock = new Intl.DateTimeFormat('en', { timeStyle: 'medium', hourCycle: 'h23' })
+
+function Line({ time, taskId, isError, text }: LogLine) {
   const task = tables.task.value.get(taskId)
   const service = tables.service.value.get(task?.ServiceID ?? '')
+  const ms = Date.parse(time)
   const source = task === undefined ? '' : slotName(service?.Spec.Name ?? '', task)
   return (
     <div class={isError ? 'stderr' : ''}>
+      {!Number.isNaN(ms) && (
+        <time dateTime={time} title={time}>
+          {clock.format(ms)}{' '}
+        </time>
+      )}
       <b title={isError ? 'stderr' : 'stdout'}>{source}</b> {text}
     </div>
-  )
-}
-
-/** The last log lines of a dead task. */
-export function LastLines({ taskId }: { readonly taskId: string }) {
-  const { data = [] } = useLoaded(taskId, async () => {
-    const lines: LogLine[] = []
-    await readLogs(
-      `tasks/${taskId}`,
-      { tail: lastLines, follow: false },
-      new AbortController().signal,
-      (more) => lines.push(...more),
-    )
-    return lines
-  })
-  if (data.length === 0) return <p class="quiet">The task has written no output.</p>
-  return (
-    <>
-      <h3>Last output</h3>
-      <pre class="logs short" tabIndex={0} aria-label="Last output">
-        {data.map((line, at) => (
-          <div key={at}>{line.text}</div>
-        ))}
-      </pre>
-    </>
   )
 }
 

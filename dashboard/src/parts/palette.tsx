@@ -2,7 +2,7 @@ import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { rebalance, setAvailability } from '../actions/nodes.js'
 import { changeImage, replicasOf, scale } from '../actions/services.js'
-import { hostname, nodes, serviceName, services } from '../api/derived.js'
+import { hostname, nodes, serviceName, services, servicesByStack } from '../api/derived.js'
 import { pages } from '../menu.js'
 import { navigate } from '../router.js'
 import { ask, mayAct, mayAdminister } from './dialog.js'
@@ -48,6 +48,11 @@ function allEntries(): readonly Entry[] {
     : []
   return [
     ...entriesOfPages(),
+    ...Array.from(servicesByStack.value.keys(), (name) => ({
+      text: name,
+      kind: 'stack',
+      run: () => navigate(`/ui/stacks/${encodeURIComponent(name)}`),
+    })),
     ...services.value.map((service) => ({
       text: serviceName(service),
       kind: 'service',
@@ -119,7 +124,7 @@ function OpenPalette() {
         aria-expanded="true"
         aria-controls="palette-entries"
         aria-activedescendant={entries.length === 0 ? undefined : `entry-${chosen}`}
-        placeholder="Search for a page, service, node or action"
+        placeholder="Search for a page, stack, service, node or action"
         value={text}
         onInput={({ currentTarget }) => {
           setText(currentTarget.value)

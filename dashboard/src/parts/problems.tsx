@@ -1,109 +1,132 @@
-import type { ComponentChildren } from 'preact'
 import { argv } from '../../../src/model/shell.js'
-import { now, troubled } from '../api/derived.js'
+import { rollBack } from '../actions/services.js'
+import { crashLooping, serviceNamed, stateOf, tasksByService, troubled } from '../api/derived.js'
 import { call } from '../api/http.js'
 import { refreshStatus, swarm } from '../api/live.js'
 import type { Problem, ServiceState } from '../api/types.js'
-import { ago } from '../model/format.js'
 import { isSettled, markOfState } from '../model/marks.js'
 import { Changes } from './changes.js'
 import { Command } from './copy.js'
-import { ask, mayAdminister, type Action } from './dialog.js'
+import { ActionButton, mayAct, mayAdminister, type Action } from './dialog.js'
+import { LogsButton } from './drawer.js'
+import { LastLines } from './last-lines.js'
+import { Ago, First, StackLink } from './layout.js'
 import { State } from './mark.js'
 
-/** Lists the swarm's problems that match, each with its ways out. The acknowledged ones come last. */
-export function Problems({ matches = () => true }: { readonly matches?: (problem: Problem) => boolean }) {
-  const { problems = [], acknowledged = [], services = [] } = swarm.value ?? {}
-  const shown = [...problems, ...acknowledged].filter(matches)
-  if (shown.length === 0) return null
-  const stateOf = ({ kind, services: [name] }: Problem) =>
-    kind === 'service' ? services.find(({ serviceName }) => serviceName === name) : undefined
+type Finding = Pick<Problem, 'services'> & Partial<Pick<Problem, 'kind'>>
+
+/** Lists the swarm's problems that match, each with its ways out. Acknowledged ones and warnings come last. */
+export function Problems({ matches = () => true }: { readonly matches?: (finding: Finding) => boolean }) {
+  const { problems = [], acknowledged = [], warnings = [] } = swarm.value ?? {}
+  const items = [
+    ...problems
+      .filter(matches)
+      .map((problem) => <Open key={problem.topic ?? problem.id} problem={problem} />),
+    ...acknowledged.filter(matches).map(({ id, text, acknowledgedAt }) => (
+      <li key={id}>
+        <State mark="off">accepted</State>
+        <span>
+          {text}{' '}
+          <small>
+            Acknowledged <Ago time={acknowledgedAt} />
+          </small>
+        </span>
+      </li>
+    )),
+    ...warnings.filter(matches).map(({ text }) => (
+      <li key={text}>
+        <State mark="wait">warning</State>
+        <span>{text}</span>
+      </li>
+    )),
+  ]
+  if (items.length === 0) return null
   return (
-    <ul class="troubles" aria-label="Problems">
-      {shown.map((problem) => {
-        const service = stateOf(problem)
-        return (
-          <Item key={problem.id} problem={problem}>
-            {service === undefined || 'acknowledgedAt' in problem ? (
-              <Head {...problem} />
-            ) : (
-              <Unsettled {...service} />
-            )}
-          </Item>
-        )
-      })}
-    </ul>
+    <First count={8} of={items}>
+      {(shown) => (
+        <ul class="troubles" aria-label="Problems">
+          {shown}
+        </ul>
+      )}
+    </First>
   )
 }
 
 /** Shows a service's state. A service with a problem never looks settled. */
 export function ServiceMark({ serviceName, state }: ServiceState) {
   if (isSettled(state) && troubled.value.has(serviceName)) return <State mark="fail">problem</State>
-  return <State mark={markOfState[state]}>{state}</State>
+  return <State mark={markOfState[state]}>{state === 'paused' ? 'update paused' : state}</State>
 }
 
-function Item({ problem, children }: { readonly problem: Problem; readonly children: ComponentChildren }) {
-  const { kind, advice, acknowledgedAt } = problem
+/** For a service, the page shows or does what these commands would. */
+const inPlace = [argv('skep logs'), argv('skep history'), argv('docker service rollback')]
+const needsTerminal = ({ command = [] }: Problem['advice'][number]) =>
+  !inPlace.some((words) => words.every((word, at) => command[at] === word))
+
+function Open({ problem }: { readonly problem: Problem }) {
+  const {
+    kind,
+    text,
+    advice,
+    services: [name = ''],
+  } = problem
+  const service = kind === 'service' ? serviceNamed.value.get(name) : undefined
+  const state = service && stateOf.value.get(service.ID)
   return (
     <li>
-      {children}
-      <div class="advice">
-        {acknowledgedAt === undefined ? (
-          advice.map(({ text, command }) => (
-            <div key={text}>
-              {text}
-              {command !== undefined && <Command words={command} />}
-            </div>
-          ))
-        ) : (
-          <span class="quiet">Acknowledged {ago(acknowledgedAt, now.value)}</span>
-        )}
-        {mayAdminister && acknowledgedAt === undefined && kind !== 'no-leader' && (
-          <button type="button" onClick={() => ask(acknowledge(problem))}>
-            Acknowledge
-          </button>
-        )}
+      {state ? <ServiceMark {...state} /> : <State mark="fail">problem</State>}
+      <div>
+        {state ? <Unsettled {...state} /> : <p>{text}</p>}
+        {(state ? advice.filter(needsTerminal) : advice).map((way) => (
+          <div key={way.text} class="advice">
+            {way.text}
+            {way.command !== undefined && <Command words={way.command} />}
+          </div>
+        ))}
+        <div class="buttons">
+          {service && <LogsButton service={service.ID} />}
+          {mayAct && service && state?.lastChange?.cause === 'update' && (
+            <ActionButton action={rollBack(service, state.revision - 1)}>Undo this change</ActionButton>
+          )}
+          {mayAdminister && kind !== 'no-leader' && (
+            <ActionButton action={acknowledge(problem)}>Acknowledge</ActionButton>
+          )}
+        </div>
       </div>
     </li>
   )
 }
 
-function Head({ text, acknowledgedAt }: Problem) {
-  return (
-    <div class="head">
-      {acknowledgedAt === undefined ? <State mark="fail">problem</State> : <State mark="off">accepted</State>}
-      <span>{text}</span>
-    </div>
-  )
-}
-
-function Unsettled({
-  serviceId,
-  serviceName,
-  state,
-  reason,
-  running,
-  desired,
-  lastChange: last,
-}: ServiceState) {
+function Unsettled(service: ServiceState) {
+  const { serviceId, serviceName, stack, reason, running, desired, lastChange: last } = service
+  const isCrashing = tasksByService.value.get(serviceId)?.some(({ ID }) => crashLooping.value.has(ID))
   return (
     <>
       <div class="head">
-        <State mark={markOfState[state]}>{state}</State>
-        <a href={`/ui/services/${serviceId}`}>{serviceName}</a>
-        <span class="quiet">
-          {running} of {desired} running
-        </span>
+        <strong>
+          <a href={`/ui/services/${serviceId}`}>{serviceName}</a>
+        </strong>
+        {stack !== undefined && (
+          <span class="quiet">
+            in stack <StackLink name={stack} />
+          </span>
+        )}
+        {!isCrashing && (
+          <span class="quiet">
+            {running} of {desired} running
+          </span>
+        )}
       </div>
       <p>{reason}</p>
       {last !== undefined && (
         <div class="last">
           <span class="quiet">
-            {last.cause === 'create' ? 'Created' : 'Last change'} {ago(last.setAt, now.value)}
+            {last.cause === 'create' ? 'Created' : 'Last change'} <Ago time={last.setAt} />
           </span>
-          {last.changes !== null && <Changes changes={last.changes} most={1} />}
+          {last.changes !== null && <Changes changes={last.changes} most={3} />}
         </div>
       )}
+      <LastLines {...service} />
     </>
   )
 }

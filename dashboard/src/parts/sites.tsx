@@ -1,79 +1,100 @@
-import type { TrafficResponse } from '../../../src/routes/schema/usage.js'
-import type { ServiceState } from '../api/types.js'
-import { usageOfService } from '../api/usage.js'
-import type { Mark } from '../model/marks.js'
+import { now } from '../api/derived.js'
+import type { ServiceState, Site, TrafficHistory } from '../api/types.js'
+import { usePolled } from '../api/use.js'
+import { ahead } from '../model/format.js'
+import { Chart } from './chart.js'
+import { Missing } from './charts.js'
+import { First, Section } from './layout.js'
 import { State } from './mark.js'
-import { Table, type Column } from './table.js'
+import { ServiceMark } from './problems.js'
 
-type Site = NonNullable<ServiceState['sites']>[number] &
-  Pick<ServiceState, 'serviceId' | 'serviceName'> & { readonly traffic: TrafficResponse | undefined }
-
-const marks: Readonly<Record<Site['certificate'], Mark>> = {
-  off: 'off',
-  ordering: 'busy',
-  valid: 'ok',
-  missing: 'fail',
-  expired: 'fail',
+interface SitesProps {
+  readonly of: readonly ServiceState[]
+  /** The stack or service that has them all. */
+  readonly scope?: string
 }
 
-const columns: readonly Column<Site>[] = [
-  {
-    title: 'URL',
-    cell: ({ url }) =>
-      url.includes('*') ? (
-        url
-      ) : (
-        <a href={url} target="_blank" rel="noreferrer">
-          {url}
-        </a>
-      ),
-  },
-  {
-    title: 'Service',
-    cell: ({ serviceId, serviceName }) => <a href={`/ui/services/${serviceId}`}>{serviceName}</a>,
-  },
-  {
-    title: 'Tasks',
-    kind: 'number',
-    cell: ({ tasks, redirectTo }) => (redirectTo === undefined ? tasks : 'redirect'),
-  },
-  { title: 'Requests/min', kind: 'number', cell: ({ traffic }) => traffic?.requests },
-  { title: 'Errors/min', kind: 'number', cell: ({ traffic }) => traffic?.errors },
-  {
-    title: 'Certificate',
-    cell: ({ certificate, cause }) => (
-      <State mark={certificate === 'valid' && cause !== undefined ? 'wait' : marks[certificate]}>
-        {certificate}
-      </State>
-    ),
-  },
-  { title: 'Expires', cell: ({ expiresAt }) => expiresAt?.slice(0, 10) },
-  { title: 'Reason', kind: 'wide', cell: ({ reason }) => <span title={reason}>{reason}</span> },
-]
-
-/** Lists the routes in the services' labels `skep.http`, with their certificates. Shows nothing if there are none. */
-export function Sites({ of }: { readonly of: readonly (ServiceState | undefined)[] }) {
-  const rows = of.flatMap(
-    (state) =>
-      state?.sites?.map((site, at) => ({
-        ...state,
-        reason: '',
-        ...site,
-        // The counts are of the whole service, so only its first route shows them.
-        traffic: at === 0 ? usageOfService.value.get(state.serviceId)?.traffic : undefined,
-      })) ?? [],
+/** Shows nothing if none of these services is a site. */
+export function SitesSection({ of, scope = '' }: SitesProps) {
+  const sites = of.filter((service) => service.sites !== undefined)
+  return sites.length === 0 ? null : (
+    <Section title="Sites">
+      <Sites of={sites} scope={scope} />
+    </Section>
   )
-  if (rows.length === 0) return null
+}
+
+/** Shows a card for each service, because the proxies count all its routes together. */
+export function Sites({ of, scope = '' }: SitesProps) {
+  const traffic = usePolled<TrafficHistory>(`/skep/v1/traffic?name=${encodeURIComponent(scope)}`)
+  const card = (service: ServiceState) => (
+    <div key={service.serviceId} class="card site">
+      <div class="head">
+        <ul>
+          {service.sites?.map((site) => (
+            <Address key={site.url} {...site} />
+          ))}
+        </ul>
+        <a href={`/ui/services/${service.serviceId}`}>{service.serviceName}</a>
+        <ServiceMark {...service} />
+      </div>
+      <Traffic {...traffic.data?.sites.find(({ serviceId }) => serviceId === service.serviceId)} />
+    </div>
+  )
   return (
-    <section aria-labelledby="sites">
-      <h2 id="sites">Sites</h2>
-      <Table
-        label="Sites"
-        columns={columns}
-        rows={rows}
-        keyOf={({ serviceId, url }) => serviceId + url}
-        empty=""
+    <>
+      <First count={10} of={of}>
+        {(shown) => shown.map(card)}
+      </First>
+      <Missing {...traffic} />
+    </>
+  )
+}
+
+function Address(site: Site) {
+  const { url, redirectTo, reason } = site
+  return (
+    <li>
+      <strong>
+        {url.includes('*') ? (
+          url
+        ) : (
+          <a href={url} target="_blank" rel="noreferrer">
+            {url}
+          </a>
+        )}
+      </strong>{' '}
+      {redirectTo !== undefined && `redirects to ${redirectTo} `}
+      <Certificate {...site} />
+      {reason !== undefined && <p>{reason}</p>}
+    </li>
+  )
+}
+
+/** A valid certificate gets no green mark, because the site may be down all the same. */
+function Certificate({ certificate, expiresAt }: Site) {
+  if (certificate === 'off') return null
+  if (certificate === 'ordering') return <State mark="busy">ordering a certificate</State>
+  if (certificate !== 'valid') return <State mark="fail">{`certificate ${certificate}`}</State>
+  return <small>{expiresAt && `certificate expires ${ahead(expiresAt, now.value)}`}</small>
+}
+
+function Traffic({ requests = [], errors = [], deployedAt = [] }: Partial<TrafficHistory['sites'][number]>) {
+  const propsOf = (values: readonly number[]) => ({
+    values,
+    current: values.at(-1),
+    stepSeconds: 60,
+    deployments: deployedAt.map((time) => Math.max(0, now.value - Date.parse(time)) / 1000),
+    text: (number: number) => number.toLocaleString('en'),
+  })
+  return (
+    <div class="charts">
+      <Chart title="Requests per minute" {...propsOf(requests)} />
+      <Chart
+        title="Errors (5xx) per minute"
+        {...propsOf(errors)}
+        isBad={errors.some((number) => number > 0)}
       />
-    </section>
+    </div>
   )
 }

@@ -1,4 +1,4 @@
-import { nodeName, now } from '../api/derived.js'
+import { crashLooping, nodeName, now } from '../api/derived.js'
 import type { Task } from '../api/types.js'
 import { usageOfTask } from '../api/usage.js'
 import { ago } from '../model/format.js'
@@ -63,7 +63,11 @@ export function TaskState({ task }: { readonly task: Task }) {
   const { State: state, Err = '', Timestamp } = task.Status
   return (
     <span title={`${ago(Timestamp, now.value)}${Err === '' ? '' : `: ${Err}`}`}>
-      <State mark={markOfTask(task)}>{state}</State>
+      {crashLooping.value.has(task.ID) ? (
+        <State mark="wait">trying again</State>
+      ) : (
+        <State mark={markOfTask(task)}>{state}</State>
+      )}
       {Err !== '' && <span class="err"> {Err}</span>}
     </span>
   )

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 export interface Column<T> {
   readonly title: string
   readonly cell: (row: T) => ComponentChildren
-  /** The column's CSS class: `number`, `unbroken` or `wide`. */
+  /** The column's CSS class: `number`, `unbroken`, `wide`, `usage` or `actions`. */
   readonly kind?: string
 }
 
@@ -15,6 +15,7 @@ interface TableProps<T> {
   readonly keyOf: (row: T) => string
   /** Returns a row's group heading. Rows with the same heading must be adjacent. */
   readonly headingOf?: (row: T) => string
+  readonly heading?: (text: string) => ComponentChildren
   readonly empty: string
 }
 
@@ -26,19 +27,19 @@ const rowsAround = 20
 
 type Line<T> = { readonly key: string } & ({ readonly heading: string } | { readonly row: T })
 
-export function Table<T>({ label, columns, rows, keyOf, headingOf, empty }: TableProps<T>) {
+export function Table<T>({ label, columns, rows, keyOf, headingOf, heading = String, empty }: TableProps<T>) {
   const body = useRef<HTMLTableSectionElement>(null)
   const lines = linesOf(rows, keyOf, headingOf)
   const isVirtual = lines.length >= virtualFrom
   const [first, last] = useVisible(body, lines.length, isVirtual)
   if (rows.length === 0) return <p class="quiet">{empty}</p>
   return (
-    <table class={isVirtual ? 'virtual' : ''} aria-label={label} aria-rowcount={lines.length + 1}>
+    <table class={isVirtual ? 'virtual' : 'folding'} aria-label={label} aria-rowcount={lines.length + 1}>
       <thead>
         <tr aria-rowindex={1}>
           {columns.map(({ title, kind }) => (
             <th key={title} scope="col" class={kind}>
-              {title}
+              {kind === 'actions' ? <span class="hidden">{title}</span> : title}
             </th>
           ))}
         </tr>
@@ -49,13 +50,13 @@ export function Table<T>({ label, columns, rows, keyOf, headingOf, empty }: Tabl
           'heading' in line ? (
             <tr key={line.key} class="heading" aria-rowindex={first + at + 2}>
               <th colSpan={columns.length} scope="rowgroup">
-                {line.heading}
+                {heading(line.heading)}
               </th>
             </tr>
           ) : (
             <tr key={line.key} aria-rowindex={first + at + 2}>
               {columns.map(({ title, cell, kind }) => (
-                <td key={title} class={kind}>
+                <td key={title} class={kind} data-title={title}>
                   {cell(line.row)}
                 </td>
               ))}

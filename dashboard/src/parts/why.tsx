@@ -16,11 +16,13 @@ import type {
 import { useLoaded } from '../api/use.js'
 import { ago, bytes, cpus } from '../model/format.js'
 import { remedies, type Remedy } from '../model/remedies.js'
-import { hasFailed, type Slot } from '../model/slots.js'
+import { lastDeath, type Slot } from '../model/slots.js'
 import { Changes } from './changes.js'
 import { ask, mayAct, mayAdminister, type Action } from './dialog.js'
 import { MarkIcon } from './mark.js'
-import { LastLines } from './logs.js'
+import { hadContainer, LastLines } from './last-lines.js'
+import { First } from './layout.js'
+import { Table, type Column } from './table.js'
 
 interface WhyProps {
   readonly service: Service
@@ -34,19 +36,16 @@ interface WhyProps {
 export function Why({ service, revisions, state, slots }: WhyProps) {
   const withoutNode = slots.filter(({ current }) => current.NodeID === undefined)
   const waiting = withoutNode[0]?.current
-  const { ReplicatedJob, GlobalJob } = service.Spec.Mode ?? {}
-  const isServer = (ReplicatedJob ?? GlobalJob) === undefined
   const attempts = slots.flatMap(({ current, earlier }) => [current, ...earlier])
-  const [last] = attempts
-    .filter(({ Status }) => hasFailed(Status.State) || (Status.State === 'complete' && isServer))
-    .sort((a, b) => (a.Status.Timestamp < b.Status.Timestamp ? 1 : -1))
+  const last = lastDeath(attempts, service.Spec.Mode)
   return (
-    <section class="why" aria-labelledby="why">
+    <section class="card" aria-labelledby="why">
       <h2 id="why">{state.state === 'updating' ? 'Progress' : 'Why'}</h2>
       <p>{state.reason}</p>
       {state.state !== 'rolled-back' && <LatestChange service={service} revisions={revisions} />}
       {waiting !== undefined && <Placement service={service} task={waiting} count={withoutNode.length} />}
       {waiting === undefined && last !== undefined && <Death service={service} task={last} />}
+      <LastLines {...state} />
     </section>
   )
 }
@@ -60,7 +59,7 @@ function LatestChange({ service, revisions }: Pick<WhyProps, 'service' | 'revisi
       <span>The last change was {ago(current.setAt, now.value)}:</span>
       <Changes changes={current.changes} most={5} />
       {mayAct && (
-        <button type="button" onClick={() => ask(rollBack(service, previous))}>
+        <button type="button" onClick={() => ask(rollBack(service, previous.revision))}>
           Go back to revision {previous.revision}
         </button>
       )}
@@ -97,44 +96,41 @@ function Placement({ service, task, count }: PlacementProps) {
         </>
       )}
       <h3>What each node says</h3>
-      <table aria-label="What each node says">
-        <thead>
-          <tr>
-            <th scope="col">Node</th>
-            <th scope="col">Can it run the task?</th>
-            <th scope="col">CPUs free</th>
-            <th scope="col">Memory free</th>
-          </tr>
-        </thead>
-        <tbody>
-          {data.nodes.slice(0, 50).map((verdict) => (
-            <Verdict key={verdict.nodeId} verdict={verdict} service={service} />
-          ))}
-        </tbody>
-      </table>
-      {data.nodes.length > 50 && <p class="quiet">and {data.nodes.length - 50} more nodes</p>}
+      <First count={50} of={data.nodes}>
+        {(rows) => (
+          <Table
+            label="What each node says"
+            columns={verdictColumns(service)}
+            rows={rows}
+            keyOf={({ nodeId }) => nodeId}
+            empty=""
+          />
+        )}
+      </First>
     </>
   )
 }
 
-function Verdict({ verdict, service }: { readonly verdict: NodeVerdict; readonly service: Service }) {
-  const { nodeId, fits, reasons, nanoCpus, memoryBytes } = verdict
-  const { NanoCPUs = 0, MemoryBytes = 0 } = service.Spec.TaskTemplate?.Resources?.Reservations ?? {}
-  const free = ({ free: left, total }: ResourceUse, text: (amount: number) => string) =>
-    `${text(left)} of ${text(total)}`
-  return (
-    <tr>
-      <td>
-        <a href={`/ui/nodes/${nodeId}`}>{nodeName(nodeId)}</a>
-      </td>
-      <td>
-        <MarkIcon mark={fits ? 'ok' : 'fail'} />{' '}
-        {fits ? 'yes' : <>no: {reasons.map(({ text }) => text).join('; ')}</>}
-      </td>
-      <td class={nanoCpus.free < NanoCPUs ? 'short' : ''}>{free(nanoCpus, cpus)}</td>
-      <td class={memoryBytes.free < MemoryBytes ? 'short' : ''}>{free(memoryBytes, bytes)}</td>
-    </tr>
-  )
+function verdictColumns({ Spec }: Service): readonly Column<NodeVerdict>[] {
+  const { NanoCPUs = 0, MemoryBytes = 0 } = Spec.TaskTemplate?.Resources?.Reservations ?? {}
+  const room = ({ free, total }: ResourceUse, needed: number, text: (amount: number) => string) => {
+    const amounts = `${text(free)} of ${text(total)}`
+    return free < needed ? <b>{amounts}</b> : amounts
+  }
+  return [
+    { title: 'Node', cell: ({ nodeId }) => <a href={`/ui/nodes/${nodeId}`}>{nodeName(nodeId)}</a> },
+    {
+      title: 'Can it run the task?',
+      cell: ({ fits, reasons }) => (
+        <>
+          <MarkIcon mark={fits ? 'ok' : 'fail'} />{' '}
+          {fits ? 'yes' : `no: ${reasons.map(({ text }) => text).join('; ')}`}
+        </>
+      ),
+    },
+    { title: 'CPUs free', cell: ({ nanoCpus }) => room(nanoCpus, NanoCPUs, cpus) },
+    { title: 'Memory free', cell: ({ memoryBytes }) => room(memoryBytes, MemoryBytes, bytes) },
+  ]
 }
 
 function Help({ remedy, service }: { readonly remedy: Remedy; readonly service: Service }) {
@@ -171,13 +167,12 @@ function describe(
 function Death({ service, task }: { readonly service: Service; readonly task: Task }) {
   const { Failure, ContainerStatus } = task.Status
   const hasRun = !neverStarted(task.Status.State, Failure)
-  const hadContainer = hasRun && ContainerStatus !== undefined && ContainerStatus.ContainerID !== ''
   return (
     <>
       <p>
         The last attempt {hasRun ? 'ran' : 'could not start'} on{' '}
         <a href={`/ui/nodes/${task.NodeID ?? ''}`}>{nodeName(task.NodeID)}</a>
-        {hadContainer && ` and ended with exit code ${ContainerStatus.ExitCode}`}.
+        {hadContainer(task) && ` and ended with exit code ${ContainerStatus?.ExitCode}`}.
         {Failure === 'memory' && ' The kernel killed it, because it ran out of memory.'}
       </p>
       {Failure === 'image' && mayAct && (
@@ -185,7 +180,6 @@ function Death({ service, task }: { readonly service: Service; readonly task: Ta
           Change the image
         </button>
       )}
-      {hadContainer && <LastLines taskId={task.ID} />}
     </>
   )
 }

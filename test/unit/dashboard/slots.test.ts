@@ -56,3 +56,19 @@ test('the runs of a job with one replica share a slot, whichever node they ran o
   assert.equal(slotsOf(tasks, { ReplicatedJob: {} }).length, 1)
   assert.equal(slotsOf(tasks, { GlobalJob: {} }).length, 2)
 })
+
+test('a task that runs after a crash is not green until its service has recovered', () => {
+  const slots = slotsOf([task('1', 1, 'failed', 'shutdown'), task('2', 1, 'running', 'running')], {})
+  const marks = (['failing', 'converged'] as const).flatMap((state) =>
+    slots.map((slot) => markOfSlot(slot, state)),
+  )
+  assert.deepEqual(marks, ['fail', 'ok'])
+})
+
+test('the old task that outlives a paused update stays green', () => {
+  const slots = slotsOf([task('1', 1, 'running', 'running'), task('2', 1, 'failed', 'shutdown')], {})
+  assert.deepEqual(
+    slots.map((slot) => markOfSlot(slot, 'paused')),
+    ['ok'],
+  )
+})

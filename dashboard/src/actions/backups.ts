@@ -1,0 +1,75 @@
+import { argv } from '../../../src/model/shell.js'
+import { call, get } from '../api/http.js'
+import type { BackupList, BackupSnapshot, BackupState, RestorePlan } from '../api/types.js'
+import { ownerOf, volumesText } from '../model/backups.js'
+import { dateText, listText } from '../model/format.js'
+import type { Action } from '../parts/dialog.js'
+
+const path = '/skep/v1/backups'
+
+/** Backs up all replicas of a service, or without one, everything. */
+export function backUp(service = ''): Action {
+  return {
+    title: `Back up ${service || 'everything'} now`,
+    verb: 'Back up',
+    preview: async () => {
+      const { backups } = await get<BackupList>(path)
+      const chosen = backups.filter((one) => one.mode !== undefined && ['', ownerOf(one)].includes(service))
+      return {
+        notes: [
+          ...chosen.map((one) => `Saves ${volumesText(one)} on ${one.hostname}.`),
+          'Saves the state of the swarm.',
+        ],
+        warnings: chosen.flatMap(({ name, mode }) =>
+          mode === 'live' ? [] : `${name} will ${mode} while its last changes are copied.`,
+        ),
+      }
+    },
+    command: () => argv('skep backup now', ...(service === '' ? [] : [service])),
+    run: () => call('POST', `${path}/run?name=${encodeURIComponent(service)}`),
+    done: 'The backup is about to start.',
+  }
+}
+
+export function restore({ name: replica, saved: names }: BackupState, { time: at }: BackupSnapshot): Action {
+  const request = { names, replica, at }
+  return {
+    title: `Restore the data of ${replica}`,
+    verb: 'Replace the data',
+    isDangerous: true,
+    preview: async () => {
+      const { volumes, hostname, restoredFrom, stops } = await call<RestorePlan>(
+        'POST',
+        `${path}/restore-plan`,
+        request,
+      )
+      return {
+        notes: [
+          `Replaces ${listText(volumes)} on ${hostname} with the backup of ${dateText(restoredFrom)}.`,
+          ...(stops.length === 0
+            ? []
+            : [`Verifies the files first, and then restarts ${listText(stops)} on them.`]),
+          'Keeps the replaced files under another name.',
+        ],
+        warnings: [`${replica} will lack everything that it has written since that backup.`],
+      }
+    },
+    command: () => argv('skep volume restore', ...names, { '--replica': replica, '--at': at }),
+    run: () => call('POST', `${path}/restore-volumes`, request),
+    done: 'The restore has started.',
+  }
+}
+
+export const takeOver: Action = {
+  title: 'Let this swarm make backups',
+  verb: 'Take over',
+  isDangerous: true,
+  preview: () => ({
+    warnings: [
+      'The original swarm must be gone for good. After a rehearsal, it would restore the data of this one.',
+    ],
+  }),
+  command: () => argv('skep backup take-over'),
+  run: () => call('POST', `${path}/take-over`),
+  done: 'This swarm makes the backups from now on.',
+}

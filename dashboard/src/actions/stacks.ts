@@ -1,0 +1,35 @@
+import { argv } from '../../../src/model/shell.js'
+import { call } from '../api/http.js'
+import type { Deployment, DeployPlan } from '../api/types.js'
+import { user } from '../api/user.js'
+import type { Action } from '../parts/dialog.js'
+
+/** Makes the calls of `skep history --rollback`. The daemon refuses the second if the stack has changed since the first. */
+export function rollBackStack(name: string, { deployment, stack }: Deployment): Action {
+  const path = `/skep/v1/stacks/${encodeURIComponent(name)}`
+  return {
+    title: `Roll ${name} back to deployment ${deployment}`,
+    verb: 'Roll back',
+    preview: async () => {
+      const plan = await call<DeployPlan>('POST', `${path}/plan?prune=true`, stack)
+      const objects = plan.changes.filter(({ action }) => action !== 'keep')
+      if (objects.every(({ action }) => action === 'leave'))
+        return { refusal: `${name} already runs as in this deployment.` }
+      return {
+        basis: plan.basis,
+        objects,
+        notes: [...plan.volumeNotes, 'The data in volumes does not go back.'],
+        warnings: [
+          ...plan.warnings,
+          ...plan.unplaced.map(({ serviceName }) => `${serviceName} fits on no node.`),
+        ],
+      }
+    },
+    command: () => argv('skep history', name, { '--rollback': String(deployment) }),
+    run: (_, { basis = '' }) => {
+      const query = new URLSearchParams({ prune: 'true', basis, author: `${user.name} (dashboard)` })
+      return call('POST', `${path}?${query}`, stack)
+    },
+    done: `${name} goes back to deployment ${deployment}.`,
+  }
+}

@@ -1,0 +1,81 @@
+import { servicesByStack } from '../api/derived.js'
+import type { AuditRecord } from '../api/types.js'
+import { usePolled } from '../api/use.js'
+import { count } from '../model/format.js'
+import { Choice, chosen, Filter, matchesFilter } from '../parts/filter.js'
+import { Ago, Await, First } from '../parts/layout.js'
+import { State } from '../parts/mark.js'
+import { Table, type Column } from '../parts/table.js'
+
+const limit = 1000
+
+/** The API documents a result as `ok`, `failed: REASON` or `refused: REASON`. */
+function resultOf({ result }: AuditRecord) {
+  const [verdict = '', reason = ''] = result.split(/: (.*)/)
+  return { verdict, reason }
+}
+
+const columns: readonly Column<AuditRecord>[] = [
+  { title: 'When', kind: 'unbroken', cell: ({ time }) => <Ago time={time} /> },
+  { title: 'User', cell: ({ user }) => user },
+  { title: 'From', kind: 'unbroken', cell: ({ from }) => from },
+  { title: 'Action', kind: 'wide', cell: ({ action }) => action },
+  {
+    title: 'Result',
+    kind: 'wide',
+    cell: (record) => {
+      const { verdict, reason } = resultOf(record)
+      return (
+        <>
+          <State mark={verdict === 'ok' ? 'done' : 'fail'}>{verdict}</State> {reason}
+          {record.count > 1 && ` (${record.count} times)`}
+        </>
+      )
+    },
+  },
+]
+
+export function AuditPage() {
+  const query = new URLSearchParams({ user: chosen('user'), stack: chosen('stack'), limit: String(limit) })
+  const loaded = usePolled<readonly AuditRecord[]>(`/skep/v1/audit?${query}`)
+  const { data: records = [] } = loaded
+  const found = records
+    .filter((record) => ['', resultOf(record).verdict].includes(chosen('result')))
+    .filter(({ user, from, action, result }) => matchesFilter(user, from, action, result))
+    .reverse()
+  return (
+    <>
+      <header>
+        <h1>Audit log</h1>
+        <Filter label="Filter by any text" />
+        <Choice name="user" options={records.map(({ user }) => user)} />
+        <Choice
+          name="stack"
+          options={[...servicesByStack.value.keys(), ...records.flatMap(({ stack }) => stack ?? [])]}
+        />
+        <Choice name="result" options={['ok', 'failed', 'refused']} />
+      </header>
+      <Await loaded={loaded}>
+        {() => (
+          <First count={40} of={found}>
+            {(rows) => (
+              <Table
+                label="Audit log"
+                columns={columns}
+                rows={rows}
+                keyOf={(row) => String(rows.indexOf(row))}
+                empty="No record matches."
+              />
+            )}
+          </First>
+        )}
+      </Await>
+      {records.length === limit && (
+        <p class="quiet">
+          This page searches the newest {count(limit, 'record')}. For older ones, choose a user or a stack, or
+          run <code>skep audit</code>.
+        </p>
+      )}
+    </>
+  )
+}

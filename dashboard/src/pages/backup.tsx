@@ -1,0 +1,155 @@
+import { restore } from '../actions/backups.js'
+import { serviceNamed } from '../api/derived.js'
+import { get } from '../api/http.js'
+import type { BackupSnapshot, BackupState } from '../api/types.js'
+import { useLoaded } from '../api/use.js'
+import { isAdministrator } from '../api/user.js'
+import { isRestoring, ownerOf, volumesText } from '../model/backups.js'
+import { bytes, dateText, listText } from '../model/format.js'
+import type { Mark } from '../model/marks.js'
+import { BackUpButton, BackupMark, LastSuccess, Schedule, useBackups } from '../parts/data.js'
+import { ActionButton, mayAdminister } from '../parts/dialog.js'
+import { Ago, Await, Fact, First, Section } from '../parts/layout.js'
+import { State } from '../parts/mark.js'
+import { Table, type Column } from '../parts/table.js'
+
+/** The data of one replica, and its snapshots. */
+export function BackupPage({ id }: { readonly id: string }) {
+  return (
+    <Await loaded={useBackups()}>
+      {({ backups }) => {
+        const backup = backups.find(({ name }) => name === id)
+        return backup === undefined ? <p>{id} has no local data.</p> : <Details backup={backup} />
+      }}
+    </Await>
+  )
+}
+
+function Details({ backup }: { readonly backup: BackupState }) {
+  const { name, hostname, problem, lastRestore } = backup
+  const service = serviceNamed.value.get(ownerOf(backup))
+  return (
+    <>
+      <header>
+        <h1>Backups of {name}</h1>
+        <BackupMark {...backup} />
+        <div class="buttons">
+          <BackUpButton backup={backup} look="primary" />
+        </div>
+      </header>
+      <dl class="facts">
+        <Fact name="Service">{service && <a href={`/ui/services/${service.ID}`}>{ownerOf(backup)}</a>}</Fact>
+        <Fact name="Data">
+          {volumesText(backup)} <small>on {hostname}</small>
+        </Fact>
+        <Fact name="Schedule">
+          <Schedule {...backup} />
+        </Fact>
+        <Fact name="Last success">
+          <LastSuccess {...backup} />
+        </Fact>
+      </dl>
+      {problem !== '' && <p class="warning">{problem}</p>}
+      {lastRestore !== undefined && (
+        <Section title="Last restore">
+          <Progress {...lastRestore} />
+        </Section>
+      )}
+      <Section title="Snapshots">
+        {isAdministrator ? (
+          <Snapshots backup={backup} />
+        ) : (
+          <p class="quiet">Only administrators can list and restore them.</p>
+        )}
+      </Section>
+    </>
+  )
+}
+
+type Restore = NonNullable<BackupState['lastRestore']>
+
+const steps: Readonly<Record<Restore['state'], readonly [Mark, string]>> = {
+  checking: ['busy', 'Checking the node'],
+  copying: ['busy', 'Fetching and verifying the files'],
+  stopping: ['busy', 'Stopping the tasks'],
+  installing: ['busy', 'Replacing the files'],
+  done: ['done', 'Restored'],
+  failed: ['fail', 'Failed. Nothing was replaced'],
+  cancelled: ['off', 'Cancelled. Nothing was replaced'],
+}
+
+function Progress({
+  state,
+  volumes,
+  to,
+  restoredFrom,
+  error,
+  backups,
+  waiting,
+  copiedBytes,
+  totalBytes,
+}: Restore) {
+  const [mark, text] = steps[state]
+  return (
+    <div class="card" role="status">
+      <State mark={mark}>{text}</State>
+      {state === 'copying' && totalBytes > 0 && ` ${bytes(copiedBytes)} of ${bytes(totalBytes)}`}
+      <p>
+        {listText(volumes)} on {to.hostname}, from the backup of {restoredFrom && dateText(restoredFrom)}.
+      </p>
+      {error !== '' && <p class="error">{error}</p>}
+      {backups.length > 0 && <p class="quiet">The replaced files were kept as {listText(backups)}.</p>}
+      {state === 'done' && waiting.length > 0 && <p>Not running yet: {listText(waiting)}.</p>}
+    </div>
+  )
+}
+
+function Snapshots({ backup }: { readonly backup: BackupState }) {
+  const {
+    name: replica,
+    saved: [name],
+    lastSuccessAt,
+  } = backup
+  // Each request runs restic, so the list is read again only after a new backup.
+  const loaded = useLoaded(`${name} ${lastSuccessAt}`, async () =>
+    name === undefined
+      ? []
+      : get<readonly BackupSnapshot[]>(
+          `/skep/v1/backups/snapshots?${new URLSearchParams({ name, replica })}`,
+        ),
+  )
+  const columns: readonly Column<BackupSnapshot>[] = [
+    { title: 'Time', cell: ({ time }) => dateText(time) },
+    { title: 'Age', cell: ({ time }) => <Ago time={time} /> },
+    { title: 'Size', cell: ({ sizeBytes }) => bytes(sizeBytes) },
+    { title: 'ID', cell: ({ id }) => <code>{id.slice(0, 8)}</code> },
+    {
+      title: 'Actions',
+      kind: 'actions',
+      cell: (snapshot) =>
+        mayAdminister &&
+        !isRestoring(backup) && (
+          <ActionButton look="quiet" action={restore(backup, snapshot)}>
+            Restore
+          </ActionButton>
+        ),
+    },
+  ]
+  return (
+    <Await loaded={loaded}>
+      {(snapshots) => (
+        <First count={20} of={snapshots.toReversed()}>
+          {(rows) => (
+            <Table
+              label="Snapshots"
+              columns={columns}
+              rows={rows}
+              keyOf={({ id }) => id}
+              empty="There are none yet."
+            />
+          )}
+        </First>
+      )}
+    </Await>
+  )
+}

@@ -1,0 +1,26 @@
+import { swarm } from '../api/live.js'
+import { Filter, matchesFilter } from '../parts/filter.js'
+import { Sites } from '../parts/sites.js'
+
+export function SitesPage() {
+  const all = swarm.value?.services.filter(({ sites }) => sites !== undefined) ?? []
+  const found = all.filter(({ serviceName, sites = [] }) =>
+    matchesFilter(serviceName, ...sites.map(({ url }) => url)),
+  )
+  return (
+    <>
+      <header>
+        <h1>Sites</h1>
+        <Filter label="Filter by address or service" />
+      </header>
+      <Sites of={found} />
+      {all.length > 0 && found.length === 0 && <p class="quiet">No site matches.</p>}
+      {all.length === 0 && (
+        <p class="quiet">
+          There are no sites. To publish one with HTTPS, give a service a label such as{' '}
+          <code>skep.http=shop.example.org:80</code>.
+        </p>
+      )}
+    </>
+  )
+}

@@ -1,0 +1,122 @@
+import { rollBackStack } from '../actions/stacks.js'
+import { serviceName, servicesByStack } from '../api/derived.js'
+import { get } from '../api/http.js'
+import type { Deployment, Service, StackHistory } from '../api/types.js'
+import { useUsage } from '../api/usage.js'
+import { useLoaded } from '../api/use.js'
+import { ObjectChanges } from '../parts/changes.js'
+import { UsageWarnings } from '../parts/charts.js'
+import { DataSection } from '../parts/data.js'
+import { ActionButton, mayAct } from '../parts/dialog.js'
+import { LogsButton } from '../parts/drawer.js'
+import { Ago, Await, First, Section } from '../parts/layout.js'
+import { Problems } from '../parts/problems.js'
+import { SitesSection } from '../parts/sites.js'
+import { Table } from '../parts/table.js'
+import { serviceColumns } from './services.js'
+import { StackMark, statesByStack } from './stacks.js'
+
+interface StackProps {
+  readonly name: string
+  readonly services: readonly Service[]
+}
+
+export function StackPage({ id }: { readonly id: string }) {
+  const services = servicesByStack.value.get(id)
+  if (services === undefined) return <p>The stack {id} has no services. It may have been removed.</p>
+  return <Details name={id} services={services} />
+}
+
+function Details({ name, services }: StackProps) {
+  useUsage(`name=${encodeURIComponent(name)}`)
+  const states = statesByStack.value.get(name) ?? []
+  const names = services.map(serviceName)
+  return (
+    <>
+      <header>
+        <h1>{name}</h1>
+        <StackMark states={states} />
+        <div class="buttons">
+          <a href={`/ui/audit?stack=${encodeURIComponent(name)}`}>Who changed what</a>
+          <LogsButton stack={name} />
+        </div>
+      </header>
+      <div class="columns">
+        <div>
+          <Problems matches={(problem) => problem.services.some((one) => names.includes(one))} />
+          <SitesSection of={states} scope={name} />
+          <Section title="Services">
+            <Table
+              label="Services"
+              columns={serviceColumns}
+              rows={services}
+              keyOf={({ ID }) => ID}
+              empty=""
+            />
+            <UsageWarnings />
+          </Section>
+          <DataSection of={names} />
+        </div>
+        <Section title="Deployments">
+          <Deployments name={name} services={services} />
+        </Section>
+      </div>
+    </>
+  )
+}
+
+function Deployments({ name, services }: StackProps) {
+  const loaded = useLoaded(services.map(({ Version }) => Version.Index).join(), () =>
+    get<StackHistory>(`/skep/v1/stacks/${encodeURIComponent(name)}/history`),
+  )
+  return (
+    <Await loaded={loaded}>
+      {({ deployments }) => (
+        <ol class="deployments">
+          {deployments.map((one) => (
+            <Entry key={one.deployment} stack={name} of={one} isOldest={one === deployments.at(-1)} />
+          ))}
+        </ol>
+      )}
+    </Await>
+  )
+}
+
+interface EntryProps {
+  readonly stack: string
+  readonly of: Deployment
+  readonly isOldest: boolean
+}
+
+function Entry({ stack, of, isOldest }: EntryProps) {
+  const { deployment, current, setAt, author, changes } = of
+  // Once the deployment before it is forgotten, all services of the oldest one look new.
+  const known = isOldest && deployment > 1 ? [] : changes
+  return (
+    <li aria-current={current}>
+      <div class="head">
+        <b>Deployment {deployment}</b>
+        {current && <span class="tag">current</span>}
+        {!current && mayAct && (
+          <ActionButton look="quiet" action={rollBackStack(stack, of)}>
+            Roll back to this
+          </ActionButton>
+        )}
+      </div>
+      <small>
+        <Ago time={setAt} />
+        {author === undefined ? (
+          ', by changes of single services'
+        ) : (
+          <>
+            {' '}
+            by <b>{author}</b>
+          </>
+        )}
+      </small>
+      <First count={6} of={known}>
+        {(objects) => <ObjectChanges objects={objects} stack={stack} />}
+      </First>
+    </li>
+  )
+}

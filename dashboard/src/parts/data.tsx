@@ -1,0 +1,119 @@
+import { backUp } from '../actions/backups.js'
+import { now } from '../api/derived.js'
+import type { BackupList, BackupState } from '../api/types.js'
+import { usePolled } from '../api/use.js'
+import { backupStatus, isRestoring, ownerOf, volumesText } from '../model/backups.js'
+import { scheduleText } from '../model/cron.js'
+import { ahead, bytes, dateText } from '../model/format.js'
+import { ActionButton, mayAdminister } from './dialog.js'
+import { Ago, Await, First, Section } from './layout.js'
+import { State } from './mark.js'
+import { Table, type Column } from './table.js'
+
+export const useBackups = () => usePolled<BackupList>('/skep/v1/backups', 2000)
+
+const pageOf = ({ name }: BackupState) => `/ui/backups/${encodeURIComponent(name)}`
+
+export function BackupMark(backup: BackupState) {
+  const [mark, text] = backupStatus(backup)
+  return <State mark={mark}>{text}</State>
+}
+
+export function Schedule({ schedule, nextRunAt }: BackupState) {
+  return (
+    <>
+      {schedule === '' ? 'none' : scheduleText(schedule)}
+      {nextRunAt !== undefined && (
+        <small title={dateText(nextRunAt)}>next {ahead(nextRunAt, now.value)}</small>
+      )}
+    </>
+  )
+}
+
+export function LastSuccess({ lastSuccessAt, sizeBytes }: BackupState) {
+  return (
+    <>
+      {lastSuccessAt === undefined ? 'never' : <Ago time={lastSuccessAt} />}
+      {sizeBytes !== undefined && <small>{bytes(sizeBytes)}</small>}
+    </>
+  )
+}
+
+export function BackUpButton({
+  backup,
+  look,
+}: {
+  readonly backup: BackupState
+  readonly look: 'quiet' | 'primary'
+}) {
+  const canRun = backup.nextRunAt !== undefined && backup.activity === 'idle' && !isRestoring(backup)
+  return mayAdminister && canRun ? (
+    <ActionButton look={look} action={backUp(ownerOf(backup))}>
+      Back up now
+    </ActionButton>
+  ) : null
+}
+
+/** The columns that the data of services shares with the swarm's own jobs. */
+export const jobColumns: readonly Column<BackupState>[] = [
+  { title: 'Schedule', cell: (backup) => <Schedule {...backup} /> },
+  { title: 'Last success', kind: 'unbroken', cell: (backup) => <LastSuccess {...backup} /> },
+  {
+    title: 'Status',
+    cell: (backup) => (
+      <>
+        <BackupMark {...backup} /> <small>{backup.problem}</small>
+      </>
+    ),
+  },
+]
+
+const columns: readonly Column<BackupState>[] = [
+  {
+    title: 'Data of',
+    cell: (backup) => (
+      <>
+        <a href={pageOf(backup)}>{backup.name}</a> <small>{volumesText(backup)}</small>
+      </>
+    ),
+  },
+  { title: 'Node', kind: 'unbroken', cell: ({ hostname }) => hostname },
+  ...jobColumns,
+  {
+    title: 'Actions',
+    kind: 'actions',
+    cell: (backup) => (
+      <>
+        <BackUpButton backup={backup} look="quiet" />
+        {mayAdminister && backup.saved.length > 0 && <a href={pageOf(backup)}>Restore…</a>}
+      </>
+    ),
+  },
+]
+
+export function DataTable({ backups }: { readonly backups: readonly BackupState[] }) {
+  return (
+    <First count={40} of={backups}>
+      {(rows) => (
+        <Table
+          label="Data"
+          columns={columns}
+          rows={rows}
+          keyOf={({ name }) => name}
+          empty="There is no local data to show."
+        />
+      )}
+    </First>
+  )
+}
+
+/** Shows where the services with these names have their data, and its backups. */
+export function DataSection({ of }: { readonly of: readonly string[] }) {
+  return (
+    <Section title="Data and backups">
+      <Await loaded={useBackups()}>
+        {({ backups }) => <DataTable backups={backups.filter((one) => of.includes(ownerOf(one)))} />}
+      </Await>
+    </Section>
+  )
+}

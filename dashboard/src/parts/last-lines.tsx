@@ -1,0 +1,60 @@
+import { neverStarted } from '../../../src/model/task-failure.js'
+import { nodeName, tasksByService } from '../api/derived.js'
+import { tables } from '../api/live.js'
+import { readLogs } from '../api/logs.js'
+import type { ServiceState, Task } from '../api/types.js'
+import { useLoaded } from '../api/use.js'
+import { lastDeath } from '../model/slots.js'
+import { Ago, Await } from './layout.js'
+
+const tail = 10
+
+/** Shows how a service's log ended when it failed. Prefers the first failure, because later ones often only follow from it. */
+export function LastLines({ serviceId, state, firstFailure }: ServiceState) {
+  if (firstFailure !== undefined && firstFailure.lastLines.length > 0)
+    return (
+      <Excerpt event="The first task failed" time={firstFailure.endedAt} lines={firstFailure.lastLines} />
+    )
+  const task = lastDeath(
+    tasksByService.value.get(serviceId) ?? [],
+    tables.service.value.get(serviceId)?.Spec.Mode,
+  )
+  const isCause = state !== 'pending' && state !== 'updating'
+  return isCause && task !== undefined && hadContainer(task) ? <OfTask task={task} /> : null
+}
+
+export function hadContainer({ Status }: Task): boolean {
+  return !neverStarted(Status.State, Status.Failure) && Boolean(Status.ContainerStatus?.ContainerID)
+}
+
+function OfTask({ task: { ID, NodeID, Status } }: { readonly task: Task }) {
+  const loaded = useLoaded(ID, async () => {
+    const lines: string[] = []
+    await readLogs(`tasks/${ID}`, { tail, follow: false }, new AbortController().signal, (more) =>
+      lines.push(...more.map(({ text }) => text)),
+    )
+    return { event: `A task on ${nodeName(NodeID)} ended`, time: Status.Timestamp, lines }
+  })
+  return <Await loaded={loaded}>{(excerpt) => <Excerpt {...excerpt} />}</Await>
+}
+
+interface ExcerptProps {
+  readonly event: string
+  readonly time: string
+  readonly lines: readonly string[]
+}
+
+function Excerpt({ event, time, lines }: ExcerptProps) {
+  return (
+    <div class="excerpt">
+      <small>
+        {event} <Ago time={time} />, {lines.length === 0 ? 'without any output.' : 'with these last lines:'}
+      </small>
+      {lines.length > 0 && (
+        <pre class="logs short" tabIndex={0}>
+          {lines.join('\n')}
+        </pre>
+      )}
+    </div>
+  )
+}
