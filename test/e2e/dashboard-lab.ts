@@ -46,7 +46,10 @@ export async function startDashboardLab(atEnd: (stop: () => unknown) => void) {
   const lab = await Lab.create()
   const { bed } = lab
   const bucket = new Bucket()
-  atEnd(() => bucket.remove().finally(() => bed.stop()))
+  atEnd(async () => {
+    await bucket.remove()
+    await bed.stop()
+  })
   await Promise.all([
     bucket.start(bed.swarm.hosts.outside),
     bed.pebble.setRecords({ 'shop.test': bed.addresses, 'blog.test': bed.addresses }),
@@ -79,7 +82,7 @@ export async function startDashboardLab(atEnd: (stop: () => unknown) => void) {
       ),
     sql: (query: string) => lab.inTask('shop_db', `psql -U postgres -Atc "${query}"`),
     /** Runs `skep ui`. @returns its address, which works once. */
-    async uiFor(visitor: Visitor): Promise<string> {
+    uiFor: async (visitor: Visitor) => {
       const { ui, url } = await (visitor === 'admin'
         ? startUi(bed.swarm.skepd(bed.via).host)
         : startUi(`tcp://127.0.0.1:${(relay.address() as AddressInfo).port}`, ['--no-browser'], {

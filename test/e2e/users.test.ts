@@ -229,8 +229,8 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
         '/swarm': 'Managers',
         [`/services/${ID}`]: 'Change image',
         '/changes': 'shop_web created',
-        '/audit': 'deploy stack shop',
         '/stacks/shop': 'Deployment 1',
+        '/audit': 'deploy stack shop',
       }
       for (const [path, text] of Object.entries(pages)) {
         await page.goto(`${origin}/ui${path}`)

@@ -3,7 +3,7 @@ import type { AuditRecord } from '../api/types.js'
 import { usePolled } from '../api/use.js'
 import { count } from '../model/format.js'
 import { Choice, chosen, Filter, matchesFilter } from '../parts/filter.js'
-import { Ago, Await, First } from '../parts/layout.js'
+import { Ago, Await } from '../parts/layout.js'
 import { State } from '../parts/mark.js'
 import { Table, type Column } from '../parts/table.js'
 
@@ -57,17 +57,14 @@ export function AuditPage() {
       </header>
       <Await loaded={loaded}>
         {() => (
-          <First count={40} of={found}>
-            {(rows) => (
-              <Table
-                label="Audit log"
-                columns={columns}
-                rows={rows}
-                keyOf={(row) => String(rows.indexOf(row))}
-                empty="No record matches."
-              />
-            )}
-          </First>
+          <Table
+            label="Audit log"
+            columns={columns}
+            rows={found}
+            most={40}
+            keyOf={(row) => String(found.indexOf(row))}
+            empty="No record matches."
+          />
         )}
       </Await>
       {records.length === limit && (

@@ -9,7 +9,7 @@ import { bytes, dateText, listText } from '../model/format.js'
 import type { Mark } from '../model/marks.js'
 import { BackUpButton, BackupMark, LastSuccess, Schedule, useBackups } from '../parts/data.js'
 import { ActionButton, mayAdminister } from '../parts/dialog.js'
-import { Ago, Await, Fact, First, Section } from '../parts/layout.js'
+import { Ago, Await, Fact, Section } from '../parts/layout.js'
 import { State } from '../parts/mark.js'
 import { Table, type Column } from '../parts/table.js'
 
@@ -138,17 +138,14 @@ function Snapshots({ backup }: { readonly backup: BackupState }) {
   return (
     <Await loaded={loaded}>
       {(snapshots) => (
-        <First count={20} of={snapshots.toReversed()}>
-          {(rows) => (
-            <Table
-              label="Snapshots"
-              columns={columns}
-              rows={rows}
-              keyOf={({ id }) => id}
-              empty="There are none yet."
-            />
-          )}
-        </First>
+        <Table
+          label="Snapshots"
+          columns={columns}
+          rows={snapshots.toReversed()}
+          most={20}
+          keyOf={({ id }) => id}
+          empty="There are none yet."
+        />
       )}
     </Await>
   )

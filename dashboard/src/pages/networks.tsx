@@ -3,11 +3,11 @@ import { nodeName, serviceName, services } from '../api/derived.js'
 import { tables } from '../api/live.js'
 import type { Network, Task } from '../api/types.js'
 import { isActive, slotName } from '../model/slots.js'
-import { ask, mayAct } from '../parts/dialog.js'
+import { ask, mayChange } from '../parts/dialog.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
+import { Fact } from '../parts/layout.js'
 import { Table, type Column } from '../parts/table.js'
 import { navigate } from '../router.js'
-import { Fact } from '../parts/layout.js'
 
 interface Endpoint {
   readonly key: string
@@ -110,7 +110,7 @@ export function NetworkPage({ id }: { readonly id: string }) {
       <header>
         <h1>{network.Name}</h1>
         <Filter label="Filter by name, address or node" />
-        {mayAct && (
+        {mayChange(network.Labels) && (
           <div class="buttons">
             <button
               type="button"

@@ -6,12 +6,12 @@ import { usageOfNode, usageOfTask, useUsage } from '../api/usage.js'
 import { isActive, slotName } from '../model/slots.js'
 import { Charts } from '../parts/charts.js'
 import { ask, mayAdminister, type Action } from '../parts/dialog.js'
+import { Fact, Section } from '../parts/layout.js'
 import { DiskMeter, usageColumns } from '../parts/meter.js'
 import { TaskButtons, TaskState } from '../parts/slots.js'
 import { Table, type Column } from '../parts/table.js'
 import { navigate } from '../router.js'
 import { NodeState, roleText } from './nodes.js'
-import { Fact, Section } from '../parts/layout.js'
 
 const nameOf = (task: Task) =>
   slotName(tables.service.value.get(task.ServiceID ?? '')?.Spec.Name ?? task.ID, task)

@@ -3,7 +3,8 @@ import { now, serviceName, services } from '../api/derived.js'
 import { tables } from '../api/live.js'
 import type { DataObject, Service } from '../api/types.js'
 import { ago } from '../model/format.js'
-import { ask, mayAct, mayAdminister } from '../parts/dialog.js'
+import { group } from '../model/group.js'
+import { ask, mayChange } from '../parts/dialog.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { Table, type Column } from '../parts/table.js'
 
@@ -14,12 +15,21 @@ interface Item {
   readonly id: string
   readonly name: string
   readonly created: string
+  readonly labels?: DataObject['Spec']['Labels']
   readonly users: readonly Service[]
   /** True for a volume that each node creates for itself. The dashboard cannot remove it. */
   readonly isLocal?: boolean
 }
 
-const usersWhere = (uses: (service: Service) => boolean) => services.value.filter(uses)
+/** Indexes the services by the keys of the objects that they use. */
+function usersBy(keysOf: (service: Service) => readonly (string | undefined)[]) {
+  const uses = services.value.flatMap((service) =>
+    Array.from(new Set(keysOf(service)), (key) => ({ key, service })),
+  )
+  const byKey = group(uses, ({ key }) => key)
+  return (key: string) => byKey.get(key)?.map(({ service }) => service) ?? []
+}
+
 const containerOf = ({ Spec }: Service) => Spec.TaskTemplate?.ContainerSpec
 
 function dataItems(
@@ -27,12 +37,14 @@ function dataItems(
   objects: Iterable<DataObject>,
   idsOf: (service: Service) => readonly (string | undefined)[],
 ): readonly Item[] {
+  const usersOf = usersBy(idsOf)
   return [...objects].map(({ ID, Spec, CreatedAt }) => ({
     kind,
     id: ID,
     name: Spec.Name,
     created: CreatedAt,
-    users: usersWhere((service) => idsOf(service).includes(ID)),
+    labels: Spec.Labels,
+    users: usersOf(ID),
   }))
 }
 
@@ -52,11 +64,12 @@ function volumeItems(): readonly Item[] {
   const local = [...named]
     .filter((name) => name !== '' && !known.has(name))
     .map((name) => ({ name, created: '', isLocal: true }))
+  const usersOf = usersBy((service) => mountedVolumes(service).map(({ Source }) => Source))
   return [...shared, ...local].map((volume) => ({
     ...volume,
     kind: 'volume',
     id: volume.name,
-    users: usersWhere((service) => mountedVolumes(service).some(({ Source }) => Source === volume.name)),
+    users: usersOf(volume.name),
   }))
 }
 
@@ -79,13 +92,13 @@ const columns: readonly Column<Item>[] = [
   {
     title: 'Created',
     cell: ({ created, isLocal = false }) =>
-      isLocal ? <span class="quiet">on each node</span> : ago(created, now.value),
+      isLocal ? <span class="quiet">with its first task</span> : ago(created, now.value),
   },
   {
     title: 'Action',
     kind: 'actions',
     cell: (item) =>
-      (item.kind === 'volume' ? mayAdminister : mayAct) &&
+      mayChange(item.labels) &&
       item.isLocal !== true && (
         <button
           type="button"

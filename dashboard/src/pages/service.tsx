@@ -1,3 +1,4 @@
+import { commandLine } from '../../../src/model/shell.js'
 import { changeImage, removeService, replicasOf, restart, rollBack, scale } from '../actions/services.js'
 import { now, serviceName, stackOf, stateOf, tasksByService } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'
@@ -98,6 +99,7 @@ function Facts({ service }: { readonly service: Service }) {
     [NanoCPUs > 0 && `${cpus(NanoCPUs)} CPUs`, MemoryBytes > 0 && `${bytes(MemoryBytes)} of memory`]
       .filter(Boolean)
       .join(', ')
+  const command = [...(container.Command ?? []), ...(container.Args ?? [])]
   const stack = stackOf(service)
   const networks = template.Networks ?? []
   return (
@@ -106,7 +108,6 @@ function Facts({ service }: { readonly service: Service }) {
       <Fact name="Image">{shortImage(container.Image ?? '')}</Fact>
       <Fact name="Runs">{modeText(service)}</Fact>
       <CronFacts service={service} />
-      <Fact name="Command">{[...(container.Command ?? []), ...(container.Args ?? [])].join(' ')}</Fact>
       <Fact name="Ports">{(Endpoint.Ports ?? []).map(portText).join(', ')}</Fact>
       <Fact name="Networks">
         {networks.length > 0 &&
@@ -119,6 +120,7 @@ function Facts({ service }: { readonly service: Service }) {
       <Fact name="Reserves">{amounts(Reservations)}</Fact>
       <Fact name="Limits">{amounts(Limits)}</Fact>
       <Fact name="Constraints">{(template.Placement?.Constraints ?? []).join(' and ')}</Fact>
+      <Fact name="Command">{command.length > 0 && <code>{commandLine(command)}</code>}</Fact>
     </dl>
   )
 }

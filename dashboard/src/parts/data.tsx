@@ -6,7 +6,7 @@ import { backupStatus, isRestoring, ownerOf, volumesText } from '../model/backup
 import { scheduleText } from '../model/cron.js'
 import { ahead, bytes, dateText } from '../model/format.js'
 import { ActionButton, mayAdminister } from './dialog.js'
-import { Ago, Await, First, Section } from './layout.js'
+import { Ago, Await, Section } from './layout.js'
 import { State } from './mark.js'
 import { Table, type Column } from './table.js'
 
@@ -93,17 +93,14 @@ const columns: readonly Column<BackupState>[] = [
 
 export function DataTable({ backups }: { readonly backups: readonly BackupState[] }) {
   return (
-    <First count={40} of={backups}>
-      {(rows) => (
-        <Table
-          label="Data"
-          columns={columns}
-          rows={rows}
-          keyOf={({ name }) => name}
-          empty="There is no local data to show."
-        />
-      )}
-    </First>
+    <Table
+      label="Data"
+      columns={columns}
+      rows={backups}
+      most={40}
+      keyOf={({ name }) => name}
+      empty="There is no local data to show."
+    />
   )
 }
 

@@ -1,13 +1,14 @@
 import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Argv } from '../../../src/model/shell.js'
+import { stackLabel } from '../../../src/model/stack.js'
 import { ApiError } from '../api/http.js'
 import type { PlannedChange, SpecChange } from '../api/types.js'
 import { actionCount, useLoaded } from '../api/use.js'
 import { Changes, ObjectChanges } from './changes.js'
 import { Command } from './copy.js'
 import { Await } from './layout.js'
-import { isAdministrator, isViewer } from '../api/user.js'
+import { isAdministrator, isViewer, user } from '../api/user.js'
 
 /** A user action that changes the swarm. A dialog previews its effect first. */
 export interface Action {
@@ -54,6 +55,9 @@ const noticeMs = 6000
 export const mayAct = document.documentElement.dataset['mode'] === 'full' && !isViewer
 /** Whether it may also change nodes and the swarm. */
 export const mayAdminister = mayAct && isAdministrator
+/** Whether it may change the object with these labels. A deployer also sees objects that it may only use. */
+export const mayChange = (labels: Readonly<Record<string, string>> | null | undefined): boolean =>
+  mayAdminister || (mayAct && user.stacks.includes(labels?.[stackLabel] ?? ''))
 
 export function ask(action: Action): void {
   current.value = action

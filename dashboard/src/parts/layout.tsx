@@ -49,13 +49,7 @@ export function Await<T>({
   readonly children: (data: T) => ComponentChildren
 }) {
   if (loaded.error !== undefined) return <p class="error">{loaded.error}</p>
-  return loaded.data === undefined ? (
-    <p class="quiet" aria-busy>
-      Loading…
-    </p>
-  ) : (
-    <>{children(loaded.data)}</>
-  )
+  return loaded.data === undefined ? <p class="quiet">Loading…</p> : <>{children(loaded.data)}</>
 }
 
 interface FirstProps<T> {

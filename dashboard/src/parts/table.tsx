@@ -1,5 +1,6 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { First } from './layout.js'
 
 export interface Column<T> {
   readonly title: string
@@ -17,6 +18,8 @@ interface TableProps<T> {
   readonly headingOf?: (row: T) => string
   readonly heading?: (text: string) => ComponentChildren
   readonly empty: string
+  /** Shows so many rows at first, and cuts none off. For rows of several lines, which cannot be virtual. */
+  readonly most?: number
 }
 
 /** Tables with this many rows or more render only the visible rows. */
@@ -27,10 +30,19 @@ const rowsAround = 20
 
 type Line<T> = { readonly key: string } & ({ readonly heading: string } | { readonly row: T })
 
-export function Table<T>({ label, columns, rows, keyOf, headingOf, heading = String, empty }: TableProps<T>) {
+export function Table<T>(props: TableProps<T>) {
+  if (props.most === undefined) return <Rows {...props} />
+  return (
+    <First count={props.most} of={props.rows}>
+      {(rows) => <Rows {...props} rows={rows} />}
+    </First>
+  )
+}
+
+function Rows<T>({ label, columns, rows, keyOf, headingOf, heading = String, most, empty }: TableProps<T>) {
   const body = useRef<HTMLTableSectionElement>(null)
   const lines = linesOf(rows, keyOf, headingOf)
-  const isVirtual = lines.length >= virtualFrom
+  const isVirtual = most === undefined && lines.length >= virtualFrom
   const [first, last] = useVisible(body, lines.length, isVirtual)
   if (rows.length === 0) return <p class="quiet">{empty}</p>
   return (

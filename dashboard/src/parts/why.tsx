@@ -21,7 +21,6 @@ import { Changes } from './changes.js'
 import { ask, mayAct, mayAdminister, type Action } from './dialog.js'
 import { MarkIcon } from './mark.js'
 import { hadContainer, LastLines } from './last-lines.js'
-import { First } from './layout.js'
 import { Table, type Column } from './table.js'
 
 interface WhyProps {
@@ -96,17 +95,14 @@ function Placement({ service, task, count }: PlacementProps) {
         </>
       )}
       <h3>What each node says</h3>
-      <First count={50} of={data.nodes}>
-        {(rows) => (
-          <Table
-            label="What each node says"
-            columns={verdictColumns(service)}
-            rows={rows}
-            keyOf={({ nodeId }) => nodeId}
-            empty=""
-          />
-        )}
-      </First>
+      <Table
+        label="What each node says"
+        columns={verdictColumns(service)}
+        rows={data.nodes}
+        most={50}
+        keyOf={({ nodeId }) => nodeId}
+        empty=""
+      />
     </>
   )
 }
