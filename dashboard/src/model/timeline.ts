@@ -92,7 +92,7 @@ function serviceDetail(attributes: Readonly<Record<string, string>>): string {
 function markOfUpdate(attributes: Readonly<Record<string, string>>): Mark {
   const { phase, isRollback } = updateMeaning(attributes['updatestate.new'])
   if (isRollback) return 'back'
-  return phase === 'paused' ? 'pause' : phase === 'completed' ? 'done' : 'busy'
+  return phase === 'paused' ? 'pause' : 'busy'
 }
 
 /** Describes changed attributes, such as `image nginx:1 → nginx:2, replicas 2 → 3`. */
