@@ -23,11 +23,12 @@ interface ServiceResponse {
 type Budget = Readonly<Record<keyof Work, number>>
 
 /**
- * Budgets for a task in an overlay network that already has a task on the node. A start runs 4 programs and makes 10
- * engine calls, and a stop 3 and 5. The margin covers work that ends late. Lower these numbers when you can.
+ * Budgets for a task in an overlay network that already has a task on the node. A start runs 3 programs and makes 10
+ * engine calls, and a stop 3 and 5. The margin covers work that ends late. Lower these numbers when you can. Counts that
+ * depend on timing here, such as those of 30 tasks at once, have unit tests: `bench/README.md` lists them.
  */
 const budgets = {
-  start: { programs: 5, engineCalls: 11 },
+  start: { programs: 4, engineCalls: 11 },
   stop: { programs: 5, engineCalls: 6 },
   // An idle node runs programs only if the data plane's full comparison falls within the minute.
   idleMinute: { programs: 20, engineCalls: 28 },

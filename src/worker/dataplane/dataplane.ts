@@ -25,13 +25,13 @@ import { namespaceOf, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
 import { hostPart, Parts } from './parts.js'
 import { concernsHost, haveSameNodes } from './plan/host-tables.js'
-import { planHost } from './plan/host.js'
+import { areSameForHost, planHost } from './plan/host.js'
 import { hasIpv6Mesh, planMesh, portsOf, type MeshInput } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
 import { mtuOf, tunnelMtu, type Underlay } from './plan/underlay.js'
 import type { DesiredNamespace } from './plan/desired.js'
 import { memoize } from '../../env/memoize.js'
-import { claimOf, collide, meshAddresses } from './plan/published.js'
+import { claimOf, collide, meshAddresses, type HeldPorts, type PublishedPort } from './plan/published.js'
 import { PortHolder } from './ports/holder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
 import { SavedGateway } from './saved-gateway.js'
@@ -60,12 +60,20 @@ interface LocalState {
   readonly endpoints: readonly LocalEndpoint[]
 }
 
+/** Published ports, and the host's addresses on which they are reserved. */
+interface Reservation {
+  readonly gateway: Gateway | undefined
+  readonly ports: readonly PublishedPort[]
+  readonly held: Promise<HeldPorts>
+}
+
 /** How long an `openNetwork` error is reported in `failures`. Usually a new task tries the network again sooner. */
 const failedOpenMs = 60_000
 
 /** The parts that all networks share. Their plans have the same inputs. */
 const sharedParts = [gatewayNetworkId, hostPart]
 
+const meshPlanOf = memoize(planMesh)
 const withoutIpv6 = memoize((gateway: Gateway): Gateway => ({ ...gateway, subnets: [gateway.subnets[0]] }))
 
 export class KernelDataPath implements DataPath {
@@ -101,6 +109,8 @@ export class KernelDataPath implements DataPath {
   readonly #failedOpens = new Map<string, { readonly what: string; readonly untilMs: number }>()
   readonly #parts: Parts
   readonly #ports: PortHolder
+  /** The last complete reservation. Undefined if the host's addresses or the IPv6 proxy may have changed since. */
+  #reservation: Reservation | undefined
   readonly #proxy: Ipv6Proxy
   readonly #watch: DriftWatch
   #closed = false
@@ -192,6 +202,7 @@ export class KernelDataPath implements DataPath {
   async #applyGateway(isNew: boolean): Promise<void> {
     if (isNew) this.#zoneJoin = this.#updateZones()
     await Promise.all([this.#apply([gatewayNetworkId, ...this.#sharedIf(isNew)]), this.#zoneJoin])
+    if (isNew) this.#reservation = undefined
   }
 
   async closeGateway(): Promise<GatewaySettings | undefined> {
@@ -208,6 +219,7 @@ export class KernelDataPath implements DataPath {
       return
     this.#parts.expect(hostPart, device)
     await this.#parts.apply([hostPart])
+    this.#reservation = undefined
   }
 
   #updateZones(): Promise<void> {
@@ -492,6 +504,7 @@ export class KernelDataPath implements DataPath {
       this.#underlay = await findUnderlay(this.#kernel, query.own, query.peer)
       this.#hostIpv6 = this.#facts.ipv6 && isIpv6Enabled()
       this.#lastQuery = query
+      this.#reservation = undefined
       this.#tables = next ?? this.#tables
     })
   }
@@ -531,6 +544,7 @@ export class KernelDataPath implements DataPath {
     if (isStale || this.#firewalld.problem !== undefined) this.#watch.doubtHost()
     const lacksUplink = this.#parts.lacks(hostPart, this.gateway?.device ?? '')
     const isDue = (await this.#proxy.hasDied()) || this.#tunnel.isNeeded || this.#ports.warnings.length > 0
+    if (isDue) this.#reservation = undefined
     if (isDue || lacksUplink) await this.#apply(sharedParts)
   }
 
@@ -551,7 +565,12 @@ export class KernelDataPath implements DataPath {
     const { gateway } = this
     if (gateway === undefined || this.#isUnused) return undefined
     const usable = this.#hostIpv6 ? gateway : withoutIpv6(gateway)
-    const local = [...this.#networks.values(), ...this.#endpoints.values()]
+    // A starting container does not matter to these parts until it has its gateway endpoint.
+    const endpoints = this.endpoints()
+    const sandboxes = new Set(
+      endpoints.filter(({ networkId }) => networkId === gatewayNetworkId).map(({ sandbox }) => sandbox),
+    )
+    const local = [...this.#networks.values(), ...endpoints.filter(({ sandbox }) => sandboxes.has(sandbox))]
     return this.#inputOf(usable, this.#tables, this.#silent, this.#underlay, ...local)
   }
 
@@ -572,14 +591,26 @@ export class KernelDataPath implements DataPath {
   async #planHost(): Promise<DesiredNamespace | undefined> {
     const [tables, underlay, input] = [this.#tables, this.#underlay, this.#meshInput()]
     const isIncomplete = tables === undefined
-    const ports = input === undefined ? [] : portsOf(input)
     const hadTunnel = this.#tunnel.isNeeded
     await this.#tunnel.update({ tables, networks: this.#networks, mtu: tunnelMtu(underlay) })
     if (hadTunnel !== this.#tunnel.isNeeded) await this.#updateZones()
-    const held = await this.#ports.hold(ports, !isIncomplete || this.#isUnused)
+    const reservation = this.#reserve(input, !isIncomplete || this.#isUnused)
+    const held = await reservation.held
     if (this.#isUnused) return undefined
-    const host = planHost({ tables, underlay, gateway: input?.gateway, ports, held })
+    const host = planHost({ ...reservation, tables, underlay, held })
     return { ...this.#tunnel.plan(host), isIncomplete }
+  }
+
+  /** Reserves the published ports. Returns the last reservation if it still fits, so that its rules are reused too. */
+  #reserve(input: MeshInput | undefined, isComplete: boolean): Reservation {
+    const [last, gateway] = [this.#reservation, input?.gateway]
+    const ports = input === undefined ? [] : portsOf(input)
+    const mustRetry = this.#hasSharedFailure || this.#ports.takenPorts.length > 0
+    if (!mustRetry && gateway && last?.gateway === gateway && areSameForHost(last.ports, ports, gateway))
+      return last
+    const reservation = { gateway, ports, held: this.#ports.hold(ports, isComplete) }
+    this.#reservation = isComplete ? reservation : undefined
+    return reservation
   }
 
   /** Returns the desired state of the network namespace `part`, or undefined if it should not exist. */
@@ -589,7 +620,7 @@ export class KernelDataPath implements DataPath {
     const isIncomplete = tables === undefined
     if (part === gatewayNetworkId) {
       const input = this.#meshInput()
-      return input && { ...planMesh(input), isIncomplete }
+      return input && { ...meshPlanOf(input), isIncomplete }
     }
     const opened = this.#networks.get(part)
     if (opened === undefined) return undefined

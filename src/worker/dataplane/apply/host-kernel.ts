@@ -94,6 +94,18 @@ class HostKernel extends HostPrograms implements Kernel {
     }
   }
 
+  mayHaveConnections(namespace: string | undefined): boolean {
+    try {
+      const [count] = libc.inNamespace(pathOf(namespace), () =>
+        readSysctl('net.netfilter.nf_conntrack_count'),
+      )
+      return count?.value !== '0'
+    } catch {
+      // The caller then runs `conntrack`, which reports why the namespace cannot be entered.
+      return true
+    }
+  }
+
   /** @param action the words that follow "cannot" in the error. */
   #withSocket<T>(namespace: string | undefined, action: string, work: (socket: NetlinkSocket) => Promise<T>) {
     return this.#requests.run(async () => {

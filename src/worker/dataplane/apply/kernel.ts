@@ -28,6 +28,8 @@ export interface Kernel extends Programs {
    * nothing if the link or its namespace does not exist.
    */
   deleteLink(namespace: string | undefined, name: string): Promise<void>
+  /** False if conntrack has no entry in the namespace. Much cheaper than a search with `conntrack`. Never throws. */
+  mayHaveConnections(namespace: string | undefined): boolean
 }
 
 export interface Listing {

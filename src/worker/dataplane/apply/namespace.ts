@@ -267,14 +267,18 @@ export class Namespace {
     this.#isDeviceBack = false
     const changes = known.advance(desired, this.#absent)
     this.#known = undefined
+    const rules = new Map([[this.#ruleset, desired.nftables]])
     if (desired.isIncomplete === true) {
-      const isLoaded = await this.#ruleset.exists()
-      await this.#execute(additionsOf(changes), isLoaded ? undefined : desired.nftables, refusals)
+      if (await this.#ruleset.exists()) rules.clear()
+      await this.#execute(additionsOf(changes), rules, refusals)
       return
     }
     this.#stale.addGone(changes.remove.flatMap(({ entry }) => addressOfHostRoute(entry)))
     this.#stale.addTargets(desired.targets ?? [])
-    await this.#execute(changes, desired.nftables, refusals)
+    // The broadcast rules need their own transaction only if the kernel may refuse them.
+    if (desired.broadcast !== undefined && refusals === undefined && this.refused.length === 0)
+      rules.set(this.#broadcast, desired.broadcast)
+    await this.#execute(changes, rules, refusals)
     const optional = (part: string, work: Promise<void>) => refusals?.tolerate(part, work) ?? work
     await optional(
       'delete old connections',
@@ -287,9 +291,9 @@ export class Namespace {
 
   /**
    * Runs all steps even if some fail, so that one bad entry does not block the others.
-   * @param nftables undefined to leave the rules unchanged.
+   * @param rules the text of each nftables table to load.
    */
-  async #execute(changes: Changes, nftables: string | undefined, refusals?: Refusals): Promise<void> {
+  async #execute(changes: Changes, rules: ReadonlyMap<Ruleset, string>, refusals?: Refusals): Promise<void> {
     const errors: Error[] = []
     const step = (work: Promise<void>) =>
       work.catch((error: unknown) => {
@@ -303,7 +307,7 @@ export class Namespace {
     for (const name of changes.deletedLinks) await step(this.#kernel.deleteLink(this.#name, name))
     for (const link of changes.newLinks) await step(this.#addLink(link))
     await step(change(changes.add))
-    if (nftables !== undefined) await step(this.#ruleset.load(nftables))
+    await step(Ruleset.loadAll(rules))
     await step(change(changes.remove))
     // Prefer an error raised by Skep, which has advice for the operator, to the raw refusal of the kernel.
     const first = errors.find((error) => !isRefusal(error)) ?? errors[0]

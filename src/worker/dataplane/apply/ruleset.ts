@@ -50,14 +50,16 @@ export class Ruleset {
   }
 
   /** Loads the changed objects in one transaction. Resolves when they are in effect. */
-  async load(body: string): Promise<void> {
-    const loaded = this.#isDoubted ? undefined : this.#loaded
-    if (loaded?.body === body) return
-    const desired = this.#parser.parse(body)
-    const update = loaded && updatingScript(loaded.objects, desired, this.#table)
-    this.#isDoubted = true
-    if (update !== '') await this.#nft(update ?? replacingScript(desired, this.#table))
-    this.#setLoaded(body, desired)
+  load(body: string): Promise<void> {
+    return Ruleset.loadAll(new Map([[this, body]]))
+  }
+
+  /** Like `load` for several tables of one namespace. They share a transaction, which only one of them counts. */
+  static async loadAll(bodies: ReadonlyMap<Ruleset, string>): Promise<void> {
+    const loads = [...bodies].flatMap(([ruleset, body]) => ruleset.#beginLoad(body) ?? [])
+    const first = loads.find(({ script }) => script !== '')
+    if (first !== undefined) await first.ruleset.#nft(loads.map(({ script }) => script).join(''))
+    for (const { ruleset, body, objects } of loads) ruleset.#setLoaded(body, objects)
   }
 
   /** Whether the kernel has a table of this name, even one that another process loaded. */
@@ -81,6 +83,16 @@ export class Ruleset {
   async remove(): Promise<void> {
     this.#loaded = undefined
     await this.#nft(removingScript(this.#table))
+  }
+
+  /** Returns the script that loads `body`, and doubts the table until it has run. Undefined if `body` is loaded. */
+  #beginLoad(body: string) {
+    const loaded = this.#isDoubted ? undefined : this.#loaded
+    if (loaded?.body === body) return undefined
+    const objects = this.#parser.parse(body)
+    const update = loaded && updatingScript(loaded.objects, objects, this.#table)
+    this.#isDoubted = true
+    return { ruleset: this, body, objects, script: update ?? replacingScript(objects, this.#table) }
   }
 
   #setLoaded(body: string, objects: Objects): void {

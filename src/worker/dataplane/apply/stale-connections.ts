@@ -1,5 +1,5 @@
 import { forgetConnections } from './connections.js'
-import type { Programs } from './programs.js'
+import type { Kernel } from './kernel.js'
 
 /**
  * Deletes the conntrack entries of removed containers. Each search scans the whole conntrack table, which takes about
@@ -7,14 +7,14 @@ import type { Programs } from './programs.js'
  */
 export class StaleConnections {
   readonly #name: string | undefined
-  readonly #programs: Programs
+  readonly #kernel: Kernel
   readonly #targets = new Set<string>()
   readonly #gone = new Set<string>()
 
   /** @param name the namespace's name, or undefined for the host's namespace. */
-  constructor(name: string | undefined, programs: Programs) {
+  constructor(name: string | undefined, kernel: Kernel) {
     this.#name = name
-    this.#programs = programs
+    this.#kernel = kernel
   }
 
   /** Records the addresses that nftables rules forward connections to, now or possibly in the past. */
@@ -29,7 +29,8 @@ export class StaleConnections {
 
   /** Deletes the conntrack entries of removed containers. Call it after the rules that pointed to them are gone. */
   async forget(): Promise<void> {
-    await forgetConnections(this.#programs, this.#name, [...this.#gone])
+    if (this.#gone.size > 0 && this.#kernel.mayHaveConnections(this.#name))
+      await forgetConnections(this.#kernel, this.#name, [...this.#gone])
     this.#gone.clear()
   }
 }

@@ -1,7 +1,6 @@
 import type { UdpDestination, DesiredNamespace } from '../plan/desired.js'
 import { forget } from './connections.js'
-import { enter } from './kernel.js'
-import type { Programs } from './programs.js'
+import { enter, type Kernel } from './kernel.js'
 
 /**
  * Deletes the conntrack entries of UDP flows that started before a NAT rule was added. The kernel chooses a flow's NAT
@@ -11,14 +10,14 @@ import type { Programs } from './programs.js'
  */
 export class UdpFlows {
   readonly #name: string | undefined
-  readonly #programs: Programs
+  readonly #kernel: Kernel
   /** The NAT destinations as of the last `update`. Their stale conntrack entries have already been deleted. */
   #known: readonly UdpDestination[] = []
 
   /** @param name the namespace's name, or undefined for the host's namespace. */
-  constructor(name: string | undefined, programs: Programs) {
+  constructor(name: string | undefined, kernel: Kernel) {
     this.#name = name
-    this.#programs = programs
+    this.#kernel = kernel
   }
 
   /** Makes the next `update` recheck the flows to all destinations. Call it if the NAT rules were missing or wrong. */
@@ -42,7 +41,8 @@ export class UdpFlows {
   }
 
   async #forgetUntranslated(family: string, destinations: readonly UdpDestination[]): Promise<void> {
-    const listed = await this.#programs.run(
+    if (!this.#kernel.mayHaveConnections(this.#name)) return
+    const listed = await this.#kernel.run(
       ...enter(this.#name, 'conntrack', ['-L', '-f', family, '-p', 'udp']),
     )
     const ports = new Set(destinations.map(({ port }) => port))
@@ -63,12 +63,12 @@ export class UdpFlows {
   }
 
   async #ownAddresses(): Promise<ReadonlySet<string>> {
-    const listed = await this.#programs.run(...enter(this.#name, 'ip', ['-o', 'addr', 'show']))
+    const listed = await this.#kernel.run(...enter(this.#name, 'ip', ['-o', 'addr', 'show']))
     return new Set(listed.match(/(?<= inet6? )[^\s/]+/g))
   }
 
   #forget(family: string, filter: string): Promise<void> {
-    return forget(this.#programs, this.#name, family, ['-p', 'udp', ...filter.split(' ')])
+    return forget(this.#kernel, this.#name, family, ['-p', 'udp', ...filter.split(' ')])
   }
 }
 

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { halvesOf, hostPrefix, isIpv6 } from '../addresses.js'
 import { withPrefixOf, type Gateway, type GatewaySubnet } from '../gateway.js'
 import { emptyNamespace, type DesiredIptablesRule, type DesiredNamespace } from './desired.js'
@@ -29,7 +30,7 @@ export function planHost({ tables, underlay, gateway, ports, held }: HostInput):
   if (gateway === undefined)
     return { ...emptyNamespace, nftables: betweenNodes.join(''), iptables: tunnelRules }
   const { device, subnets } = gateway
-  const translated = ports.map((port) => (port.isHostMode ? port : towardsRouter(port, gateway)))
+  const translated = hostViewOf(ports, gateway)
   const containers = [
     ...new Set(ports.filter(({ isHostMode }) => isHostMode).flatMap(({ targets }) => targets)),
   ]
@@ -53,12 +54,7 @@ export function planHost({ tables, underlay, gateway, ports, held }: HostInput):
     ),
     neighbours: subnets.map(({ router }) => ({ device, address: router, mac: uplinkMac })),
     targets: containers,
-    nftables: [
-      ...new Set(publishedTimeouts(translated)),
-      publishedRules(translated, held, gateway),
-      translationRules(gateway),
-      ...betweenNodes,
-    ].join(''),
+    nftables: [portRules(translated, held, gateway), translationRules(gateway), ...betweenNodes].join(''),
     udpDestinations: publishedUdp(translated, held),
     iptables: [
       ...tunnelRules,
@@ -66,6 +62,21 @@ export function planHost({ tables, underlay, gateway, ports, held }: HostInput):
     ],
   }
 }
+
+/** Whether the host needs the same sockets and rules for both lists. Most tasks of the routing mesh change neither. */
+export const areSameForHost = (
+  a: readonly PublishedPort[],
+  b: readonly PublishedPort[],
+  gateway: Gateway,
+): boolean => isDeepStrictEqual(hostViewOf(a, gateway), hostViewOf(b, gateway))
+
+const hostViewOf = memoize((ports: readonly PublishedPort[], gateway: Gateway) =>
+  ports.map((port) => (port.isHostMode ? port : towardsRouter(port, gateway))),
+)
+
+const portRules = memoize((ports: readonly PublishedPort[], held: HeldPorts, gateway: Gateway) =>
+  [...new Set(publishedTimeouts(ports)), publishedRules(ports, held, gateway)].join(''),
+)
 
 /** Returns the host's view of a port of the routing mesh: it leads to the same port of the gateway namespace. */
 const towardsRouter = memoize((port: PublishedPort, gateway: Gateway): PublishedPort => ({

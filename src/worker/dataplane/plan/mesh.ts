@@ -28,7 +28,7 @@ export interface MeshInput {
   readonly tables: NetworkTables | undefined
   /** The overlay networks that are set up on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
-  /** All local endpoints, both overlay and gateway endpoints. */
+  /** The local gateway endpoints, and the overlay endpoints of their containers. */
   readonly endpoints: readonly LocalEndpoint[]
   /** IDs of the nodes that do not respond on the data path. */
   readonly silent: ReadonlySet<string>

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { systemFiles } from '../../../../src/env/system-files.js'
 import { silentLog } from '../../../../src/env/log.js'
-import type { DataPathNode, NetworkTable } from '../../../../src/model/data-path.js'
+import type { DataPathEndpoint, DataPathNode, NetworkTable } from '../../../../src/model/data-path.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { hostKernel } from '../../../../src/worker/dataplane/apply/host-kernel.js'
 import { Firewalld } from '../../../../src/worker/dataplane/apply/firewalld.js'
@@ -54,7 +54,10 @@ const local: LocalEndpoint = {
 }
 
 /** A data path whose commands reach no kernel. Each namespace has the devices `sko1` and `skg1`. */
-async function aHost(t: TestContext, { hasDns = false, wireguard = false, ipv6 = false } = {}) {
+async function aHost(
+  t: TestContext,
+  { hasDns = false, wireguard = false, ipv6 = false, broadcast = false } = {},
+) {
   t.mock.method(NamespaceFile.prototype, 'ensure', () => Promise.resolve('found'))
   t.mock.method(NamespaceFile.prototype, 'exists', () => true)
   // This would look for the namespaces of the machine.
@@ -67,7 +70,7 @@ async function aHost(t: TestContext, { hasDns = false, wireguard = false, ipv6 =
   kernel.links = [aDevice('sko1'), aDevice('skg1'), aDevice('docker_gwbridge', hostMac)]
   // Nothing subscribes to the kernel's notifications, so each sweep compares all parts.
   t.mock.method(DriftWatch.prototype, 'observe', () => undefined)
-  const facts = { ipv6, idleTimeouts: true, broadcast: false, wireguard: undefined }
+  const facts = { ipv6, idleTimeouts: true, broadcast, wireguard: undefined }
   const release = t.mock.fn()
   const dns = new DnsSupervisor(env, stateDir)
   const dnsUpdate = t.mock.method(dns, 'update', () => Promise.resolve())
@@ -254,6 +257,71 @@ test('each change plans only the parts that depend on it', async (t) => {
     await change()
     assert.equal(apply.mock.calls.flatMap((call) => call.arguments[0]).join(' '), parts, String(change))
   }
+})
+
+/** A host with a published service. `start` attaches more of its tasks, and then lets them serve. */
+async function aPublishingHost(t: TestContext) {
+  const hold = holdAll(t)
+  const host = await aHost(t, { broadcast: true })
+  const { dataPath } = host
+  const api = service('api', ['10.0.1.100'], { ports: [{ TargetPort: 80, PublishedPort: 8080 }] })
+  const tasks: DataPathEndpoint[] = []
+  const send = (endpoints: readonly DataPathEndpoint[]) => {
+    const both = [network, { id: 'ingress', ingress: true }].map((one) => networkTable(one, endpoints, [api]))
+    return dataPath.setTables({ ...networkTables(both), nodes })
+  }
+  const start = async (count: number) => {
+    const numbers = Array.from({ length: count }, (_, at) => 10 + tasks.length + at)
+    const added = numbers.map((at) => endpoint(`t${at}`, [`10.0.1.${at}`], { serviceId: 'api' }))
+    await send([...tasks, ...added.map((task) => ({ ...task, serving: false }))])
+    await Promise.all(
+      numbers.map(async (at) => {
+        const own = { taskId: `t${at}`, sandbox: `s${at}` }
+        await dataPath.attach({
+          ...local,
+          ...own,
+          id: `e${at}`,
+          device: `sko${at}`,
+          addresses: [`10.0.1.${at}`],
+        })
+        await dataPath.attach({
+          ...gateway,
+          ...own,
+          id: `g${at}`,
+          device: `skg${at}`,
+          addresses: [`172.18.0.${at}`],
+        })
+      }),
+    )
+    tasks.push(...added)
+    await send(tasks)
+  }
+  await dataPath.openGateway(gatewaySettings())
+  await dataPath.openNetwork(network)
+  await start(1)
+  hold.mock.resetCalls()
+  return { ...host, hold, start }
+}
+
+for (const count of [1, 30]) {
+  test(`${count} more published tasks cost 2 batches of netlink requests, 4 programs and no reservation`, async (t) => {
+    const { kernel, hold, start } = await aPublishingHost(t)
+    const change = t.mock.method(kernel, 'change')
+    kernel.take()
+    await start(count)
+    const batches = change.mock.calls.filter(({ arguments: [, operations] }) => operations.length > 0)
+    const programs = kernel.take(/^[\w-]+ /)
+    assert.deepEqual([batches.length, programs.length, hold.mock.callCount()], [2, 4, 0], programs.join('\n'))
+  })
+}
+
+test("ports are reserved again after the host's addresses are read, and while one is taken", async (t) => {
+  const { dataPath, hold, start } = await aPublishingHost(t)
+  await dataPath.reconcile()
+  assert.equal(hold.mock.callCount(), 1)
+  t.mock.getter(PortHolder.prototype, 'takenPorts', () => ['8080/tcp'])
+  await start(1)
+  assert.ok(hold.mock.callCount() > 1)
 })
 
 test("a gateway endpoint belongs to the gateway namespace, and a network's changed properties are saved", async (t) => {

@@ -101,7 +101,7 @@ test('an unreachable container keeps the connections that it has accepted', asyn
 test('UDP flows that began before their destination was served are deleted once', async () => {
   const flow = (address: string, port: number, replier = address) =>
     `udp src=192.0.2.9 dst=${address} sport=1 dport=${port} [UNREPLIED] src=${replier} dst=192.0.2.9\n`
-  const programs = new ScriptedPrograms({
+  const programs = new ScriptedKernel({
     '-L -f ipv4': [
       flow('10.0.0.1', 53),
       flow('8.8.8.8', 53),
@@ -179,7 +179,7 @@ test("the host's kernel state contains only Skep's entries, and a namespace's st
 })
 
 test("a UDP destination concerns only its family's flows, and addresses are read only if its port has flows", async () => {
-  const programs = new ScriptedPrograms({
+  const programs = new ScriptedKernel({
     '-L -f ipv6': 'udp src=fd00::9 dst=fd00::1 sport=40000 dport=53 src=fd00::1 dst=fd00::9\n',
     '-o addr show': '2: eth0    inet6 fd00::1/64 scope global',
   })

@@ -212,6 +212,38 @@ test('a new namespace is filled without reading it: devices, then entries, then 
   assert.equal(namespace.lacks('vx0'), false)
 })
 
+test('both tables change in one transaction, but refused broadcast rules do not block the others', async (t) => {
+  const { kernel, namespace } = named(t)
+  const change = async (rule: string) => {
+    kernel.take()
+    await namespace.apply({
+      ...overlay,
+      nftables: nftChain('sk_in', [rule]),
+      broadcast: nftChain('sk_copy', [rule]),
+    })
+    return kernel.take(/^nsenter.* nft -f/)
+  }
+  await namespace.apply(overlay)
+  assert.deepEqual(await change('accept'), [
+    `${enter} nft -f -\nadd rule inet skep sk_in accept\nadd rule ip skep sk_copy accept`,
+  ])
+  assert.equal(namespace.applied.transactions, 3)
+  kernel.outputs['chain sk_copy {\ndrop'] = failure('Invalid argument')
+  assert.ok(
+    (await change('drop')).some((call) => call.includes('sk_in {\ndrop') && !call.includes('sk_copy')),
+  )
+  assert.match(namespace.refused.join(), /^cannot set up broadcast/)
+})
+
+test('a namespace without connections is not searched for old ones', async (t) => {
+  const { kernel, namespace } = await setUp()
+  t.mock.method(kernel, 'mayHaveConnections', () => false)
+  const udpDestinations = [{ family: 'ipv4', port: 53 } as const]
+  await namespace.apply({ ...desired([route(2)], 11), udpDestinations, targets: ['242.0.0.2'] })
+  await namespace.apply({ ...desired([], 11), udpDestinations })
+  assert.deepEqual(kernel.take(/conntrack/), [])
+})
+
 test('entries that leave the plan are deleted, and a deleted link takes its entries with it', async (t) => {
   const { kernel, namespace } = named(t)
   await namespace.apply(overlay)

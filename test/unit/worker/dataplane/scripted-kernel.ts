@@ -43,6 +43,10 @@ export class ScriptedKernel extends ScriptedPrograms implements Kernel {
     return this.#record(namespace, `delete link ${name}`)
   }
 
+  mayHaveConnections(): boolean {
+    return true
+  }
+
   async #record(namespace: string | undefined, action: string): Promise<void> {
     await this.run(`${namespace ?? 'host'}:`, [action]).catch((error: unknown) => {
       throw new KernelError(action, error)
