@@ -12,11 +12,13 @@ import type { HealthRunner } from './health-runner.js'
 
 /** How often to inspect the container without an event, in case an event was lost. */
 const pollIntervalMs = 60_000
-/**
- * While dockerd sends no events, up to this many consecutive polls of the container are skipped. This is safe because
- * dockerd drops events only when it is sending many at once.
- */
+/** Up to this many consecutive polls of a container are skipped while dockerd cannot have dropped an event. */
 const maxSkippedPolls = 9
+/**
+ * dockerd drops an event only while 1,024 others wait for this client, and it delivers those. So after fewer events than
+ * this, none is lost. Behaviour: moby daemon/events/events.go, bufferSize.
+ */
+const losslessEvents = 512
 const engineRetryMs = 500
 const inBetweenMs = 1000
 
@@ -102,7 +104,7 @@ export class ContainerWatch {
         const maySkip = waitMs === pollIntervalMs && this.#host.api.engine.kind === 'docker'
         for (let skipped = 0; skipped <= (maySkip ? maxSkippedPolls : 0); skipped++) {
           await change.next(this.#host.env, waitMs, signal)
-          if (changed || this.#host.events.received !== received) break
+          if (changed || this.#host.events.received - received >= losslessEvents) break
         }
       }
     } finally {

@@ -273,6 +273,7 @@ export class DockerController implements Controller {
       (state) =>
         hasEnded(state) ||
         (state.State.Running && !isHealthStarting(state) && !(this.#outwaitsChecks && isUnhealthy(state))),
+      container.Id,
     )
     if (this.#lacksSandbox(started)) {
       await this.shutdown(signal)

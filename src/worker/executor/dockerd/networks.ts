@@ -65,6 +65,14 @@ interface TaskCarriers {
   readonly earlier: readonly string[]
 }
 
+/** A task's request for networks that the engine lacks. */
+interface CreationRequest {
+  readonly networks: readonly CarriedNetwork[]
+  readonly signal: AbortSignal
+  readonly resolve: (outcome: Promise<TaskCarriers>) => void
+  readonly reject: (error: unknown) => void
+}
+
 export interface EngineNetworksOptions {
   /** If absent, overlay networks fall back to bridges that connect only this node's containers. */
   readonly dataPath?: DataPath
@@ -106,6 +114,8 @@ export class EngineNetworks implements Attacher {
   /** Serializes the decisions to create or remove networks. */
   readonly #changes = new SerialQueue()
   readonly #creations = new NetworkCreations()
+  /** The requests that wait for their turn in `#changes`. */
+  readonly #requests: CreationRequest[] = []
   /** The queued `tidy` that has not started yet. Further calls wait for it instead of queueing another. */
   #tidying: Promise<void> | undefined
   #isTidying = false
@@ -113,7 +123,7 @@ export class EngineNetworks implements Attacher {
   constructor(env: Env, api: EngineApi, options: EngineNetworksOptions = {}) {
     this.#env = env
     this.#api = api
-    this.#listing = new SharedCall(env, async () => (this.#lastListed = await api.listNetworks()))
+    this.#listing = new SharedCall(env, () => this.#list())
     this.#dataPath = options.dataPath
     this.#gateway = options.gateway ?? (options.dataPath && new GatewayNetwork(env, api, options.dataPath))
     this.#hadEndpoints = (options.dataPath?.endpoints().length ?? 0) > 0
@@ -281,9 +291,16 @@ export class EngineNetworks implements Attacher {
     // Wait for any network removal in progress. A removal that starts later will skip these networks, because the
     // caller has already marked them as in use.
     await this.#removal
-    const known = this.#areOccupied(networks) ? this.#find(networks, this.#lastListed) : undefined
-    const found = known ?? this.#find(networks, await this.#listing.run(signal))
-    return found ?? (await this.#changes.run(() => this.#beginCreation(networks, signal))).outcome
+    const known = this.#find(networks, this.#lastListed)
+    if (known !== undefined && this.#areOccupied(networks)) return known
+    // A creation lists the networks anyway, but it would wait for a `tidy`.
+    const listsFirst = known !== undefined || this.#isTidying || this.#tidying !== undefined
+    const found = listsFirst ? this.#find(networks, await this.#listing.run(signal)) : undefined
+    if (found !== undefined) return found
+    return new Promise((resolve, reject) => {
+      this.#requests.push({ networks, signal, resolve, reject })
+      void this.#changes.run(() => this.#beginCreations())
+    })
   }
 
   /**
@@ -298,6 +315,10 @@ export class EngineNetworks implements Attacher {
     )
   }
 
+  async #list(): Promise<readonly NetworkSummary[]> {
+    return (this.#lastListed = await this.#api.listNetworks())
+  }
+
   /** Finds the engine networks for `networks` in `all`. Returns undefined if any is missing. */
   #find(networks: readonly CarriedNetwork[], all: readonly NetworkSummary[]): TaskCarriers | undefined {
     if (this.#gateway?.isAmong(all) === false) return undefined
@@ -309,25 +330,39 @@ export class EngineNetworks implements Attacher {
   }
 
   /**
-   * Starts creating the missing networks, without waiting for the result. The promise is returned inside an object so
-   * that the serial `#changes` queue does not await it. This lets several tasks create their networks in parallel.
+   * Starts creating the networks of all waiting requests, after one listing. It does not wait for the creations, so
+   * they run in parallel. Never rejects: the requests get the errors.
    */
-  async #beginCreation(
-    networks: readonly CarriedNetwork[],
-    signal: AbortSignal,
-  ): Promise<{ readonly outcome: Promise<TaskCarriers> }> {
-    signal.throwIfAborted()
+  async #beginCreations(): Promise<void> {
+    // Look for conflicts before the listing too, because it may lack a network whose creation ends meanwhile.
+    const requests = this.#requests.splice(0).filter((request) => this.#admit(request))
+    if (requests.length === 0) return
+    try {
+      const all = await this.#list()
+      const driver = await this.#chooseDriver(all)
+      for (const request of requests) {
+        if (!this.#admit(request)) continue
+        const { networks, signal, resolve } = request
+        const missing = networks.filter((one) => carrierOf(one, driver, all).current === undefined)
+        const outcome = this.#create(networks, driver, all, signal)
+        this.#creations.add(
+          missing.map(({ network }) => network),
+          outcome,
+        )
+        resolve(outcome)
+      }
+    } catch (error) {
+      for (const { reject } of requests) reject(error)
+    }
+  }
+
+  /** Returns true if a request can begin now. Rejects an aborted one, and repeats one after a conflicting creation. */
+  #admit({ networks, signal, resolve, reject }: CreationRequest): boolean {
     const conflict = this.#creations.conflictWith(networks.map(({ network }) => network))
-    if (conflict !== undefined) return { outcome: conflict.then(() => this.#ensure(networks, signal)) }
-    const all = await this.#listing.run(signal)
-    const driver = await this.#chooseDriver(all)
-    const missing = networks.filter((attachment) => carrierOf(attachment, driver, all).current === undefined)
-    const outcome = this.#create(networks, driver, all, signal)
-    this.#creations.add(
-      missing.map(({ network }) => network),
-      outcome,
-    )
-    return { outcome }
+    if (signal.aborted) reject(signal.reason)
+    else if (conflict === undefined) return true
+    else resolve(conflict.then(() => this.#ensure(networks, signal)))
+    return false
   }
 
   async #create(

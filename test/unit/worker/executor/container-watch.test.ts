@@ -12,7 +12,7 @@ const running: ContainerInspect = {
   NetworkSettings: {},
 }
 
-test('a running container is inspected each minute only while the engine sends events', async () => {
+test('a running container is inspected each minute only while the engine may drop events', async () => {
   const env = new SimulatedEnv()
   const events = { received: 0, breaks: 0, listen: () => () => undefined }
   const host = {
@@ -31,7 +31,10 @@ test('a running container is inspected each minute only while the engine sends e
   assert.equal(inspects, 1)
   await env.advanceAsync(minuteMs)
   assert.equal(inspects, 2)
-  events.received++
+  events.received += 100
+  await env.advanceAsync(minuteMs)
+  assert.equal(inspects, 2, 'the starts of other tasks cost this container nothing')
+  events.received += 1024
   await env.advanceAsync(minuteMs)
   assert.equal(inspects, 3)
   await ended

@@ -129,9 +129,16 @@ describe('networks of the swarm on an engine', () => {
     const others = Array.from({ length: 4 }, (_, index) => taskIn(['web', 60, 3 + index]))
     await Promise.all([last, ...others].map((task) => networks.plan(task, never)))
     for (const task of others) await networks.release(task, never)
-    assert.deepEqual([lists.mock.callCount(), containerLists.mock.callCount()], [3, 0])
+    assert.deepEqual([lists.mock.callCount(), containerLists.mock.callCount()], [2, 0])
     await networks.release(last, never)
     assert.deepEqual(custom(), [])
+  })
+
+  it('are listed once for 30 tasks that each need a new one', async (t) => {
+    const lists = t.mock.method(api, 'listNetworks')
+    const tasks = Array.from({ length: 30 }, (_, index) => taskIn([`web${index}`, 60 + index, 2]))
+    await Promise.all(tasks.map((task) => networks.plan(task, never)))
+    assert.deepEqual([custom().length, lists.mock.callCount()], [30, 1])
   })
 
   it('are created and found while the engine creates another one', async (t) => {
