@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import {
   blobColumn,
   manifestSchema,
@@ -64,6 +65,13 @@ interface Segment {
   readonly gone: readonly string[]
   readonly specs: readonly TaskSpec[]
 }
+
+/**
+ * The fields that most tasks of a service have in common. A segment has `ditto` for one that equals that of the task
+ * before. Loaded tasks then share one copy, which saves memory, and time at each start.
+ */
+const commonFields = ['serviceId', 'serviceAnnotations', 'endpoint'] as const
+const ditto = 0
 
 export interface StoredState {
   /** Index of the last Raft entry applied to these objects. Later entries must be replayed. */
@@ -143,6 +151,7 @@ class SegmentText {
   readonly #objects: string[] = []
   readonly #specs: string[] = []
   readonly #specAt = new Map<TaskSpec, number>()
+  #lastTask: Task | undefined
   gone: readonly string[] = []
   length = 0
 
@@ -155,7 +164,7 @@ class SegmentText {
   }
 
   add(object: Meta): void {
-    const text = JSON.stringify(this.#table === 'tasks' ? this.#withoutSpec(object as Task) : object)
+    const text = JSON.stringify(this.#table === 'tasks' ? this.#abridged(object as Task) : object)
     this.#objects.push(text)
     this.length += text.length
   }
@@ -165,7 +174,7 @@ class SegmentText {
     return `{"table":"${this.#table}","objects":[${this.#objects.join()}],"gone":${gone},"specs":[${this.#specs.join()}]}`
   }
 
-  #withoutSpec(task: Task): object {
+  #abridged(task: Task): StoredTask {
     let spec = this.#specAt.get(task.spec)
     if (spec === undefined) {
       const text = JSON.stringify(task.spec)
@@ -173,15 +182,21 @@ class SegmentText {
       this.length += text.length
       this.#specAt.set(task.spec, spec)
     }
-    return { ...task, spec }
+    const stored: StoredTask = { ...task, spec }
+    const last = this.#lastTask
+    this.#lastTask = task
+    if (last?.spec !== task.spec) return stored
+    for (const field of commonFields)
+      if (task[field] !== undefined && isDeepStrictEqual(task[field], last[field])) stored[field] = ditto
+    return stored
   }
 }
 
 /**
- * A task that is being loaded. `spec` is overwritten in place to preserve the task's field order, which matters when
- * two copies of the state are compared.
+ * A task in a segment. Loading overwrites its fields in place to preserve their order, which matters when two copies of
+ * the state are compared.
  */
-interface LoadedTask extends Meta {
+interface StoredTask extends Meta, Partial<Record<(typeof commonFields)[number], unknown>> {
   /** The task's spec. Until it is resolved, this is its index in the segment's `specs` list. */
   spec: TaskSpec | number | undefined
 }
@@ -199,8 +214,7 @@ export async function loadObjects(db: ObjectDatabase, sealer: Sealer): Promise<S
     const { table, objects, gone, specs } = JSON.parse(text.toString()) as Segment
     entries += objects.length + gone.length
     digest = extendDigest(digest, text)
-    if (table === 'tasks')
-      for (const task of objects as readonly LoadedTask[]) task.spec = specs[Number(task.spec)]
+    if (table === 'tasks') completeTasks(objects as readonly StoredTask[], specs)
     // Keep unknown tables from a newer skepd, so that the caller can reject them.
     const found = tables.get(table) ?? new Map<string, AnyObject>()
     tables.set(table, found)
@@ -209,7 +223,7 @@ export async function loadObjects(db: ObjectDatabase, sealer: Sealer): Promise<S
   }
   if (entries !== state.entries) throw new Error(`it has ${entries} of ${state.entries} stored objects`)
   const listOf = (table: TableName) => [...(tables.get(table)?.values() ?? [])]
-  shareSpecs(listOf('services') as readonly Service[], listOf('tasks') as readonly LoadedTask[])
+  shareSpecs(listOf('services') as readonly Service[], listOf('tasks') as readonly StoredTask[])
   const objects = [...tables.keys()].flatMap((table) =>
     listOf(table).map((object) => ({ table, object }) as StoredObject),
   )
@@ -220,11 +234,20 @@ export async function loadObjects(db: ObjectDatabase, sealer: Sealer): Promise<S
   }
 }
 
+function completeTasks(tasks: readonly StoredTask[], specs: readonly TaskSpec[]): void {
+  let last: StoredTask | undefined
+  for (const task of tasks) {
+    task.spec = specs[Number(task.spec)]
+    for (const field of commonFields) if (task[field] === ditto) task[field] = last?.[field]
+    last = task
+  }
+}
+
 function extendDigest(digest: string, text: Buffer): string {
   return createHash('sha256').update(digest).update(text).digest('base64')
 }
 
-function shareSpecs(services: readonly Service[], tasks: readonly LoadedTask[]): void {
+function shareSpecs(services: readonly Service[], tasks: readonly StoredTask[]): void {
   const sharing = new SpecSharing()
   for (const service of services) sharing.learn(service)
   const shared = new Map<TaskSpec, TaskSpec>()

@@ -119,16 +119,17 @@ function push<T>(list: T[], item: T | undefined): void {
 const maxFew = 32
 
 /**
- * The objects under one key of an index. There can be as many keys as tasks, and most have only one or two objects. To
- * save memory, a small bucket is an array that is copied on change. Only a large one uses `SortedRows`.
+ * The objects under one key of an index. To save memory, a small bucket is an array that is copied on change. Only a
+ * large one uses `SortedRows`.
  */
 class IndexBucket<T> {
   #few: readonly Row<T>[]
   #many: SortedRows<T> | undefined
   #list: readonly T[] = none
 
-  constructor(first: Row<T>) {
+  constructor(first: Row<T>, second: Row<T>) {
     this.#few = [first]
+    this.add(second)
   }
 
   get size(): number {
@@ -167,7 +168,8 @@ class IndexBucket<T> {
 
 interface Index<T> {
   readonly rule: IndexRule<T>
-  readonly entries: Map<string, IndexBucket<T>>
+  /** There can be as many keys as tasks, and most have one object. So a key gets a bucket only with its second row. */
+  readonly entries: Map<string, Row<T> | IndexBucket<T>>
 }
 
 /**
@@ -211,11 +213,15 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
   }
 
   by(index: I, key: string | undefined): readonly T[] {
-    return key === undefined ? [] : (this.#indexes.get(index)?.entries.get(key)?.list() ?? [])
+    const found = key === undefined ? undefined : this.#indexes.get(index)?.entries.get(key)
+    if (found === undefined) return []
+    return found instanceof IndexBucket ? found.list() : [found.object]
   }
 
   countBy(index: I, key: string): number {
-    return this.#indexes.get(index)?.entries.get(key)?.size ?? 0
+    const found = this.#indexes.get(index)?.entries.get(key)
+    if (found === undefined) return 0
+    return found instanceof IndexBucket ? found.size : 1
   }
 
   /** Inserts or replaces the object with this ID. Passing undefined removes it. */
@@ -243,15 +249,16 @@ function reindex<T>(
   const newKeys = object === undefined ? none : rule.keysOf(object)
   for (const key of oldKeys) {
     if (newKeys.includes(key)) continue
-    const bucket = entries.get(key)
-    bucket?.delete(row)
-    if (bucket?.size === 0) entries.delete(key)
+    const found = entries.get(key)
+    if (found instanceof IndexBucket) found.delete(row)
+    if (found instanceof IndexBucket ? found.size === 0 : found === row) entries.delete(key)
   }
   for (const key of newKeys) {
     if (oldKeys.includes(key)) continue
-    const bucket = entries.get(key)
-    if (bucket === undefined) entries.set(key, new IndexBucket(row))
-    else bucket.add(row)
+    const found = entries.get(key)
+    if (found === undefined) entries.set(key, row)
+    else if (found instanceof IndexBucket) found.add(row)
+    else entries.set(key, new IndexBucket(found, row))
   }
 }
 

@@ -235,6 +235,22 @@ test('tasks share their spec with their service after a restart', async (t) => {
   assert.equal(view.tasks.get('u')?.spec, view.tasks.get('t')?.spec)
 })
 
+test('tasks share equal labels after a restart, and keep different ones', async (t) => {
+  const { db } = await openDatabase(t)
+  const { store, persistence } = await openMember(db)
+  const spec = {}
+  await store.update((tx) => {
+    for (const [at, team] of ['a', 'a', 'a', 'b', 'b'].entries()) {
+      const serviceAnnotations = { name: 'web', labels: { team } }
+      tx.create('tasks', newObject(aTask({ id: `t${at}`, spec, serviceAnnotations })))
+    }
+  })
+  await persistence.stop()
+  const { view } = (await openMember(db)).store
+  assert.equal(stateHash(view), stateHash(store.view))
+  assert.equal(new Set(view.tasks.list().map(({ serviceAnnotations }) => serviceAnnotations)).size, 2)
+})
+
 test('a hundred tasks with the same spec need little more space than one', async (t) => {
   const { thread, db } = await openDatabase(t)
   const { store, persistence } = await openMember(db)
