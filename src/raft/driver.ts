@@ -70,10 +70,14 @@ export class RaftDriver {
   #isResting = false
   #stopped = false
 
-  /** Loads the log and starts the member. @throws if the log is unreadable or contradicts the state machine. */
-  static async start(env: Env, options: RaftDriverOptions): Promise<RaftDriver> {
+  /**
+   * Loads the log and starts the member.
+   * @param loaded as for `openLog`.
+   * @throws if the log is unreadable or contradicts the state machine.
+   */
+  static async start(env: Env, options: RaftDriverOptions, loaded?: LogState): Promise<RaftDriver> {
     const { storage, stateMachine, id, bootstrap } = options
-    const state = await openLog(storage, stateMachine.appliedIndex, id, bootstrap)
+    const state = await openLog(storage, stateMachine.appliedIndex, id, bootstrap, loaded)
     return new RaftDriver(env, options, state)
   }
 

@@ -11,7 +11,7 @@ import type { IoEnv } from '../../env/io.js'
 import { EventLog, eventSchema } from '../../manager/events/event-log.js'
 import { epoch, formatProblem } from '../../model/data-format.js'
 import { wrongState } from '../../model/errors.js'
-import { raftLogSchema, SqliteLog } from '../../raft/index.js'
+import { raftLogSchema, SqliteLog, type LogState } from '../../raft/index.js'
 import { loadObjects, objectSchema, type StoredState } from '../../store/persistence.js'
 import { databaseFailure, missingFile } from '../membership/damage.js'
 
@@ -20,6 +20,8 @@ export interface ManagerDatabase {
   readonly db: Database
   readonly stored: StoredState
   readonly events: EventLog
+  readonly log: SqliteLog
+  readonly logState: LogState
 }
 
 const schema = [...new Set([...raftLogSchema, ...objectSchema, ...eventSchema])]
@@ -47,11 +49,12 @@ export async function openManagerDatabase(
     const stored = await loadObjects(db, sealer)
     const events = await EventLog.open(env, db, sealer)
     const log = new SqliteLog(db, sealer)
-    const { snapshot } = await log.load()
-    if (stored.appliedIndex < snapshot.index) throw new Error('the objects are older than the raft log')
+    const logState = await log.load()
+    if (stored.appliedIndex < logState.snapshot.index)
+      throw new Error('the objects are older than the raft log')
     const loaded = [stored.manifest, log.manifest, events.manifest]
     await (isNew ? addManifests : checkManifests)(db, sealer, loaded)
-    return { db, stored, events }
+    return { db, stored, events, log, logState }
   } catch (error) {
     await db?.close()
     throw databaseFailure(path, error)

@@ -10,7 +10,7 @@ import { SwarmError } from '../../model/errors.js'
 import {
   NotLeaderError,
   RaftDriver,
-  SqliteLog,
+  type RaftDriverOptions,
   decodeMemberContext,
   encodeMemberContext,
   formNewCluster,
@@ -161,7 +161,7 @@ export class Replica {
 
 async function openParts(
   env: IoEnv,
-  { db, stored, events }: ManagerDatabase,
+  { db, stored, events, log: storage, logState }: ManagerDatabase,
   sealer: Sealer,
   { state, identity, keys, isBootstrapping, onRemoved, onUnsupported, onFatal, reserveShare }: ReplicaOptions,
 ): Promise<Parts> {
@@ -201,9 +201,8 @@ async function openParts(
     },
   }
   const persistence = new ObjectPersistence(env, afterLog, sealer, store, onPersisted, events)
-  const storage = new SqliteLog(db, sealer)
   if (state.newCluster === true) await formNewCluster(storage, store.appliedIndex, id, context())
-  const raft = await RaftDriver.start(env, {
+  const options: RaftDriverOptions = {
     id,
     storage,
     stateMachine: stateMachineOf(env, store, persistence, onUnsupported),
@@ -214,7 +213,8 @@ async function openParts(
       if (error.cause instanceof UnsupportedStateError) onUnsupported(error.cause)
       else onFatal(error)
     },
-  })
+  }
+  const raft = await RaftDriver.start(env, options, state.newCluster === true ? undefined : logState)
   log.raft = raft
   const keyRotation = new DataKeyRotation(env, keys, sealer, [storage, persistence])
   return { store, raft, transport, events, db, persistence, keyRotation }

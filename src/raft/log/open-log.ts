@@ -4,14 +4,16 @@ import { emptyLogState, type LogState, type LogStorage } from './log-storage.js'
 /**
  * Loads the log and reconciles it with a state machine that holds everything up to `appliedIndex`.
  * @param bootstrap set for the first member of a new cluster. Ignored if the log is not empty.
+ * @param loaded the result of an earlier `storage.load()`, if nothing has been written since.
  */
 export async function openLog(
   storage: LogStorage,
   appliedIndex: number,
   id: MemberId,
   bootstrap: { readonly context: string } | undefined,
+  loaded?: LogState,
 ): Promise<LogState> {
-  const state = await settleStaged(await storage.load(), storage, appliedIndex)
+  const state = await settleStaged(loaded ?? (await storage.load()), storage, appliedIndex)
   if (bootstrap === undefined || !isEmpty(state)) return state
   return bootstrapLog(storage, id, bootstrap.context)
 }
