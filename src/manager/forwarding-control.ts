@@ -130,10 +130,11 @@ function labelledSpecsIn(
 
 /** Builds a `Control` from one function for all writes. */
 export function controlOf(write: (name: keyof Control, args: unknown) => Promise<unknown>): Control {
-  const writes = Object.keys(names) as (keyof Control)[]
-  return Object.fromEntries(
-    writes.map((name): [string, Write] => [name, (args) => write(name, args)]),
-  ) as Record<keyof Control, Write> as Control
+  // Each request builds one. V8 copies an object much faster than it adds this many members to an empty one.
+  const control: Record<keyof Control, unknown> = { ...names }
+  for (const name of Object.keys(names) as (keyof Control)[])
+    control[name] = (args: unknown) => write(name, args)
+  return control as Control
 }
 
 export function writeOf(control: Control, name: keyof Control): Write {

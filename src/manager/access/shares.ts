@@ -48,11 +48,12 @@ export class UserShares {
    * @param controlOn builds the `Control` that writes to a store.
    */
   limit(caller: ApiCaller, controlOn: (store: Writable) => Control): Control {
+    const unlimited = controlOn(this.#store)
     return controlOf((name, args) => {
       // Records of refusals have their own budget. If they waited here, a flood of writes could hide them.
       const isRefusal = name === 'noteRequest' && (args as AuditEntry).result !== 'ok'
       const time = isRefusal ? undefined : this.of(caller)
-      return writeOf(controlOn(time === undefined ? this.#store : this.#storeOf(caller, time)), name)(args)
+      return writeOf(time === undefined ? unlimited : controlOn(this.#storeOf(caller, time)), name)(args)
     })
   }
 

@@ -84,7 +84,8 @@ export function createControl(
     noteRequest: () => Promise.resolve(),
     updateSwarm: (args) => updateSwarm(context, args),
   }
-  return context.parts.reduce((all, part) => ({ ...all, ...part.writes?.(context) }), core)
+  for (const part of context.parts) Object.assign(core, part.writes?.(context))
+  return core
 }
 
 const lacksFeature = () =>
