@@ -50,7 +50,7 @@ async function measureApi(env: Env, onRow: (row: Row) => void): Promise<void> {
 }
 
 /** Estimates the highest possible rate of joins if all processors did only the two TLS handshakes of each join. */
-async function joinsPerSecond(env: Env): Promise<number> {
+export async function joinsPerSecond(env: Env): Promise<number> {
   const root = newRoot(env)
   const server = createServer(serverTlsOptions(newNode(env, root)), (socket) => {
     socket.pipe(socket)

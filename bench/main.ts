@@ -13,7 +13,7 @@ import { measureHttps } from './https.js'
 import { imageFlags, measureImages } from './images.js'
 import { reportOf } from './lib/report.js'
 import { below, formatRow, header, type Row } from './lib/table.js'
-import { measureLimits } from './limits.js'
+import { joinsPerSecond, measureLimits } from './limits.js'
 import { measureMigration } from './migrate.js'
 import { measureNetworkControl } from './network-control.js'
 import { measureRivals, rivalFlags } from './rivals/suite.js'
@@ -44,8 +44,9 @@ const rows: Row[] = []
 const suites: Readonly<Record<string, () => Promise<void>>> = {
   api: () => measureApi(values['current-docker'] ? currentDockerUsr() : values['dockerd-usr'], onRow),
   nodes: async () => {
-    await measureSimulatedNodes(1, onRow)
-    await measureSimulatedNodes(3, onRow)
+    const maxJoinsPerS = await joinsPerSecond(env)
+    await measureSimulatedNodes(1, maxJoinsPerS, onRow)
+    await measureSimulatedNodes(3, maxJoinsPerS, onRow)
   },
   start: () => measureStart(onRow),
   workers: async () => {

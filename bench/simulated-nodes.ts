@@ -27,10 +27,18 @@ const joiningCount = 300
 /** The limits of the interval at which a starting service is polled. */
 const [minPollMs, maxPollMs] = [10, 250]
 
-const goals = { 1: { tasksPerS: 8000, joinsPerS: 200 }, 3: { tasksPerS: 4000, joinsPerS: 100 } } as const
+/** `joinShare` is a share of the rate that the TLS handshakes alone allow on this machine. */
+const goals = { 1: { tasksPerS: 8000, joinShare: 0.5 }, 3: { tasksPerS: 4000, joinShare: 0.25 } } as const
 
-/** Measures how fast tasks reach RUNNING and how fast nodes join, with `count` managers and simulated nodes. */
-export async function measureSimulatedNodes(count: 1 | 3, onRow: (row: Row) => void): Promise<void> {
+/**
+ * Measures how fast tasks reach RUNNING and how fast nodes join, with `count` managers and simulated nodes.
+ * @param maxJoinsPerS the figure of the suite `limits`.
+ */
+export async function measureSimulatedNodes(
+  count: 1 | 3,
+  maxJoinsPerS: number,
+  onRow: (row: Row) => void,
+): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
   const children: ChildProcess[] = []
   const managersText = count === 1 ? '1 manager' : `${count} managers`
@@ -50,7 +58,7 @@ export async function measureSimulatedNodes(count: 1 | 3, onRow: (row: Row) => v
 
     const joinMs = await joinFleet(target, joiningCount, children)
     const joinRate = (joiningCount * 1000) / joinMs
-    onRow(above(goals[count].joinsPerS, `nodes joining, ${managersText}`, 'nodes/s', joinRate))
+    onRow(above(goals[count].joinShare * maxJoinsPerS, `nodes joining, ${managersText}`, 'nodes/s', joinRate))
   } finally {
     await killAll(children)
     rmSync(folder, { recursive: true, force: true })

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { spec } from './api/measures.js'
 import { end, killAll, processorMs, startSkepd, until } from './lib/processes.js'
-import { below, type Row } from './lib/table.js'
+import { below, median, type Row } from './lib/table.js'
 import { Target } from './lib/target.js'
 
-const emptyStarts = 5
+const rounds = 5
 const serviceCount = 10
 const tasksPerService = 10_000
 
@@ -21,33 +21,43 @@ export async function measureStart(onRow: (row: Row) => void): Promise<void> {
     const flags = `--host unix://${socket} --data-root ${join(folder, name)} --engine simulated`
     return { target, child: await startSkepd(target, flags, children) }
   }
-  try {
+  const medianStartMs = async (
+    nameOf: (round: number) => string,
+    ready?: (target: Target) => Promise<void>,
+  ) => {
     const startsMs: number[] = []
-    for (let round = 0; round < emptyStarts; round++) {
-      const { target, child } = await start(`empty-${round}`)
+    for (let round = 0; round < rounds; round++) {
+      const { target, child } = await start(nameOf(round))
+      await ready?.(target)
       startsMs.push(processorMs(child))
       target.close()
       await end(child, 'SIGTERM')
     }
-    startsMs.sort((a, b) => a - b)
-    onRow(below(600, 'start until the API answers', 'ms CPU', startsMs[Math.floor(emptyStarts / 2)] ?? NaN))
+    return median(startsMs)
+  }
+  try {
+    onRow(
+      below(600, 'start until the API answers', 'ms CPU', await medianStartMs((round) => `empty-${round}`)),
+    )
 
     const full = await start('full')
     await fill(full.target)
     full.target.close()
     await end(full.child, 'SIGTERM')
-    const { target, child } = await start('full')
-    await until('the services', async () => {
-      const services = (await target.json('GET', '/services')) as readonly unknown[]
-      return services.length === serviceCount
-    })
+    const fullMs = await medianStartMs(() => 'full', untilListed)
     const tasks = (serviceCount * tasksPerService).toLocaleString('en')
-    onRow(below(3000, `start with ${tasks} tasks until it lists services`, 'ms CPU', processorMs(child)))
-    target.close()
+    onRow(below(3000, `start with ${tasks} tasks until it lists services`, 'ms CPU', fullMs))
   } finally {
     await killAll(children)
     rmSync(folder, { recursive: true, force: true })
   }
+}
+
+function untilListed(target: Target): Promise<void> {
+  return until('the services', async () => {
+    const services = (await target.json('GET', '/services')) as readonly unknown[]
+    return services.length === serviceCount
+  })
 }
 
 /** Creates a swarm with many tasks. They fit on no node, so only the manager handles them. */

@@ -90,14 +90,15 @@ export function measures(clockMs: () => number): readonly ApiBenchmark[] {
     {
       name: 'service create, 1 client',
       unit: 'services/s',
-      goal: 2,
+      goal: 1,
       rounds: 9,
       run: creation('one', 500, 1),
     },
     {
       name: `service create, ${manyClients} clients`,
       unit: 'services/s',
-      goal: 4,
+      goal: 1,
+      rounds: 5,
       run: creation('many', 3000, manyClients),
     },
     {

@@ -1,4 +1,4 @@
-import type { Row } from '../lib/table.js'
+import { median, type Row } from '../lib/table.js'
 import type { Contender } from './lab.js'
 
 interface Definition {
@@ -59,15 +59,27 @@ const definitions = {
 
 export type Figures = Partial<Record<keyof typeof definitions, number>>
 
+/** A row of medians, with the figures of all rounds. */
+interface HostRow extends Row {
+  readonly rounds: Readonly<Record<Contender, readonly number[]>>
+}
+
 /**
  * Returns a row for each figure that was measured for at least one contender.
  * @param engine the version of Docker.
  */
-export function rowsOf(engine: string, measured: Readonly<Record<Contender, Figures>>): readonly Row[] {
+export function rowsOf(
+  engine: string,
+  measured: Readonly<Record<Contender, readonly Figures[]>>,
+): readonly HostRow[] {
   return (Object.keys(definitions) as (keyof Figures)[]).flatMap((key) => {
     const { name, unit, moreIsBetter, isSkepOnly, goal }: Definition = definitions[key]
-    const skepd = measured.skep[key] ?? NaN
-    const [swarm = NaN, run = NaN] = isSkepOnly === true ? [] : [measured.swarm[key], measured.run[key]]
+    const roundsOf = (contender: Contender) =>
+      isSkepOnly === true && contender !== 'skep'
+        ? []
+        : measured[contender].flatMap((figures) => figures[key] ?? [])
+    const rounds = { skep: roundsOf('skep'), swarm: roundsOf('swarm'), run: roundsOf('run') }
+    const [skepd, swarm, run] = [median(rounds.skep), median(rounds.swarm), median(rounds.run)]
     if ([skepd, swarm, run].every(Number.isNaN)) return []
     return {
       name: `${engine}: ${name}`,
@@ -76,6 +88,7 @@ export function rowsOf(engine: string, measured: Readonly<Record<Contender, Figu
       goal: { figure: goal?.(swarm, run) ?? NaN },
       skepd,
       dockerd: { swarm, run },
+      rounds,
     }
   })
 }
@@ -84,13 +97,40 @@ const line = (name: string, cells: readonly string[]) =>
   `${name.padEnd(44)}${cells.map((cell) => cell.padStart(11)).join('')}`.trimEnd()
 const digits = (figure: number) => (Number.isNaN(figure) ? '' : figure.toFixed(figure < 10 ? 2 : 0))
 
-export const hostHeader = line('', ['unit', 'Skep', 'swarm', 'Skep/swarm', 'run', 'run/swarm', 'goal', 'met'])
+/** The width of a cell such as `116000 (110000 to 123000)`. */
+const rangeWidth = 27
 
-export function formatHostRow({ name, unit, lessIsBetter, goal, skepd, dockerd = {} }: Row): string {
+function medianWithRange(figures: readonly number[]): string {
+  const range =
+    figures.length > 1 ? ` (${digits(Math.min(...figures))} to ${digits(Math.max(...figures))})` : ''
+  return `${digits(median(figures))}${range}`.padStart(rangeWidth)
+}
+
+export const hostHeader = line('', [
+  'unit',
+  ...['Skep', 'swarm', 'run'].map((name) => name.padStart(rangeWidth)),
+  'Skep/swarm',
+  'Skep/run',
+  'goal',
+  'met',
+])
+
+export function formatHostRow({
+  name,
+  unit,
+  lessIsBetter,
+  goal,
+  skepd,
+  dockerd = {},
+  rounds,
+}: HostRow): string {
   const { swarm = NaN, run = NaN } = dockerd
   const limit = goal !== undefined && 'figure' in goal ? goal.figure : NaN
   const isMet = lessIsBetter === true ? skepd <= limit : skepd >= limit
-  const ratio = (figure: number) => (swarm === 0 ? NaN : figure / swarm)
-  const figures = [skepd, swarm, ratio(skepd), run, ratio(run), limit].map(digits)
+  const ratios = [swarm, run].map((other) => (other === 0 ? NaN : skepd / other))
+  const figures = [
+    ...[rounds.skep, rounds.swarm, rounds.run].map(medianWithRange),
+    ...[...ratios, limit].map(digits),
+  ]
   return line(name, [unit, ...figures, Number.isNaN(skepd + limit) ? '' : isMet ? 'yes' : 'NO'])
 }

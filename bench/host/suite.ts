@@ -1,4 +1,4 @@
-import { median, type Row } from '../lib/table.js'
+import type { Row } from '../lib/table.js'
 import type { EngineKind } from '../../test/lib/engine-command.js'
 import { findProgram, needs } from '../../test/lib/needs.js'
 import { formatHostRow, hostHeader, rowsOf, type Figures } from './figures.js'
@@ -15,7 +15,7 @@ export const hostFlags = {
   engines: { type: 'string', default: Object.keys(engines).join() },
   contenders: { type: 'string', default: contenders.join() },
   steps: { type: 'string', default: allSteps.join() },
-  rounds: { type: 'string', default: '1' },
+  rounds: { type: 'string', default: '5' },
   'idle-seconds': { type: 'string', default: '60' },
 } as const
 
@@ -41,22 +41,19 @@ export async function measureHost(flags: HostFlags): Promise<readonly Row[]> {
   for (const [version, engine] of Object.entries(engines).filter(([name]) => versions.includes(name))) {
     const runs: Record<Contender, Figures[]> = { skep: [], swarm: [], run: [] }
     // The contenders take turns, because the machine's speed varies over time.
-    for (let round = 0; round < Number(flags.rounds); round++)
+    for (let round = 0; round < Number(flags.rounds); round++) {
       for (const contender of stepNames.some((name) => steps.has(name)) ? chosenContenders : [])
         runs[contender].push(await Lab.use(engine, contender, (lab) => measureSteps(lab, { steps, idleMs })))
-    if (steps.has('worker'))
-      runs.skep.push(await Lab.use(engine, 'skep-worker', (lab) => measureWorkerMemory(lab, idleMs)))
-    if (steps.has('growth') && chosenContenders.includes('skep'))
-      runs.skep.push(await Lab.use(engine, 'skep-worker', (lab) => measureWorkerGrowth(lab, idleMs)))
-    if (steps.has('growth') && chosenContenders.includes('run'))
-      runs.run.push(await Lab.use(engine, 'run', (lab) => measureEngineGrowth(lab, idleMs)))
-    if (steps.has('usage'))
-      runs.skep.push(await Lab.use(engine, 'run', (lab) => measureSampling(lab, idleMs)))
-    const measured = rowsOf(version, {
-      skep: medians(runs.skep),
-      swarm: medians(runs.swarm),
-      run: medians(runs.run),
-    })
+      if (steps.has('worker'))
+        runs.skep.push(await Lab.use(engine, 'skep-worker', (lab) => measureWorkerMemory(lab, idleMs)))
+      if (steps.has('growth') && chosenContenders.includes('skep'))
+        runs.skep.push(await Lab.use(engine, 'skep-worker', (lab) => measureWorkerGrowth(lab, idleMs)))
+      if (steps.has('growth') && chosenContenders.includes('run'))
+        runs.run.push(await Lab.use(engine, 'run', (lab) => measureEngineGrowth(lab, idleMs)))
+      if (steps.has('usage'))
+        runs.skep.push(await Lab.use(engine, 'run', (lab) => measureSampling(lab, idleMs)))
+    }
+    const measured = rowsOf(version, runs)
     for (const row of measured) console.error(formatHostRow(row))
     rows.push(...measured)
   }
@@ -72,11 +69,4 @@ function chosen<Name extends string>(
   const unknown = names.find((name) => !known.some((one) => one === name))
   if (unknown !== undefined) throw new Error(`--${flag} has no ${unknown}: choose from ${known.join(', ')}`)
   return known.filter((name) => names.includes(name))
-}
-
-function medians(runs: readonly Figures[]): Figures {
-  const keys = new Set(runs.flatMap((figures) => Object.keys(figures) as (keyof Figures)[]))
-  return Object.fromEntries(
-    [...keys].map((key) => [key, median(runs.flatMap((figures) => figures[key] ?? []))]),
-  )
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { Duplex } from 'node:stream'
 import { test } from 'node:test'
+import { formatHostRow, rowsOf } from '../../../bench/host/figures.js'
 import { HttpConnection } from '../../../bench/lib/http-connection.js'
 import { resultOf } from '../../../bench/lib/table.js'
 
@@ -78,4 +79,13 @@ test('a goal of zero is reached by 0, and missed by 1', () => {
   const elections = { name: 'elections', unit: '', lessIsBetter: true, goal: { figure: 0 } } as const
   assert.equal(resultOf({ ...elections, skepd: 0 }).timesGoal, 1)
   assert.equal(resultOf({ ...elections, skepd: 1 }).timesGoal, 0)
+})
+
+test('the suite host prints the median of the rounds with their range, and judges the median', () => {
+  const rounds = (...figures: number[]) => figures.map((first) => ({ first }))
+  const rows = rowsOf('28.5', { skep: rounds(500, 100, 300), swarm: rounds(600, 700, 400), run: rounds(200) })
+  assert.deepEqual(
+    rows.flatMap((row) => formatHostRow(row).split(/ {2,}/).slice(2)),
+    ['300 (100 to 500)', '600 (400 to 700)', '200', '0.50', '1.50', '230', 'NO'],
+  )
 })
