@@ -1,4 +1,4 @@
-import { median, type Row } from '../lib/table.js'
+import { median, medianWithRange, type Row } from '../lib/table.js'
 import type { Contender } from './lab.js'
 
 interface Definition {
@@ -100,12 +100,6 @@ const digits = (figure: number) => (Number.isNaN(figure) ? '' : figure.toFixed(f
 /** The width of a cell such as `116000 (110000 to 123000)`. */
 const rangeWidth = 27
 
-function medianWithRange(figures: readonly number[]): string {
-  const range =
-    figures.length > 1 ? ` (${digits(Math.min(...figures))} to ${digits(Math.max(...figures))})` : ''
-  return `${digits(median(figures))}${range}`.padStart(rangeWidth)
-}
-
 export const hostHeader = line('', [
   'unit',
   ...['Skep', 'swarm', 'run'].map((name) => name.padStart(rangeWidth)),
@@ -129,7 +123,9 @@ export function formatHostRow({
   const isMet = lessIsBetter === true ? skepd <= limit : skepd >= limit
   const ratios = [swarm, run].map((other) => (other === 0 ? NaN : skepd / other))
   const figures = [
-    ...[rounds.skep, rounds.swarm, rounds.run].map(medianWithRange),
+    ...[rounds.skep, rounds.swarm, rounds.run].map((samples) =>
+      medianWithRange(samples, digits).padStart(rangeWidth),
+    ),
     ...[...ratios, limit].map(digits),
   ]
   return line(name, [unit, ...figures, Number.isNaN(skepd + limit) ? '' : isMet ? 'yes' : 'NO'])

@@ -101,3 +101,9 @@ export const median = (figures: readonly number[]): number =>
     [...figures].sort((a, b) => a - b),
     0.5,
   )
+
+/** Returns a text such as `12 (9 to 15)`. Equal figures have no range. */
+export function medianWithRange(figures: readonly number[], format: (figure: number) => string): string {
+  const [least, most] = [Math.min(...figures), Math.max(...figures)]
+  return format(median(figures)) + (least < most ? ` (${format(least)} to ${format(most)})` : '')
+}

@@ -1,5 +1,5 @@
 import { needs } from '../../test/lib/needs.js'
-import { median, type Row } from '../lib/table.js'
+import { median, medianWithRange, type Row } from '../lib/table.js'
 import { nomad } from './nomad.js'
 import { playRound } from './round.js'
 import { skep } from './skep.js'
@@ -37,7 +37,10 @@ export async function measureRivals(flags: {
   const figures = [...new Set(samples.map(({ figure }) => figure))]
   const valuesOf = (figure: string, name: string) =>
     samples.flatMap((one) => (one.figure === figure && one.name === name ? one.value : []))
-  const lines = figures.map((figure) => [figure, ...names.map((name) => withRange(valuesOf(figure, name)))])
+  const lines = figures.map((figure) => [
+    figure,
+    ...names.map((name) => medianWithRange(valuesOf(figure, name), digits)),
+  ])
   for (const cells of [['Work', ...names], ['---', ...names.map(() => '---')], ...lines])
     console.error(`| ${cells.join(' | ')} |`)
   return figures.map((name) => ({
@@ -48,10 +51,4 @@ export async function measureRivals(flags: {
   }))
 }
 
-function withRange(values: readonly number[]): string {
-  if (values.length === 0) return ''
-  const [middle, least, most] = [median(values), Math.min(...values), Math.max(...values)].map((value) =>
-    Number(value.toPrecision(3)),
-  )
-  return least === most ? `${middle}` : `${middle} (${least} to ${most})`
-}
+const digits = (figure: number) => (Number.isNaN(figure) ? '' : String(Number(figure.toPrecision(3))))
