@@ -66,7 +66,8 @@ export function meshOf(
   const local = network.encrypted ? underlayOf(network, self) : underlay.address
   const tasks = tasksOf(tables, ingress, gatewayEndpoints, ipv6)
   // If a task on this node publishes a port, every node must be a peer, because clients can connect through any node.
-  const serves = tasks.some(isLocalTask)
+  // That includes a task without a container, because the nodes already probe each other then.
+  const serves = [...ingress.endpoints.values()].some(({ nodeId }) => nodeId === self.id)
   return {
     self,
     network,

@@ -158,6 +158,14 @@ test('a node without published containers has no reply routes, and only the peer
   )
 })
 
+test('a node answers all nodes while its published task waits for a restart or an image', () => {
+  const input = inputOf({ nodes: [node(1), node(2)], tasks: [task(5, 1, { serving: false })] })
+  assert.deepEqual(
+    allEntries(planMesh(input)).forwarding.map(({ destination }) => destination),
+    ['192.0.0.2'],
+  )
+})
+
 test('one more container changes only its own groups of a plan', () => {
   const nodes = Array.from({ length: 1000 }, (_, index) => node(index + 1))
   const input = inputOf({
