@@ -45,19 +45,24 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
   const asCi = { DOCKER_HOST: `tcp://127.0.0.2:${port}`, DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: folder }
   const audit = (query: string) => ok<AuditResponse[]>(admin, 'GET', `/skep/v1/audit?limit=9999&${query}`)
 
-  // These streams stay open while the other stack is created, and while the tests below change things.
   let streamed = ''
-  for (const path of ['/events?since=1', '/events?filters={"type":["task"]}', '/skep/v1/watch?since=1']) {
-    const response = await openAs(ci, atFollower, 'GET', path)
-    response.on('data', (chunk: Buffer) => (streamed += chunk.toString())).on('error', () => undefined)
-  }
+  const collect = (data: Buffer) => (streamed += data.toString())
   const openWatch = async () => {
     const socket = new WebSocket(`wss://127.0.0.1:${port}/skep/v1/watch`, ci)
-    socket.on('message', (data: Buffer) => (streamed += data.toString())).on('error', () => undefined)
+    socket.on('message', collect).on('error', () => undefined)
     await once(socket, 'open')
     return socket
   }
-  await openWatch()
+  /** Returns a function that tells whether a stream has ended. */
+  const openStreams = async () => {
+    const paths = ['/events?since=1', '/events?filters={"type":["task"]}', '/skep/v1/watch?since=1']
+    const responses = await Promise.all(paths.map((path) => openAs(ci, atFollower, 'GET', path)))
+    for (const response of responses) response.on('data', collect).on('error', () => undefined)
+    const socket = await openWatch()
+    return () => socket.readyState !== socket.OPEN || responses.some(({ destroyed }) => destroyed)
+  }
+  // These streams are open while the other stack is created, and while the tests below change things.
+  let hasStreamEnded = await openStreams()
   const other = await createOtherStack(admin, 2)
   const Networks = [{ Target: 'shared', Aliases: ['web'] }]
   const web = shopService('shop_web', {
@@ -117,10 +122,15 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     const EndpointSpec = { Ports: [{ TargetPort: 80, PublishedPort: 8088 }] }
     const taken = await viaFollower('POST', '/services/create', shopService('shop_port', { EndpointSpec }))
     assert.match(taken.text, /port '8088' is already in use by service '\(hidden\)' \(\(hidden\)\)/)
-    await eventually(
-      'the streams',
-      () => streamed.includes('"kind":"task"') && streamed.includes('"Type":"task"'),
-    )
+    await eventually('the streams', async () => {
+      // A manager ends the streams of users when its leader is slow to answer. New streams need new tasks of both stacks.
+      if (hasStreamEnded()) {
+        hasStreamEnded = await openStreams()
+        for (const service of [other.service, 'shop_web'])
+          await leader.docker.ok(`service update --detach --force ${service}`)
+      }
+      return streamed.includes('"kind":"task"') && streamed.includes('"Type":"task"')
+    })
     assert.doesNotMatch(streamed, hidden)
     await ok(deployer, 'DELETE', '/services/shop_web')
   })
