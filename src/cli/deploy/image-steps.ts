@@ -28,8 +28,8 @@ export const pullOrPlanBuilds: DeployStep = async (draft, context) => {
   return { builds, services: draft.services.map((spec) => (isLocal(spec) ? asLocal(spec) : spec)) }
 }
 
-export const findAnonymousVolumes: DeployStep = async ({ services }, { images, known }) => ({
-  anonymous: await findAnonymousData(images, services, known.deployed),
+export const findAnonymousVolumes: DeployStep = async ({ services }, context) => ({
+  anonymous: await findAnonymousData(context, services, context.known.deployed),
 })
 
 export const pinDigests: DeployStep = pinImages
@@ -67,8 +67,8 @@ export const uploadBuilds: DeployStep = async ({ services }, { api, images, isDe
 
 /** Turns anonymous volumes, and those of an image's `VOLUME`, into named ones. */
 export const keepImageVolumes: DeployStep = async (draft, context) => {
-  const { images, known, current, options } = context
-  const volumes = await readImageVolumes(images, draft.services)
+  const { known, current, options } = context
+  const volumes = await readImageVolumes(context, draft.services)
   const kept = await Promise.all(
     draft.services.map((spec) =>
       keepVolumes(

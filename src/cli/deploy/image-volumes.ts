@@ -1,3 +1,4 @@
+import { memoize } from '../../env/memoize.js'
 import { readValidLabel } from '../../model/labels/index.js'
 import { targetOf } from '../../model/local-volumes.js'
 import { isDeclaredScratch } from '../../model/mount-kinds.js'
@@ -9,7 +10,8 @@ import { leaveDataFlags, mountAt, mountName } from '../../model/service-data.js'
 import { isJob } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { imageOf } from './choose-image.js'
-import type { ManagerImages } from './manager-images.js'
+import type { DeployContext } from './context.js'
+import { readRunningVolumes } from './running-volumes.js'
 import type { ServiceNote } from '../compose/service-note.js'
 
 /** If an image pull takes longer than this, the CLI prints a "Pulling ..." message. */
@@ -19,13 +21,13 @@ const quietPullMs = 3000
 export type ImageVolumes = { readonly paths: readonly string[] } | { readonly failure: string }
 
 /**
- * Returns the `VOLUME` paths that each service's image declares, keyed by image. If the manager does not have an image,
- * it pulls the image first.
+ * Returns the `VOLUME` paths that each service's image declares, by the name of the service. If the engine lacks an
+ * image, it pulls the image first. If that fails, a running container may still tell.
  */
 export async function readImageVolumes(
-  images: ManagerImages,
+  { api, images }: DeployContext,
   services: readonly ServiceSpec[],
-): Promise<ReadonlyMap<string, ImageVolumes>> {
+): Promise<ReadonlyMap<string | undefined, ImageVolumes>> {
   const read = async (name: string): Promise<ImageVolumes> => {
     if ((await images.find(name)) === undefined) {
       const notice = setTimeout(() => console.error(`Pulling ${name} to read its volumes`), quietPullMs)
@@ -34,10 +36,17 @@ export async function readImageVolumes(
     }
     return { paths: Object.keys((await images.find(name))?.Config?.Volumes ?? {}) }
   }
-  const names = [...new Set(services.filter(keepsVolumes).map(referenceOf))]
   // Errors are not fatal, because deploying must work even while the manager's own engine is down.
-  const tryRead = (name: string) => read(name).catch((error: unknown) => ({ failure: errorText(error) }))
-  return new Map(await Promise.all(names.map(async (name) => [name, await tryRead(name)] as const)))
+  const tryRead = memoize((name: string) =>
+    read(name).catch((error: unknown) => ({ failure: errorText(error) })),
+  )
+  const entryOf = async (spec: ServiceSpec) => {
+    const found = await tryRead(referenceOf(spec))
+    // If this fails too, the user gets the first reason.
+    const paths = 'failure' in found && (await readRunningVolumes(api, spec).catch(() => undefined))
+    return [spec.Name, paths ? { paths } : found] as const
+  }
+  return new Map(await Promise.all(services.filter(keepsVolumes).map(entryOf)))
 }
 
 /**
@@ -45,7 +54,7 @@ export async function readImageVolumes(
  * @returns the container paths, by the name of the service.
  */
 export async function findAnonymousData(
-  images: ManagerImages,
+  context: DeployContext,
   services: readonly ServiceSpec[],
   deployed: readonly DeployedService[],
 ): Promise<ReadonlyMap<string | undefined, readonly string[]>> {
@@ -56,11 +65,11 @@ export async function findAnonymousData(
     .filter(({ Name }) => services.some((spec) => spec.Name === Name && keepsVolumes(spec)))
   // The tag of a built image already names the new build.
   const volumes = await readImageVolumes(
-    images,
+    context,
     started.filter(({ Labels }) => !usesLocalImage(Labels)),
   )
   const targetsOf = (spec: ServiceSpec) => {
-    const found = volumes.get(referenceOf(spec))
+    const found = volumes.get(spec.Name)
     return keptTargets(withKeptVolumes(spec, found !== undefined && 'paths' in found ? found.paths : []))
   }
   return new Map(started.map((spec) => [spec.Name, targetsOf(spec)]))
@@ -84,7 +93,7 @@ export interface FormerVolumes {
  */
 export async function keepVolumes(
   spec: ServiceSpec,
-  volumes: ReadonlyMap<string, ImageVolumes>,
+  volumes: ReadonlyMap<string | undefined, ImageVolumes>,
   { spec: before, anonymous, leaveData, isUnchanged }: FormerVolumes,
   isAwaited = false,
 ): Promise<{
@@ -94,7 +103,7 @@ export async function keepVolumes(
 }> {
   const { Name: name = '' } = spec
   const keptBefore = keptTargets(before ?? {})
-  const found = volumes.get(referenceOf(spec)) ?? { paths: [] }
+  const found = volumes.get(spec.Name) ?? { paths: [] }
   const kept = withKeptVolumes(spec, isAwaited ? [] : 'paths' in found ? found.paths : keptBefore)
   const isData = (target: string) => !isDeclaredScratch(kept, target)
   const targets = keptTargets(kept).filter(isData)

@@ -19,6 +19,11 @@ export function listTasks(
   return call(api, 'GET /tasks', { query: { filters }, signal })
 }
 
+/** The name leads to the task's own node, whereas a hostile worker could report the ID of any container. */
+export function containerName(service: string, { Slot, NodeID, ID }: TaskResponse): string {
+  return `${service}.${Slot || NodeID}.${ID}`
+}
+
 /** Returns the tasks that have ended by themselves, the latest first. */
 export function endedTasks(tasks: readonly TaskResponse[]): readonly TaskResponse[] {
   return tasks

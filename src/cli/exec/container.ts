@@ -1,7 +1,7 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { argv, inline } from '../../model/shell.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
-import { listTasks } from '../deploy/log-tail.js'
+import { containerName, listTasks } from '../deploy/log-tail.js'
 import { findService } from '../names/index.js'
 
 interface Choice {
@@ -33,8 +33,7 @@ export async function findContainer(
   const inState = (state: TaskResponse['Status']['State']) =>
     tasks.find(({ Status }) => Status.State === state)
   const task = inState('running') ?? inState('starting')
-  // The name leads to the task's own node, whereas a hostile worker could report the ID of any container.
-  if (task !== undefined) return `${name}.${task.Slot ?? task.NodeID}.${task.ID}`
+  if (task !== undefined) return containerName(name, task)
   const which = `${index === undefined ? '' : ` ${index}`}${node === undefined ? '' : ` on ${node}`}`
   throw new Error(`${name} has no running replica${which}: see ${inline(argv('docker service ps', name))}`)
 }

@@ -224,7 +224,7 @@ test('a redeployment keeps the volumes that running tasks use', async () => {
   const kept = withKeptVolumes(spec, ['/data'])
   const paths = ['/data']
   const keep = (found: ImageVolumes, more: Partial<FormerVolumes>) =>
-    keepVolumes(spec, new Map([['a', found]]), {
+    keepVolumes(spec, new Map([[spec.Name, found]]), {
       spec,
       anonymous: [],
       leaveData: [],
@@ -551,7 +551,7 @@ test('the volumes of an image are scratch with several replicas, unless a label 
 async function volumeWarnings(more: ServiceSpec, before?: ServiceSpec): Promise<readonly string[]> {
   const Mounts = [{ Type: 'volume', Source: 'named', Target: '/named' }]
   const spec = { Name: 'db', TaskTemplate: { ContainerSpec: { Image: 'a', Mounts } } }
-  const { warnings } = await keepVolumes({ ...spec, ...more }, new Map([['a', { paths: ['/a/'] }]]), {
+  const { warnings } = await keepVolumes({ ...spec, ...more }, new Map([[spec.Name, { paths: ['/a/'] }]]), {
     spec: before && withKeptVolumes({ ...spec, ...before }, ['/a']),
     anonymous: [],
     leaveData: [],

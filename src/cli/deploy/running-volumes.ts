@@ -1,0 +1,43 @@
+import { Type } from 'typebox'
+import type { DaemonClient } from '../../client/daemon-client.js'
+import { Shape } from '../../model/shape.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { keptTargets } from '../compose/files/kept-volumes.js'
+import { imageOf } from './choose-image.js'
+import { containerName, listTasks } from './log-tail.js'
+import { readTimeoutMs } from './timeout.js'
+
+const containerShape = new Shape(
+  Type.Object({
+    Config: Type.Object({ Volumes: Type.Optional(Type.Union([Type.Object({}), Type.Null()])) }),
+    Mounts: Type.Array(Type.Object({ Name: Type.Optional(Type.String()), Destination: Type.String() })),
+  }),
+)
+const anonymousName = /^[\da-f]{64}$/
+
+/**
+ * Reads the `VOLUME` paths of a service's image from one of its containers. This needs no engine on this machine.
+ * @returns undefined unless a running task has the same digest.
+ * @throws the errors of `DaemonClient`.
+ */
+export async function readRunningVolumes(
+  api: Pick<DaemonClient, 'json' | 'read'>,
+  spec: ServiceSpec,
+): Promise<readonly string[] | undefined> {
+  const { Name = '' } = spec
+  if (!imageOf(spec).includes('@')) return undefined
+  const task = (await listTasks(api, { service: [Name] })).find(
+    ({ Spec, Status }) => Status.State === 'running' && Spec.ContainerSpec?.Image === imageOf(spec),
+  )
+  if (task === undefined) return undefined
+  const path = `/containers/${containerName(Name, task)}/json`
+  const { Config, Mounts } = await api.read(containerShape, 'GET', path, {
+    signal: AbortSignal.timeout(readTimeoutMs),
+  })
+  if (Config.Volumes) return Object.keys(Config.Volumes)
+  // An engine may leave that field empty. Each `VOLUME` that the file does not cover then shows as one of these mounts.
+  return [
+    ...keptTargets({ Name, TaskTemplate: task.Spec }),
+    ...Mounts.flatMap((mount) => (anonymousName.test(mount.Name ?? '') ? mount.Destination : [])),
+  ]
+}
