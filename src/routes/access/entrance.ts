@@ -5,9 +5,10 @@ import type { Env } from '../../env/env.js'
 import { socketOf } from '../../env/paced-socket.js'
 import type { TimeShare } from '../../env/time-shares.js'
 import { localCallerName, type ApiCaller } from '../../model/access.js'
-import { SwarmError } from '../../model/errors.js'
+import { hasCode, SwarmError } from '../../model/errors.js'
 import type { SwarmBackend } from '../backend.js'
 import { describeRequest } from './describe-request.js'
+import { isInspectGuess } from './inspect-guess.js'
 import { OpenRequests } from './open-requests.js'
 import { RequestAccess } from './request-access.js'
 import { checkHead, checkUpgrade } from './request-bounds.js'
@@ -56,8 +57,8 @@ export class Entrance {
    * Admits a request. An administrator of the host passes at once, so that it needs no quorum.
    * @param operation as in `roles.ts`.
    * @param reply undefined for an upgrade. If that is refused, serve it as a plain request, which gets the record.
-   * @throws {SwarmError} Unauthenticated; PermissionDenied; the errors of `checkHead`, `UserRequests.admit` and
-   * `SwarmBackend.manager`.
+   * @throws {SwarmError} Unauthenticated; PermissionDenied; NotFound for `isInspectGuess`; the errors of `checkHead`,
+   * `UserRequests.admit` and `SwarmBackend.manager`.
    */
   enter(
     request: IncomingMessage,
@@ -123,14 +124,15 @@ export class Entrance {
       const access = new RequestAccess(this.#swarm, caller, manager, allowance)
       if (!mayCall(access.role, operation)) {
         const text = `${caller.name} may not call ${actionOf(request)}: that needs the role ${roleFor(operation)}, not ${access.role}`
-        throw new SwarmError('PermissionDenied', text)
+        const isGuess = access.restriction && isInspectGuess(access.restriction.view, actionOf(request))
+        throw new SwarmError(isGuess ? 'NotFound' : 'PermissionDenied', text)
       }
       if (access.restriction !== undefined) checkHead(request)
       if (access.allowance !== undefined && reply === undefined) checkUpgrade(access.allowance.body, request)
       this.#open.add({ access, socket: request.socket, response: reply?.raw })
       return access.role === 'admin' ? this.#recorded(access, reply) : access
     } catch (error) {
-      if (reply !== undefined)
+      if (reply !== undefined && !hasCode(error, 'NotFound'))
         await manager.access.noteFailure(caller, describeRequest(request, reply.request), error)
       throw error
     }
