@@ -20,7 +20,6 @@ const replacements = new Map([
   ['deploy --file', '-c FILE'],
   ['deploy -p', 'skep deploy STACK'],
   ['deploy --remove-orphans', '--prune'],
-  ['run -it', 'skep exec'],
   ...[
     'node',
     'secret',

@@ -5,7 +5,7 @@ import {
   type RequestOptions,
 } from 'node:http'
 import { request as httpsRequest } from 'node:https'
-import { Readable } from 'node:stream'
+import { Readable, type Duplex } from 'node:stream'
 import { errorText, SwarmError } from '../model/errors.js'
 import type { ApiTransport, EngineRequest, EngineResponse, EngineStream } from './transport.js'
 
@@ -47,6 +47,7 @@ export class DaemonConnection implements ApiTransport {
     signal?: AbortSignal,
   ): Promise<EngineStream & { readonly body: IncomingMessage }> {
     return new Promise((resolve, reject) => {
+      let hijacked: Duplex | undefined
       signal?.throwIfAborted()
       const { options, tls } = this.#endpoint
       const json = body === undefined ? undefined : Buffer.from(JSON.stringify(body))
@@ -69,7 +70,8 @@ export class DaemonConnection implements ApiTransport {
       outgoing.once('close', () => {
         signal?.removeEventListener('abort', onAbort)
         // Without an agent, nothing else would close the connection.
-        if (options.createConnection !== undefined) outgoing.socket?.on('error', () => undefined).destroy()
+        if (options.createConnection !== undefined && hijacked === undefined)
+          outgoing.socket?.on('error', () => undefined).destroy()
       })
       outgoing.on('error', (error) => {
         const isCancelled = signal?.aborted === true && error.name !== 'TimeoutError'
@@ -80,6 +82,12 @@ export class DaemonConnection implements ApiTransport {
         incoming.on('error', () => undefined)
         resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: incoming })
       })
+      if (headers?.['Upgrade'] !== undefined)
+        outgoing.once('upgrade', (incoming, socket, head) => {
+          hijacked = socket
+          socket.unshift(head)
+          resolve({ status: 101, headers: incoming.headers, body: incoming, hijacked })
+        })
       if (upload === undefined) outgoing.end(json)
       else {
         const source = Readable.from(upload, { objectMode: false })

@@ -1,3 +1,5 @@
+import type { Duplex } from 'node:stream'
+
 /** Carries requests to a daemon. For a `HostEngine`, paths have no version prefix, for example `/info`. */
 export interface ApiTransport {
   /**
@@ -27,6 +29,8 @@ export interface EngineRequest {
 /** A response whose body has not been read yet. */
 export interface EngineStream extends Omit<EngineResponse, 'body'> {
   readonly body: AsyncIterable<Buffer>
+  /** The connection, if the daemon has accepted the request's header `Upgrade`. The caller must close it. */
+  readonly hijacked?: Duplex
 }
 
 export interface EngineResponse {

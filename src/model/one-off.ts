@@ -1,7 +1,7 @@
 import { optionNames } from './labels/container-options.js'
 import { dataIdOf, replicaOf } from './local-volumes.js'
 import { withDeclared } from './mount-kinds.js'
-import type { Service } from './objects.js'
+import type { Service, Task } from './objects.js'
 import { joinedNetworks } from './joined-networks.js'
 import { isGlobal } from './service-mode.js'
 import type { ContainerSpec, ServiceSpec } from './spec/index.js'
@@ -12,6 +12,14 @@ export const oneOffLabel = 'skep.one-off'
 
 export function isOneOff({ Labels }: ServiceSpec): boolean {
   return Labels?.[oneOffLabel] !== undefined
+}
+
+/** Whether the task gets the input of `skep run`. It starts only when that client has attached, so no prompt is lost. */
+export function isInteractive({
+  serviceAnnotations,
+  spec,
+}: Pick<Task, 'serviceAnnotations' | 'spec'>): boolean {
+  return spec.ContainerSpec?.OpenStdin === true && oneOffLabel in serviceAnnotations.labels
 }
 
 /** The labels that say how a container runs, and on which data. Others would give the job traffic, backups or a schedule. */
@@ -64,6 +72,8 @@ export function oneOffSpec(
       Networks: joinedNetworks(spec).map(({ Aliases: _names, ...network }) => network),
       ContainerSpec: {
         ...container,
+        TTY: false,
+        OpenStdin: false,
         ...changes,
         Env: [...variables.values()],
         Labels: labelsWhere(container.Labels, (key) => !/^(traefik|caddy)/i.test(key)),
@@ -72,8 +82,6 @@ export function oneOffSpec(
           Source: dataIdOf(mount, replicaOf(service, slot)).source,
         })),
         Healthcheck: { Test: ['NONE'] },
-        TTY: false,
-        OpenStdin: false,
       },
     },
   }

@@ -22,7 +22,8 @@ const passThroughRoutes: readonly (readonly [
   [['GET', 'POST', 'DELETE', 'HEAD', 'PUT'], ['/containers/*']],
   [['GET', 'POST'], ['/exec/*']],
   // These are parts of the two routes above. They have their own names, because deployers may call them.
-  [['POST'], ['/containers/:id/exec', '/exec/:id/start', '/exec/:id/resize']],
+  [['POST'], ['/containers/:id/exec', '/containers/:id/attach', '/containers/:id/resize']],
+  [['POST'], ['/exec/:id/start', '/exec/:id/resize']],
   [['GET'], ['/exec/:id/json']],
   [['GET', 'POST', 'DELETE'], ['/images/*']],
   [['POST'], ['/build/*', '/commit', '/auth', '/session', '/grpc']],

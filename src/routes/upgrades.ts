@@ -13,7 +13,8 @@ import { webSocketRouteOf, type WebSockets } from './web-sockets.js'
 
 /** The engine's routes on which a client may hijack the connection. */
 const upgradable = Object.entries({
-  '/containers/*': /^\/containers\/[^/]+\/attach(\/ws)?$/,
+  '/containers/*': /^\/containers\/[^/]+\/attach\/ws$/,
+  '/containers/:id/attach': /^\/containers\/[^/]+\/attach$/,
   '/exec/:id/start': /^\/exec\/[^/]+\/start$/,
   '/session': /^\/session$/,
   '/grpc': /^\/grpc$/,
@@ -76,7 +77,7 @@ async function prepare(
   checkVersionRange(version)
   const access = await entrance.enter(request, `${request.method} ${route}`)
   const call = remote.find(access, request.method ?? '', path)
-  if (call !== undefined) remote.mustBeAllowed()
+  if (call !== undefined) remote.mustBeAllowed(call)
   // An exec got its record when it was created.
   if (route !== '/exec/:id/start') entrance.note(access, request, 'ok')
   if (call !== undefined) return () => remote.upgrade(call, request, socket, head, version)

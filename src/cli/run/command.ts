@@ -4,14 +4,15 @@ import { formatOption, hostOption, repeated } from '../flags.js'
 import { cronLabel } from '../../model/cron.js'
 import { call } from '../api/call.js'
 import { findService } from '../names/index.js'
+import { inputFields } from './attachment.js'
 import { runCronJob } from './cron-job.js'
 import { runOneOff } from './one-off.js'
 
 export const runCommand = new Command('run')
   .summary('Run a command in a new task of a service, or run a cron job now')
   .description(
-    `Runs COMMAND once, with the image, variables, secrets, networks and data of a deployed service. The task gets no ports,
-no input and no terminal. Ctrl+C stops it.
+    `Runs COMMAND once, with the image, variables, secrets, networks and data of a deployed service. The task gets your
+standard input, and a terminal if you have one, but no ports. Ctrl+C stops it.
 
 Without COMMAND, starts a run of a job that has the label skep.cron. Ctrl+C does not stop that run.
 
@@ -21,11 +22,14 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
   .argument('<SERVICE>')
   .argument('[COMMAND...]')
   .option('-e, --env <NAME=VALUE>', 'Set a variable', repeated)
-  .option('-u, --user <USER>', 'Run as this user')
+  .option('-u, --user <NAME|UID>', 'Run as this user')
   .option('-w, --workdir <PATH>', 'Run in this folder of the container')
   .option('--entrypoint <PROGRAM>', "Replace the image's entrypoint")
   .option('--rm', 'Has no effect: the task is always removed')
-  .option('-T', 'Has no effect: the task never gets a terminal')
+  .option('--no-deps', 'Has no effect: other services are never started')
+  .option('-T, --no-tty', 'Give the command no terminal')
+  .option('-t', 'Has no effect, as in Docker Compose')
+  .option('-i', 'Has no effect, as in Docker Compose')
   .option('-d, --detach', "Do not wait for a cron job's run", false)
   .option('--replace', "Stop a cron job's run that is in progress", false)
   .addOption(hostOption())
@@ -37,7 +41,7 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
     if (unknown[0] === '-h' || unknown[0] === '--help') command.help()
     if (unknown[0] !== undefined)
       command.error(`error: unknown option '${unknown[0]}'. If it is for the container, put -- before it`)
-    const { env, user, workdir, entrypoint, host, ...options } = command.opts()
+    const { env, user, workdir, entrypoint, tty, host, ...options } = command.opts()
     const changes = {
       ...(env && { Env: env.map(withValue) }),
       ...(user !== undefined && { User: user }),
@@ -49,7 +53,13 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
     const { ID: id, Spec: spec } = await call(api, 'GET /services/{id}', { id: name })
     if (words.length > 0 || entrypoint) {
       if (options.detach || options.replace) throw new Error('--detach and --replace take no COMMAND')
-      process.exitCode = await runOneOff(api, { id, spec }, { ...changes, Args: words }, options.format)
+      const input = inputFields(tty && options.format === 'text')
+      process.exitCode = await runOneOff(
+        api,
+        { id, spec },
+        { ...changes, ...input, Args: words },
+        options.format,
+      )
     } else if (spec.Labels?.[cronLabel] === undefined) {
       // Its own command could start a second database on the same files.
       throw new Error(`a command must follow ${wanted}, because it has no label ${cronLabel}`)

@@ -1,17 +1,20 @@
-import { fstatSync } from 'node:fs'
 import { constants } from 'node:os'
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
+import { inTime } from '../../env/deadline.js'
 import { newId } from '../../env/id.js'
 import type { Service } from '../../model/objects.js'
 import { oneOffSpec } from '../../model/one-off.js'
 import type { ContainerSpec } from '../../model/spec/index.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
-import { listTasks } from '../deploy/log-tail.js'
+import { containerName, listTasks } from '../deploy/log-tail.js'
+import { Attachment } from './attachment.js'
 import { LogPrinter } from './log-printer.js'
 import { env, exitCodes, newRetries } from './waiting.js'
 
 const endStates = ['complete', 'failed', 'rejected', 'shutdown', 'orphaned']
+/** The end of a terminal's output and the end of its task are reported at most this far apart. */
+const terminalLagMs = 10_000
 const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 /** Runs a service's container once, as a job that exists only meanwhile. @returns the exit code. */
@@ -21,9 +24,6 @@ export async function runOneOff(
   changes: ContainerSpec,
   format: string,
 ): Promise<number> {
-  const input = fstatSync(0)
-  if (input.isFIFO() || input.isFile())
-    console.error("! The task gets no input. To send some, use 'skep exec'")
   const replicas = await listTasks(api, { service: [service.id], 'desired-state': ['running'] })
   const [slot = 1] = replicas.flatMap(({ Slot }) => Slot ?? []).sort((a, b) => a - b)
   const json = oneOffSpec(service, { suffix: newId(env).slice(0, 6), slot, changes })
@@ -34,7 +34,7 @@ export async function runOneOff(
   try {
     const task = await follow(
       api,
-      id,
+      { id, spec: json },
       format === 'json' ? process.stderr : process.stdout,
       () => signalCode !== undefined,
     )
@@ -50,14 +50,17 @@ export async function runOneOff(
   }
 }
 
-/** Prints the log of a job's only task, and what the task waits for. @returns the task as it was at the end. */
+/** Prints the output of a job's only task, and what the task waits for. @returns the task as it was at the end. */
 async function follow(
   api: DaemonClient,
-  serviceId: string,
+  { id: serviceId, spec }: Pick<Service, 'id' | 'spec'>,
   stdout: NodeJS.WriteStream,
   isCancelled: () => boolean,
 ): Promise<TaskResponse | undefined> {
+  const { OpenStdin = false, TTY = false } = spec.TaskTemplate?.ContainerSpec ?? {}
   let log: LogPrinter | undefined
+  let input: Attachment | undefined
+  let openAtMs = Infinity
   try {
     for (let shown = ''; !isCancelled(); await newRetries().pause()) {
       const tasks = await newRetries().ask(() => tolerating([404], listTasks(api, { service: [serviceId] })))
@@ -65,12 +68,27 @@ async function follow(
       const [task] = tasks
       if (task === undefined) continue
       const { State, Err, ContainerStatus } = task.Status
-      if (ContainerStatus?.ContainerID) log ??= new LogPrinter(env, api, task.ID, stdout, process.stderr)
-      if (endStates.includes(State) || task.DesiredState === 'shutdown') return task
-      if (Err && Err !== shown) console.error(`! ${(shown = Err)}`)
+      const isCreated = Boolean(ContainerStatus?.ContainerID)
+      if (isCreated && !TTY) log ??= new LogPrinter(env, api, task.ID, stdout, process.stderr)
+      if (endStates.includes(State) || task.DesiredState === 'shutdown') {
+        if (TTY && input) await inTime(env, terminalLagMs, input.closed)
+        return task
+      }
+      if (isCreated && OpenStdin)
+        input ??= await Attachment.open(api, containerName(spec.Name ?? '', task), TTY)
+      if (TTY && input?.isOpen) {
+        openAtMs = env.monotonicMs()
+        if (State === 'running') await input.resize()
+      }
+      const isLost = input?.isOpen === false && env.monotonicMs() - openAtMs > terminalLagMs
+      const notice = isLost
+        ? 'The terminal has lost its connection, but the task runs on. Ctrl+C stops it'
+        : Err
+      if (notice && notice !== shown) console.error(`! ${(shown = notice)}`)
     }
     return undefined
   } finally {
+    await input?.close()
     await log?.finish()
   }
 }

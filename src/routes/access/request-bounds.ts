@@ -33,6 +33,7 @@ export const requestBounds = {
       word,
       'h w lastHour limit noticeStream revision since tail timeout until version registryAuthFrom rollback scope',
     ),
+    ...each(word, 'detachKeys logs stdin stream'),
     ...each(name, 'author basis name node stack url user'),
     filters: 12 * kilobytes,
     leaveData: 8 * kilobytes,

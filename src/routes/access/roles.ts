@@ -30,7 +30,7 @@ export const operationsByRole: Readonly<Record<ApiRole, readonly string[]>> = {
     POST /configs/create, POST /configs/:id/update, DELETE /configs/:id,
     POST /skep/v1/stacks/:id, POST /skep/v1/stacks/:id/plan, POST /skep/v1/stacks/:id/images,
     GET /skep/v1/service-data, GET /distribution/*,
-    GET /containers/:id/json, POST /containers/:id/exec,
+    GET /containers/:id/json, POST /containers/:id/exec, POST /containers/:id/attach, POST /containers/:id/resize,
     POST /exec/:id/start, POST /exec/:id/resize, GET /exec/:id/json, WS /skep/v1/exec/:id/ws`),
   admin: words(`
     GET /swarm, GET /swarm/unlockkey, POST /swarm/init, POST /swarm/join, POST /swarm/leave, POST /swarm/update,

@@ -30,7 +30,7 @@ export const userPlaces = {
 /** Estimates in ms for the work outside a user's turns: TLS handshakes, calls to the leader, and reads of the database. */
 const costs = { connection: 2, request: 0.2, nodeCall: 3, replay: 50 }
 const upload = 'POST /skep/v1/stacks/:id/images'
-const isStream = (operation: string) => /^WS |\/(events|logs|watch|start)$/.test(operation)
+const isStream = (operation: string) => /^WS |\/(events|logs|watch|start|attach)$/.test(operation)
 
 /** The limits of one request of a viewer or deployer. */
 export interface Allowance {

@@ -13,6 +13,7 @@ import { parseJsonInput } from '../../model/json.js'
 import { stackLabel } from '../../model/stack.js'
 import { mustAllowRemoteAccess } from '../../model/remote-access.js'
 import { taskName } from '../../model/objects.js'
+import { isInteractive } from '../../model/one-off.js'
 import { Shape } from '../../model/shape.js'
 import { engineCalls, type RelayedRequest } from '../../wire/calls/engine-call.js'
 import { jsonWeight } from '../../wire/index.js'
@@ -91,14 +92,18 @@ export class RemoteContainers {
     const stack = task.serviceAnnotations.labels[stackLabel]
     const action = `${verb === 'json' ? 'inspect' : verb} ${taskName(task)}`
     access.attempt = { action, ...(stack !== undefined && { stack }) }
-    if (restriction === undefined && container.nodeId === this.#swarm.status().nodeId) return undefined
+    // The agent must see this attach, because the task waits for it.
+    const needsAgent = restriction !== undefined || (verb === 'attach' && isInteractive(task))
+    if (!needsAgent && container.nodeId === this.#swarm.status().nodeId) return undefined
     return { access, container, verb, path: `/containers/${container.containerId}/${verb}${query}` }
   }
 
-  /** @throws {SwarmError} PermissionDenied if the swarm has disabled access to remote containers. */
-  mustBeAllowed(): void {
+  /** @throws {SwarmError} PermissionDenied if the swarm has disabled access to remote containers, or a deployer may not enter this one. */
+  mustBeAllowed({ access, container, verb, exec }: RemoteCall): void {
     const view = this.#swarm.localManager()?.view
     if (view !== undefined) mustAllowRemoteAccess(view)
+    if (exec === undefined && (verb === 'attach' || verb === 'resize'))
+      access.restriction?.mustAllowExec(container.task)
   }
 
   /**
@@ -176,7 +181,7 @@ export class RemoteContainers {
   }
 
   async #send(call: RemoteCall, { request, raw }: FastifyReply, ...deadline: AbortSignal[]) {
-    await call.access.check(() => this.mustBeAllowed())
+    await call.access.check(() => this.mustBeAllowed(call))
     if (isFollowed(call.verb)) onHalfClose(raw, () => raw.destroy())
     else if (isProcess(call.verb)) closeWhenGone(this.#env, request.raw)
     const { signal } = anySignal([closingOf(raw), ...deadline])

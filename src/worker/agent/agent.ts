@@ -401,12 +401,9 @@ export class Agent {
     })
   }
 
-  /** Returns the ID of the local task that owns the container, if any. */
-  taskOfContainer(containerId: string): string | undefined {
-    for (const { task, status } of this.tasks) {
-      if (status.container?.containerId === containerId) return task.id
-    }
-    return undefined
+  /** Returns the local task that owns the container, if any. */
+  taskOfContainer(containerId: string): TaskManager | undefined {
+    return [...this.tasks].find(({ status }) => status.container?.containerId === containerId)
   }
 
   /** See `Worker.discard`. @throws {SwarmError} Unavailable if the agent has not started. */

@@ -8,6 +8,11 @@ import { engineCalls, relayedMediaTypes, type RelayedRequest } from '../../wire/
 import { handleStream, type CallContext, type Handler } from '../../wire/rpc/index.js'
 import type { HostEngine } from '../engine/interface.js'
 
+interface ContainerOwner {
+  readonly task: { readonly id: string }
+  clientAttached(): void
+}
+
 /** The container requests that managers may send, including those that hijack the connection. */
 const containerCalls: readonly (readonly [method: string, verb: RegExp])[] = [
   ['GET', /^(json|logs|top|stats|changes)$/],
@@ -25,8 +30,10 @@ const execCalls: readonly (readonly [method: string, verb: RegExp])[] = [
 export class EngineProxy {
   readonly handlers: readonly Handler[] = Object.values(engineCalls).map((call) =>
     handleStream(call, async (request, context) => {
-      await this.#admit(request)
+      const { owner, verb } = await this.#admit(request)
       const { response, output } = await this.#send(request, context)
+      if (verb === 'attach' && (response.statusCode === 101 || hijacksWithOk(response)))
+        owner.clientAttached()
       const mediaType = relayedMediaTypes.find((type) => response.headers['content-type']?.startsWith(type))
       return { reply: { status: response.statusCode ?? 502, ...(mediaType && { mediaType }) }, output }
     }),
@@ -34,26 +41,27 @@ export class EngineProxy {
 
   readonly #env: Env
   readonly #engine: HostEngine
-  readonly #taskOf: (containerId: string) => string | undefined
+  readonly #taskOf: (containerId: string) => ContainerOwner | undefined
 
-  /** @param taskOf returns the ID of the local task that owns the container with this full ID. */
-  constructor(env: Env, engine: HostEngine, taskOf: (containerId: string) => string | undefined) {
+  /** @param taskOf returns the local task that owns the container with this full ID. */
+  constructor(env: Env, engine: HostEngine, taskOf: (containerId: string) => ContainerOwner | undefined) {
     this.#env = env
     this.#engine = engine
     this.#taskOf = taskOf
   }
 
   /** @throws {SwarmError} PermissionDenied if the request is not allowed. */
-  async #admit({ method, path }: RelayedRequest): Promise<void> {
+  async #admit({ method, path }: RelayedRequest) {
     const [, kind, id = '', verb = ''] =
       /^\/(containers|exec)\/([0-9a-f]+)\/([a-z]+)(?:\?.*)?$/.exec(path) ?? []
     const calls = kind === 'exec' ? execCalls : containerCalls
     if (!calls.some(([name, verbs]) => name === method && verbs.test(verb)))
       throw refusal(`other nodes may not request ${method} ${path}`)
     const containerId = kind === 'exec' ? await this.#containerOfExec(id) : id
-    const taskId = this.#taskOf(containerId)
-    if (taskId === undefined) throw refusal(`container ${containerId} does not belong to a task of this node`)
-    this.#env.log.info({ task: taskId, method, path }, 'a manager sends a request to the engine')
+    const owner = this.#taskOf(containerId)
+    if (owner === undefined) throw refusal(`container ${containerId} does not belong to a task of this node`)
+    this.#env.log.info({ task: owner.task.id, method, path }, 'a manager sends a request to the engine')
+    return { owner, verb }
   }
 
   async #containerOfExec(execId: string): Promise<string> {

@@ -6,6 +6,7 @@ import { sleep } from '../../env/env.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
 import { errorText } from '../../model/errors.js'
 import type { ContainerStatus, TaskStatus } from '../../model/objects.js'
+import { isInteractive } from '../../model/one-off.js'
 import { hasDialledPorts, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
@@ -47,6 +48,9 @@ export interface TaskManagerHost {
 /** Delay before a step is retried after a temporary failure. It doubles each time, up to the limit. */
 const stepBackoff = { firstMs: 1000, maxMs: 30_000 }
 
+/** How long an interactive task waits for its client. */
+const attachTimeoutMs = 60_000
+
 const pausedText = "the container is paused: run 'docker unpause' on its node"
 
 /**
@@ -73,6 +77,8 @@ export class TaskManager {
   #retries = 0
   #closed = false
   readonly #statusChange = new Condition()
+  #isAttached = false
+  readonly #attachment = new Condition()
   readonly #listening: ListeningWatch
   readonly #data: DataGuard | undefined
   /** True if the container predates this skepd process, and `#reportIsolation` has not yet checked its networking. */
@@ -160,6 +166,12 @@ export class TaskManager {
       this.doubtListening()
     }
     this.#wake()
+  }
+
+  /** Call this when a client has attached to the task's container. */
+  clientAttached(): void {
+    this.#isAttached = true
+    this.#attachment.notify()
   }
 
   /** Stops managing the task and leaves its container as it is. */
@@ -254,6 +266,7 @@ export class TaskManager {
       if (step.action === 'wait' && this.#isAdopted) this.#reportIsolation()
       const setsUp = step.action === 'prepare' || step.action === 'start'
       if (setsUp) await this.#host.whenReady(this.#task, signal)
+      if (step.action === 'start' && isInteractive(this.#task)) await this.#awaitClient(signal)
       if (this.#data !== undefined) {
         if (step.action === 'start' || step.action === 'shutdown')
           await this.#host.gate?.pass(this.#task, step.action, signal)
@@ -278,6 +291,11 @@ export class TaskManager {
     if (step.action === 'shutdown' && this.#stopReason !== undefined)
       await this.#fail(new TaskError(this.#stopReason))
     else await this.#reach(step)
+  }
+
+  async #awaitClient(signal: AbortSignal): Promise<void> {
+    if (!this.#isAttached) await this.#attachment.next(this.#env, attachTimeoutMs, signal)
+    if (!this.#isAttached) throw new TaskError("'skep run' did not connect its input in time: run it again")
   }
 
   /**

@@ -5,6 +5,7 @@ import { parseContainerOptions } from '../../model/container-options.js'
 import { localDigestOfTask, localImageTag } from '../../model/local-images.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import { predefinedNetworkLabel, taskName } from '../../model/objects.js'
+import { isInteractive } from '../../model/one-off.js'
 import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../../model/spec/index.js'
 import {
   expandContainerSpec,
@@ -78,6 +79,7 @@ export function containerConfig(
     WorkingDir: spec.Dir ?? '',
     Tty: spec.TTY ?? false,
     OpenStdin: spec.OpenStdin ?? false,
+    ...(isInteractive(task) && { StdinOnce: true }),
     ...(spec.StopSignal !== undefined && { StopSignal: spec.StopSignal }),
     ...(spec.Healthcheck !== undefined && { Healthcheck: spec.Healthcheck }),
     ExposedPorts: Object.fromEntries(ports.map((port) => [portKey(port), {}])),

@@ -85,7 +85,6 @@ test('a usage error names the command and the mistake, and exits with 1', async 
     ['host list', /\(Use 'docker node ls'\)\n$/],
     ['user create ci', /\(Use 'skep user add'\)\n$/],
     ['deploy shop -f a.yaml -f b.yaml', /unknown option '-f'\n\(Use '-c FILE'\)\n$/],
-    ['run -it web sh', /\(Use 'skep exec'\)\n$/],
     ['recover', /\(Use 'skep swarm recover'\)\n$/],
     ['swarm init', /\(Use 'docker swarm init'\)\n$/],
     ['backup rm', /^skep backup: unknown command 'rm'\n$/],

@@ -213,6 +213,45 @@ test("an administrator's exec, attach and kill have one record each, with the st
   ])
 })
 
+test("a viewer's docker inspect gets past the engine's kinds only for an object that it sees", async (t) => {
+  const { app, store, summary } = await userApp(t, 'view')
+  await addOwnTask(store, 'node')
+  const statuses = (ref: string) =>
+    Promise.all(
+      ['containers', 'images', 'plugins'].map(
+        async (kind) => (await app.inject(`/${kind}/${ref}/json`)).statusCode,
+      ),
+    )
+  for (const ref of ['own', 'shop_web.1.own']) assert.deepEqual(await statuses(ref), [404, 404, 404])
+  assert.deepEqual(await summary(), [])
+  for (const ref of ['zebra_web', 'absent']) assert.deepEqual(await statuses(ref), [403, 403, 403])
+})
+
+test('a deployer attaches only where it may exec', async (t) => {
+  const { store, open } = await userApp(t)
+  await addOwnTask(store, 'node')
+  const statuses = () =>
+    Promise.all(
+      ['attach', 'resize'].map(async (verb) => {
+        const { head } = await open(
+          `POST /containers/shop_web.1.own/${verb}`,
+          'Connection: Upgrade',
+          'Upgrade: tcp',
+        )
+        return head.split(' ')[1]
+      }),
+    )
+  // The test's node is unreachable.
+  assert.deepEqual(await statuses(), ['503', '503'])
+  const ContainerSpec = { Image: 'busybox', Mounts: [{ Type: 'bind', Source: '/', Target: '/host' }] }
+  await store.update((tx) => tx.update('tasks', 'own', { spec: { ContainerSpec } }))
+  assert.deepEqual(await statuses(), ['403', '403'])
+  await store.update((tx) =>
+    tx.update('tasks', 'own', { serviceAnnotations: { name: 'shop_web', labels: foreign } }),
+  )
+  assert.deepEqual(await statuses(), ['404', '404'])
+})
+
 for (const caller of [ci, root]) {
   test(`an exec of ${caller.name} has a record if remote access is off`, async (t) => {
     const { app, store, callers, post, summary } = await userApp(t)

@@ -104,7 +104,7 @@ test('the agent finds the task of a container, and reports the states of its tas
   node.engine.ends('u', 1)
   await node.run(2000)
   const { containerId = '' } = node.engine.containers.get('t') ?? {}
-  assert.equal(node.agent.taskOfContainer(containerId), 't')
+  assert.equal(node.agent.taskOfContainer(containerId)?.task.id, 't')
   assert.equal(node.agent.taskOfContainer('another'), undefined)
   const tasks = { running: 1, failed: 1 }
   assert.deepEqual(node.agent.diagnosis, { awaits: '', engineGone: '', hasSession: true, tasks })

@@ -51,7 +51,9 @@ async function start(context: TestContext) {
   }
   const node = calleeServing(
     'h',
-    new EngineProxy(env, engine, (id) => (id === task ? 't1' : undefined)).handlers,
+    new EngineProxy(env, engine, (id) =>
+      id === task ? { task: { id: 't1' }, clientAttached: () => undefined } : undefined,
+    ).handlers,
   )
   /** Returns the status 403 if the node refuses the request. */
   const ask = (method: EngineRequest['method'], path: string, isUpgrade = false) =>

@@ -72,6 +72,24 @@ test('a task with desired state READY does not start', async () => {
   await manager.close()
 })
 
+test('a one-off task with input starts when its client attaches, and never without one', async () => {
+  for (const attaches of [true, false]) {
+    const { env, manager, states } = setup(
+      {},
+      {
+        serviceAnnotations: { name: 'db-run-a', labels: { 'skep.one-off': 'db' } },
+        spec: { ContainerSpec: { Image: 'busybox', OpenStdin: true } },
+      },
+    )
+    await runFor(env, 5000)
+    assert.equal(states().at(-1), 'starting')
+    if (attaches) manager.clientAttached()
+    await runFor(env, 60_000)
+    assert.deepEqual(states().slice(-2), ['starting', attaches ? 'running' : 'failed'])
+    await manager.close()
+  }
+})
+
 test('the desired state never moves backwards', async () => {
   const { env, manager, task, states } = setup({ stopMs: 1000 })
   await runFor(env, 100)
