@@ -20,3 +20,9 @@ export type MoveState = (typeof moveStates)[number]
 export function hasEnded({ state }: { readonly state: string }): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled'
 }
+
+/** Names the volume or path that keeps the files which a move or restore replaces. */
+export const setAsideName = (name: string, moveId: string): string => `${name}-before-${moveId.slice(0, 12)}`
+
+export const isSetAsideFrom = (name: string, other: string): boolean =>
+  other === setAsideName(name, other.slice(-12))

@@ -15,6 +15,7 @@ import type { View } from '../../store/schema.js'
 import { activeMoveOf } from '../../manager/data/moves.js'
 import { volumeCalls, type NodeVolume } from '../../wire/calls/volume-calls.js'
 import type { RequestAccess } from '../access/request-access.js'
+import { groupBy } from '../../env/group-by.js'
 import { inTurns } from '../../env/in-turns.js'
 import type { NodeVolumeList } from '../schema/local-volumes.js'
 
@@ -33,7 +34,12 @@ interface NodeReport {
 /** Lists the volumes that the nodes report, plus those that are recorded in the store but that no node reports. */
 export async function listVolumes(access: RequestAccess, view: View): Promise<NodeVolumeList> {
   const nodes = view.nodes.list().filter(({ witness }) => witness !== true)
-  const reports = await Promise.all(inTurns(nodes, nodesAtOnce, (node) => askNode(access, node)))
+  const copies = groupBy(view.localVolumes.list(), ({ nodeId }) => nodeId)
+  const pathsOn = ({ id }: Node) =>
+    copies.get(id)?.flatMap(({ type, source }) => (type === 'bind' ? source : [])) ?? []
+  const reports = await Promise.all(
+    inTurns(nodes, nodesAtOnce, (node) => askNode(access, node, pathsOn(node))),
+  )
   const reportByNode = new Map(reports.map((report) => [report.nodeId, report]))
   const reported = reports.flatMap(({ nodeId, hostname, volumes }) =>
     volumes.map((volume): Row => ({
@@ -73,13 +79,13 @@ export async function listVolumes(access: RequestAccess, view: View): Promise<No
   }
 }
 
-async function askNode(access: RequestAccess, node: Node): Promise<NodeReport> {
+async function askNode(access: RequestAccess, node: Node, paths: readonly string[]): Promise<NodeReport> {
   const hostname = hostnameOf(node)
   const report = { nodeId: node.id, hostname, volumes: [] }
   if (node.status.state !== 'ready') return { ...report, warning: `${hostname} is ${node.status.state}` }
   try {
     const callee = access.calleeOf(node.id)
-    return { ...report, volumes: await callee.call(volumeCalls.list, null, { purpose: 'skep volume ls' }) }
+    return { ...report, volumes: await callee.call(volumeCalls.list, paths, { purpose: 'skep volume ls' }) }
   } catch (error) {
     return { ...report, warning: errorText(error) }
   }

@@ -48,10 +48,11 @@ const stallMs = 5 * 60_000
 export const volumeCalls = {
   list: defineNodeCall({
     name: 'list-volumes',
-    request: Nothing,
+    // The node's paths with data. It also lists the files that a move or restore has set aside beside them.
+    request: Type.Array(Type.String()),
     reply: Type.Array(NodeVolumeSchema),
     // The time must be longer than a node takes to measure its volumes.
-    limits: { requestBytes: kilobytes, replyBytes: 2 * megabytes, timeoutMs: 25_000, perPeer: 2 },
+    limits: { requestBytes: megabytes, replyBytes: 2 * megabytes, timeoutMs: 25_000, perPeer: 2 },
   }),
   inspect: defineNodeCall({
     name: 'inspect-data',

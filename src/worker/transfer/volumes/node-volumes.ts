@@ -8,6 +8,7 @@ import { isBelow, isPlainVolume } from '../../../model/local-volumes.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { argv, inline } from '../../../model/shell.js'
 import { byteText } from '../../../model/units.js'
+import { setAsideName } from '../../../model/volume-move.js'
 import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
 import { SimulatedPaths, stagingPath, VolumesAndPaths } from './volumes-and-paths.js'
 import { volumeCalls, type ArgsOf, type NodeVolume } from '../../../wire/calls/volume-calls.js'
@@ -21,7 +22,7 @@ type Copy = ArgsOf<'send'>
 
 const stagingName = ({ moveId, name }: Copy) =>
   name.startsWith('/') ? stagingPath(name, moveId.slice(0, 12)) : `skep-move-${moveId.slice(0, 12)}-${name}`
-const backupName = ({ moveId, name }: Copy) => `${name}-before-${moveId.slice(0, 12)}`
+const backupName = ({ moveId, name }: Copy) => setAsideName(name, moveId)
 
 /**
  * Handles the leader's RPCs to list and move this node's volumes. The only files it ever deletes are those in staging
@@ -35,7 +36,7 @@ export class NodeVolumes {
   readonly #calls = new Map<string, { readonly abort: AbortController; readonly done: Promise<unknown> }>()
 
   readonly handlers: readonly Handler[] = [
-    handle(volumeCalls.list, () => this.#list()),
+    handle(volumeCalls.list, (paths) => this.#list(paths)),
     handle(volumeCalls.checkSource, ({ name }, { signal }) => this.#checkSource(name, signal)),
     handleStream(volumeCalls.send, async ({ name }, { signal }) => ({
       reply: null,
@@ -84,8 +85,10 @@ export class NodeVolumes {
     })
   }
 
-  async #list(): Promise<NodeVolume[]> {
-    const [volumes, users] = await Promise.all([this.#volumes.list(), this.#volumes.users()])
+  async #list(dataPaths: readonly string[]): Promise<NodeVolume[]> {
+    const [named, users] = await Promise.all([this.#volumes.list(), this.#volumes.users()])
+    const setAside = await Promise.all(dataPaths.map((path) => this.#volumes.setAsideFrom(path)))
+    const volumes = [...named, ...setAside.flat()]
     const paths = volumes.filter(isPlainVolume).map(({ Mountpoint }) => Mountpoint)
     const sizes = await withDeadline(this.#env, measureTimeoutMs, (signal) =>
       this.#files.measure(paths, signal),
@@ -95,7 +98,7 @@ export class NodeVolumes {
       const sizeBytes = sizeByPath.get(Mountpoint)?.bytes
       return {
         name: Name,
-        driver: Driver,
+        driver: Name.startsWith('/') ? 'bind' : Driver,
         ...(sizeBytes !== undefined && { sizeBytes }),
         containers: users
           .filter((user) => user.taskId === undefined && user.volumes.includes(Name))

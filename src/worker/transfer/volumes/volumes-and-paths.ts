@@ -1,7 +1,8 @@
 import { lstatSync, statSync } from 'node:fs'
-import { mkdir, rm, rmdir } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { wrongState } from '../../../model/errors.js'
+import { isSetAsideFrom } from '../../../model/volume-move.js'
 import type { EngineVolume } from '../../../client/responses.js'
 import { EngineVolumes } from './engine-volumes.js'
 import { resolveHostPath } from './exposed-paths.js'
@@ -40,6 +41,21 @@ export class VolumesAndPaths extends EngineVolumes {
     )
   }
 
+  /** Lists the former files of a path, which moves and restores have left beside it. */
+  async setAsideFrom(path: string): Promise<readonly EngineVolume[]> {
+    const entries = await readdir(dirname(path), { withFileTypes: true }).catch(
+      (error: NodeJS.ErrnoException) => {
+        // A restore cannot have written to such a folder.
+        if (['ENOENT', 'ENOTDIR', 'EACCES'].includes(error.code ?? '')) return []
+        throw error
+      },
+    )
+    return entries
+      .flatMap((entry) => (entry.isSymbolicLink() ? [] : join(dirname(path), entry.name)))
+      .filter((other) => isSetAsideFrom(path, other))
+      .map(asVolume)
+  }
+
   /** Creates only the parent of a path, because a rename will put a folder or a file there. */
   override async ensure(name: string, labels: EngineVolume['Labels']): Promise<EngineVolume> {
     if (!name.startsWith('/')) return super.ensure(name, labels)
@@ -68,6 +84,10 @@ export class VolumesAndPaths extends EngineVolumes {
 /** The paths of a simulated engine exist only by name, because it must not touch the host's files. */
 export class SimulatedPaths extends VolumesAndPaths {
   readonly #paths = new Set<string>()
+
+  override setAsideFrom(): Promise<readonly EngineVolume[]> {
+    return Promise.resolve([])
+  }
 
   override findFolder(name: string): Promise<EngineVolume> {
     return Promise.resolve(asVolume(name))
