@@ -1,6 +1,7 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
+import { mustKnowNodes, shortPaths } from '../names/index.js'
 import { Drain } from './drain.js'
 
 /** `skep drain` exists because `docker node update --availability drain` can neither warn, nor move data, nor wait. */
@@ -17,5 +18,7 @@ move without their data. With --move-data, it drains the node only after all dat
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or the plan and its results'))
   .action(async (name, { host, ...options }) => {
-    process.exitCode = await new Drain(new DaemonClient(host), name, options).run()
+    const api = new DaemonClient(host)
+    await mustKnowNodes(api, name)
+    process.exitCode = await new Drain(api, name, { ...options, short: await shortPaths(api) }).run()
   })

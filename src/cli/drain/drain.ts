@@ -5,6 +5,7 @@ import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 import type { NodeResponse } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
+import type { ShortPath } from '../names/index.js'
 import { readPatiently, startMove, statusLine, watchMove } from '../volume/move.js'
 import { outcomeText } from '../volume/text.js'
 
@@ -13,6 +14,7 @@ export interface DrainOptions {
   readonly wait: boolean
   readonly dryRun: boolean
   readonly format: 'text' | 'json'
+  readonly short: ShortPath
 }
 
 const pollMs = 200
@@ -50,7 +52,7 @@ export class Drain {
   async perform() {
     const { ID } = await this.#node(this.#name)
     const plan = await this.#plan(ID)
-    for (const move of plan.moves) this.#say(moveText(move))
+    for (const move of plan.moves) this.#say(moveText(move, this.#options.short))
     if (this.#options.dryRun) {
       this.#report(plan)
       this.#say('Nothing was changed.')
@@ -88,7 +90,7 @@ export class Drain {
       if (started === undefined) continue
       const result = await watchMove(this.#client, started.id, this.#show)
       this.#results.push(result)
-      this.#say(outcomeText(result))
+      this.#say(outcomeText(result, this.#options.short))
       const waiting = result.waiting.filter((replica) => users.includes(replica))
       if (result.state === 'done' && waiting.length > 0)
         this.#fail(`${waiting.join(', ')} did not start on ${result.to.hostname} in time.`)
@@ -156,7 +158,7 @@ export class Drain {
   /** Prints what cannot move, or else what happens to each task. */
   #report({ tasks, obstacles }: DrainPlan): void {
     for (const { name, users, reason } of obstacles)
-      this.#fail(`Cannot move ${name} of ${users.join(', ')}: ${reason}.`)
+      this.#fail(`Cannot move ${this.#options.short(name)} of ${users.join(', ')}: ${reason}.`)
     if (obstacles.length > 0) return
     for (const { taskName, outcome, reason } of tasks)
       if (this.#options.dryRun || outcome !== 'move with its data')
@@ -194,7 +196,10 @@ function stayText(name: string, plan: DrainPlan): string {
 const replicasText = ({ moves, obstacles }: DrainPlan) =>
   [...new Set([...moves, ...obstacles].flatMap(({ users }) => users))].join(', ')
 
-export function moveText({ volumes, users, targets: [target] }: DrainPlan['moves'][number]): string {
+export function moveText(
+  { volumes, users, targets: [target] }: DrainPlan['moves'][number],
+  short: ShortPath,
+): string {
   const replaced = target?.replace === true ? ', which keeps its old copy under another name' : ''
-  return `${volumes.join(', ')} of ${users.join(', ')} will move to ${target?.hostname}${replaced}`
+  return `${volumes.map(short).join(', ')} of ${users.join(', ')} will move to ${target?.hostname}${replaced}`
 }

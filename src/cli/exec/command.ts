@@ -5,6 +5,7 @@ import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { dockerEnvironment } from '../../client/endpoint.js'
 import { hostOption, repeated, wholeNumber } from '../flags.js'
+import { mustKnowNodes } from '../names/index.js'
 import { findContainer } from './container.js'
 
 export const execCommand = new Command('exec')
@@ -17,9 +18,9 @@ one. Needs the docker CLI.`,
   .argument('<SERVICE>')
   .argument('<COMMAND...>', '', repeated)
   .option('--index <N>', 'The replica to use', wholeNumber(1))
-  .option('--node <NAME>', 'Use a replica on this node')
+  .option('--node <NODE>', 'Use a replica on this node')
   .option('-e, --env <NAME=VALUE>', 'Set a variable', repeated)
-  .option('-u, --user <USER>', 'Run as this user')
+  .option('-u, --user <NAME|UID>', 'Run as this user')
   .option('-w, --workdir <PATH>', 'Run in this folder of the container')
   .option('-T, --no-tty', 'Give the command no terminal')
   .option('-t', 'Has no effect, as in Docker Compose')
@@ -31,7 +32,9 @@ one. Needs the docker CLI.`,
     const command = words[0] === '--' ? words.slice(1) : words
     if (command[0]?.startsWith('-') !== false)
       throw new Error(`a command must follow ${service}. Options come before the service`)
-    const container = await findContainer(new DaemonClient(host), service, { index, node })
+    const api = new DaemonClient(host)
+    await mustKnowNodes(api, node ?? '')
+    const container = await findContainer(api, service, { index, node })
     const flags = [
       '--interactive',
       ...(tty && process.stdin.isTTY && process.stdout.isTTY ? ['--tty'] : []),

@@ -1,11 +1,12 @@
 import { argv, inline } from '../../model/shell.js'
 import type { DrainPlan } from '../../routes/schema/drain.js'
 import { moveText } from '../drain/drain.js'
+import type { ShortPath } from '../names/index.js'
 import type { SshContext } from './context.js'
 import type { HostInventory } from './facts.js'
 import { choosePromoted, isBeingPromoted, isSpare, isVoter } from './managers.js'
 import type { HostPlan, SshStep } from './plan.js'
-import { isManager, sshAdvice, type NodeInventory } from './swarm.js'
+import { isManager, nodeWord, sshAdvice, type NodeInventory } from './swarm.js'
 
 export interface RemoveStep extends SshStep {
   readonly kind: 'drain' | 'promote' | 'switch' | 'demote' | 'leave' | 'remove'
@@ -18,6 +19,7 @@ export interface RemoveInput {
   /** The facts of the node's host, or the reason why there are none. */
   readonly host: HostInventory | string
   readonly drain: DrainPlan
+  readonly short: ShortPath
   /** The manager that this command talks to. */
   readonly managerId: string
   readonly context: SshContext | undefined
@@ -44,7 +46,7 @@ export function findNode(nodes: readonly NodeInventory[], name: string): NodeInv
 
 /** Decides what `skep host rm` does. The node's entry goes last, so that a second run can find what is left to do. */
 export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
-  const { node, nodes, host, drain, managerId, context } = input
+  const { node, nodes, host, drain, short, managerId, context } = input
   const { hostname } = node
   const others = nodes.filter(({ id }) => id !== node.id)
   const voters = others.filter(isVoter)
@@ -85,7 +87,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
 
   const obstacles = [
     node.role === 'witness' &&
-      `${hostname} is a witness. Stop it, and run ${inline(argv('docker node rm', node.id))}`,
+      `${hostname} is a witness. Stop it, and run ${inline(argv('docker node rm', nodeWord(nodes, node.id)))}`,
     others.length === 0
       ? `${hostname} is the only node. Add another host first. To end the swarm, run "docker swarm leave --force"`
       : successor === undefined &&
@@ -94,8 +96,10 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
       node.role !== 'witness' &&
       !isMember &&
       !hasLeft &&
-      `${typeof host === 'string' ? host : `${node.destination} is another host`}. ${sshAdvice(node)}`,
-    drain.obstacles.map(({ name, users, reason }) => `cannot move ${name} of ${users.join(', ')}: ${reason}`),
+      `${typeof host === 'string' ? host : `${node.destination} is another host`}. ${sshAdvice(nodes, node.id)}`,
+    drain.obstacles.map(
+      ({ name, users, reason }) => `cannot move ${short(name)} of ${users.join(', ')}: ${reason}`,
+    ),
     drain.tasks
       .filter(({ outcome, hostnames }) => outcome === 'stay' && hostnames.length === 0)
       .map(
@@ -106,7 +110,9 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
 
   const notes = [
     drain.moves.length > 0 &&
-      [...drain.moves.map(moveText), 'A service is down while its data moves.'].join('\n'),
+      [...drain.moves.map((move) => moveText(move, short)), 'A service is down while its data moves.'].join(
+        '\n',
+      ),
     drain.tasks
       .filter(({ outcome }) => outcome === 'wait' || outcome === 'move without its data')
       .map(({ taskName, outcome, reason }) => `WARNING: ${taskName} will ${outcome}: ${reason}`),

@@ -2,13 +2,14 @@ import type { DaemonClient } from '../../client/daemon-client.js'
 import { hasCode } from '../../model/errors.js'
 import { call } from '../api/call.js'
 import { Drain } from '../drain/drain.js'
+import { shortPaths } from '../names/index.js'
 import { contextUrl, examineContext, nodeIdOf, saveContext } from './context.js'
 import { examineHost, examineNodeHost } from './facts.js'
 import { joinGroups } from './install.js'
 import { approve, printerOf, type PlanOptions } from './plan.js'
 import { findNode, planRemove, type RemoveStep } from './remove-plan.js'
 import { sshHost } from './ssh-host.js'
-import { awaitSwarm, examineSwarm, promote, sshAdvice, updateNode } from './swarm.js'
+import { awaitSwarm, examineSwarm, nodeWord, promote, sshAdvice, updateNode } from './swarm.js'
 
 /**
  * Takes a node out of the swarm, with its tasks and their data. It is safe to interrupt, and to run again.
@@ -27,7 +28,9 @@ export async function removeHost(
   const { id, hostname } = node
   let api = manager
   let context = await examineContext(contextName)
+  const short = await shortPaths(api)
   const plan = planRemove({
+    short,
     node,
     nodes,
     context,
@@ -40,10 +43,9 @@ export async function removeHost(
 
   const actions: Record<RemoveStep['kind'], (step: RemoveStep) => Promise<unknown>> = {
     async drain() {
-      const isNameUnique = nodes.every((other) => other.id === id || other.hostname !== hostname)
       // A node that is down cannot report the end of its tasks.
-      const settings = { ...options, moveData: true, wait: node.isUp }
-      const { errors } = await new Drain(api, isNameUnique ? hostname : id, settings).perform()
+      const settings = { ...options, short, moveData: true, wait: node.isUp }
+      const { errors } = await new Drain(api, nodeWord(nodes, id), settings).perform()
       if (errors.length > 0)
         throw new Error(
           [
@@ -57,7 +59,7 @@ export async function removeHost(
       const host = sshHost(destination)
       const facts = await examineHost(host)
       if (facts.nodeId !== nodeId)
-        throw new Error(`${destination} is another host. ${sshAdvice({ id: nodeId })}`)
+        throw new Error(`${destination} is another host. ${sshAdvice(nodes, nodeId)}`)
       api = host.api
       if (context?.nodeId !== id) return
       if (facts.isInGroup === '') await joinGroups(host, facts.user)

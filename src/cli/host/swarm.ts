@@ -14,8 +14,15 @@ export const sshLabel = 'skep.ssh'
 /** The label of a node that says whether `skep host` may make it a manager: `auto` or `never`. */
 export const promotionLabel = 'skep.promote'
 
-export const sshAdvice = ({ id }: Pick<NodeInventory, 'id'>): string =>
-  `Say how ssh reaches it: docker node update --label-add ${sshLabel}=USER@HOST ${id}`
+/** Names a node in a command. A node chooses its hostname, so this is the ID unless that is one plain and unique word. */
+export function nodeWord(nodes: readonly NodeInventory[], id: string): string {
+  const name = nodes.find((node) => node.id === id)?.hostname ?? id
+  const isTaken = nodes.some((other) => other.id !== id && [other.id, other.hostname].includes(name))
+  return isTaken || !/^\w[\w.-]*$/.test(name) ? id : name
+}
+
+export const sshAdvice = (nodes: readonly NodeInventory[], id: string): string =>
+  `Say how ssh reaches it: docker node update --label-add ${sshLabel}=USER@HOST ${nodeWord(nodes, id)}`
 
 const env = systemEnv(silentLog)
 const pollMs = 500

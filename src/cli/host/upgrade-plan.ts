@@ -66,7 +66,7 @@ export function planUpgrade(
     { id, hostname, destination }: NodeInventory,
     host: HostInventory | string,
   ): PackageFile | string {
-    const advice = sshAdvice({ id })
+    const advice = sshAdvice(nodes, id)
     // The swarm reports versions by hostname.
     if (nodes.some((other) => other.id !== id && other.hostname === hostname))
       return 'another node has the same name. Rename one host, or remove the old node'

@@ -2,6 +2,7 @@ import { homedir } from 'node:os'
 import { dirname } from 'node:path'
 import { tolerating } from '../../client/daemon-client.js'
 import { parseVolumeName } from '../../model/local-volumes.js'
+import { nearest } from '../../model/nearest.js'
 import { call, type Api } from '../api/call.js'
 import type { Environment } from '../compose/env-file.js'
 import { locateProject } from '../compose/locate.js'
@@ -10,9 +11,11 @@ import { projectNameOf } from '../compose/project.js'
 import { readIfThere } from '../files.js'
 import {
   dataNamed,
+  didYouMean,
   meaningOf,
   meaningsIn,
   unknownName,
+  UnknownName,
   type Here,
   type KnownService,
   type Meaning,
@@ -92,6 +95,30 @@ export async function findVolume(api: Api, wanted: string): Promise<string> {
     wanted,
     (await findData(api, [wanted], wanted.startsWith('/') ? [parseVolumeName(wanted).source] : [])).flat(),
   )
+}
+
+/** Checks that each name is a node's hostname, or the start of its ID. An empty name stands for an unused flag. */
+export async function mustKnowNodes(api: Api, ...names: readonly string[]): Promise<void> {
+  if (names.join('') === '') return
+  const nodes = await call(api, 'GET /nodes')
+  const hostnames = nodes.flatMap(({ Description }) => Description.Hostname ?? [])
+  const wanted = names.find(
+    (name) => !hostnames.includes(name) && !nodes.some(({ ID }) => ID.startsWith(name)),
+  )
+  if (wanted !== undefined)
+    throw new UnknownName(
+      `node ${wanted} not found. ${didYouMean(nearest(wanted, hostnames)) ?? "See 'docker node ls'"}`,
+    )
+}
+
+/** Gives a folder of this project its name from the Compose file, such as `./data`. Returns other names as they are. */
+export type ShortPath = (name: string) => string
+
+export async function shortPaths(api: Api): Promise<ShortPath> {
+  const here = projectHere()
+  const all = here === undefined ? [] : meaningsIn(await listServices(api))
+  const folders = all.filter(({ name, stack }) => name.startsWith('/') && stack === here?.stack)
+  return (path) => folders.find(({ name }) => name === path)?.short ?? path
 }
 
 function onlyOne(wanted: string, names: readonly string[]): string {

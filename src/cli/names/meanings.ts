@@ -180,9 +180,13 @@ export function unknownName(all: readonly Meaning[], wanted: string, here: Here 
   const elsewhere = all.filter(({ short }) => short === wanted).map(({ name }) => name)
   const similar = nearest(wanted, [...own, ...all.map(({ name }) => name)])
   const names = [elsewhere.sort(), similar, own].find(({ length }) => length > 0)
-  const hint =
-    names === undefined
-      ? "See 'docker service ls' and 'skep volume ls'"
-      : `Did you mean ${unique(names).slice(0, maxSuggestions).join(' or ')}?`
+  const hint = didYouMean(names) ?? "See 'docker service ls' and 'skep volume ls'"
   return new UnknownName(escapedLine(`no such stack, service, volume or path: ${wanted}. ${hint}`))
+}
+
+/** Suggests the first few names. Returns undefined if there are none. */
+export function didYouMean(names: readonly string[] = []): string | undefined {
+  return names.length === 0
+    ? undefined
+    : `Did you mean ${unique(names).slice(0, maxSuggestions).join(' or ')}?`
 }

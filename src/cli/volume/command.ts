@@ -1,8 +1,9 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
+import { isSetAsideFrom } from '../../model/volume-move.js'
 import { call } from '../api/call.js'
 import { formatOption, hostOption } from '../flags.js'
-import { findData, findVolume } from '../names/index.js'
+import { findData, findVolume, mustKnowNodes, shortPaths } from '../names/index.js'
 import { move } from './move.js'
 import { listText, usedText } from './text.js'
 
@@ -26,7 +27,10 @@ volumeCommand
     const api = new DaemonClient(host)
     const [names] = wanted === undefined ? [] : await findData(api, [wanted])
     const all = await call(api, 'GET /skep/v1/volumes')
-    const response = { ...all, volumes: all.volumes.filter(({ name }) => names?.includes(name) ?? true) }
+    const volumes = all.volumes.filter(
+      ({ name }) => names?.some((one) => name === one || isSetAsideFrom(one, name)) ?? true,
+    )
+    const response = { ...all, volumes }
     console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : listText(response))
     for (const warning of response.warnings) console.error(`WARNING: the list may be incomplete: ${warning}`)
   })
@@ -62,9 +66,11 @@ volumeCommand
     const { host, format } = volumeCommand.opts()
     const api = new DaemonClient(host)
     const name = await findVolume(api, wanted)
+    await mustKnowNodes(api, node)
+    const short = await shortPaths(api)
     const query = { name, node, from }
     const response = await call(api, 'POST /skep/v1/volumes/use', { query })
-    console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : usedText(name, response))
+    console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : usedText(short(name), response))
   })
 
 volumeCommand
@@ -81,9 +87,10 @@ volumeCommand
     const { host, format } = volumeCommand.opts()
     const api = new DaemonClient(host)
     const name = await findVolume(api, wanted)
+    const short = await shortPaths(api)
     const query = { name, node }
     const response = await call(api, 'POST /skep/v1/volumes/forget', { query })
     const nodes = response.forgotten.map(({ hostname }) => hostname).join(', ')
-    const text = `Forgot ${name} on ${nodes}. Tasks can now start without this data. No files were deleted.`
+    const text = `Forgot ${short(name)} on ${nodes}. Tasks can now start without this data. No files were deleted.`
     console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : text)
   })

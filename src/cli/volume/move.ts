@@ -6,7 +6,7 @@ import { hasEnded } from '../../model/volume-move.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import { DaemonClient, DaemonError, tolerating } from '../../client/daemon-client.js'
 import { call } from '../api/call.js'
-import { findData } from '../names/index.js'
+import { findData, mustKnowNodes, shortPaths } from '../names/index.js'
 import { outcomeText, progressText } from './text.js'
 import { escapedLine } from '../../model/printable.js'
 import { redraw } from '../output.js'
@@ -36,8 +36,9 @@ export async function move(wanted: string, to: string, options: MoveOptions): Pr
   const client = new DaemonClient(host)
   if (options.cancel) return cancel(client, wanted, format)
   const [names = []] = await findData(client, [wanted])
-  const left = new Set(names.length > 1 ? await notYetOn(client, to, names) : names)
-  if (left.size === 0) throw new Error(`all data of ${wanted} is already on ${to}`)
+  await mustKnowNodes(client, to, from)
+  const left = new Set(names.length > 1 || from === '' ? await notYetOn(client, to, names) : names)
+  if (left.size === 0) console.error(`All data of ${wanted} is already on ${to}.`)
   for (const name of left) {
     const started = await startMove(client, { name, to, from, replace })
     for (const companion of started.volumes) left.delete(companion)
@@ -50,7 +51,13 @@ export async function move(wanted: string, to: string, options: MoveOptions): Pr
 async function notYetOn(client: DaemonClient, node: string, names: readonly string[]) {
   const { ID } = await call(client, 'GET /nodes/{id}', { id: node })
   const { volumes } = await call(client, 'GET /skep/v1/volumes')
-  return names.filter((name) => volumes.some((one) => one.name === name && one.recorded && one.nodeId !== ID))
+  const copies = volumes.filter(({ name, recorded }) => recorded && names.includes(name))
+  // The move itself finds data that no task has used, and explains a copy that is missing or on its way.
+  const open = copies.filter(
+    ({ nodeId, status, absence, removedUsers }) =>
+      nodeId !== ID || absence !== undefined || (status !== '' && removedUsers.length === 0),
+  )
+  return copies.length === 0 ? names : open.map(({ name }) => name)
 }
 
 async function cancel(client: DaemonClient, wanted: string, format: MoveOptions['format']): Promise<number> {
@@ -73,13 +80,17 @@ export async function followMove(
   format: MoveOptions['format'],
   waits = true,
 ): Promise<number> {
-  if (waits && format === 'text' && !hasEnded(started)) console.log(outcomeText(started))
+  const short = await readPatiently(
+    () => shortPaths(client),
+    () => undefined,
+  )
+  if (waits && format === 'text' && !hasEnded(started)) console.log(outcomeText(started, short))
   const show = format === 'text' ? statusLine(process.stdout) : () => undefined
   const response = waits ? await watchMove(client, started.id, show) : started
   const hasFailed = waits && response.state !== 'done'
   if (format === 'json') console.log(JSON.stringify(response, undefined, 2))
-  else if (hasFailed) console.error(outcomeText(response))
-  else console.log(outcomeText(response))
+  else if (hasFailed) console.error(outcomeText(response, short))
+  else console.log(outcomeText(response, short))
   return hasFailed ? 1 : 0
 }
 

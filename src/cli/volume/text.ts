@@ -1,6 +1,7 @@
 import { parseVolumeName, volumeKey } from '../../model/local-volumes.js'
 import { byteText } from '../../model/units.js'
 import type { NodeVolumeList, UsedVolume, VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
+import type { ShortPath } from '../names/index.js'
 import { table } from '../table.js'
 
 const barWidth = 24
@@ -57,7 +58,8 @@ export function progressText({
   return `Copying and verifying [${bar}] ${Math.floor(share * 100)}% ${byteText(copied)} of ${byteText(totalBytes)}`
 }
 
-export function outcomeText(move: VolumeMoveResponse): string {
+export function outcomeText(response: VolumeMoveResponse, short: ShortPath): string {
+  const move = { ...response, volumes: response.volumes.map(short) }
   const { to, backups, waiting } = move
   return [
     move.restoredFrom === undefined ? moveText(move) : restoreText(move),

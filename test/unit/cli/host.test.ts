@@ -255,7 +255,7 @@ describe('the plan of skep host rm', () => {
     others: readonly NodeInventory[],
     more: Partial<RemoveInput> = {},
   ) => {
-    const defaults = { host: member(1), drain, managerId: 'id2', context: undefined }
+    const defaults = { host: member(1), drain, short: String, managerId: 'id2', context: undefined }
     const { steps, notes, obstacles } = planRemove({
       node: leaving,
       nodes: [leaving, ...others],
@@ -268,6 +268,12 @@ describe('the plan of skep host rm', () => {
       obstacles: obstacles.join(),
     }
   }
+
+  test('advice has the ID of a node only if its name is unsafe', () => {
+    const advised = (hostname: string) =>
+      plan({ ...leader, hostname }, followers, { host: 'no route' }).obstacles.split('USER@HOST ')[1]
+    assert.deepEqual(['web', followers[0].hostname, 'id2', 'a;b'].map(advised), ['web', 'id1', 'id1', 'id1'])
+  })
 
   test("a worker takes a manager's place, and the context moves before its host is demoted", () => {
     const context = { name: 'skep', nodeId: 'id1', url: 'ssh://h1' }
@@ -353,7 +359,7 @@ describe('the plan of skep host upgrade', () => {
       [plan(changed(3, { isUp: false })), /manager host-4 is not reachable/],
       [plan(changed(0, { release: '2.0.0' })), /newer than 1\.1\.0/],
       [plan(changed(0, { hostname: 'host-2' })), /same name/],
-      [plan(nodes, 'h1: no route'), /no route.*--label-add skep\.ssh=USER@HOST id1/],
+      [plan(nodes, 'h1: no route'), /no route.*--label-add skep\.ssh=USER@HOST host-1/],
       [plan(nodes, member(9)), /h1 is another host/],
       [plan(nodes, member(1, { state: '' })), /does not reach skepd/],
       [plan(nodes, member(1, { architecture: 'arm64' })), /no \.deb of Skep 1\.1\.0 for arm64/],

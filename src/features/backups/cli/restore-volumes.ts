@@ -1,5 +1,6 @@
 import { Command, Option } from 'commander'
 import { call } from '../../../cli/api/call.js'
+import { mustKnowNodes, shortPaths } from '../../../cli/names/index.js'
 import { timeOrDay } from '../../../cli/times.js'
 import { volumeCommand } from '../../../cli/volume/command.js'
 import { followMove } from '../../../cli/volume/move.js'
@@ -34,6 +35,7 @@ name. A service or a stack stands for all its data. The data of one replica is r
   .action(async (names, { lost = false, ...flags }, command) => {
     if (lost === names.length > 0) command.error('error: name either volumes or --lost')
     const options = { ...volumeCommand.opts(), ...flags }
+    await mustKnowNodes(new DaemonClient(options.host), options.node)
     process.exitCode = await (lost ? restoreLost(options) : restoreNamed(names, options))
   })
 
@@ -53,13 +55,15 @@ interface RestoreOptions {
 
 /** Restores the data that the names stand for, replica by replica, until one fails. @returns the exit code. */
 async function restoreNamed(wanted: readonly string[], options: RestoreOptions): Promise<number> {
-  const { groups, replica } = await findSavedData(new DaemonClient(options.host), wanted, options.replica)
+  const api = new DaemonClient(options.host)
+  const { groups, replica } = await findSavedData(api, wanted, options.replica)
+  const short = await shortPaths(api)
   if (groups.length > 1 && options.as + options.replica !== '')
     throw new Error(
-      `--as and --replica need the data of one replica: choose among ${groups.flat().join(', ')}`,
+      `--as and --replica need the data of one replica: choose among ${groups.flat().map(short).join(', ')}`,
     )
   for (const [at, names] of groups.entries()) {
-    if (groups.length > 1) console.error(`Part ${at + 1} of ${groups.length}: ${names.join(', ')}`)
+    if (groups.length > 1) console.error(`Part ${at + 1} of ${groups.length}: ${names.map(short).join(', ')}`)
     if ((await restore(names, { ...options, replica })) !== 0) return 1
   }
   return 0
