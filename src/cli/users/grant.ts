@@ -1,9 +1,10 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
+import { nearest } from '../../model/nearest.js'
 import { call, type Api } from '../api/call.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 import { listServices } from '../names/index.js'
-import { fullGrant, meaningsIn } from '../names/meanings.js'
+import { didYouMean, fullGrant, meaningsIn } from '../names/meanings.js'
 import { table } from '../table.js'
 import { warnOfMounts } from './offer.js'
 
@@ -39,11 +40,20 @@ export const grantCommand = new Command('grant')
   })
 
 async function changeGrants(api: Api, stack: string, added: readonly string[], removed: readonly string[]) {
-  const [services, stacks] = await Promise.all([listServices(api), call(api, 'GET /skep/v1/grants')])
+  const [services, stacks, users] = await Promise.all([
+    listServices(api),
+    call(api, 'GET /skep/v1/grants'),
+    call(api, 'GET /skep/v1/users'),
+  ])
   const all = meaningsIn(services)
   const { grants = [] } = stacks.find((one) => one.stack === stack) ?? {}
   const add = added.map((grant) => fullGrant(all, stack, grant))
   const remove = removed.map((grant) => (grants.includes(grant) ? grant : fullGrant(all, stack, grant)))
   await call(api, 'POST /skep/v1/stacks/{id}/grants', { id: stack, json: { add, remove } })
   warnOfMounts(add)
+  const known = [...all.flatMap((one) => one.stack ?? []), ...users.flatMap((user) => user.stacks)]
+  if (add.length > 0 && !known.includes(stack))
+    console.error(
+      `! Stack ${stack} has no service and no user, so its grants have no effect. ${didYouMean(nearest(stack, known)) ?? "See 'skep user add'"}`,
+    )
 }

@@ -3,6 +3,7 @@ import type { Env } from '../../env/env.js'
 import {
   forbiddenGrants,
   grantForms,
+  grantsOfKind,
   isHostCaller,
   isNamedAfter,
   isValidGrant,
@@ -78,7 +79,7 @@ export function changeGrants(
 ): ReturnType<Control['changeGrants']> {
   return store.update((tx) => {
     checkStackName(tx, stack)
-    for (const grant of add) checkGrant(grant)
+    for (const grant of add) checkGrant(stack, grant)
     const before = stackAccessOf(tx, stack).grants
     const missing = remove.find((grant) => !before.includes(grant))
     if (missing !== undefined) throw new SwarmError('NotFound', `stack ${stack} has no grant ${missing}`)
@@ -137,11 +138,13 @@ function checkStackName(tx: Tx, stack: string): void {
 
 const isTaskLimit = (grant: string) => grant.startsWith('tasks=')
 
-function checkGrant(grant: string): void {
+function checkGrant(stack: string, grant: string): void {
   if (!isValidGrant(grant))
     throw invalid(`invalid grant "${grant}": want KIND=VALUE, of ${Object.keys(grantForms).join(', ')}`)
   if (forbiddenGrants.includes(grant))
     throw invalid(`${grant} cannot be granted, because it leads to the host and to other containers`)
+  if (grantsOfKind([grant], 'mount').some((mount) => !isNamedAfter(stack, mount)))
+    throw invalid(`${grant} names no service of stack ${stack}: write mount=${stack}_SERVICE:/PATH`)
 }
 
 function stackAccessOf(tx: Tx, id: string): StackAccess {

@@ -76,3 +76,11 @@ test("a one-off task gets its service's grants, and its login only for the same 
   const posing = shopService('shop_x', { Labels: { 'skep.one-off': 'shop_agent' } })
   await assert.rejects(shop.ci.createService({ spec: posing }), /only an administrator/)
 })
+
+test('a grant of a mount must name a service of its stack', async () => {
+  const { admin } = await Shop.open()
+  const grant = (service: string) =>
+    admin.changeGrants({ stack: 'shop', add: [`mount=${service}:/srv`], remove: [] })
+  for (const service of ['db', 'zebra_db']) await assert.rejects(grant(service), { code: 'InvalidArgument' })
+  assert.deepEqual(await grant('shop_db'), { grants: ['mount=shop_db:/srv'] })
+})
