@@ -20,6 +20,10 @@ services:
     environment: { URL: 'db://app:{{secret "db"}}@db' }
     secrets: [db]
     volumes: [data:/data]
+  pair:
+    image: busybox
+    labels: { skep.sim.log: tick@200ms }
+    deploy: { replicas: 2 }
   crash:
     image: busybox
     tty: true
@@ -49,7 +53,7 @@ before(async () => {
 after(() => skepd.stop())
 
 test('skep run returns the exit code, and leaves neither a job nor a record', async () => {
-  const { code, stderr } = await run('run', 'web', '-e', 'A=1', 'sh', '-c', 'exit 7')
+  const { code, stderr } = await run('run', '--no-deps', '-it', 'web', '-e', 'A=1', 'sh', '-c', 'exit 7')
   assert.equal(code, 7, stderr)
   for (const path of ['/services', '/skep/v1/volumes', '/skep/v1/service-data'])
     assert.doesNotMatch(await get(path), /-run-/)
@@ -70,7 +74,9 @@ test('skep status shows the first failure, and skep logs the whole project in or
 })
 
 test('a one-off task concerns neither the status nor a deployment, and Ctrl+C removes it', async (t) => {
-  const child = spawn(process.execPath, [skepPath, 'run', '-H', skepd.host, 'shop_web', 'top'])
+  const child = spawn(process.execPath, [skepPath, 'run', '-H', skepd.host, 'shop_web', 'top'], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
   t.after(() => child.kill())
   const exited = once(child, 'exit')
   await Promise.race([once(child.stdout, 'data'), exited])
@@ -88,4 +94,35 @@ test('docker inspect hides a variable with a secret', async () => {
     { Id: string },
   ]
   assert.match(await get(`/containers/${Id}/json`), /"URL=\(hidden\)"/)
+})
+
+test('skep logs takes one replica, and an end', async () => {
+  const linesOf = async (...args: string[]) => (await run('logs', '-t', ...args)).stdout.trim().split('\n')
+  const lines = await eventually('some lines', async () => {
+    const all = await linesOf('pair.2')
+    return all.length > 3 && all
+  })
+  for (const line of lines) assert.match(line, /^shop_pair\.2 \|/)
+  const until = lines[2]?.split(' ')[2] ?? ''
+  assert.deepEqual(await linesOf('pair.2', '--until', until), lines.slice(0, 2))
+  assert.match((await run('logs', 'pair.3')).stderr, /shop_pair has no replica 3/)
+})
+
+test('a mistyped node or stack gets a suggestion, and a finished move is no error', async () => {
+  const [
+    {
+      Description: { Hostname },
+    },
+  ] = JSON.parse(await get('/nodes')) as [{ Description: { Hostname: string } }]
+  for (const words of [['drain'], ['volume', 'move', 'data'], ['volume', 'use', 'data']]) {
+    const { stderr } = await run(...words, `${Hostname}x`)
+    assert.ok(stderr.includes(`Did you mean ${Hostname}?`), stderr)
+  }
+  const { code, stderr } = await run('volume', 'move', 'shop', Hostname)
+  assert.deepEqual([code, stderr], [0, `All data of shop is already on ${Hostname}.\n`])
+  assert.match(
+    (await run('grant', 'shopp', 'port=80')).stderr,
+    /no service and no user.* Did you mean shop\?/,
+  )
+  assert.equal((await run('grant', 'shop', 'port=80')).stderr, '')
 })

@@ -14,7 +14,17 @@ export interface Candidate {
 }
 
 /** The placeholders in command usage strings, such as `SERVICE`, for which tab completion can suggest object names. */
-export const kinds = ['KEY', 'NETWORK', 'NODE', 'SERVICE', 'STACK', 'TASK', 'VOLUME'] as const
+export const kinds = [
+  'KEY',
+  'NETWORK',
+  'NODE',
+  'REPLICA',
+  'SERVICE',
+  'STACK',
+  'TASK',
+  'USER',
+  'VOLUME',
+] as const
 export type Kind = (typeof kinds)[number]
 
 /** How long completion waits for the daemon after the user presses Tab. */
@@ -45,6 +55,15 @@ async function askFor(kind: Kind): Promise<readonly Candidate[]> {
     return (await call(api, 'GET /nodes')).map(({ ID, Description }) => ({
       value: Description?.Hostname ?? ID,
     }))
+  if (kind === 'USER')
+    return (await call(api, 'GET /skep/v1/users')).map(({ name, role }) => ({ value: name, summary: role }))
+  if (kind === 'REPLICA') {
+    const [{ backups }, prefix] = [await call(api, 'GET /skep/v1/backups'), `${projectHere()?.stack}_`]
+    return backups
+      .filter(({ saved }) => saved.length > 0)
+      .flatMap(({ name }) => (name.startsWith(prefix) ? [name.slice(prefix.length), name] : name))
+      .map((value) => ({ value }))
+  }
   const services = await listServices(api)
   if (kind !== 'TASK') {
     const [here, summary] = [projectHere(), kind.toLowerCase()]

@@ -1,13 +1,16 @@
 import { stripVTControlCharacters } from 'node:util'
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import { DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import { errorText } from '../../model/errors.js'
 import { escapedLine, foreignLineBreak } from '../../model/printable.js'
+import { argv, inline } from '../../model/shell.js'
 import { call } from '../api/call.js'
+import { listTasks } from '../deploy/log-tail.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
-import { findServices, stackHere } from '../names/index.js'
+import { findService, findServices, stackHere } from '../names/index.js'
+import { UnknownName } from '../names/meanings.js'
 import { isStdoutOpen } from '../output.js'
 import { momentMs } from '../times.js'
 import { readLogLines, type LogLine } from './lines.js'
@@ -15,6 +18,12 @@ import { readLogLines, type LogLine } from './lines.js'
 interface ReplicaLine extends LogLine {
   /** Such as `shop_web.1`. */
   readonly replica: string
+}
+
+interface LogSource {
+  readonly service: string
+  /** Absent for all replicas. */
+  readonly replica?: string
 }
 
 const env = systemEnv(silentLog)
@@ -25,7 +34,7 @@ export const logsCommand = new Command('logs')
   .summary('Print the logs of services or of a stack')
   .description(
     `Prints the logs of all replicas, on all nodes, in the order of their times. Tasks that have ended count too. Without a
-name, prints those of this folder's Compose project. Exits with 1 if a log is incomplete.`,
+name, prints those of this folder's Compose project. A name such as web.1 means one replica. Exits with 1 if a log is incomplete.`,
   )
   .argument('[SERVICE|STACK...]')
   .option('-f, --follow', 'Stay, and print new lines', false)
@@ -36,12 +45,19 @@ name, prints those of this folder's Compose project. Exits with 1 if a log is in
     'all',
   )
   .option('--since <TIME>', 'Only lines since a time, a day in UTC, or a duration such as 24h', unixSeconds)
+  .addOption(
+    new Option('--until <TIME>', 'Only lines before such a time')
+      .argParser(unixSeconds)
+      .conflicts(['follow', 'tail']),
+  )
   .option('-t, --timestamps', 'Print the time of each line', false)
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or one JSON object for each line'))
-  .action(async (names, { follow, tail, since = 0, timestamps, host, format }) => {
+  .action(async (names, { follow, tail, since = 0, until = Infinity, timestamps, host, format }) => {
     const api = new DaemonClient(host)
-    const services = await chooseServices(api, names)
+    if (until <= since) throw new Error('--until must be later than --since')
+    const sources = await chooseSources(api, names)
+    const services = [...new Set(sources.map(({ service }) => service))]
     const width = Math.max(...services.map((name) => `${name}.1`.length))
     const textOf = ({ replica, time, text }: ReplicaLine) =>
       `${replica.padEnd(width)} | ${timestamps ? `${time} ` : ''}${stripVTControlCharacters(text).replaceAll('\n', foreignLineBreak)}`
@@ -56,8 +72,11 @@ name, prints those of this folder's Compose project. Exits with 1 if a log is in
     }
     const query = `follow=${follow}&tail=${tail}&since=${since}`
     const print = async (service: string) => {
+      const own = sources.filter((source) => source.service === service)
       try {
         for await (const line of readService(api, service, query, stop.signal)) {
+          const isChosen = own.some(({ replica = line.replica }) => replica === line.replica)
+          if (!isChosen || Date.parse(line.time) / 1000 >= until) continue
           if (waiting.push(line) >= sorting.lines) flush()
           else if (follow && waiting.length === 1) env.after(sorting.followMs, flush)
         }
@@ -71,10 +90,25 @@ name, prints those of this folder's Compose project. Exits with 1 if a log is in
     flush()
   })
 
-async function chooseServices(api: DaemonClient, names: readonly string[]): Promise<readonly string[]> {
-  if (names.length > 0)
-    return [...new Set((await Promise.all(names.map((name) => findServices(api, name)))).flat())]
-  return findServices(api, stackHere(), 'stack')
+/** Looks a name up. A service's name may end with the slot of one replica, as in `web.1`. */
+async function sourcesOf(api: DaemonClient, wanted: string): Promise<readonly LogSource[]> {
+  try {
+    return (await findServices(api, wanted)).map((service) => ({ service }))
+  } catch (error) {
+    const [, name, slot] = /^([\w-]+)\.([1-9]\d*)$/.exec(wanted) ?? []
+    if (!(error instanceof UnknownName) || name === undefined) throw error
+    const service = await findService(api, name)
+    const tasks = await listTasks(api, { service: [service] })
+    if (tasks.some(({ Slot }) => Slot === Number(slot))) return [{ service, replica: `${service}.${slot}` }]
+    throw new UnknownName(
+      `${service} has no replica ${slot}: see ${inline(argv('docker service ps', service))}`,
+    )
+  }
+}
+
+async function chooseSources(api: DaemonClient, names: readonly string[]): Promise<readonly LogSource[]> {
+  if (names.length > 0) return (await Promise.all(names.map((name) => sourcesOf(api, name)))).flat()
+  return (await findServices(api, stackHere(), 'stack')).map((service) => ({ service }))
 }
 
 async function* readService(

@@ -11,7 +11,7 @@ export const auditCommand = new Command('audit')
     'Lists changes, commands in containers and refusals, oldest first, with the user and its address.',
   )
   .option('--stack <STACK>', 'Only the records of this stack')
-  .option('--user <NAME>', 'Only the records of this user')
+  .option('--user <USER>', 'Only the records of this user')
   .option('-n, --last <N>', 'Only so many of the newest records', wholeNumber(1), 100)
   .addOption(hostOption())
   .addOption(formatOption('A table, or what /skep/v1/audit answers'))

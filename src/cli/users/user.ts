@@ -95,7 +95,7 @@ const listCommand = new Command('ls')
 const removeCommand = new Command('rm')
   .summary('Remove a user')
   .description('Removes a user. Its credential ends at once, and its open streams within two seconds.')
-  .argument('<NAME>')
+  .argument('<USER>')
   .addOption(hostOption())
   .addOption(formatOption('What to print'))
   .action(async (name, { host, format }) => {

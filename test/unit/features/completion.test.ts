@@ -15,6 +15,8 @@ async function values(...words: readonly string[]): Promise<readonly string[]> {
     STACK: ['shop'],
     TASK: ['t1'],
     NODE: ['node-1'],
+    REPLICA: ['db.1'],
+    USER: ['ci'],
     VOLUME: ['./data'],
   }
   const { candidates, files } = await complete(program, words, (kind) =>
@@ -33,6 +35,9 @@ test('completion offers commands, then their arguments', async () => {
   assert.deepEqual(await values('logs', 'web', 'wo'), ['worker'])
   assert.deepEqual(await values('volume', 'move', '.'), ['./data'])
   assert.deepEqual(await values('volume', 'move', './data', ''), ['node-1'])
+  assert.deepEqual(await values('volume', 'restore', '--replica', ''), ['db.1'])
+  assert.deepEqual(await values('user', 'rm', ''), ['ci'])
+  assert.deepEqual(await values('exec', '--user', ''), [])
   assert.deepEqual(await values('nosuch', ''), [])
   assert.deepEqual(await values('label', ''), ['skep.allow='])
   assert.deepEqual(await values('socket', ''), ['on', 'off'])
