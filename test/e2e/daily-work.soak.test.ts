@@ -8,6 +8,7 @@ import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { assertShows, commandsOf } from '../lib/page-commands.js'
 import { Registry } from '../lib/registry.js'
+import { skepPath } from '../lib/programs.js'
 
 const registryHost = '10.201.0.254:5000'
 
@@ -158,7 +159,7 @@ suite(
         text.replaceAll(join(lab.folder, 'home'), '/home/ann'),
       )
       await admin('docker context import prod ci.dockercontext && skep exec server touch /data/first')
-      await ci('RELEASE=2 skep deploy')
+      assert.doesNotMatch(await ci('RELEASE=2 skep deploy'), /may lose data/)
       assert.equal(await ci(`skep exec server sh -c 'echo $RELEASE; ls /data/first'`), '2\n/data/first\n')
     })
 
@@ -171,6 +172,31 @@ suite(
         await admin('docker service ls && skep volume ls && skep backup ls && skep status'),
         /-run-/,
       )
+    })
+
+    test('psql reads a pipe, and asks for its password on a terminal', async () => {
+      const psql = 'db psql -h db -U gitea -At'
+      assert.equal(await ci(`echo 'select 6 * 7' | skep run -e PGPASSWORD=${password} ${psql}`), '42\n')
+      const type = (prompt: string, line: string) =>
+        `timeout 90 sh -c 'until grep -qs "${prompt}" screen; do sleep 0.2; done'; echo '${line}'`
+      const keys = [
+        type('Password for', password),
+        type('gitea=', '\\! until stty size | grep 97; do sleep 1; done'),
+        type('31 97', '\\q'),
+      ]
+      const line = `stty rows 31 cols 97; ${process.execPath} ${skepPath} run ${psql}`
+      const screen = await ci(`{ ${keys.join('; ')}; } | timeout 200 script -qefc '${line}' screen`)
+      assert.match(screen, /^Password for user gitea: [^]*31 97/)
+      assert.ok(!screen.includes(password))
+    })
+
+    test('a viewer inspects a task', async () => {
+      await admin(
+        'skep user add eve --role view -o eve.dockercontext && docker context import eve eve.dockercontext',
+      )
+      const inspect = 'inspect $(docker service ps -q gitea_db | head -n 1)'
+      assert.match(await ci(`docker --context eve ${inspect}`), /"POSTGRES_USER=\(hidden\)"/)
+      assert.match(await ci(`docker ${inspect}`), /"POSTGRES_USER=gitea"/)
     })
 
     test('the first failure of a crash loop outlives five tasks and a prune', async (t) => {
@@ -192,6 +218,7 @@ suite(
       await lab.hosts.host(2).docker.ok('container prune -f')
       const status = await ci('skep status', 1)
       t.diagnostic(status)
+      assert.doesNotMatch(status, /the network .* is broken/)
       assert.match(status, /^gitea_server first failed at .*\n( {2}\| .*\n)* {2}\| .*Received SIGTERM/m)
       await ci('skep logs server')
     })
@@ -208,15 +235,26 @@ suite(
       await admin('skep volume restore gitea --at $(date -u +%F)')
       assert.deepEqual(await users(), ['ann'])
       assert.match((await lab.laptop.run('cd home/gitea && skep status server')).stdout, /Received SIGTERM/)
+      assert.match(await admin('skep volume ls db'), /\/postgres-before-\w+ +node-2 +bind +\d/)
+    })
+
+    test('the shell completes users and replicas', async () => {
+      // Completion gives up on a slow daemon.
+      for (const [words, name] of [
+        ['user rm c', 'ci'],
+        ['volume restore --replica d', 'db.1'],
+      ] as const)
+        await eventually(name, async () => (await admin(`skep __complete ${words}`)).startsWith(name))
     })
 
     test('the folders move, and their host retires', async (t) => {
       await addUser('eve')
       assert.match(
         await admin('skep volume move ./postgres node-1'),
-        /^Moved .*postgres from node-2 to node-1/m,
+        /^Moved \.\/postgres from node-2 to node-1/m,
       )
       t.diagnostic(await admin('skep drain --move-data --wait node-2'))
+      assert.match(await admin('skep volume move gitea node-1'), /already on node-1/)
       await admin('docker -H 10.201.0.2 swarm leave && docker node rm --force node-2')
       await ci('RELEASE=3 skep deploy')
       assert.deepEqual(await users(), ['ann', 'eve'])

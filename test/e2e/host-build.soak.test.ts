@@ -1,41 +1,87 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { mkdtempSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { execFile } from 'node:child_process'
+import { copyFileSync, existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { test } from 'node:test'
-import { buildImage, buildScript, packSource } from '../../src/cli/host/build.js'
-import { needs } from '../lib/needs.js'
-import { removeFolder } from '../lib/remove-folder.js'
+import { after, before, describe } from 'node:test'
+import { promisify } from 'node:util'
+import { buildImage } from '../../src/cli/host/build.js'
+import { importBusybox } from '../lib/busybox.js'
+import { eventually } from '../lib/eventually.js'
 import { online } from '../lib/sandbox.js'
+import { engineSocketOf, labSteps, skip, TutorialLab } from './tutorial-lab.js'
 
-/** Tests cannot reach Docker Hub. This machine stands in for the image, which is Debian 12 with Node.js too. */
-const docker = `#!/bin/sh\nwhile [ "$1" != ${buildImage} ]; do shift; done\nshift\nexec "$@"`
+/**
+ * The servers reach neither Docker Hub nor npm. So this `docker` hands the container's script and input to the test's
+ * machine, which is Debian 12 with Node.js, like the image.
+ */
+const docker = `#!/bin/sh -e
+case "$*" in run*" ${buildImage} sh -ec "*) ;; *) exec /usr/bin/docker "$@" ;; esac
+shift $(($# - 1))
+cd /srv
+printf %s "$1" >script
+cat >input
+touch asked
+until [ -e answered ]; do sleep 1; done
+cat output`
 
-test(
-  "a server's build turns the last commit into a package that works",
-  { skip: needs('apt') },
-  async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'skep-build-'))
-    t.after(() => removeFolder(folder))
-    writeFileSync(join(folder, 'docker'), docker, { mode: 0o755 })
-    const env = {
-      ...process.env,
-      PATH: `${folder}:${process.env['PATH']}`,
-      TMPDIR: folder,
-      CFLAGS: '-O0',
-      CXXFLAGS: '-O0',
+const composeFile = `
+services:
+  db:
+    image: busybox
+    pull_policy: never
+    init: true
+    command: sleep 9999
+    volumes: [./data:/data]
+`
+
+describe('a laptop that has only the source', { skip }, () => {
+  let lab: TutorialLab
+  const step = labSteps(() => lab)
+  const inShop = (line: string) => lab.run(`cd ~/shop && ${line}`)
+
+  before(async () => {
+    lab = await TutorialLab.create({ servers: 2, isPackaged: false })
+    await lab.run(lab.commandOf('export PATH'))
+    for (const host of lab.hosts) await host.run('ufw allow from 10.201.0.0/30')
+  })
+  after(() => lab?.stop())
+
+  step('"host add" has the server build its package from the last commit', async () => {
+    const host = lab.host(1)
+    await host.run(
+      'apt-get update; apt-get install --yes docker.io; command -v docker || apt-get install --yes docker-cli',
+    )
+    writeFileSync(host.path('usr/local/bin/docker'), docker, { mode: 0o755 })
+    const build = async () => {
+      await eventually('the build to start', () => existsSync(host.path('srv/asked')))
+      const env = { ...process.env, TMPDIR: lab.home, CFLAGS: '-O0', CXXFLAGS: '-O0' }
+      const script = 'sh -e $0/script <$0/input >$0/output; touch $0/answered'
+      await promisify(execFile)(...online('sh', '-ec', script, host.path('srv')), { env })
     }
-    const script = `${buildScript('7.0.0')} >skep.deb
-dpkg-deb --extract skep.deb .
-usr/bin/skep --version
-cd usr/lib/skep
-bin/node -p 'require("better-sqlite3")().prepare("select 6 * 7").pluck().get()'`
-    const output = execFileSync(...online('sh', '-ec', script), {
-      cwd: folder,
-      env,
-      input: await packSource('.'),
-    })
-    assert.equal(output.toString(), 'skep version 7.0.0\n42\n')
-  },
-)
+    const [output] = await Promise.all([
+      lab.run('skep host add --yes admin@10.201.0.1', { timeoutMs: 800_000 }),
+      build(),
+    ])
+    assert.match(output, /built there in [^]*host-1: \d+ checks ok/)
+    for (const name of readdirSync(host.path('var/cache/skep')))
+      copyFileSync(host.path(`var/cache/skep/${name}`), join(lab.home, name))
+  })
+
+  step('"skep run" sends its input over SSH into ./data', async () => {
+    await importBusybox(engineSocketOf(lab.host(1)), [])
+    mkdirSync(join(lab.home, 'shop'))
+    writeFileSync(join(lab.home, 'shop/compose.yaml'), composeFile)
+    await inShop('skep deploy && head -c 3000000 /dev/urandom >../orders')
+    await inShop(`skep run db sh -c 'cat >/data/orders' <../orders`)
+  })
+
+  step('"host rm" moves ./data, and prints no path of the server', async () => {
+    await lab.run('skep host add --yes --package ~ admin@10.201.0.2')
+    const output = await inShop('skep host rm --yes host-1')
+    assert.match(output, /^Moved \.\/data from host-1 to host-2/m)
+    assert.ok(!output.includes(lab.home))
+    await lab.host(1).cutPower()
+    await inShop('skep deploy && skep exec -T db cat /data/orders </dev/null | cmp - ../orders')
+    assert.equal(await lab.run('docker node ls --format {{.Hostname}}'), 'host-2\n')
+  })
+})

@@ -47,6 +47,7 @@ export function labSteps(lab: () => TutorialLab): (name: string, work: () => Pro
 
 interface RunOptions {
   readonly code?: number
+  readonly timeoutMs?: number
   /** If given, the line runs in a terminal, and gets this answer to its question. */
   readonly answer?: string | undefined
   /** Gets each piece of the output. If it returns a delay, the line and its `ssh` are killed after that time. */
@@ -72,7 +73,8 @@ export class TutorialLab {
     this.#switch = at
   }
 
-  static async create(): Promise<TutorialLab> {
+  /** @param isPackaged if false, the laptop has a Git clone, and no package. */
+  static async create({ servers = 3, isPackaged = true } = {}): Promise<TutorialLab> {
     const lab = new TutorialLab(await Switch.create())
     const { home, source } = lab
     copySource(source)
@@ -96,10 +98,12 @@ export class TutorialLab {
     writeFileSync(join(home, 'bucket.ini'), lab.bucket.credentials)
     await lab.pebble.setRecords({ 'hello.test': ['10.201.0.1'] })
     const bootAll = async () => {
-      for (let count = 0; count < 3; count++) await lab.boot()
+      for (let count = 0; count < servers; count++) await lab.boot()
     }
     // The servers reach no registry, so they get a finished package. `e2e/host-build` tries their own build.
-    await Promise.all([bootAll(), lab.run('npm run package -- --running-node deb')])
+    const commit =
+      'git init -q && git add . && git -c user.name=Ann -c user.email=ann@example.org commit -qm source'
+    await Promise.all([bootAll(), lab.run(isPackaged ? 'npm run package -- --running-node deb' : commit)])
     return lab
   }
 
@@ -168,7 +172,10 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
    * Runs a line in the laptop's copy of the source, and logs its output as it comes.
    * @throws unless the line exits with `code` in time.
    */
-  async run(line: string, { code = 0, answer, killAfterMs }: RunOptions = {}): Promise<string> {
+  async run(
+    line: string,
+    { code = 0, timeoutMs = waitTimeoutMs, answer, killAfterMs }: RunOptions = {},
+  ): Promise<string> {
     if (/^export [^;]*$/.test(line)) this.#exports += `${line}; `
     const env = {
       PATH: process.env['PATH'],
@@ -181,7 +188,7 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
     const trigger = killAfterMs ? 'exec 3<&0; { read -r _ <&3 && kill -KILL 0; } >/dev/null 2>&1 &' : ''
     const script = `${trigger} exec 2>&1; cd ${this.source}; ${this.#exports}${line}`
     const command = answer === undefined ? ['sh', '-c', script] : ['script', '-qec', script, '/dev/null']
-    const limited = this.laptop.wrap('timeout', '--kill-after=5', `${waitTimeoutMs / 1000}`, ...command)
+    const limited = this.laptop.wrap('timeout', '--kill-after=5', `${timeoutMs / 1000}`, ...command)
     console.log(`[${Math.round(process.uptime())} s] $ ${line}`)
     const child = spawn(...limited, { env, stdio: ['pipe', 'pipe', 'inherit'] })
     let printed = ''
