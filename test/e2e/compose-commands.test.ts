@@ -104,7 +104,13 @@ test('skep logs takes one replica, and an end', async () => {
   })
   for (const line of lines) assert.match(line, /^shop_pair\.2 \|/)
   const until = lines[2]?.split(' ')[2] ?? ''
-  assert.deepEqual(await linesOf('pair.2', '--until', until), lines.slice(0, 2))
+  assert.deepEqual(
+    await linesOf('pair.2', '--until', until),
+    lines.slice(
+      0,
+      lines.findIndex((line) => line.includes(until)),
+    ),
+  )
   assert.match((await run('logs', 'pair.3')).stderr, /shop_pair has no replica 3/)
 })
 

@@ -6,6 +6,7 @@ import { systemEnv } from '../../env/system.js'
 import { errorText } from '../../model/errors.js'
 import { escapedLine, foreignLineBreak } from '../../model/printable.js'
 import { argv, inline } from '../../model/shell.js'
+import { parseTime } from '../../model/time.js'
 import { call } from '../api/call.js'
 import { listTasks } from '../deploy/log-tail.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
@@ -76,7 +77,7 @@ name, prints those of this folder's Compose project. A name such as web.1 means 
       try {
         for await (const line of readService(api, service, query, stop.signal)) {
           const isChosen = own.some(({ replica = line.replica }) => replica === line.replica)
-          if (!isChosen || Date.parse(line.time) / 1000 >= until) continue
+          if (!isChosen || (parseTime(line.time) ?? 0) / 1000 >= until) continue
           if (waiting.push(line) >= sorting.lines) flush()
           else if (follow && waiting.length === 1) env.after(sorting.followMs, flush)
         }
