@@ -24,6 +24,8 @@ touch asked
 until [ -e answered ]; do sleep 1; done
 cat output`
 
+/** The servers use the same path. The laptop's home is below `/tmp`, which Debian 13 keeps in memory. */
+const project = '/opt/shop'
 const composeFile = `
 services:
   db:
@@ -37,7 +39,7 @@ services:
 describe('a laptop that has only the source', { skip }, () => {
   let lab: TutorialLab
   const step = labSteps(() => lab)
-  const inShop = (line: string) => lab.run(`cd ~/shop && ${line}`)
+  const inShop = (line: string) => lab.run(`cd ${project} && ${line}`)
 
   before(async () => {
     lab = await TutorialLab.create({ servers: 2, isPackaged: false })
@@ -69,8 +71,8 @@ describe('a laptop that has only the source', { skip }, () => {
 
   step('"skep run" sends its input over SSH into ./data', async () => {
     await importBusybox(engineSocketOf(lab.host(1)), [])
-    mkdirSync(join(lab.home, 'shop'))
-    writeFileSync(join(lab.home, 'shop/compose.yaml'), composeFile)
+    mkdirSync(project)
+    writeFileSync(join(project, 'compose.yaml'), composeFile)
     await inShop('skep deploy && head -c 3000000 /dev/urandom >../orders')
     await inShop(`skep run db sh -c 'cat >/data/orders' <../orders`)
   })
@@ -79,7 +81,7 @@ describe('a laptop that has only the source', { skip }, () => {
     await lab.run('skep host add --yes --package ~ admin@10.201.0.2')
     const output = await inShop('skep host rm --yes host-1')
     assert.match(output, /^Moved \.\/data from host-1 to host-2/m)
-    assert.ok(!output.includes(lab.home))
+    assert.ok(!output.includes(project))
     await lab.host(1).cutPower()
     await inShop('skep deploy && skep exec -T db cat /data/orders </dev/null | cmp - ../orders')
     assert.equal(await lab.run('docker node ls --format {{.Hostname}}'), 'host-2\n')
