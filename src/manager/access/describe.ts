@@ -59,8 +59,11 @@ export function describeWrite(view: View, write: keyof Control, args: unknown): 
   const [verb, ...nouns] = write.split(/(?=[A-Z])/).map((word) => word.toLowerCase())
   const object = (id === undefined ? undefined : tryFind(view, nouns.join(), id)) ?? spec ?? options
   const named = typeof stack === 'string' ? stack : undefined
-  const owned = replica === undefined ? object : tryFind(view, 'service', serviceNameIn(replica))
-  const owner = write === 'deployStack' ? name : (named ?? (owned && stackOf({ spec: owned })))
+  const data = write === 'startBackup' ? name : replica && serviceNameIn(replica)
+  const owned = data ? tryFind(view, 'service', data) : object
+  const namesStack =
+    write === 'deployStack' || (write === 'startBackup' && view.services.countBy('stack', name ?? '') > 0)
+  const owner = namesStack ? name : (named ?? (owned && stackOf({ spec: owned })))
   const words = [
     rollback === 'previous' ? 'rollback' : verb,
     ...nouns,
