@@ -377,7 +377,8 @@ export class Restic {
       if (excuses?.(line) === true) return
       const [, message = line] = /"message":"((?:[^"\\]|\\.)*)"/.exec(line) ?? []
       const text = message.slice(0, maxChars.error).replaceAll('\\n', ' ').trim()
-      if (text !== '') errors = [...errors.slice(-2), text]
+      // The first error stays, because the last ones often only follow from it.
+      if (text !== '') errors = [...errors.slice(0, 1), ...errors.slice(1).slice(-2), text]
     }
     const stdout = new Splitter(separator, maxChars.part, (part) => onOutput?.(part))
     const stderr = new Splitter('\n', maxChars.part, onError)
