@@ -10,6 +10,7 @@ import calmIcon from './icons/skep.svg'
 import { listenToKeys, Help } from './keys.js'
 import { menu } from './menu.js'
 import { count } from './model/format.js'
+import { callerText, roleNames } from './model/users.js'
 import { AuditPage } from './pages/audit.js'
 import { BackupPage } from './pages/backup.js'
 import { BackupsPage } from './pages/backups.js'
@@ -86,7 +87,9 @@ function App() {
         </button>
         {user.name !== '' && (
           <small>
-            {user.name} · {user.role}
+            {callerText(user.name)}
+            <br />
+            {roleNames[user.role]}
           </small>
         )}
       </nav>

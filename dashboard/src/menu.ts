@@ -10,7 +10,7 @@ export const menu = [
   [
     { title: 'Nodes', path: '/ui/nodes', key: 'o' },
     { title: 'Networks', path: '/ui/networks', key: 'w' },
-    { title: 'Objects', path: '/ui/objects', key: 'b' },
+    { title: 'Secrets & volumes', path: '/ui/objects', key: 'b' },
     { title: 'Swarm', path: '/ui/swarm', key: 'm' },
   ],
   [

@@ -73,6 +73,7 @@ export async function startDashboardLab(atEnd: (stop: () => unknown) => void) {
 
   return {
     lab,
+    bucket,
     project,
     /** Deploys `shop` as `ada`. With `QUEUE=other`, its worker crashes. */
     deploy: (variables: string, code = 0) =>

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import type { TrafficHistory } from '../../src/routes/schema/sites.js'
 import { TestBrowser } from '../lib/browser.js'
@@ -10,7 +12,7 @@ import { startDashboardLab, type Visitor } from './dashboard-lab.js'
 test('the dashboard on three hosts', { skip: needs(...labNeeds, 'apt', 'chromium') }, async (t) => {
   const browser = await TestBrowser.start()
   t.after(() => browser.stop())
-  const { lab, project, deploy, sql, uiFor } = await startDashboardLab((stop) => t.after(stop))
+  const { lab, bucket, project, deploy, sql, uiFor } = await startDashboardLab((stop) => t.after(stop))
   const { page } = browser
   page.setDefaultTimeout(120_000)
   const [main, dialog] = [page.locator('main'), page.getByRole('dialog')]
@@ -136,7 +138,9 @@ test('the dashboard on three hosts', { skip: needs(...labNeeds, 'apt', 'chromium
     await enterAs('admin')
     await follow('shop')
     await shows(/Deployment 4.*by ada.*refunds.*Deployment 3.*\(dashboard\)/)
+    assert.doesNotMatch(await page.locator('body').innerText(), /skep\.confined|login=/)
     await follow('Who changed what')
+    await shows('start backup shop_db')
     await shows('restore volume shop_data')
     await page.getByLabel('Only this user').selectOption('ada')
     await eventually(
@@ -156,5 +160,51 @@ test('the dashboard on three hosts', { skip: needs(...labNeeds, 'apt', 'chromium
     await press('Roll back', dialog)
     await shows(/This has failed: .*changed/, dialog)
     assert.deepEqual(await lab.get('/skep/v1/stacks/shop/history'), before)
+    await press('Cancel', dialog)
   })
+
+  await t.test('an administrator removes a user', async () => {
+    await follow('Users')
+    const row = page.getByRole('row', { name: 'vic' })
+    await press('Remove', row)
+    await press('Remove', dialog)
+    await shows('vic is removed', page.locator('.notice'))
+    assert.doesNotMatch(await project.expect('skep user ls'), /vic/)
+  })
+
+  await t.test('the restore of a damaged backup names the damage, and replaces nothing', async () => {
+    for (const name of readdirSync(bucket.folder, { recursive: true, encoding: 'utf8' })) {
+      const path = join(bucket.folder, name)
+      // The small packs hold the folders, which the preview may read.
+      if (name.includes('shop') && statSync(path).size > 1e6)
+        writeFileSync(path, readFileSync(path).fill(0, 1e5, 9e5))
+    }
+    await sql("update orders set item = 'wax'")
+    await follow('Backups', 'shop_db.1')
+    await press('Restore')
+    await press('Replace the data', dialog)
+    await stateIs('last restore failed')
+    assert.match(await main.innerText(), /decrypting blob/)
+    assert.equal(await sql('select item from orders'), 'wax')
+  })
+
+  await t.test(
+    'while a node is down, the page promises no backup, and a restore can wait for it',
+    async () => {
+      lab.host(2).unplug()
+      await follow('Backups')
+      await shows('data unavailable')
+      assert.doesNotMatch(await main.innerText(), /Back up now/)
+      await press('Back up everything')
+      await shows('shop_db.1 cannot be saved now', dialog)
+      await press('Cancel', dialog)
+      await follow('shop_db.1')
+      await press('Restore')
+      await shows('no active node', dialog)
+      lab.host(2).plug()
+      await stateIs('last restore failed')
+      await press('Check again', dialog)
+      await shows('Replaces shop_data on node-2', dialog)
+    },
+  )
 })

@@ -149,6 +149,18 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     await call('DELETE', `/services/${ID}`)
   })
 
+  await t.test('a hostile name of a stack stays text, and leaves room for the logs', async () => {
+    const name = `<img src=x>/%?#${'W'.repeat(120)}`
+    const spec = { ...specOf('odd'), Labels: { 'com.docker.stack.namespace': name } }
+    await call('POST', '/services/create', spec)
+    await open(`/stacks/${encodeURIComponent(name)}`, name)
+    await page.getByRole('button', { name: 'Logs' }).first().click()
+    const { height } = (await page.getByRole('log').boundingBox()) ?? assert.fail()
+    assert.ok(height > 100, `${height} pixels`)
+    assert.ok(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'))
+    await call('DELETE', '/services/odd')
+  })
+
   await t.test('a failed update is undone', async () => {
     const { Version, Spec } = (await call('GET', `/services/${web}`)) as {
       Version: { Index: number }

@@ -15,14 +15,21 @@ export function backUp(service = ''): Action {
     preview: async () => {
       const { backups } = await get<BackupList>(path)
       const chosen = backups.filter((one) => one.mode !== undefined && ['', ownerOf(one)].includes(service))
+      const present = chosen.filter(({ lost }) => lost.length === 0)
+      const missing = chosen.filter(({ lost }) => lost.length > 0)
       return {
         notes: [
-          ...chosen.map((one) => `Saves ${volumesText(one)} on ${one.hostname}.`),
+          ...present.map((one) => `Saves ${volumesText(one)} on ${one.hostname}.`),
           'Saves the state of the swarm.',
         ],
-        warnings: chosen.flatMap(({ name, mode }) =>
-          mode === 'live' ? [] : `${name} will ${mode} while its last changes are copied.`,
-        ),
+        warnings: [
+          ...missing.map(
+            ({ name, hostname }) => `${name} cannot be saved now: its data on ${hostname} is unavailable.`,
+          ),
+          ...present.flatMap(({ name, mode }) =>
+            mode === 'live' ? [] : `${name} will ${mode} while its last changes are copied.`,
+          ),
+        ],
       }
     },
     command: () => argv('skep backup now', ...(service === '' ? [] : [service])),
@@ -66,7 +73,7 @@ export const takeOver: Action = {
   isDangerous: true,
   preview: () => ({
     warnings: [
-      'The original swarm must be gone for good. After a rehearsal, it would restore the data of this one.',
+      'The original swarm must be gone for good. If this is a rehearsal, cancel: the original would later restore this swarm’s data.',
     ],
   }),
   command: () => argv('skep backup take-over'),

@@ -2,6 +2,7 @@ import { argv } from '../../../src/model/shell.js'
 import { call } from '../api/http.js'
 import type { Deployment, DeployPlan } from '../api/types.js'
 import { user } from '../api/user.js'
+import { callerText } from '../model/users.js'
 import type { Action } from '../parts/dialog.js'
 
 /** Makes the calls of `skep history --rollback`. The daemon refuses the second if the stack has changed since the first. */
@@ -27,7 +28,11 @@ export function rollBackStack(name: string, { deployment, stack }: Deployment): 
     },
     command: () => argv('skep history', name, { '--rollback': String(deployment) }),
     run: (_, { basis = '' }) => {
-      const query = new URLSearchParams({ prune: 'true', basis, author: `${user.name} (dashboard)` })
+      const query = new URLSearchParams({
+        prune: 'true',
+        basis,
+        author: `${callerText(user.name)} (dashboard)`,
+      })
       return call('POST', `${path}?${query}`, stack)
     },
     done: `${name} goes back to deployment ${deployment}.`,

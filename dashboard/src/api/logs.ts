@@ -1,17 +1,8 @@
+import { linesOf, type LogLine } from '../model/log-lines.js'
 import { open } from './http.js'
-
-export interface LogLine {
-  /** The timestamp has nine fractional digits, so that it sorts correctly as a string. */
-  readonly time: string
-  readonly taskId: string
-  readonly isError: boolean
-  readonly text: string
-}
 
 const headerLength = 8
 const stderr = 2
-// oxlint-disable-next-line no-control-regex -- colours and cursor movements of terminals.
-const escapes = /\u001b\[[0-9;?]*[A-Za-z]/g
 
 /**
  * Streams the logs of a stack, service or task, until they end or `signal` aborts.
@@ -66,16 +57,4 @@ function join(first: Uint8Array, second: Uint8Array): Uint8Array<ArrayBuffer> {
   joined.set(first)
   joined.set(second, first.length)
   return joined
-}
-
-/** Parses log lines, which start with their time and origin: `2026-… com.docker.swarm.node.id=…,…task.id=… text`. */
-function linesOf(content: string, isError: boolean): readonly LogLine[] {
-  return content
-    .replace(/\r?\n$/, '')
-    .split(/\r?\n/)
-    .map((line) => {
-      const [, time = '', taskId = '', text = line] =
-        /^(\S+) \S*com\.docker\.swarm\.task\.id=(\w+)\S* ?(.*)$/.exec(line) ?? []
-      return { time, taskId, isError, text: text.replace(escapes, '') }
-    })
 }

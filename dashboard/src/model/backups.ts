@@ -11,11 +11,12 @@ export const isRestoring = ({ lastRestore }: BackupState): boolean =>
 export function backupStatus(backup: BackupState): readonly [Mark, string] {
   const { schedule, nextRunAt, lost, problem, hasFailed, activity, lastSuccessAt } = backup
   if (isRestoring(backup)) return ['busy', 'restoring']
-  if (lost.length > 0) return ['fail', 'lost with its node']
+  if (lost.length > 0) return ['fail', 'data unavailable']
   if (schedule === '') return ['wait', 'no backup']
   if (nextRunAt === undefined) return ['pause', 'suspended']
   if (activity !== 'idle') return ['busy', activity]
   if (problem !== '') return ['fail', hasFailed ? 'failed' : 'overdue']
+  if (backup.lastRestore?.state === 'failed') return ['fail', 'last restore failed']
   if (lastSuccessAt === undefined) return ['off', 'scheduled']
   return ['ok', backup.sizeBytes === undefined ? 'checked' : 'saved']
 }

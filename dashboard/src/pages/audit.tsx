@@ -2,6 +2,7 @@ import { servicesByStack } from '../api/derived.js'
 import type { AuditRecord } from '../api/types.js'
 import { usePolled } from '../api/use.js'
 import { count } from '../model/format.js'
+import { callerText } from '../model/users.js'
 import { Choice, chosen, Filter, matchesFilter } from '../parts/filter.js'
 import { Ago, Await } from '../parts/layout.js'
 import { State } from '../parts/mark.js'
@@ -17,7 +18,7 @@ function resultOf({ result }: AuditRecord) {
 
 const columns: readonly Column<AuditRecord>[] = [
   { title: 'When', kind: 'unbroken', cell: ({ time }) => <Ago time={time} /> },
-  { title: 'User', cell: ({ user }) => user },
+  { title: 'User', cell: ({ user }) => callerText(user) },
   { title: 'From', kind: 'unbroken', cell: ({ from }) => from },
   { title: 'Action', kind: 'wide', cell: ({ action }) => action },
   {
@@ -41,20 +42,23 @@ export function AuditPage() {
   const { data: records = [] } = loaded
   const found = records
     .filter((record) => ['', resultOf(record).verdict].includes(chosen('result')))
-    .filter(({ user, from, action, result }) => matchesFilter(user, from, action, result))
+    .filter(({ user, from, action, result }) => matchesFilter(callerText(user), from, action, result))
     .reverse()
   return (
     <>
       <header>
         <h1>Audit log</h1>
         <Filter label="Filter by any text" />
-        <Choice name="user" options={records.map(({ user }) => user)} />
+        <Choice name="user" textOf={callerText} options={records.map(({ user }) => user)} />
         <Choice
           name="stack"
           options={[...servicesByStack.value.keys(), ...records.flatMap(({ stack }) => stack ?? [])]}
         />
         <Choice name="result" options={['ok', 'failed', 'refused']} />
       </header>
+      <p class="quiet">
+        “ok” means that the swarm accepted a request. A deployment, backup or restore can still fail later.
+      </p>
       <Await loaded={loaded}>
         {() => (
           <Table

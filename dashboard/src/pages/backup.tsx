@@ -97,7 +97,7 @@ function Progress({
       <p>
         {listText(volumes)} on {to.hostname}, from the backup of {restoredFrom && dateText(restoredFrom)}.
       </p>
-      {error !== '' && <p class="error">{error}</p>}
+      {error !== '' && <p class="error">{isAdministrator ? error : 'Only administrators see the reason.'}</p>}
       {backups.length > 0 && <p class="quiet">The replaced files were kept as {listText(backups)}.</p>}
       {state === 'done' && waiting.length > 0 && <p>Not running yet: {listText(waiting)}.</p>}
     </div>

@@ -139,7 +139,7 @@ export function ObjectsPage() {
   return (
     <>
       <header>
-        <h1>Objects</h1>
+        <h1>Secrets, configs and volumes</h1>
         <Filter label="Filter by name or service" />
       </header>
       {groups.map(({ title, items }) => (

@@ -4,6 +4,8 @@ import { get } from '../api/http.js'
 import type { Deployment, Service, StackHistory } from '../api/types.js'
 import { useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
+import { isViewer } from '../api/user.js'
+import { isBookkeeping } from '../model/changes.js'
 import { ObjectChanges } from '../parts/changes.js'
 import { UsageWarnings } from '../parts/charts.js'
 import { DataSection } from '../parts/data.js'
@@ -58,6 +60,7 @@ function Details({ name, services }: StackProps) {
           <DataSection of={names} />
         </div>
         <Section title="Deployments">
+          {isViewer && <p class="quiet">Viewers do not see that a variable has a new value.</p>}
           <Deployments name={name} services={services} />
         </Section>
       </div>
@@ -91,7 +94,7 @@ interface EntryProps {
 function Entry({ stack, of, isOldest }: EntryProps) {
   const { deployment, current, setAt, author, changes } = of
   // Once the deployment before it is forgotten, all services of the oldest one look new.
-  const known = isOldest && deployment > 1 ? [] : changes
+  const known = isOldest && deployment > 1 ? [] : changes.filter((one) => !isBookkeeping(one.changes))
   return (
     <li aria-current={current}>
       <div class="head">

@@ -5,6 +5,7 @@ import type { Grants, User } from '../api/types.js'
 import { usePolled } from '../api/use.js'
 import { isAdministrator, user as self } from '../api/user.js'
 import { ago, ahead } from '../model/format.js'
+import { roleNames } from '../model/users.js'
 import { Command } from '../parts/copy.js'
 import { ActionButton, mayAdminister, type Action } from '../parts/dialog.js'
 import { Await, Section, StackLink } from '../parts/layout.js'
@@ -12,7 +13,6 @@ import { State } from '../parts/mark.js'
 import { Table, type Column } from '../parts/table.js'
 
 const soonMs = 7 * 86_400_000
-const roleNames = { admin: 'administrator', deploy: 'deployer', view: 'viewer' }
 
 /** Only an administrator may list users. Anybody else sees itself. */
 export function UsersPage() {

@@ -1,4 +1,5 @@
 import type { PlannedChange, SpecChange } from '../api/types.js'
+import { writtenChanges } from '../model/changes.js'
 import { bytes, cpus, nameInStack, pathName, value } from '../model/format.js'
 
 function shown(path: string, member: unknown): string {
@@ -14,15 +15,9 @@ interface ChangesProps {
   readonly most?: number
 }
 
-/** Ranks image and replica changes first, because they are the most common. */
-const rank = ({ path }: SpecChange) => (/\.(Image|Replicas)$/.test(path) ? 0 : 1)
-
-/** The labels in which `skep deploy` only records what another change shows. */
-const record = /Labels\[(com\.docker\.stack\.image|skep\.(pinned|project-paths|files))\]$/
-
 /** Shows the differences between two specs. */
 export function Changes({ changes, most = Infinity }: ChangesProps) {
-  const sorted = changes.filter(({ path }) => !record.test(path)).sort((a, b) => rank(a) - rank(b))
+  const sorted = writtenChanges(changes)
   const more = sorted.length - most
   return (
     <ul class="changes">
@@ -67,7 +62,7 @@ export function ObjectChanges({ objects, stack }: ObjectChangesProps) {
             {nameInStack(name, stack)}
           </dt>
           <dd>
-            {changes.length > 0 ? (
+            {writtenChanges(changes).length > 0 ? (
               <Changes changes={changes} />
             ) : (
               <span class={action === 'remove' ? 'fail' : 'quiet'}>{outcomes[action]}</span>

@@ -2,6 +2,7 @@ import { backUp } from '../actions/backups.js'
 import { now } from '../api/derived.js'
 import type { BackupList, BackupState } from '../api/types.js'
 import { usePolled } from '../api/use.js'
+import { isAdministrator } from '../api/user.js'
 import { backupStatus, isRestoring, ownerOf, volumesText } from '../model/backups.js'
 import { scheduleText } from '../model/cron.js'
 import { ahead, bytes, dateText } from '../model/format.js'
@@ -46,7 +47,11 @@ export function BackUpButton({
   readonly backup: BackupState
   readonly look: 'quiet' | 'primary'
 }) {
-  const canRun = backup.nextRunAt !== undefined && backup.activity === 'idle' && !isRestoring(backup)
+  const canRun =
+    backup.lost.length === 0 &&
+    backup.nextRunAt !== undefined &&
+    backup.activity === 'idle' &&
+    !isRestoring(backup)
   return mayAdminister && canRun ? (
     <ActionButton look={look} action={backUp(ownerOf(backup))}>
       Back up now
@@ -111,6 +116,7 @@ export function DataSection({ of }: { readonly of: readonly string[] }) {
       <Await loaded={useBackups()}>
         {({ backups }) => <DataTable backups={backups.filter((one) => of.includes(ownerOf(one)))} />}
       </Await>
+      {!isAdministrator && <p class="quiet">Only administrators start backups and restore them.</p>}
     </Section>
   )
 }

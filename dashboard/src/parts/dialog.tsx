@@ -97,8 +97,9 @@ function ActionDialog({ action }: { readonly action: Action }) {
     Object.fromEntries(fields.map(({ name, value }) => [name, value])),
   )
   const [failures, setFailures] = useState<readonly string[]>([])
+  const [checks, setChecks] = useState(0)
   // A failed attempt renews the preview, because the swarm may have changed.
-  const loaded = useLoaded(JSON.stringify([values, failures]), async () => action.preview(values))
+  const loaded = useLoaded(JSON.stringify([values, failures, checks]), async () => action.preview(values))
   const preview = loaded.data
   const [isBusy, setBusy] = useState(false)
   useEffect(() => dialog.current?.showModal(), [])
@@ -154,6 +155,11 @@ function ActionDialog({ action }: { readonly action: Action }) {
           </p>
         )}
         <div class="buttons">
+          {loaded.error !== undefined && (
+            <button type="button" onClick={() => setChecks(checks + 1)}>
+              Check again
+            </button>
+          )}
           <button type="button" disabled={isBusy} onClick={() => dialog.current?.close()}>
             Cancel
           </button>

@@ -28,8 +28,14 @@ export function matchesFilter(...texts: readonly (string | undefined)[]): boolea
 /** Returns the option of the `Choice` with this name, or '' for all. */
 export const chosen = (name: string): string => route.value.query.get(name) ?? ''
 
+interface ChoiceProps {
+  readonly name: string
+  readonly options: readonly string[]
+  readonly textOf?: (option: string) => string
+}
+
 /** A menu that filters a list. Like the text, the option is kept in the URL. */
-export function Choice({ name, options }: { readonly name: string; readonly options: readonly string[] }) {
+export function Choice({ name, options, textOf = String }: ChoiceProps) {
   const all = [...new Set([...options, chosen(name)])].filter(Boolean).sort()
   return (
     <select
@@ -40,7 +46,7 @@ export function Choice({ name, options }: { readonly name: string; readonly opti
       <option value="">All {name}s</option>
       {all.map((option) => (
         <option key={option} value={option}>
-          {option}
+          {textOf(option)}
         </option>
       ))}
     </select>

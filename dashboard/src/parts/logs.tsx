@@ -1,6 +1,7 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { tables } from '../api/live.js'
-import { readLogs, type LogLine } from '../api/logs.js'
+import { readLogs } from '../api/logs.js'
+import type { LogLine } from '../model/log-lines.js'
 import { slotName } from '../model/slots.js'
 
 const tail = 200

@@ -4,6 +4,7 @@ import { crashLooping, serviceNamed, stateOf, tasksByService, troubled } from '.
 import { call } from '../api/http.js'
 import { refreshStatus, swarm } from '../api/live.js'
 import type { Problem, ServiceState } from '../api/types.js'
+import { isBookkeeping } from '../model/changes.js'
 import { isSettled, markOfState } from '../model/marks.js'
 import { Changes } from './changes.js'
 import { Command } from './copy.js'
@@ -85,9 +86,12 @@ function Open({ problem }: { readonly problem: Problem }) {
         ))}
         <div class="buttons">
           {service && <LogsButton service={service.ID} />}
-          {mayAct && service && state?.lastChange?.cause === 'update' && (
-            <ActionButton action={rollBack(service, state.revision - 1)}>Undo this change</ActionButton>
-          )}
+          {mayAct &&
+            service &&
+            state?.lastChange?.cause === 'update' &&
+            !isBookkeeping(state.lastChange.changes ?? []) && (
+              <ActionButton action={rollBack(service, state.revision - 1)}>Undo this change</ActionButton>
+            )}
           {mayAdminister && kind !== 'no-leader' && (
             <ActionButton action={acknowledge(problem)}>Acknowledge</ActionButton>
           )}

@@ -1,0 +1,15 @@
+import type { SpecChange } from '../api/types.js'
+
+/** Ranks image and replica changes first, because they are the most common. */
+const rank = ({ path }: SpecChange) => (/\.(Image|Replicas)$/.test(path) ? 0 : 1)
+
+/** The labels that Skep writes by itself. The pattern spans the path, because a user's label may end like one. */
+const record = /^[\w.]*Labels\[(com\.docker\.stack\.image|skep\.(confined|pinned|project-paths|files))\]$/
+
+/** Returns the changes that a user has written, in the order in which a page lists them. */
+export const writtenChanges = (changes: readonly SpecChange[]): readonly SpecChange[] =>
+  changes.filter(({ path }) => !record.test(path)).sort((a, b) => rank(a) - rank(b))
+
+/** Whether only Skep's own labels of an object have changed. */
+export const isBookkeeping = (changes: readonly SpecChange[]): boolean =>
+  changes.length > 0 && writtenChanges(changes).length === 0
