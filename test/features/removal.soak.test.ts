@@ -1,9 +1,11 @@
 // Deletes features from a copy of the project, as src/features/DESIGN.md describes.
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 
 const names = readdirSync('src/features', { withFileTypes: true }).flatMap((one) =>
@@ -26,36 +28,37 @@ function projectWithout(t: TestContext, removed: readonly string[]) {
     join(cwd, 'tsconfig.src.json'),
     JSON.stringify({ extends: './tsconfig.json', include: ['src'] }),
   )
-  // With this variable, the inner test runner would take itself for a test.
-  const { NODE_TEST_CONTEXT: _context, ...env } = process.env
-  return (program: string, ...args: readonly string[]) => {
-    const { status, stdout, stderr } = spawnSync(program, args, {
-      cwd,
-      env,
-      encoding: 'utf8',
-      maxBuffer: 2 ** 28,
-    })
+  // The inner runner must not take itself for a test, nor play the rotation's many seeds.
+  const env = Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !/^(NODE_TEST_CONTEXT$|SKEP_SIM_)/.test(name)),
+  )
+  return async (program: string, ...args: readonly string[]) => {
+    const child = spawn(program, args, { cwd, env })
+    const [stdout, stderr, [status]] = await Promise.all([
+      text(child.stdout),
+      text(child.stderr),
+      once(child, 'exit'),
+    ])
     assert.equal(status, 0, stdout.slice(-20_000) + stderr)
     return stdout
   }
 }
 
 for (const name of names) {
-  test(`the rest compiles without ${name}`, (t) => {
-    projectWithout(t, [name])('node_modules/.bin/tsc', '-p', 'tsconfig.src.json', '--noEmit')
+  test(`the rest compiles without ${name}`, async (t) => {
+    await projectWithout(t, [name])('node_modules/.bin/tsc', '-p', 'tsconfig.src.json', '--noEmit')
   })
 }
 
 // The core's tests import no feature (unit/architecture), so one run without any of them stands for all.
-test("the core's unit tests pass without any feature", (t) => {
+test("the core's unit tests pass without any feature", async (t) => {
   // The others describe the whole product.
   const parts = readdirSync('test/unit').filter(
-    (name) => !/^(features|schema|documents|architecture)\b/.test(name),
+    (name) => !/^(features|schema|documents|architecture|own-texts|sockets)\b/.test(name),
   )
-  const output = projectWithout(t, names)(
-    process.execPath,
-    'scripts/test.mjs',
-    ...parts.map((name) => `unit/${name}`),
-  )
+  const run = projectWithout(t, names)
+  // Some tests need the programs, which a runner inside the sandbox does not build.
+  await run(process.execPath, 'scripts/compile.mjs')
+  const output = await run(process.execPath, 'scripts/test.mjs', ...parts.map((name) => `unit/${name}`))
   t.diagnostic(output.trimEnd().split('\n').at(-1) ?? '')
 })
