@@ -10,6 +10,15 @@ export function readMountInfo(): Promise<string> {
 
 /** Returns the type of the file system that contains a path. @param mountInfo see proc_pid_mountinfo(5). */
 export function fileSystemOf(path: string, mountInfo: string): string {
+  return mountOf(path, mountInfo).type
+}
+
+/** Also finds a bind mount, which may have the device of its parent. @param path contains no links. */
+export function isMountPoint(path: string, mountInfo: string): boolean {
+  return mountOf(path, mountInfo).mountPoint === path
+}
+
+function mountOf(path: string, mountInfo: string) {
   let best = { mountPoint: '', type: '' }
   for (const [, escaped = '', type = ''] of mountInfo.matchAll(/^(?:\S+ ){4}(\S+) .*? - (\S+)/gm)) {
     const mountPoint = escaped.replace(/\\([0-7]{3})/g, (_, code: string) =>
@@ -19,5 +28,5 @@ export function fileSystemOf(path: string, mountInfo: string): string {
     // A later mount hides an earlier one at the same mount point.
     if (contains && mountPoint.length >= best.mountPoint.length) best = { mountPoint, type }
   }
-  return best.type
+  return best
 }

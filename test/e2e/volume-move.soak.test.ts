@@ -371,20 +371,22 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     const page = 'docs/hosts.md'
     const step = 'skep drain --move-data'
     assert.match(
-      await fromPage(page, step, 1, '--dry-run '),
-      /^orders of shop.1 will move to node-3\n[^]*Cannot move/m,
+      await fromPage(page, step, 0, '--dry-run '),
+      /^orders of shop.1 will move to node-3\n[^]*Nothing was changed/m,
     )
     assert.notEqual(await containerOf(docker, 'shop'), '')
 
+    const site = await containerOf(docker, 'site')
     const refusal = await fromPage(page, step, 1)
+    assert.match(refusal, /uploads is a link or a mount point.*run 'skep volume use'/)
+    assert.equal(await containerOf(docker, 'site'), site, 'the refusal comes before the task stops')
     assert.match(refusal, /^Moved orders from node-2 to node-3[^]*node-2 still has data of site.1/m)
     assert.equal(await inTask(podman, 'shop', 'ls /d'), 'shop')
     assert.equal(await inTask(docker, 'site', 'ls /d'), 'site')
 
-    const [, use = ''] = /run 'skep volume (use [^']+)'/.exec(refusal) ?? []
     await on(manager, 'service scale site=0')
     await hosts.host(podman).exec('cp', '-a', `${hosts.host(docker).dir}/own/.`, uploads())
-    await volume(use.replace('NODE', 'node-3'))
+    await volume(`use ${uploads()} node-3`)
     await on(manager, 'service scale -d site=1')
     assert.match(await fromPage(page, step), /No task runs on node-2/)
     await on(docker, 'swarm leave')

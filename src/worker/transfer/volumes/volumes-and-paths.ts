@@ -1,6 +1,7 @@
 import { lstatSync, statSync } from 'node:fs'
 import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { isMountPoint, readMountInfo } from '../../../env/mount-table.js'
 import { wrongState } from '../../../model/errors.js'
 import { isSetAsideFrom } from '../../../model/volume-move.js'
 import type { EngineVolume } from '../../../client/responses.js'
@@ -33,8 +34,10 @@ export class VolumesAndPaths extends EngineVolumes {
     if (!name.startsWith('/')) return super.find(name)
     const file = lstatSync(name, { throwIfNoEntry: false })
     if (file === undefined) return undefined
-    await this.#mustBeOutOfReach(name)
-    if (!file.isSymbolicLink() && (file.isFile() || file.dev === statSync(dirname(name)).dev))
+    const path = await this.#mustBeOutOfReach(name)
+    // A subvolume of Btrfs has its own device, but is not in the mount table.
+    const isOnParentDevice = file.isFile() || file.dev === statSync(dirname(name)).dev
+    if (!file.isSymbolicLink() && isOnParentDevice && !isMountPoint(path, await readMountInfo()))
       return asVolume(name)
     throw wrongState(
       `${name} is a link or a mount point, which Skep cannot replace: copy the files there with 'cp -a', and run 'skep volume use'. To get them from a backup, restore it with --as`,

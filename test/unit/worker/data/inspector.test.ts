@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { fileSystemOf } from '../../../../src/env/mount-table.js'
+import { fileSystemOf, isMountPoint } from '../../../../src/env/mount-table.js'
 import { keepsLocalData, parseVolumeName } from '../../../../src/model/local-volumes.js'
 import { DataInspector } from '../../../../src/worker/data/inspector.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
@@ -45,6 +45,12 @@ test('the innermost and latest mount decides whether a path is local', () => {
     paths.filter((path) => keepsLocalData(fileSystemOf(path, mountInfo))),
     ['/srv', '/gfs2', '/gfs/pool/a'],
   )
+})
+
+test('a bind mount on the same disk is a mount point', () => {
+  const mountInfo = '20 1 8:1 / / rw - ext4 /dev/sda1 rw\n21 20 8:1 /own /srv/data rw - ext4 /dev/sda1 rw'
+  const found = ['/srv', '/srv/data', '/srv/data/a'].filter((path) => isMountPoint(path, mountInfo))
+  assert.deepEqual(found, ['/srv/data'])
 })
 
 test('the actual volumes and files decide what is local, exists and has files', async (t) => {
