@@ -44,6 +44,11 @@ suite('a swarm that stays with Skep', { skip: needs(...migrationNeeds) }, () => 
   })
 
   test('a manager survives a new address, which rules out --undo', async () => {
+    // The node keeps its tasks only if it returns before it counts as down, and a busy machine needs longer.
+    await lab.run('docker swarm update --dispatcher-heartbeat 30s')
+    // Each node learns the new period with its next heartbeat.
+    await setTimeout(10_000)
+    const running = await containers()
     await lab.host(2).run(`ip addr flush dev eth0; ip addr add ${newAddress}/24 dev eth0
 ip route replace default via 10.201.0.254; systemctl restart skepd`)
     const format = '{{.Status.State}} {{.ManagerStatus.Reachability}} {{.ManagerStatus.Addr}}'
@@ -54,6 +59,7 @@ ip route replace default via 10.201.0.254; systemctl restart skepd`)
         `ready reachable ${newAddress}:2377\n`,
     )
     await assert.rejects(lab.migrate('--undo --dry-run'), /Manager host-2 has a new address/)
+    assert.deepEqual(await containers(), running)
   })
 
   test('--finish deletes the saved state', async () => {
