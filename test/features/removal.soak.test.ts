@@ -52,9 +52,10 @@ for (const name of names) {
 
 // The core's tests import no feature (unit/architecture), so one run without any of them stands for all.
 test("the core's unit tests pass without any feature", async (t) => {
-  // The others describe the whole product.
-  const parts = readdirSync('test/unit').filter(
-    (name) => !/^(features|schema|documents|architecture|own-texts|sockets)\b/.test(name),
+  // These describe or simulate the whole product.
+  const needsAll = /^(features|schema|documents|architecture|own-texts|sockets|promises|node\/life-cycle)\b/
+  const parts = readdirSync('test/unit', { recursive: true, encoding: 'utf8' }).filter(
+    (name) => name.endsWith('.test.ts') && !needsAll.test(name),
   )
   const run = projectWithout(t, names)
   // Some tests need the programs, which a runner inside the sandbox does not build.
