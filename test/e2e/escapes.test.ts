@@ -70,8 +70,9 @@ test('no text of a user steers the terminal or starts a line', async (t) => {
   })
 
   await t.test("in an error, and in the daemon's log", async () => {
-    assert.match(await run('history', planted), /\\u001b\[2J.*\\n! forged/)
-    assert.match(await run('drain', planted), /\\u001b\[2J.*\n {2}\| ! forged/)
+    for (const command of ['history', 'drain'])
+      assert.match(await run(command, planted), /\\u001b\[2J.*\\n! forged/)
+    assert.match(await run('user', 'rm', planted), /\\u001b\[2J.*\n {2}\| ! forged/)
     assert.match(await run('status', `--${planted.replace('\n', '')}`), /unknown option.*\\u001b/)
     await admin('DELETE', `/skep/v1/users/${encodeURIComponent(planted)}`)
     await admin('POST', '/skep/v1/stacks/shop', { services: [shopService(planted)] })

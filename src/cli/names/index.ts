@@ -3,6 +3,7 @@ import { dirname } from 'node:path'
 import { tolerating } from '../../client/daemon-client.js'
 import { parseVolumeName } from '../../model/local-volumes.js'
 import { nearest } from '../../model/nearest.js'
+import { escapedLine } from '../../model/printable.js'
 import { call, type Api } from '../api/call.js'
 import type { Environment } from '../compose/env-file.js'
 import { locateProject } from '../compose/locate.js'
@@ -107,7 +108,7 @@ export async function mustKnowNodes(api: Api, ...names: readonly string[]): Prom
   )
   if (wanted !== undefined)
     throw new UnknownName(
-      `node ${wanted} not found. ${didYouMean(nearest(wanted, hostnames)) ?? "See 'docker node ls'"}`,
+      `node ${escapedLine(wanted)} not found. ${didYouMean(nearest(wanted, hostnames)) ?? "See 'docker node ls'"}`,
     )
 }
 
