@@ -39,9 +39,17 @@ export async function checkUsage(cluster: Cluster): Promise<void> {
     const node = view.nodes.get(nodeId)
     return status.state === TaskState.Running && node !== undefined
   })
+  // A scheduled job may start or end between a node's reading and this check.
+  const isLasting = (id: string) => view?.tasks.get(id)?.jobIteration === undefined
   assert.deepEqual(
-    usage?.tasks.flatMap(({ taskId, memoryBytes }) => (memoryBytes.used === undefined ? [] : taskId)).sort(),
-    expected?.map(({ id }) => id).sort(),
+    usage?.tasks
+      .flatMap(({ taskId, memoryBytes }) => (memoryBytes.used === undefined ? [] : taskId))
+      .filter(isLasting)
+      .sort(),
+    expected
+      ?.map(({ id }) => id)
+      .filter(isLasting)
+      .sort(),
     `${machine.name} lacks the use of a task: ${usage?.warnings.join('; ')}`,
   )
 }

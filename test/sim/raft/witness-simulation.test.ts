@@ -102,12 +102,14 @@ for (const victim of ['leader', 'follower', 'witness'] as const) {
 
 test('caught: a witness that gets entries which a live server lacks', async (t) => {
   const rules = { ...raftRules, witnessWaits: false }
-  for (let seed = firstSeed; seed < firstSeed + mostSeeds; seed++) {
+  // The leader must die between two appends, which few seeds hit.
+  for (let seed = firstSeed; seed < firstSeed + 10 * mostSeeds; seed++) {
     const failure = await survives({ seed, rules }, 'leader').catch((error: unknown) => error)
     if (failure === undefined) continue
     assert.ok(failure instanceof Violation)
     t.diagnostic(failure.message)
     assert.match(failure.message, /no write after the leader died/)
+    await survives({ seed }, 'leader')
     return
   }
   assert.fail('no seed noticed')
