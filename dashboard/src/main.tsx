@@ -1,6 +1,7 @@
 import { effect } from '@preact/signals'
 import { render, type ComponentType } from 'preact'
 import { argv } from '../../src/model/shell.js'
+import { problemCount } from './api/derived.js'
 import { get } from './api/http.js'
 import { connection, connect, refreshStatus, swarm } from './api/live.js'
 import { useLoaded } from './api/use.js'
@@ -151,9 +152,9 @@ function Denied({ reason }: { readonly reason: string }) {
 function followTitle(): void {
   const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')
   effect(() => {
-    const { length = 0 } = swarm.value?.problems ?? {}
-    document.title = length === 0 ? 'Skep' : `${count(length, 'problem')} · Skep`
-    if (icon !== null) icon.href = length === 0 ? calmIcon : attentionIcon
+    const problems = problemCount.value
+    document.title = problems === 0 ? 'Skep' : `${count(problems, 'problem')} · Skep`
+    if (icon !== null) icon.href = problems === 0 ? calmIcon : attentionIcon
   })
 }
 

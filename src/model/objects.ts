@@ -811,6 +811,8 @@ export interface Deployment extends Meta {
   readonly setAtMs: number
   /** The user who deployed the stack. Absent if this entry records changes made directly to individual services. */
   readonly author?: string
+  /** One of its updates was paused or rolled back. It is stored when the next deployment begins. */
+  readonly hasFailed?: true
   readonly networks: readonly NetworkSpec[]
   /** The stack's service specs. They refer to networks, configs and secrets by name instead of ID. */
   readonly services: readonly ServiceSpec[]

@@ -58,11 +58,17 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
       // Each deployment may have a megabyte of specs to compare and to encode.
       const deployments: string[] = []
       await inSlices(access.allowance?.time ?? env, history.entries(), ([at, state]) => {
+        // A viewer's specs lack their values, so different ones may look alike.
+        const twin = history
+          .slice(0, at)
+          .findLast(({ services }) => isDeepStrictEqual(services, state.services))
         const deployment = {
           deployment: state.number,
           current: at === history.length - 1,
           setAt: formatTime(state.setAtMs),
           ...(state.author !== undefined && { author: state.author }),
+          ...(state.hasFailed && { hasFailed: true }),
+          ...(twin && access.role !== 'view' && { returnsTo: twin.number }),
           changes: serviceChanges(history[at - 1]?.services ?? [], state.services).map(described),
           stack: {
             networks: state.networks,

@@ -137,7 +137,7 @@ test('the dashboard on three hosts', { skip: needs(...labNeeds, 'apt', 'chromium
   await t.test('the pages say who has changed a stack, and what that user may do', async () => {
     await enterAs('admin')
     await follow('shop')
-    await shows(/Deployment 4.*by ada.*refunds.*Deployment 3.*\(dashboard\)/)
+    await shows(/Deployment 4\s*failed.*by ada.*refunds.*Deployment 3.*\(dashboard\), back to deployment 1/)
     assert.doesNotMatch(await page.locator('body').innerText(), /skep\.confined|login=/)
     await follow('Who changed what')
     await shows('start backup shop_db')

@@ -12,6 +12,7 @@ import { DataSection } from '../parts/data.js'
 import { ActionButton, mayAct } from '../parts/dialog.js'
 import { LogsButton } from '../parts/drawer.js'
 import { Ago, Await, First, Section } from '../parts/layout.js'
+import { State } from '../parts/mark.js'
 import { Problems } from '../parts/problems.js'
 import { SitesSection } from '../parts/sites.js'
 import { Table } from '../parts/table.js'
@@ -92,13 +93,14 @@ interface EntryProps {
 }
 
 function Entry({ stack, of, isOldest }: EntryProps) {
-  const { deployment, current, setAt, author, changes } = of
+  const { deployment, current, hasFailed, returnsTo, setAt, author, changes } = of
   // Once the deployment before it is forgotten, all services of the oldest one look new.
   const known = isOldest && deployment > 1 ? [] : changes.filter((one) => !isBookkeeping(one.changes))
   return (
     <li aria-current={current}>
       <div class="head">
         <b>Deployment {deployment}</b>
+        {hasFailed && <State mark="fail">failed</State>}
         {current && <span class="tag">current</span>}
         {!current && mayAct && (
           <ActionButton look="quiet" action={rollBackStack(stack, of)}>
@@ -116,6 +118,7 @@ function Entry({ stack, of, isOldest }: EntryProps) {
             by <b>{author}</b>
           </>
         )}
+        {returnsTo !== undefined && `, back to deployment ${returnsTo}`}
       </small>
       <First count={6} of={known}>
         {(objects) => <ObjectChanges objects={objects} stack={stack} />}

@@ -14,6 +14,7 @@ import { LastLines } from './last-lines.js'
 import { Ago, First, StackLink } from './layout.js'
 import { State } from './mark.js'
 
+type Advice = Problem['advice'][number]
 type Finding = Pick<Problem, 'services'> & Partial<Pick<Problem, 'kind'>>
 
 /** Lists the swarm's problems that match, each with its ways out. Acknowledged ones and warnings come last. */
@@ -61,8 +62,9 @@ export function ServiceMark({ serviceName, state }: ServiceState) {
 
 /** For a service, the page shows or does what these commands would. */
 const inPlace = [argv('skep logs'), argv('skep history'), argv('docker service rollback')]
-const needsTerminal = ({ command = [] }: Problem['advice'][number]) =>
-  !inPlace.some((words) => words.every((word, at) => command[at] === word))
+const runs = ({ command = [] }: Advice, words: readonly string[]) =>
+  words.every((word, at) => command[at] === word)
+const needsTerminal = (way: Advice) => !inPlace.some((words) => runs(way, words))
 
 function Open({ problem }: { readonly problem: Problem }) {
   const {
@@ -73,12 +75,14 @@ function Open({ problem }: { readonly problem: Problem }) {
   } = problem
   const service = kind === 'service' ? serviceNamed.value.get(name) : undefined
   const state = service && stateOf.value.get(service.ID)
+  const ways = state ? advice.filter(needsTerminal) : advice
   return (
     <li>
       {state ? <ServiceMark {...state} /> : <State mark="fail">problem</State>}
       <div>
         {state ? <Unsettled {...state} /> : <p>{text}</p>}
-        {(state ? advice.filter(needsTerminal) : advice).map((way) => (
+        {state && ways.length > 1 && <p class="quiet">One of these is enough:</p>}
+        {ways.map((way) => (
           <div key={way.text} class="advice">
             {way.text}
             {way.command !== undefined && <Command words={way.command} />}
@@ -92,7 +96,10 @@ function Open({ problem }: { readonly problem: Problem }) {
             !isBookkeeping(state.lastChange.changes ?? []) && (
               <ActionButton action={rollBack(service, state.revision - 1)}>Undo this change</ActionButton>
             )}
-          {mayAdminister && kind !== 'no-leader' && (
+          {mayAdminister && ways.some((way) => runs(way, argv('skep volume restore'))) && (
+            <a href="/ui/backups">Restore from a backup…</a>
+          )}
+          {mayAdminister && kind !== 'no-leader' && state?.state !== 'updating' && (
             <ActionButton action={acknowledge(problem)}>Acknowledge</ActionButton>
           )}
         </div>

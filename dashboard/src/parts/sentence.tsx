@@ -1,5 +1,5 @@
 import type { ComponentChildren } from 'preact'
-import { troubled } from '../api/derived.js'
+import { problemCount, troubled } from '../api/derived.js'
 import { swarm } from '../api/live.js'
 import type { StateName, SwarmState } from '../api/types.js'
 import { count } from '../model/format.js'
@@ -12,14 +12,14 @@ const namedNodes = 3
 export function Sentence() {
   const state = swarm.value
   if (state === undefined) return <p class="sentence">Asking the managers…</p>
-  const { services, problems, acknowledged, hasLeader, managers, downNodes, disconnectedNodes } = state
+  const { services, acknowledged, hasLeader, managers, downNodes, disconnectedNodes } = state
   const settled = services.filter(
     (service) => isSettled(service.state) && !troubled.value.has(service.serviceName),
   ).length
   return (
     <p class="sentence" role="status">
       <MarkIcon mark={worstMark(state)} />
-      {problems.length > 0 && <Part href="/ui">{count(problems.length, 'problem')}</Part>}
+      {problemCount.value > 0 && <Part href="/ui">{count(problemCount.value, 'problem')}</Part>}
       {acknowledged.length > 0 && <Part href="/ui">{`${acknowledged.length} acknowledged`}</Part>}
       {!hasLeader && <Part href="/ui/swarm">the swarm has no leader, and accepts no changes</Part>}
       <Part href="/ui/services">

@@ -22,6 +22,7 @@ interface Names {
   readonly role?: string
   readonly digest?: string
   readonly step?: string
+  readonly takesOver?: boolean
   readonly replica?: string
 }
 
@@ -55,7 +56,9 @@ export function describeWrite(view: View, write: keyof Control, args: unknown): 
     digest,
     step,
     replica,
+    takesOver,
   } = args as Names
+  if (write === 'setBackupTarget' && takesOver === true) return { action: 'take over backups' }
   const [verb, ...nouns] = write.split(/(?=[A-Z])/).map((word) => word.toLowerCase())
   const object = (id === undefined ? undefined : tryFind(view, nouns.join(), id)) ?? spec ?? options
   const named = typeof stack === 'string' ? stack : undefined

@@ -4,6 +4,7 @@ import type { Deployment } from '../../model/objects.js'
 import { isOneOff } from '../../model/one-off.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
+import { isPaused, isRollback } from '../../model/update-state.js'
 import { currentRevision } from '../policy/revisions.js'
 import type { Tx, View } from '../../store/store.js'
 
@@ -22,7 +23,35 @@ export type StackState = Omit<Deployment, 'id' | 'version' | 'createdAtMs' | 'up
 export function stackHistory(view: View, stack: string): readonly StackState[] {
   const kept = deploymentsOf(view, stack)
   const changed = changedState(view, stack, latestChangeMs(view, stack))
-  return changed === undefined ? kept : [...kept, changed]
+  const states = changed === undefined ? kept : [...kept, changed]
+  return states.map((state, at) => {
+    if (at < kept.length - 1) return state
+    // A repetition of the last deployment may have succeeded since.
+    const { hasFailed: _stored, ...rest } = state
+    return hasFailed(view, state, states[at - 1]) ? { ...rest, hasFailed: true } : rest
+  })
+}
+
+/** Whether a service is paused on its way to this state, or has rolled back to the state before. */
+function hasFailed(view: View, state: StackState, before: StackState | undefined): boolean {
+  return view.services.by('stack', state.stack).some((service) => {
+    const isIn = (one?: StackState) =>
+      isDeepStrictEqual(
+        one?.services.find(({ Name }) => Name === service.spec.Name),
+        withNames(view, service.spec),
+      )
+    return isRollback(service) ? isIn(before) && !isIn(state) : isPaused(service) && isIn(state)
+  })
+}
+
+/** Stores what has happened since the last deployment, before the next one hides it: changes and failures. */
+export function keepOutcome(tx: Tx, stack: string): void {
+  const states = stackHistory(tx, stack)
+  keepState(tx, stack)
+  for (const kept of deploymentsOf(tx, stack)) {
+    const outcome = states.find(({ number }) => number === kept.number)?.hasFailed
+    if (kept.hasFailed !== outcome) tx.update('deployments', kept.id, { hasFailed: outcome })
+  }
 }
 
 /** Adds the stack's current state to its history, unless it equals the last deployment. */

@@ -116,6 +116,8 @@ const DeploymentSchema = responseStruct(
     author: optional(
       example('alice@laptop', text('Who deployed it. Absent if the services were changed one by one.')),
     ),
+    hasFailed: optional(flag('One of its updates was paused or rolled back.')),
+    returnsTo: optional(int64('The last earlier deployment with the same services. Viewers do not get it.')),
     changes: list(StackChangeSchema, 'Services that differ from the deployment before.'),
     stack: StackSpecSchema,
   },

@@ -17,7 +17,7 @@ import type { Control, StackChange, StackPlan } from '../interface.js'
 import { findNetwork } from '../lookup.js'
 import { deleteService } from '../services/remove.js'
 import { dropUnusedFiles, placeFiles, type PlacedFiles } from './files.js'
-import { keepState } from '../stack-history.js'
+import { keepOutcome, keepState } from '../stack-history.js'
 import { applyNetwork, dropNetworks } from './networks.js'
 import { checkLabelled, nameConflict } from './ownership.js'
 import { applyServices } from './services.js'
@@ -67,9 +67,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   checkLabelled(name, stack)
   checkVolumes(tx, name, stack.services)
   checkData(tx, args)
-  // If the stack was modified after its last deployment, save its current state in the history, so that users can roll
-  // back to it.
-  keepState(tx, name)
+  keepOutcome(tx, name)
   recordImages(tx, args.images)
   for (const spec of stack.networks) yield applyNetwork(context, tx, args, spec)
   const configs = placeFiles(context, tx, 'config', name, stack.configs)
