@@ -313,8 +313,9 @@ export class RaftDriver {
     try {
       this.#core.step(message)
     } catch (error) {
-      if (error instanceof RefusedMessageError) throw error
-      this.#fatal(asError(error))
+      if (!(error instanceof RefusedMessageError)) this.#fatal(asError(error))
+      // The transport learns of a removal after the next write. It needs the connection to tell the removed member.
+      else if (!this.#core.membership.removedIds.includes(message.from)) throw error
     }
   }
 

@@ -1026,8 +1026,7 @@ history(
     mock.method(WitnessDirectory.prototype, 'forgetVote', failWith('read-only'))
     const failed = mock.method(swarm.cluster.world, 'fail', () => undefined)
     await first.manager?.members.remove(id)
-    await swarm.until(() => failed.mock.callCount() > 0)
-    failed.mock.restore()
+    await swarm.until(() => failed.mock.callCount() > 0).finally(() => failed.mock.restore())
     assert.match(String(failed.mock.calls[0]?.arguments[0]), /read-only/)
   },
 )

@@ -391,3 +391,14 @@ test('a sole member ticks rarely, and sends heartbeats immediately when another 
   await env.advanceAsync(1000)
   assert.equal(heartbeats, 5)
 })
+
+test('a leader refuses the message of a stranger, but only drops that of a removed member', async () => {
+  const { driver } = await start(new MemoryLog())
+  await turns()
+  await driver.addMember('b', '127.0.0.2:2377')
+  await driver.removeMember('b')
+  const replyOf = (from: string) =>
+    driver.receive([{ type: 'heartbeatReply', from, to: 'a', term: 1, readSequence: 0 }])
+  replyOf('b')
+  assert.throws(() => replyOf('c'), /c is no member/)
+})
