@@ -1,5 +1,4 @@
 // One round for one orchestrator. It asks only the engines and the site, so that all three are measured alike.
-import assert from 'node:assert/strict'
 import { setTimeout } from 'node:timers/promises'
 import { second } from '../../src/model/duration.js'
 import { siteImage } from '../../test/e2e/site-bed.js'
@@ -64,15 +63,16 @@ class Round {
     await Promise.all([this.#orchestrator.startDatabase(leader), this.#deployOnEachHost()])
     await query([leader], `create table orders as select generate_series(1, ${savedRows})`)
     await this.#idle()
-    await this.#loseFollower(this.#hosts.host(leader.number === 3 ? 2 : 3))
+    const follower = this.#hosts.host(leader.number === 3 ? 2 : 3)
+    await this.#lose('a follower', follower)
+    await this.#bringBack(follower)
     await this.#update()
     await this.#deployBroken()
     // The updates may have left two replicas on one host.
     await this.#orchestrator.deploy({ name: 'none', replicas: 0 })
     await this.#runs(0, this.#hosts.all)
     await Promise.all([this.#deployOnEachHost(), this.#orchestrator.protectDatabase?.()])
-    assert.equal((await this.#orchestrator.leader()).name, leader.name, 'the leader has changed')
-    await this.#loseLeader(leader)
+    await this.#loseLeaderAndDatabase(leader)
   }
 
   async #idle(): Promise<void> {
@@ -107,36 +107,40 @@ class Round {
     this.#note('a release answers 500: failed requests afterwards, %', await this.#clients().failedPercent())
   }
 
-  async #loseFollower(host: Host): Promise<void> {
-    await this.#lose('a follower', host)
+  async #bringBack(host: Host): Promise<void> {
     host.heal()
     await Promise.all([host.startEngine(), this.#orchestrator.resume(host)])
     await this.#serves()
   }
 
-  async #loseLeader(host: Host): Promise<void> {
-    const { lostAtMs, others } = await this.#lose('the leader', host)
+  /** One loss serves both, unless the leader has changed since the database started. */
+  async #loseLeaderAndDatabase(databaseHost: Host): Promise<void> {
+    const leader = await this.#orchestrator.leader()
+    let lostAtMs = await this.#lose('the leader', leader)
+    if (leader !== databaseHost) {
+      await this.#bringBack(leader)
+      lostAtMs = await cutPower(databaseHost)
+    }
+    const others = this.#hosts.all.filter((one) => one !== databaseHost)
     const count = await query(others, 'create table if not exists orders (); select count(*) from orders')
     this.#note("the database's host is lost: until it answers, s", (performance.now() - lostAtMs) / 1000)
     this.#note(`the database's host is lost: missing rows of ${savedRows}`, savedRows - Number(count))
   }
 
-  /** Cuts a host's power. The clients use only the others, as they would behind a balancer. */
-  async #lose(who: string, host: Host) {
+  /** Like `cutPower`, under load. The clients use only the other hosts, as they would behind a balancer. */
+  async #lose(who: string, host: Host): Promise<number> {
     const others = this.#hosts.all.filter((one) => one !== host)
     // Otherwise, each round would meet the heartbeats at the same point.
     await setTimeout(Math.random() * heartbeatMs)
     let lostAtMs = 0
     const { seconds, failed, slow } = await this.#clients(others).during(async () => {
-      host.cut('both')
-      lostAtMs = performance.now()
-      await host.reboot()
+      lostAtMs = await cutPower(host)
       await this.#runs(replicas, others)
     })
     this.#note(`${who} loses power: failed requests`, failed)
     this.#note(`${who} loses power: requests slower than 1 s`, slow)
     this.#note(`${who} loses power: until its replica runs again, s`, seconds)
-    return { lostAtMs, others }
+    return lostAtMs
   }
 
   async #deployOnEachHost(): Promise<void> {
@@ -161,6 +165,14 @@ class Round {
   #sum(measure: (host: Host, group: Group) => number, group: Group): number {
     return this.#hosts.all.reduce((sum, host) => sum + measure(host, group), 0)
   }
+}
+
+/** @returns the time of the loss, as of `performance.now`. */
+async function cutPower(host: Host): Promise<number> {
+  host.cut('both')
+  const lostAtMs = performance.now()
+  await host.reboot()
+  return lostAtMs
 }
 
 /** Lists the running containers of an image. */
