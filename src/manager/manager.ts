@@ -356,7 +356,8 @@ export class Manager implements ManagerContext {
     }
     if (!leads) {
       this.store.leadershipLost()
-      const leaderNodeId = this.#leaderNodeId()
+      // A new member hears of its leader before it knows the members. So look the leader up at its loss too.
+      const leaderNodeId = this.#leaderNodeId(this.#leaderId)
       // Remember who leads, in case we take over from it. Skip our own ID, which Raft can report before `leads` is
       // true.
       if (leaderNodeId !== this.nodeId) this.#formerLeaderId = leaderNodeId ?? this.#formerLeaderId
@@ -372,8 +373,7 @@ export class Manager implements ManagerContext {
     await this.dispatcher.close()
   }
 
-  #leaderNodeId(): string | undefined {
-    const { leaderId } = this.#raft.leadership
+  #leaderNodeId(leaderId = this.#raft.leadership.leaderId): string | undefined {
     return this.members.list().find(({ id }) => id === leaderId)?.nodeId
   }
 

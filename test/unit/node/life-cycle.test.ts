@@ -1144,3 +1144,18 @@ history('a new membership waits until the containers of the former one are gone'
   await pause(swarm.cluster.world, 60_000)
   assert.equal(existsNew(), true, 'the unfinished leave does not touch the new membership')
 })
+
+history(
+  'the first leader of a swarm is down three heartbeats after the next election',
+  async (swarm, first) => {
+    const second = await swarm.join('manager')
+    await swarm.join('manager')
+    await swarm.converge()
+    const id = idOf(first)
+    first.losePower()
+    const tookMs = await swarm.time(() =>
+      swarm.until(() => second.manager?.view.nodes.get(id)?.status.state === 'down'),
+    )
+    assert.ok(tookMs > 15_000 && tookMs < 18_000, `${tookMs} ms`)
+  },
+)
