@@ -25,7 +25,7 @@ findPastFaults({
     from: 10,
   },
   'the status hides a pruned image': {
-    patch: ['manager/problems/services.js', '...missingImage(view, service),', ''],
+    patch: ['features/images/manager/index.js', 'missingImage(view, service)', '[]'],
     until: /has no problem, but service idle has lost its image/,
     from: 2,
   },
