@@ -1,4 +1,4 @@
-// What the three orchestrators have in common.
+// The three orchestrators share this interface and these settings.
 import type { Host } from '../../test/lib/host.js'
 import { condaProgram } from '../../test/lib/packages.js'
 import type { Group } from '../host/processes.js'

@@ -1,4 +1,4 @@
-// What Skep and Docker's swarm have in common.
+// Skep and Docker's swarm run the same services.
 import type { DockerCli } from '../../test/lib/docker-cli.js'
 import { database, environmentOf, type Release } from './orchestrator.js'
 

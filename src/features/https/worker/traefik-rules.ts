@@ -24,7 +24,7 @@ export function placeRule({ host, path }: SitePlace): string {
     : `${hostRule(host)} && (${matcher('Path', path)} || ${matcher('PathPrefix', `${path}/`)})`
 }
 
-/** What some servers take for a slash, for a dot, and for the start of a segment's parameters. Traefik leaves these encoded. */
+/** Some servers read these as a slash, a dot, or the start of a segment's parameters. Traefik leaves them encoded. */
 const slash = String.raw`([/\\\x{ff0f}\x{ff3c}]|%(25)*(2f|5c))`
 const dot = String.raw`([.\x{2024}\x{2025}\x{fe52}\x{ff0e}]|%(25)+2e)`
 const semicolon = '(;|%(25)*3b)'
