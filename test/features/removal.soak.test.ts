@@ -46,7 +46,9 @@ function projectWithout(t: TestContext, removed: readonly string[]) {
 
 for (const name of names) {
   test(`the rest compiles without ${name}`, async (t) => {
-    await projectWithout(t, [name])('node_modules/.bin/tsc', '-p', 'tsconfig.src.json', '--noEmit')
+    const run = projectWithout(t, [name])
+    // Each further thread would check the shared types again.
+    await run('node_modules/.bin/tsc', '-p', 'tsconfig.src.json', '--noEmit', '--singleThreaded')
   })
 }
 
