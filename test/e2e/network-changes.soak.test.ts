@@ -4,7 +4,8 @@ import { eventually } from '../lib/eventually.js'
 import { skip, useLoadedService } from './loaded-service.js'
 
 suite('connections every 5 ms', { skip }, () => {
-  const { host, settles, tasksOn, update, scale, isListed, losesNothing, recovers } = useLoadedService(5)
+  const { host, skepd, settles, tasksOn, update, scale, isListed, losesNothing, recovers } =
+    useLoadedService(5)
 
   test('a rolling update that stops first', (t) => losesNothing(t, () => update('--force')))
 
@@ -33,7 +34,7 @@ suite('connections every 5 ms', { skip }, () => {
   test('a host that is killed', async (t) => {
     await scale(6)
     const lost = host(3)
-    assert.notEqual(await tasksOn(lost), 0)
+    assert.notEqual(await tasksOn(lost), 0, [1, 2, 3].map((number) => skepd(number).log()).join('\n'))
     assert.ok(await recovers(t, () => lost.reboot()), 'the outage was too long')
   })
 })
