@@ -110,6 +110,7 @@ class Round {
   async #bringBack(host: Host): Promise<void> {
     host.heal()
     await Promise.all([host.startEngine(), this.#orchestrator.resume(host)])
+    await eventually('its proxy', async () => (await containers([host], 'site')).length > 0)
     await this.#serves()
   }
 

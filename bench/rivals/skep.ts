@@ -22,7 +22,8 @@ export function skep(hosts: Hosts): Orchestrator {
     async start() {
       cluster = await managersOn(hosts, hosts.all.map(withOwnNode))
       const { TaskTemplate, ...spec } = proxySpec({ image: 'site', replicas: hosts.all.length })
-      const Mounts = [{ Type: 'bind', Source: traefikPath(), Target: '/bin/traefik' }]
+      // A writable mount could hold data, so Skep would not move a proxy back to a host that has returned.
+      const Mounts = [{ Type: 'bind', Source: traefikPath(), Target: '/bin/traefik', ReadOnly: true }]
       const ContainerSpec = { ...TaskTemplate?.ContainerSpec, Command: ['traefik'], Mounts }
       await apiAt(node().skepd.socketPath)('POST', '/services/create', {
         ...spec,
