@@ -21,6 +21,8 @@ export interface IoEnv extends Env {
   openDatabase(path: string, schema: readonly string[], reserveShare?: number): Promise<Database>
   /** Restores the reserve (see `reserve.ts`) while `hasRoom` allows it. Absent if this process keeps no reserve. */
   readonly refillReserve?: (hasRoom: () => boolean) => Promise<void>
+  /** Deletes one piece of the reserve if the disk is full, within one of `reserveShares`. Absent like `refillReserve`. */
+  readonly spendReserve?: (share: number) => void
   /** Ends the process. Call it when continuing could damage data. */
   crash(error: Error): void
 }

@@ -6,7 +6,7 @@ import { connect } from 'node:tls'
 import { DatabaseThread } from './db/database-thread.js'
 import type { Env } from './env.js'
 import type { IoEnv, TlsNetwork } from './io.js'
-import { refillReserve } from './reserve.js'
+import { refillReserve, spendReserve } from './reserve.js'
 import { systemFiles } from './system-files.js'
 import { systemWeb } from './web.js'
 
@@ -44,7 +44,10 @@ export function withSystemIo(env: Env, folder?: string): IoEnv {
         log: env.log,
         reserve: folder === undefined ? undefined : { folder, share },
       }),
-    ...(folder !== undefined && { refillReserve: (hasRoom) => refillReserve(folder, hasRoom) }),
+    ...(folder !== undefined && {
+      refillReserve: (hasRoom) => refillReserve(folder, hasRoom),
+      spendReserve: (share) => spendReserve({ folder, share }),
+    }),
     crash: (error) =>
       process.nextTick(() => {
         throw error

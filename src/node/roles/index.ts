@@ -78,7 +78,7 @@ export async function startRoles(
     workerParts: worker.parts,
     findLocalNetwork: host.findLocalNetwork,
     isAgentAlive: () => worker.agent.canRunTasks,
-    discardTask: (taskId) => worker.agent.discard(taskId),
+    discardTask: (taskId, onStopped) => worker.agent.discard(taskId, onStopped),
     onUnsupported,
   })
   const attachments = new ContainerAttachments(env, {

@@ -29,7 +29,7 @@ export interface ManagerRoleOptions extends Pick<
   readonly directory: SwarmDirectory
   readonly loadParts: Loader<readonly ManagerPart[]>
   /** Removes the container of a task on this node. See `Agent.discard`. */
-  readonly discardTask: (taskId: string) => Promise<void>
+  readonly discardTask: (taskId: string, onStopped: () => void) => Promise<void>
 }
 
 /** Behaviour: moby/swarmkit node/node.go, and moby daemon/cluster/noderunner.go. */
@@ -42,6 +42,8 @@ const logReadMs = 300
 /** The minimum interval at which a follower asks the leader which managers are reachable. */
 const reachabilityAgeMs = 1000
 const reachabilityTimeoutMs = 1000
+/** How many pieces of the reserve the engine gets for one removal. Skep's databases may take some of that room. */
+const piecesForEngine = 3
 /** How long a manager may run on the last part of the reserve. The nodes must reconnect and learn of the removal. */
 const removalMs = 60_000
 const removalPollMs = 100
@@ -142,7 +144,12 @@ export class ManagerRole {
     const { nodeId } = this.#membership
     if (manager === undefined || !this.#lacksRoom || !isOnlyManager(manager, nodeId)) return
     const own = orphanedTasks(manager.view).filter((task) => task.nodeId === nodeId)
-    const discarded = Promise.all(own.map(({ id }) => this.#options.discardTask(id))).then(
+    // Podman rewrites its lists to remove a container. A task that still runs could take the room for that.
+    let piecesLeft = piecesForEngine
+    const makeRoom = () => {
+      for (; piecesLeft > 0; piecesLeft--) this.#env.spendReserve?.(reserveShares.removal)
+    }
+    const discarded = Promise.all(own.map(({ id }) => this.#options.discardTask(id, makeRoom))).then(
       () => '',
       errorText,
     )

@@ -407,9 +407,9 @@ export class Agent {
   }
 
   /** See `Worker.discard`. @throws {SwarmError} Unavailable if the agent has not started. */
-  async discard(taskId: string): Promise<void> {
+  async discard(taskId: string, onStopped: () => void): Promise<void> {
     if (this.#running === undefined) throw new SwarmError('Unavailable', this.#waitReason)
-    await this.#running.worker.discard(taskId)
+    await this.#running.worker.discard(taskId, onStopped)
   }
 
   /** Sends the managers an updated node description and overlay networking status, if either has changed. */

@@ -142,15 +142,17 @@ export class Worker implements TaskManagerHost {
 
   /**
    * Stops a task and removes its container, without waiting for the managers to unassign it.
+   * @param onStopped runs between the two steps.
    * @throws the engine's error, or an error if the agent stops first.
    */
-  async discard(taskId: string): Promise<void> {
+  async discard(taskId: string, onStopped: () => void): Promise<void> {
     const { signal } = this.#closing
     const manager = this.#managers.get(taskId)
     manager?.update({ ...manager.task, desiredState: TaskState.Remove })
     // The task's last status has the stamps of its data, so the task's own loop must stop the container.
     const mayRun = () => (this.#managers.get(taskId)?.status.state ?? Infinity) <= TaskState.Running
     while (mayRun()) await sleep(this.#env, stopPollMs, signal)
+    onStopped()
     await manager?.resolve()?.remove(signal)
   }
 
