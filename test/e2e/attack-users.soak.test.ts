@@ -6,10 +6,17 @@ import { Agent, request as httpsRequest } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { stackLabel } from '../../src/model/stack.js'
 import { TestCluster, type Site } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
-import { firstCandidates, mutate, requestOf, type Candidate } from '../lib/fuzz/costly-requests.js'
+import {
+  firstCandidates,
+  mutate,
+  oversizedStack,
+  requestOf,
+  type Candidate,
+} from '../lib/fuzz/costly-requests.js'
 import { installGauges } from '../lib/fuzz/gauge.js'
 import { pick } from '../lib/fuzz/mutations.js'
 import { needs } from '../lib/needs.js'
@@ -237,9 +244,12 @@ test(
         const term = lastTerm()
         const over = new AbortController()
         let served = 0
+        // A manager refuses a huge body at once. If all clients built their next one together, this process would stall.
+        let turn = Promise.resolve()
+        const takeTurn = () => (turn = turn.then(() => setImmediate()))
         const clients = managers.flatMap((manager) =>
           Array.from({ length: clientsPerManager }, async () => {
-            while (!over.signal.aborted)
+            for (await takeTurn(); !over.signal.aborted; await takeTurn())
               if ((await tryToPlay(manager, pick(random, candidates))) > 0) served++
           }),
         )
@@ -276,6 +286,7 @@ test(
       })
 
     for (const { candidate } of ranking().slice(0, floods)) await flood(candidate.operation, [candidate])
+    await flood('stacks that are too large', [oversizedStack])
     const all = ranking().map(({ candidate }) => candidate)
     await flood('all operations, until the user is removed', all, async () => {
       const removed = await skep(cluster.node(2), ['user', 'rm', 'attacker'])

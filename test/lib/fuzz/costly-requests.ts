@@ -102,6 +102,16 @@ export function firstCandidates(): readonly Candidate[] {
   ]
 }
 
+/** Has almost `maxBodyBytes`. */
+export const oversizedStack: Candidate = {
+  operation: 'POST /skep/v1/stacks/:id/plan',
+  query: {},
+  spec: shopService('shop_new', { container: { Env: [`A=${'a'.repeat(60_000)}`] } }),
+  copies: 80,
+  links: 0,
+  history: [],
+}
+
 /** A little more than any route accepts. A larger body would only exhaust the memory of the test. */
 const maxBodyBytes = 5_000_000
 
