@@ -159,11 +159,11 @@ function replacementFor(
   if (last === undefined) return undefined
   const upToDate = left.some((task) => !isLeaving(task, view.nodeOf) && !isDirtyTask(task, view))
   if (upToDate) return undefined
+  // An attempt with an earlier spec has failed. A retry would update or move this slot out of its turn.
+  if (left.some(isServing) && isDirtyTask(last, view)) return undefined
   // A task that must leave its node needs a successor, whatever the update's state and the restart policy say.
   const isNeeded = left.some((task) => isLeaving(task, view.nodeOf))
   if (left.length > 0 && isPaused(service) && !isNeeded) return undefined
-  // The attempt of an earlier update has failed. A retry would start the current update out of this slot's turn.
-  if (left.some(isServing) && isDirtyTask(last, view) && !isNeeded) return undefined
   const inherited: NewTaskOptions = { desiredState, ...(last.mustListen && { mustListen: last.mustListen }) }
   if (!endedByItself(last)) return { ...inherited, ...movedRestart(service, last) }
   if (!shouldRestart(last) && !isNeeded) return undefined
