@@ -310,7 +310,10 @@ history('schedules run by themselves, and the status notices a backup that hangs
   cluster.skip(7 * hourMs)
   await cluster.start(manager)
   await pause(cluster.world, 20_000)
-  assert.match(shop.problems(), /^backup: no success since \S+: the backup of shop_db.1 is overdue/m)
+  assert.match(
+    shop.problems(),
+    /^(.* the backup of the swarm is overdue.*\n)?backup: no success since \S+: the backup of shop_db.1 is overdue/,
+  )
   bucket.isDown = false
   await shop.settle()
   assert.equal(shop.problems(), '')
