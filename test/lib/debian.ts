@@ -31,6 +31,19 @@ const enginePrograms = [
   ...['containerd', 'containerd-shim-runc-v2'].map((name) => `bin/${name}`),
 ]
 
+/** These units change what no namespace separates: the kernel, the clock and the disks. */
+const unitsOfTheMachine = [
+  ...['sysctl', 'modules-load', 'binfmt', 'pstore', 'random-seed', 'timesyncd'].map(
+    (name) => `systemd-${name}.service`,
+  ),
+  ...['config', 'debug', 'tracing'].map((name) => `sys-kernel-${name}.mount`),
+  'proc-sys-fs-binfmt_misc.automount',
+  'systemd-journald-audit.socket',
+  'modprobe@.service',
+  'apparmor.service',
+  'fstrim.timer',
+]
+
 /** Joins the cgroup $1 in every hierarchy, so that systemd sees and changes only what is below it. */
 const isolate = `
 for tree in /sys/fs/cgroup /sys/fs/cgroup/*; do
@@ -72,8 +85,12 @@ done
 mkdir dev/pts dev/shm old
 mount -t devpts -o newinstance,ptmxmode=0666 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
-# The kernel belongs to the machine outside.
-ln -sf /dev/null etc/systemd/system/systemd-modules-load.service
+# The kernel belongs to the machine outside. Only the settings of the network are this system's own.
+for unit in ${unitsOfTheMachine.join(' ')}; do ln -sf /dev/null etc/systemd/system/$unit; done
+mount --bind proc/sys proc/sys
+mount --bind proc/sys/net proc/sys/net
+mount -o remount,bind,ro proc/sys
+for path in sys/kernel sys/module; do mount --bind -o ro $path $path; done
 ip link set lo up
 if [ -z "$3" ]; then
   echo debian >etc/hostname

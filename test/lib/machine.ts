@@ -24,6 +24,8 @@ mount --move /run/cgroup /sys/fs/cgroup
 rmdir /run/cgroup
 mount --make-shared /run
 mountpoint -q /tmp || mount --rbind /tmp /tmp
+# Labs have the same addresses, so a shared SSH login would lead to another lab's host.
+mount --mkdir=700 -t tmpfs -o mode=700 tmpfs /tmp/skep-ssh-0
 mount --make-shared /tmp
 cat /proc/sys/kernel/random/uuid >/run/boot_id
 mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
