@@ -6,28 +6,37 @@ import { stackTrace } from './env/stack-trace.js'
 import * as featuresByName from './features/index.js'
 import { errorText, withoutRpcPrefix } from './model/errors.js'
 import { metadataCommand, pluginMetadata, readPluginCall } from './cli/docker-plugin.js'
+import { findCommand } from './cli/near-misses.js'
 import { escapeOutput, handleOutputErrors } from './cli/output.js'
 import { expandHelp, loadProgram } from './cli/program.js'
+import { aimedText, splitLeadingFlag, useTargetOf } from './cli/target.js'
 
 const features = Object.values(featuresByName)
 
 async function main(line: readonly string[]): Promise<void> {
-  const args = expandHelp(features, line)
+  const [flag, words] = splitLeadingFlag(line)
+  const args = expandHelp(features, words)
   const [name = '', ...rest] = args
   const program = await loadProgram(features, ...(name === '__complete' ? rest.slice(0, 1) : args))
   if (name === '__complete') {
     const { printCompletion } = await import('./cli/completion/complete.js')
-    await printCompletion(program, rest)
+    await printCompletion(program, rest, useTargetOf(rest.slice(0, -1)))
     // Exits at once, because an open request to a slow daemon would keep the process alive and block the shell.
     process.exit(0)
   }
+  const { command, depth } = findCommand(program, args)
+  // The error for an unknown command may advise one of `docker`.
+  const isUnknown = command.commands.length > 0 && /^(?!help$)\w/.test(args[depth] ?? '')
+  if (isUnknown) useTargetOf(line)
   try {
-    await program.parseAsync(args, { from: 'user' })
+    await program.parseAsync(isUnknown ? args : args.toSpliced(depth, 0, ...flag), { from: 'user' })
   } catch (error) {
     const isBug = [TypeError, ReferenceError, RangeError].some((type) => error instanceof type)
     // Commander has already printed its own errors.
     if (!(error instanceof CommanderError))
-      console.error(`skep ${name}: ${isBug ? stackTrace(error) : withoutRpcPrefix(errorText(error))}`)
+      console.error(
+        `skep ${name}: ${isBug ? stackTrace(error) : aimedText(withoutRpcPrefix(errorText(error)))}`,
+      )
     process.exitCode = error instanceof CommanderError ? error.exitCode : 1
   }
 }

@@ -46,7 +46,7 @@ export function readPluginCall(args: readonly string[]): PluginCall {
   const isCompletion = args[0] === '__complete'
   const rest = args.slice(isCompletion ? 1 : 0)
   for (let word = rest.shift(); word !== undefined && word !== 'skep'; word = rest.shift()) {
-    const [flag = '', inline] = word.split(/=(.*)/s)
+    const [, flag = word, inline] = /^(-\w(?=.)|--[\w-]+(?==))=?(.*)/s.exec(word) ?? []
     const name = valueFlags[flag]
     if (name === undefined) continue
     const value = inline ?? rest.shift() ?? ''

@@ -5,8 +5,8 @@ import { parseBytes } from '../model/units.js'
 export function hostOption() {
   return new Option(
     '-H, --host <URL>',
-    'The daemon, as in DOCKER_HOST (default: $DOCKER_HOST, or this machine’s)',
-  )
+    'The daemon, as in DOCKER_HOST (default: $DOCKER_HOST, a context, or this machine’s)',
+  ).argParser(nonEmpty)
 }
 
 /** Creates the `--format` option. `description` is its help text, and should say what each format prints. */

@@ -54,12 +54,7 @@ export async function adviseOnNearMiss(
   args: readonly string[],
   loadAll: () => Promise<CommandUnknownOpts>,
 ): Promise<void> {
-  let [command, depth] = [program, 0]
-  for (const word of args) {
-    const below = command.commands.find((one) => [one.name(), ...one.aliases()].includes(word))
-    if (below === undefined) break
-    ;[command, depth] = [below, depth + 1]
-  }
+  const { command, depth } = findCommand(program, args)
   const typed = args[depth] ?? ''
   const word = synonyms.get(typed) ?? typed
   const replacementOf = (last: string) => replacements.get([...args.slice(0, depth), last].join(' '))
@@ -80,6 +75,17 @@ export async function adviseOnNearMiss(
   command
     .showSuggestionAfterError(uses.length === 0)
     .showHelpAfterError(uses.length > 0 && `(Use ${uses.map((use) => `'${use}'`).join(' or ')})`)
+}
+
+/** Returns the command that a line names, and the number of words in its name. */
+export function findCommand(program: CommandUnknownOpts, args: readonly string[]) {
+  let [command, depth] = [program, 0]
+  for (const word of args) {
+    const below = command.commands.find((one) => [one.name(), ...one.aliases()].includes(word))
+    if (below === undefined) break
+    ;[command, depth] = [below, depth + 1]
+  }
+  return { command, depth }
 }
 
 function commandsNamed({ commands }: CommandUnknownOpts, name: string): readonly string[] {

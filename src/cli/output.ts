@@ -15,15 +15,23 @@ export interface Output {
 }
 
 const exactWrites = new WeakMap<Output, unknown>()
+const edits = new WeakMap<Output, (text: string) => string>()
 
 /** Escapes everything that this process writes to stdout and stderr from now on, also through `console`. */
 export function escapeOutput(): void {
   for (const stream of [process.stdout, process.stderr]) {
     const write = stream.write.bind(stream) as (text: string, ...rest: unknown[]) => boolean
     exactWrites.set(stream, write)
-    stream.write = (data: string | Uint8Array, ...rest: unknown[]) =>
-      write(escapedLines(typeof data === 'string' ? data : Buffer.from(data).toString()), ...rest)
+    stream.write = (data: string | Uint8Array, ...rest: unknown[]) => {
+      const text = typeof data === 'string' ? data : Buffer.from(data).toString()
+      return write(escapedLines(edits.get(stream)?.(text) ?? text), ...rest)
+    }
   }
+}
+
+/** Lets `edit` change each text before `escapeOutput` escapes it. */
+export function editOutput(stream: Output, edit: (text: string) => string): void {
+  edits.set(stream, edit)
 }
 
 /** Returns a view of the stream that writes every byte as it is. The architecture test lists the files that may. */

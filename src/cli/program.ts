@@ -4,6 +4,7 @@ import type { CliFeature } from './feature.js'
 import { nonEmpty, refuseFlagsAsValues } from './flags.js'
 import { fullName, helpStyle } from './help.js'
 import { adviseOnNearMiss } from './near-misses.js'
+import { addTargetChoice } from './target.js'
 
 /** The subcommands of the core, by name. */
 const loaders = new Map<string, (features: readonly CliFeature[]) => Promise<CommandUnknownOpts>>([
@@ -96,6 +97,7 @@ export async function loadProgram(
 /** Sets the style of help and errors for a command and all commands below it. */
 function configure(command: CommandUnknownOpts): CommandUnknownOpts {
   command.commands.forEach(configure)
+  addTargetChoice(command)
   refuseFlagsAsValues(command.options)
   for (const argument of command.registeredArguments)
     if (argument.required && argument.parseArg === undefined) argument.argParser(nonEmpty)

@@ -14,7 +14,7 @@ type Method = EngineRequest['method']
 /** An error can have several lines, and can quote a user. This start keeps a line from posing as one of the command. */
 const errorContinuation = '\n  | '
 
-/** The client of skepd. It resolves the daemon's address the same way the docker CLI does. */
+/** The client of skepd. It resolves the daemon's address with `findEndpoint`. */
 export class DaemonClient extends DockerClient {
   readonly #endpoint: DaemonEndpoint
 

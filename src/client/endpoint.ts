@@ -1,70 +1,134 @@
-import { createHash } from 'node:crypto'
-import { accessSync, constants, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../model/docker-socket.js'
 import type { DaemonEndpoint } from './connection.js'
-import { SshEndpoint, type KnownManager } from './ssh-endpoint.js'
-import { pathWithSharedLogins, withoutBrackets } from './ssh.js'
+import {
+  contextFolder,
+  createdContexts,
+  hasContext,
+  readConfig,
+  readContextHosts,
+  type ProcessVariables,
+} from './contexts.js'
+import { SshEndpoint, type KnownSwarm } from './ssh-endpoint.js'
+import { pathWithSharedLogin, withoutBrackets } from './ssh.js'
 
 type TlsFiles = DaemonEndpoint['tls']
-type Environment = Readonly<Record<string, string | undefined>>
 
 /**
- * Finds the daemon as the docker CLI does. It uses the first of: the flag, DOCKER_HOST, DOCKER_CONTEXT, and the context
- * from `docker context use`. The default is this machine's skepd, which may be serving dockerd's socket.
- * @throws {Error} for an unsupported URL, an unknown context, or unreadable TLS files.
+ * Finds the daemon. It uses the first of: the flag, DOCKER_HOST, and `chosenContext`. The default is this machine's
+ * skepd, which may be serving dockerd's socket. It asks no daemon, so a swarm that is down never leads to another.
+ * @throws {Error} for an unsupported URL, an unknown context, unreadable TLS files, or as `chosenContext`.
  * Behaviour: docker/cli cli/command/cli.go, resolveContextName.
  */
-export function findEndpoint(flag: string | undefined, environment: Environment): DaemonEndpoint {
+export function findEndpoint(flag: string | undefined, environment: ProcessVariables): DaemonEndpoint {
   const given = flag ?? environment['DOCKER_HOST'] ?? ''
   if (given !== '') return endpointOf(given, tlsOfEnvironment(environment))
-  const context = contextName(environment)
-  if (context === 'default') return endpointOf(`unix://${usualSocket(environment)}`, undefined)
+  const context = chosenContext(flag, environment)
+  if (context === undefined) return endpointOf(`unix://${usualSocket(environment)}`, undefined)
   return endpointOfContext(context, environment)
 }
 
 /** Like `findEndpoint`, but no other manager takes the daemon's place. Use it for a command that changes one host. */
-export function findOwnEndpoint(flag: string | undefined, environment: Environment): DaemonEndpoint {
+export function findOwnEndpoint(flag: string | undefined, environment: ProcessVariables): DaemonEndpoint {
   const endpoint = findEndpoint(flag, environment)
-  return endpoint instanceof SshEndpoint ? new SshEndpoint(endpoint.url) : endpoint
+  return endpoint instanceof SshEndpoint ? endpoint.withoutFailover() : endpoint
 }
 
-/** Returns the name of the context that `findEndpoint` uses, if any. */
-export function chosenContext(flag: string | undefined, environment: Environment): string | undefined {
+/**
+ * Returns the name of the context that `findEndpoint` uses, if any: DOCKER_CONTEXT, or Docker's current one. If that is
+ * only the engine of a machine without skepd, it is the context that `skep host add` has made.
+ * @throws {Error} if that has made several.
+ */
+export function chosenContext(
+  flag: string | undefined,
+  environment: ProcessVariables,
+  exists: (path: string) => boolean = existsSync,
+): string | undefined {
   if ((flag ?? environment['DOCKER_HOST'] ?? '') !== '') return undefined
-  const name = contextName(environment)
+  const isOpen =
+    !environment['DOCKER_CONTEXT'] && usesLocalEngine(environment) && !hasSkepd(environment, exists)
+  const created = isOpen ? createdContexts(environment) : []
+  if (created.length > 1) {
+    const choices = created.map((name) => `--context ${name} (${readContextHosts(name, environment).url})`)
+    throw new Error(
+      ['this machine knows several swarms. Set DOCKER_CONTEXT, or add one of:', ...choices].join('\n  '),
+    )
+  }
+  const [name = contextName(environment)] = created
   return name === 'default' ? undefined : name
 }
 
+/** Whether Docker's context is this machine's engine. An unknown socket is not, because it may be a tunnel to a swarm. */
+export function usesLocalEngine(environment: ProcessVariables): boolean {
+  const name = contextName(environment)
+  if (!hasContext(name, environment)) return name === 'default'
+  const { url } = readContextHosts(name, environment)
+  return /^(desktop-|rancher-desktop$|colima|lima|orbstack$|podman|rootless$)/.test(name)
+    ? /^(unix|npipe):/.test(url)
+    : /^unix:\/\/(\/var)?\/run\/(user\/\d+\/)?(docker|podman\/podman)\.sock$/.test(url)
+}
+
+/** Whether a skepd runs on this machine, or its package is installed. */
+export function hasSkepd(
+  environment: ProcessVariables,
+  exists: (path: string) => boolean = existsSync,
+): boolean {
+  return [userSocket(environment), systemSkepdSocket, '/etc/skep/skepd.json'].some((path) => exists(path))
+}
+
+/** Whether the next `docker` or `skep` in the user's shell could miss the daemon that `findEndpoint` finds without a flag. */
+export function needsFlags(environment: ProcessVariables): Readonly<Record<'docker' | 'skep', boolean>> {
+  const { DOCKER_HOST: host, DOCKER_CONTEXT: named } = environment
+  // A variable may be set for this command alone. That matters if the machine knows other swarms.
+  if (host || named) {
+    const mayMiss =
+      !host ||
+      host.startsWith('ssh:') ||
+      !usesLocalEngine(environment) ||
+      createdContexts(environment).length > 0
+    return { docker: mayMiss, skep: mayMiss }
+  }
+  const context = chosenContext(undefined, environment)
+  const docker =
+    context === undefined
+      ? hasSkepd(environment) && !existsSync(movedDockerSocket)
+      : context !== contextName(environment)
+  return { docker, skep: false }
+}
+
 /** Returns environment variables that point the docker CLI at the same daemon as `findEndpoint`. */
-export function dockerEnvironment(flag: string | undefined, environment: Environment): Environment {
+export function dockerEnvironment(flag: string | undefined, environment: ProcessVariables): ProcessVariables {
   const endpoint = findEndpoint(flag, environment)
   const direct = { ...environment, DOCKER_CONTEXT: undefined, DOCKER_HOST: endpoint.url }
-  if (endpoint instanceof SshEndpoint) return { ...direct, PATH: pathWithSharedLogins(environment['PATH']) }
-  return chosenContext(flag, environment) === undefined ? direct : environment
+  if (endpoint instanceof SshEndpoint)
+    return { ...direct, PATH: pathWithSharedLogin(endpoint.url, environment['PATH']) }
+  const DOCKER_CONTEXT = chosenContext(flag, environment)
+  return DOCKER_CONTEXT === undefined ? direct : { ...environment, DOCKER_CONTEXT }
 }
 
 /**
  * Returns the Unix socket that the user has chosen with DOCKER_HOST or a context, if any.
  * @throws {Error} as `findEndpoint`.
  */
-export function chosenSocket(environment: Environment): string | undefined {
-  if (!environment['DOCKER_HOST'] && contextName(environment) === 'default') return undefined
-  return /^unix:\/\/(.*)/.exec(findEndpoint(undefined, environment).url)?.[1]
+export function chosenSocket(environment: ProcessVariables): string | undefined {
+  const DOCKER_CONTEXT = environment['DOCKER_HOST'] ? '' : contextName(environment)
+  if (DOCKER_CONTEXT === 'default') return undefined
+  return /^unix:\/\/(.*)/.exec(findEndpoint(undefined, { ...environment, DOCKER_CONTEXT }).url)?.[1]
 }
 
 /** All clients of a command share these, so that they agree on the manager. */
 const sshEndpoints = new Map<string, SshEndpoint>()
 
-function endpointOf(url: string, tls: TlsFiles, managers: readonly KnownManager[] = []): DaemonEndpoint {
+function endpointOf(url: string, tls: TlsFiles, swarm?: KnownSwarm): DaemonEndpoint {
   const { protocol, hostname, port } = parseUrl(url)
   if (protocol === 'unix:') {
     return { url, options: { socketPath: url.slice('unix://'.length) }, tls: undefined }
   }
   if (protocol === 'ssh:') {
-    const key = JSON.stringify([url, managers])
-    const endpoint = sshEndpoints.get(key) ?? new SshEndpoint(url, managers)
+    const key = JSON.stringify([url, swarm])
+    const endpoint = sshEndpoints.get(key) ?? new SshEndpoint(url, swarm)
     sshEndpoints.set(key, endpoint)
     return endpoint
   }
@@ -77,24 +141,11 @@ function parseUrl(url: string): URL {
   throw new Error(`invalid host "${url}": must be unix:///path, tcp://address:port or ssh://user@host`)
 }
 
-function contextName(environment: Environment): string {
+function contextName(environment: ProcessVariables): string {
   const named = environment['DOCKER_CONTEXT'] ?? ''
   if (named !== '') return named
   const { currentContext = '' } = readConfig(environment)
   return currentContext === '' ? 'default' : currentContext
-}
-
-const configFile = (environment: Environment) => join(configFolder(environment), 'config.json')
-
-interface CliConfig {
-  readonly currentContext?: string
-  /** Settings such as `httpProxy`, by the URL of a daemon or `default`. */
-  readonly proxies?: Readonly<Record<string, Readonly<Record<string, unknown>> | null>> | null
-}
-
-function readConfig(environment: Environment): CliConfig {
-  const path = configFile(environment)
-  return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as object) : {}
 }
 
 /**
@@ -102,7 +153,10 @@ function readConfig(environment: Environment): CliConfig {
  * `http_proxy`. An entry for the daemon replaces the entry `default`.
  * Behaviour: docker/cli cli/config/configfile/file.go, ParseProxyConfig.
  */
-export function proxyVariables(flag: string | undefined, environment: Environment): Record<string, string> {
+export function proxyVariables(
+  flag: string | undefined,
+  environment: ProcessVariables,
+): Record<string, string> {
   const { proxies } = readConfig(environment)
   const settings = proxies?.[findEndpoint(flag, environment).url] ?? proxies?.['default'] ?? {}
   return Object.fromEntries(
@@ -114,78 +168,15 @@ export function proxyVariables(flag: string | undefined, environment: Environmen
   )
 }
 
-function contextFolder(part: 'meta' | 'tls', name: string, environment: Environment): string {
-  return join(configFolder(environment), 'contexts', part, createHash('sha256').update(name).digest('hex'))
-}
-
-const contextFile = (name: string, environment: Environment) =>
-  join(contextFolder('meta', name, environment), 'meta.json')
-
-export function hasContext(name: string, environment: Environment): boolean {
-  return existsSync(contextFile(name, environment))
-}
-
-/** Does what `docker context create` and `docker context use` do, also on a machine without the docker CLI. */
-export function createContext(name: string, url: string, environment: Environment): void {
-  const config = { ...readConfig(environment), currentContext: name }
-  const metadata = { Name: name, Metadata: {}, Endpoints: { docker: { Host: url, SkipTLSVerify: false } } }
-  mkdirSync(contextFolder('meta', name, environment), { recursive: true })
-  writeFileSync(contextFile(name, environment), JSON.stringify(metadata))
-  writeFileSync(configFile(environment), JSON.stringify(config, undefined, '\t'), { mode: 0o600 })
-}
-
-/** Source: docker/cli cli/context/store. The docker CLI accepts any member in `Metadata`. */
-interface ContextFile {
-  readonly Metadata?: { readonly skepManagers?: readonly KnownManager[] } | null
-  readonly Endpoints?: { readonly docker?: { readonly Host?: string } }
-}
-
-export interface ContextHosts {
-  readonly url: string
-  /** Empty, or includes the node at `url`. */
-  readonly managers: readonly KnownManager[]
-}
-
-function readContextFile(name: string, environment: Environment): ContextFile {
-  if (!hasContext(name, environment))
-    throw new Error(`context "${name}" does not exist: see 'docker context ls'`)
-  return JSON.parse(readFileSync(contextFile(name, environment), 'utf8')) as ContextFile
-}
-
-/** @throws {Error} if the context does not exist, or has no host. */
-export function readContextHosts(name: string, environment: Environment): ContextHosts {
-  const { Endpoints, Metadata } = readContextFile(name, environment)
-  const [url, managers] = [Endpoints?.docker?.Host ?? '', Metadata?.skepManagers ?? []]
-  if (url === '') throw new Error(`context "${name}" has no host of a Docker engine`)
-  // `docker context update` may have pointed the context at another swarm.
-  return { url, managers: managers.some((manager) => manager.url === url) ? managers : [] }
-}
-
-export function writeContextHosts(
-  name: string,
-  { url, managers }: ContextHosts,
-  environment: Environment,
-): void {
-  const old = readContextFile(name, environment)
-  const Endpoints = { ...old.Endpoints, docker: { ...old.Endpoints?.docker, Host: url } }
-  const Metadata = { ...old.Metadata, skepManagers: managers }
-  writeFileSync(contextFile(name, environment), JSON.stringify({ ...old, Metadata, Endpoints }))
-}
-
 /** @throws {Error} as `findEndpoint`. */
-export function endpointOfContext(name: string, environment: Environment): DaemonEndpoint {
-  const { url, managers } = readContextHosts(name, environment)
+export function endpointOfContext(name: string, environment: ProcessVariables): DaemonEndpoint {
+  const { url, swarm } = readContextHosts(name, environment)
   const tls = join(contextFolder('tls', name, environment), 'docker')
-  return endpointOf(url, existsSync(tls) ? readTls(tls) : undefined, managers)
-}
-
-/** Folder of the Docker CLI's configuration. */
-export function configFolder(environment: Environment): string {
-  return environment['DOCKER_CONFIG'] ?? join(homedir(), '.docker')
+  return endpointOf(url, existsSync(tls) ? readTls(tls) : undefined, swarm)
 }
 
 /** Reads the TLS files in DOCKER_CERT_PATH if DOCKER_TLS_VERIFY is set, as the docker CLI does. */
-function tlsOfEnvironment(environment: Environment): TlsFiles {
+function tlsOfEnvironment(environment: ProcessVariables): TlsFiles {
   if ((environment['DOCKER_TLS_VERIFY'] ?? '') === '') return undefined
   return readTls(environment['DOCKER_CERT_PATH'] ?? join(homedir(), '.docker'))
 }
@@ -200,18 +191,20 @@ function readTls(folder: string): TlsFiles {
  * may also be listening on Docker's socket path.
  */
 export function usualSocket(
-  environment: Environment,
+  environment: ProcessVariables,
   isRoot = process.getuid?.() === 0,
   exists: (path: string) => boolean = existsSync,
   mayUse: (path: string) => boolean = isWritable,
 ): string {
-  const dataHome = environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share')
-  const own = isRoot ? systemSkepdSocket : join(dataHome, 'skep/skepd.sock')
+  const own = isRoot ? systemSkepdSocket : userSocket(environment)
   // After `skep socket on`, skepd also listens on Docker's socket path. Prefer that path to the system-wide skepd
   // socket, because the user may be in the `docker` group but not in the `skep` group.
   const takenOver = exists(movedDockerSocket) && mayUse(dockerSocket) ? [dockerSocket] : []
   return [own, ...takenOver, systemSkepdSocket, dockerSocket].find(exists) ?? own
 }
+
+const userSocket = (environment: ProcessVariables) =>
+  join(environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share'), 'skep/skepd.sock')
 
 function isWritable(path: string): boolean {
   try {

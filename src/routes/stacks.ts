@@ -296,7 +296,7 @@ async function checkNewNetworks(
     if (taken.includes(name)) {
       throw new SwarmError(
         'AlreadyExists',
-        `network with name ${name} already exists on this host: remove it with 'docker compose down' or ${inline(argv('docker network rm', name))}, or choose another name`,
+        `network with name ${name} already exists on the manager's host: remove it there with 'docker compose down' or ${inline(argv('docker network rm', name))}, or choose another name`,
       )
     }
     if (await isNetworkPlugin(engine, driver)) plugins.push(driver)

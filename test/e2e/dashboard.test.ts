@@ -59,7 +59,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
   const web = await create('web')
   const search = await create('search', { memoryBytes: 500 * gib })
 
-  const { ui, url, origin, code, endpoint } = await startUi(skepd.host)
+  const { ui, url, origin, code, endpoint } = await startUi(skepd.host, ['--no-browser', '-H', skepd.host])
   t.after(() => ui.signal('SIGKILL'))
   const browser = await TestBrowser.start()
   t.after(() => browser.stop())
@@ -111,7 +111,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
   })
 
   await t.test('the first page lists a problem with its way out, and acknowledges it', async () => {
-    await open('', 'skep explain search')
+    await open('', `skep -H ${skepd.host} explain search`)
     assert.equal(await page.title(), '1 problem · Skep')
     await page.getByRole('button', { name: 'Acknowledge' }).click()
     await page.getByRole('dialog').getByRole('button', { name: 'Acknowledge' }).click()
@@ -232,7 +232,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
       await page.getByRole('link', { name: home }).click()
       await page.getByRole('button', { name: 'Drain' }).click()
       await page.getByText(`reader.1 will wait: volume data is on ${home}`).waitFor()
-      await page.getByText(`skep drain --move-data ${home}`).waitFor()
+      await page.getByText(`skep -H ${skepd.host} drain --move-data ${home}`).waitFor()
       await docker.ok('service rm reader')
       await page.locator('dialog').getByRole('button', { name: 'Drain' }).click()
       await stateIs('drained')

@@ -85,6 +85,6 @@ describe('a laptop that has only the source', { skip }, () => {
     await lab.host(1).run(`rm -r ${project}`)
     await importBusybox(engineSocketOf(lab.host(2)), [])
     await inShop('skep deploy && skep exec -T db cat /data/orders </dev/null | cmp - ../orders')
-    assert.equal(await lab.run('docker node ls --format {{.Hostname}}'), 'host-2\n')
+    assert.equal(await lab.run('docker --context skep node ls --format {{.Hostname}}'), 'host-2\n')
   })
 })

@@ -54,7 +54,7 @@ describe('"skep host" is killed at each step, and runs again', { skip }, () => {
     assert.equal(await nodes(1), managers(1))
     await importBusybox(engineSocketOf(lab.host(1)), [])
     await lab.run(
-      'docker service create --quiet --no-resolve-image --name db --init --label skep.data=/d --mount src=data,dst=/d busybox sleep 9999',
+      'docker --context skep service create --quiet --no-resolve-image --name db --init --label skep.data=/d --mount src=data,dst=/d busybox sleep 9999',
     )
     await lab.run('skep exec -T db touch /d/order </dev/null')
   })
@@ -102,7 +102,7 @@ describe('"skep host" is killed at each step, and runs again', { skip }, () => {
       'inactive\n',
     )
     assert.equal(await lab.run('skep exec -T db ls /d </dev/null'), 'order\n')
-    assert.match(await lab.run('docker node ls'), /\* +host-[23]/)
+    assert.match(await lab.run('docker --context skep node ls'), /\* +host-[23]/)
     assert.match(await lab.run('skep host rm host-1', { code: 1 }), /host-1 is not in the swarm/)
   })
 

@@ -35,10 +35,10 @@ describe('"skep host" on the servers of the tutorial', { skip }, () => {
   step('a second run changes nothing, and a colleague gets only a context', async () => {
     const state = () => onAll('cat /var/log/dpkg.log; systemctl show -P InvocationID docker skepd')
     const before = await state()
-    assert.match(await ok(addAll), /^Nothing to change\.\n+host-1: \d+ checks ok/)
+    assert.match(await ok(addAll), /^Swarm: skep .*\nNothing to change\.\n+host-1: \d+ checks ok/)
     assert.match(await lab.run(`${addAll} --advertise-addr 10.201.0.11`, { code: 1 }), /only for a new swarm/)
     const colleague = await ok(
-      `export DOCKER_CONFIG=~/colleague; ${addAll} --yes --format json 2>/dev/null && docker node ls`,
+      `export DOCKER_CONFIG=~/colleague; ${addAll} --yes --format json 2>/dev/null && docker --context skep node ls`,
     )
     assert.deepEqual(colleague.match(/"kind": .*/g), ['"kind": "context",'])
     assert.deepEqual(await state(), before)
@@ -59,9 +59,9 @@ describe('"skep host" on the servers of the tutorial', { skip }, () => {
   })
 
   step('a firewall stops a join, and the commands that the plan shows let it pass', async () => {
-    const leader = (await ok("docker node ls --format '{{.Hostname}} {{.ManagerStatus}}'")).match(
-      /(\d) Leader/,
-    )
+    const leader = (
+      await ok("docker --context skep node ls --format '{{.Hostname}} {{.ManagerStatus}}'")
+    ).match(/(\d) Leader/)
     const host = lab.host(Number(leader?.[1]))
     await host.run('ufw allow from 10.201.0.0/30; ufw --force enable')
     const failed = await lab.run('skep host add --yes root@10.201.0.4', { code: 1 })
@@ -86,7 +86,7 @@ describe('"skep host" on the servers of the tutorial', { skip }, () => {
   })
 
   step('an upgrade unlocks each manager, and keeps all containers', async () => {
-    await ok('docker swarm update --autolock >/dev/null')
+    await ok('docker --context skep swarm update --autolock >/dev/null')
     await lab.repack('7.1.0')
     const before = await containers()
     assert.notEqual(before.join(''), '')
@@ -96,6 +96,6 @@ describe('"skep host" on the servers of the tutorial', { skip }, () => {
     assert.deepEqual(await releases(), ['7.1.0', '7.1.0', '7.1.0', '7.1.0'])
     assert.deepEqual(await containers(), before)
     assert.doesNotMatch(await ok('skep status'), /mixed/)
-    assert.match(await ok('skep host upgrade --package ~'), /^Nothing to change/)
+    assert.match(await ok('skep host upgrade --package ~'), /^Swarm: skep .*\nNothing to change/)
   })
 })

@@ -55,7 +55,11 @@ test(
       const audit = await lab.run('skep audit --user admin')
       assert.match(audit, /login=admin .* update node host-1 [^]* build image hello[^]* deploy stack hello /)
       assert.doesNotMatch(audit, /POST \//)
-      assert.equal((await lab.run('docker node ls')).match(/Ready +Active +(Leader|Reachable)/g)?.length, 3)
+      assert.equal(await lab.run('docker context show'), 'default\n')
+      assert.equal(
+        (await lab.run('docker --context skep node ls')).match(/Ready +Active +(Leader|Reachable)/g)?.length,
+        3,
+      )
       assert.match(await lab.run('skep backup ls hello_data'), /^TIME.*\n\S+ +[\d.]+ MiB /)
       await eventually('the database to run again', () => lab.run('skep status'))
       const visit = (number: number) =>

@@ -8,6 +8,7 @@ import type { CliResult } from './docker-cli.js'
 import type { Hosts } from './hosts.js'
 import type { Machine } from './machine.js'
 import { skepPath } from './programs.js'
+import { withoutSwarmName } from './skep-cli.js'
 
 /** Makes each host a manager whose API listens on port 2375. */
 export async function managersOn(hosts: Hosts, sites: readonly Site[] = hosts.all): Promise<TestCluster> {
@@ -54,7 +55,7 @@ export class Laptop {
     }
     const child = spawn(...this.#machine.wrap('sh', '-c', script), { env, stdio: ['ignore', 'pipe', 'pipe'] })
     const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')])
-    return { code: child.exitCode, stdout, stderr }
+    return { code: child.exitCode, stdout, stderr: withoutSwarmName(stderr) }
   }
 
   /** @returns standard output. @throws with all output unless the command exits with 0. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { withoutSwarmName } from './skep-cli.js'
 
 /** One command of a page, or a whole block of them. */
 export interface PageCommand {
@@ -59,7 +60,9 @@ export function showsOutput(expected: string, actual: string): boolean {
     .replace(/\n\\\.\\\.\\\.$/, '(?:\\n[^]*)?')
     .replace(/^\\\.\\\.\\\.$\n?/gm, '[^]*?')
     .replaceAll('…', '.*')
-  return new RegExp(`^${pattern}$`).test(alike(actual))
+  return new RegExp(`^${pattern}$`).test(
+    alike(expected.startsWith('Swarm: ') ? actual : withoutSwarmName(actual)),
+  )
 }
 
 /** Fails unless the page shows `actual`. `normalize` removes further parts that vary from both outputs. */

@@ -2,6 +2,9 @@ import { spawn } from 'node:child_process'
 import type { CliResult } from './docker-cli.js'
 import { skepPath } from './programs.js'
 
+/** Removes the first line of a command that changes something. `e2e/target` tests that line. */
+export const withoutSwarmName = (output: string): string => output.replace(/^Swarm: .*:\/\/.*\r?\n/gm, '')
+
 /** Runs `skep` against one daemon, and returns its result even if it fails. */
 export function skep(
   { skepd }: { readonly skepd: { readonly host: string } },
@@ -18,6 +21,6 @@ export function skep(
     child.stdout.setEncoding('utf8').on('data', (text: string) => (stdout += text))
     child.stderr.setEncoding('utf8').on('data', (text: string) => (stderr += text))
     child.once('error', reject)
-    child.once('close', (code) => resolve({ code, stdout, stderr }))
+    child.once('close', (code) => resolve({ code, stdout, stderr: withoutSwarmName(stderr) }))
   })
 }

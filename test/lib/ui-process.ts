@@ -4,8 +4,12 @@ import { skepPath } from './programs.js'
 
 /** Starts `skep ui` for the daemon at `host`, and waits until it has printed its address. */
 export async function startUi(host: string, flags: readonly string[] = ['--no-browser'], env = {}) {
-  const line = [skepPath, 'ui', '--format', 'json', '--host', host, ...flags]
-  const ui = new DaemonProcess('skep ui', process.execPath, line, { ...process.env, ...env })
+  const line = [skepPath, 'ui', '--format', 'json', ...flags]
+  const ui = new DaemonProcess('skep ui', process.execPath, line, {
+    ...process.env,
+    DOCKER_HOST: host,
+    ...env,
+  })
   const printed = () => /\{"url":"(.*)"\}/.exec(ui.log())?.[1]
   await eventually('skep ui to say where it is', () => printed() !== undefined || !ui.running)
   ui.assertRunning()

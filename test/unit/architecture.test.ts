@@ -213,6 +213,6 @@ test('only these parts of skep write around the escaping of its output', () => {
     'cli/run/log-printer.ts', // A job's log is the command's result.
     'cli/users/user.ts', // Certificates go to files.
     'client/daemon-client.ts',
-    'client/ssh-endpoint.ts', // `ssh` asks for passwords.
+    'client/ssh.ts', // `ssh` asks for passwords.
   ])
 })

@@ -7,7 +7,6 @@ import { test } from 'node:test'
 const foreignTexts = {
   'src/cli/compose/document.ts': 'the YAML parser',
   'src/cli/deploy/registry.ts': 'registries',
-  'src/cli/host/command.ts': 'Node.js',
   'src/client/daemon-client.ts': 'dockerd',
   'src/features/https/manager/name-check.ts': 'Node.js',
   'src/migrate/docker-services.ts': 'dockerd',

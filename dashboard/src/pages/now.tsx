@@ -10,6 +10,7 @@ import { Spark } from '../parts/chart.js'
 import { UsageWarnings } from '../parts/charts.js'
 import { Section } from '../parts/layout.js'
 import { MarkIcon } from '../parts/mark.js'
+import { aimedText } from '../parts/copy.js'
 import { Problems } from '../parts/problems.js'
 import { Table, type Column } from '../parts/table.js'
 import { Timeline } from '../parts/timeline.js'
@@ -36,7 +37,7 @@ export function NowPage() {
       )}
       {state?.services.length === 0 && (
         <p class="quiet">
-          To start your first service, run <code>docker service create --name web nginx</code>
+          To start your first service, run <code>{aimedText('docker service create --name web nginx')}</code>
         </p>
       )}
       <Problems />

@@ -1,11 +1,17 @@
 import { useState } from 'preact/hooks'
+import { aimed, type TargetFlags } from '../../../src/model/aimed-commands.js'
 import { commandLine, type Argv } from '../../../src/model/shell.js'
 
 const shownMs = 1500
+const target = decodeURIComponent(document.documentElement.dataset['target'] ?? '')
+
+/** Points the commands in a text at this swarm, if `skep ui` has said how its user reaches it. */
+export const aimedText = (text: string): string =>
+  target === '' ? text : aimed(text, JSON.parse(target) as TargetFlags)
 
 /** Shows an equivalent terminal command, with a button to copy it. */
 export function Command({ words, label = 'Copy' }: { readonly words: Argv; readonly label?: string }) {
-  const text = commandLine(words)
+  const text = aimedText(commandLine(words))
   const [isCopied, setCopied] = useState(false)
   const copy = async () => {
     await navigator.clipboard.writeText(text)

@@ -7,7 +7,7 @@ import type { Problem, ServiceState } from '../api/types.js'
 import { isBookkeeping } from '../model/changes.js'
 import { isSettled, markOfState } from '../model/marks.js'
 import { Changes } from './changes.js'
-import { Command } from './copy.js'
+import { aimedText, Command } from './copy.js'
 import { ActionButton, mayAct, mayAdminister, type Action } from './dialog.js'
 import { LogsButton } from './drawer.js'
 import { LastLines } from './last-lines.js'
@@ -38,7 +38,7 @@ export function Problems({ matches = () => true }: { readonly matches?: (finding
     ...warnings.filter(matches).map(({ text }) => (
       <li key={text}>
         <State mark="wait">warning</State>
-        <span>{text}</span>
+        <span>{aimedText(text)}</span>
       </li>
     )),
   ]
@@ -80,11 +80,11 @@ function Open({ problem }: { readonly problem: Problem }) {
     <li>
       {state ? <ServiceMark {...state} /> : <State mark="fail">problem</State>}
       <div>
-        {state ? <Unsettled {...state} /> : <p>{text}</p>}
+        {state ? <Unsettled {...state} /> : <p>{aimedText(text)}</p>}
         {state && ways.length > 1 && <p class="quiet">One of these is enough:</p>}
         {ways.map((way) => (
           <div key={way.text} class="advice">
-            {way.text}
+            {aimedText(way.text)}
             {way.command !== undefined && <Command words={way.command} />}
           </div>
         ))}
@@ -128,7 +128,7 @@ function Unsettled(service: ServiceState) {
           </span>
         )}
       </div>
-      <p>{reason}</p>
+      <p>{aimedText(reason)}</p>
       {last !== undefined && (
         <div class="last">
           <span class="quiet">

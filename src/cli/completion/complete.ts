@@ -15,8 +15,16 @@ type NamesOf = (kind: Kind) => Promise<readonly Candidate[]>
  * format that the Docker CLI expects from its plugins.
  * Source: spf13/cobra, ShellCompDirective.
  */
-export async function printCompletion(program: CommandUnknownOpts, words: readonly string[]): Promise<void> {
-  const { candidates, files } = await complete(program, words, liveNames)
+export async function printCompletion(
+  program: CommandUnknownOpts,
+  words: readonly string[],
+  hasSwarm: boolean,
+): Promise<void> {
+  const { candidates, files } = await complete(
+    program,
+    words,
+    hasSwarm ? liveNames : () => Promise.resolve([]),
+  )
   for (const { value, summary } of candidates) {
     console.log(summary === undefined ? value : `${value}\t${summary}`)
   }

@@ -1,5 +1,6 @@
 import { escapedLine } from '../../model/printable.js'
 import { redraw, type Output } from '../output.js'
+import { aimedText } from '../target.js'
 import type { ProgressLine } from './progress.js'
 
 /** Shows one line for each service. A terminal gets them redrawn in place, and any other output only their changes. */
@@ -15,8 +16,9 @@ export class ProgressView {
     this.#isLive = output.isTTY === true && terminalType !== 'dumb'
   }
 
-  /** @param lines the same services, in the same order, in each call. */
-  show(lines: readonly ProgressLine[]): void {
+  /** @param given the same services, in the same order, in each call. */
+  show(given: readonly ProgressLine[]): void {
+    const lines = given.map((line) => ({ ...line, text: aimedText(line.text) }))
     const changed = lines.filter(({ text }, at) => text !== this.#lines[at]?.text)
     this.#lines = lines
     if (changed.length > 0) this.#draw(this.#isLive ? this.#fitted() : changed.map(({ text }) => text))

@@ -5,7 +5,7 @@ import { registryAuthHeader } from '../../worker/executor/registry/credentials.j
 import { DockerConfigCredentials } from '../../worker/executor/registry/docker-config.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { configFolder } from '../../client/endpoint.js'
+import { configFolder } from '../../client/contexts.js'
 
 /**
  * Builds the `X-Registry-Config` header from the Docker CLI's logins for the registries that the services use.

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { createContext } from '../../client/endpoint.js'
+import { createContext } from '../../client/contexts.js'
 import { infoShape } from '../../client/responses.js'
 import { defaultDataPathPort } from '../../model/cluster-defaults.js'
 import { errorText, hasCode } from '../../model/errors.js'

@@ -1,11 +1,13 @@
 import { Command, type CommandUnknownOpts, InvalidArgumentError } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { chosenContext, endpointOfContext, findEndpoint, hasContext } from '../../client/endpoint.js'
+import { hasContext } from '../../client/contexts.js'
+import { chosenContext, hasSkepd, usesLocalEngine } from '../../client/endpoint.js'
 import { loadAll, type Loader } from '../../env/loader.js'
 import { errorText } from '../../model/errors.js'
 import { infoShape, versionShape } from '../../client/responses.js'
 import { formatIp, parseIp } from '../../model/ip.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
+import { nameSwarm, useNewContext, useTarget, type TargetOptions } from '../target.js'
 import { HostAdder } from './add.js'
 import type { PlanImage } from './images.js'
 import { findPackages } from './packages.js'
@@ -39,8 +41,9 @@ export function newHostCommand(
     .summary('Install Skep on hosts, and start or join a swarm')
     .description(
       `Checks each host, such as admin@203.0.113.1, and installs Skep there. If Docker is missing, it installs that of the
-distribution. The hosts join the swarm that skep talks to. Without one, the first host starts a swarm, and this machine
-gets a Docker context for it. As soon as it has added three hosts, they become managers.
+distribution. The hosts join the swarm that skep talks to. Without one, or with a new name in --context, the first host
+starts a swarm, and this machine gets a Docker context for it. Docker's current context stays.
+As soon as it has added three hosts, they become managers.
 
 A host in Docker's swarm mode only gets the package, for "skep migrate". A second run changes nothing.
 Ends with "skep doctor --all", and exits with 1 if a check fails.`,
@@ -57,17 +60,19 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
         return formatIp(ip)
       },
     )
-    .option('--context <NAME>', 'The Docker context of the swarm. A new name starts a new swarm', (text) => {
-      if (!/^[a-z\d][\w.+-]+$/i.test(text) || text === 'default')
-        throw new InvalidArgumentError('It must be a name such as staging.')
-      return text
-    })
-    .action(async (destinations, { worker, advertiseAddr, context }) => {
+    .action(async (destinations, { worker, advertiseAddr }) => {
       const options = hostCommand.opts()
-      const name = context ?? defaultContext
-      const current = context === undefined ? await currentSwarm(options.host) : undefined
-      const manager = current ?? swarmOfContext(name)
-      const newContext = manager === undefined ? name : undefined
+      const { host, context } = await chooseSwarm(options)
+      const newContext = context === undefined || hasContext(context, process.env) ? undefined : context
+      if (newContext !== undefined && !/^[a-z\d][\w.+-]+$/i.test(newContext))
+        throw new Error(`"${newContext}" is no valid name for a context: use one such as staging`)
+      if (newContext !== undefined) useNewContext(newContext, options.format)
+      const name =
+        newContext === undefined
+          ? useTarget({ ...options, host, context })
+          : `${newContext} (ssh://${destinations[0]})`
+      if (!options.dryRun) nameSwarm(name)
+      const manager = newContext === undefined ? new DaemonClient(host) : undefined
       const packages = findPackages(options.package)
       const adder = new HostAdder(manager, {
         ...options,
@@ -76,13 +81,11 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
         advertiseAddr,
         onlyWorkers: worker,
       })
-      process.exitCode = await adder.run(
-        destinations,
-        current === undefined ? name : chosenContext(options.host, process.env),
-      )
-      const overriding = ['DOCKER_HOST', 'DOCKER_CONTEXT'].find((variable) => process.env[variable])
-      if (newContext !== undefined && overriding !== undefined)
-        console.error(`! ${overriding} hides the context "${name}": unset it`)
+      process.exitCode = await adder.run(destinations, newContext ?? chosenContext(host, process.env))
+      if (newContext !== undefined && hasContext(newContext, process.env))
+        console.error(
+          `To reach this swarm, run 'skep --context ${newContext} status' or 'docker --context ${newContext} node ls'.`,
+        )
     })
 
   hostCommand
@@ -142,25 +145,24 @@ function addDestination(text: string, earlier: readonly string[] = []): readonly
 }
 
 /**
- * Returns the daemon that `skep` talks to, if that is a skepd in a swarm.
- * @throws {Error} if it may be one, but does not respond. A new swarm would then be a mistake.
+ * Returns the swarm that new hosts join: the one that `skep` talks to, or else a context, which may not exist yet.
+ * @throws {Error} if the daemon may be in a swarm, but does not respond. Another swarm would then be a mistake.
  */
-async function currentSwarm(host: string | undefined): Promise<DaemonClient | undefined> {
+async function chooseSwarm({ host, context }: TargetOptions): Promise<TargetOptions> {
+  if (context === 'default') throw new Error('the context "default" is this machine: leave out --context')
+  if (context !== undefined) return { context }
+  const advice = 'To start a new swarm or use another, add --context NAME'
   const api = new DaemonClient(host)
+  const isLocal =
+    !(host ?? process.env['DOCKER_HOST']) && api.url.startsWith('unix:') && usesLocalEngine(process.env)
   try {
     const { Platform } = await api.read(versionShape, 'GET', '/version')
     const { Swarm } = await api.read(infoShape, 'GET', '/info')
-    return Platform?.Name?.startsWith('Skep') === true && Swarm?.LocalNodeState !== 'inactive'
-      ? api
-      : undefined
+    if (Platform?.Name?.startsWith('Skep') === true && Swarm?.LocalNodeState !== 'inactive') return { host }
   } catch (cause) {
-    const isLocal = findEndpoint(host, process.env).url.startsWith('unix:')
-    if (isLocal && /ENOENT|ECONNREFUSED/.test(errorText(cause))) return undefined
-    throw new Error(`${errorText(cause)}. To start a new swarm instead, add --context NAME`, { cause })
+    if (!isLocal || hasSkepd(process.env)) throw new Error(`${errorText(cause)}. ${advice}`, { cause })
   }
-}
-
-function swarmOfContext(name: string): DaemonClient | undefined {
-  if (!hasContext(name, process.env)) return undefined
-  return new DaemonClient(endpointOfContext(name, process.env))
+  if (!isLocal && hasContext(defaultContext, process.env))
+    throw new Error(`the daemon at ${api.url} is in no swarm of Skep. ${advice}`)
+  return { context: defaultContext }
 }

@@ -1,13 +1,16 @@
 import { DaemonClient } from '../../client/daemon-client.js'
-import { endpointOfContext, readContextHosts, writeContextHosts } from '../../client/endpoint.js'
+import { readContextHosts, writeContextHosts } from '../../client/contexts.js'
+import { endpointOfContext } from '../../client/endpoint.js'
 import { nodeInfoShape, type KnownManager } from '../../client/ssh-endpoint.js'
 import { systemSkepdSocket } from '../../model/docker-socket.js'
+import { call } from '../api/call.js'
 import { isDestination } from './ssh-host.js'
 import { isManager, type NodeInventory } from './swarm.js'
 
 /** A Docker context that reaches a node over SSH. */
 export interface SshContext extends KnownManager {
   readonly name: string
+  readonly swarmId: string
 }
 
 /** Older docker CLIs refuse a path, so the URL has none if skepd serves Docker's socket. */
@@ -20,18 +23,25 @@ export const nodeIdOf = async (api: DaemonClient): Promise<string> =>
 /** Finds the node of a context, also if that node is dead. Returns undefined unless the context uses SSH. */
 export async function examineContext(name: string | undefined): Promise<SshContext | undefined> {
   if (name === undefined) return undefined
-  const { url, managers } = readContextHosts(name, process.env)
+  const { url, swarm } = readContextHosts(name, process.env)
   if (!url.startsWith('ssh:')) return undefined
   const api = new DaemonClient(endpointOfContext(name, process.env))
   const responding = await nodeIdOf(api)
-  const nodeId = api.url === url ? responding : managers.find((manager) => manager.url === url)?.nodeId
-  return nodeId === undefined ? undefined : { name, url, nodeId }
+  const nodeId = api.url === url ? responding : swarm?.managers.find((manager) => manager.url === url)?.nodeId
+  return nodeId === undefined ? undefined : { name, url, nodeId, swarmId: (await call(api, 'GET /swarm')).ID }
 }
 
-/** Saves a context with the managers that `skep` tries if the context's own host is dead. */
-export function saveContext({ name, url, nodeId }: SshContext, nodes: readonly NodeInventory[]): void {
+/** Saves a context with its swarm's ID, and the managers that `skep` tries if the context's own host is dead. */
+export function saveContext(
+  { name, url, nodeId, swarmId }: SshContext,
+  nodes: readonly NodeInventory[],
+): void {
   const others = nodes
     .filter((node) => isManager(node) && node.id !== nodeId && isDestination(node.destination))
     .map(({ id, destination }) => ({ nodeId: id, url: contextUrl(destination, false) }))
-  writeContextHosts(name, { url, managers: [{ nodeId, url }, ...others] }, process.env)
+  writeContextHosts(
+    name,
+    { url, swarm: { id: swarmId, managers: [{ nodeId, url }, ...others] } },
+    process.env,
+  )
 }

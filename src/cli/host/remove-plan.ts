@@ -22,7 +22,7 @@ export interface RemoveInput {
   readonly short: ShortPath
   /** The manager that this command talks to. */
   readonly managerId: string
-  readonly context: SshContext | undefined
+  readonly context: Omit<SshContext, 'swarmId'> | undefined
 }
 
 /**
@@ -89,7 +89,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
     node.role === 'witness' &&
       `${hostname} is a witness. Stop it, and run ${inline(argv('docker node rm', nodeWord(nodes, node.id)))}`,
     others.length === 0
-      ? `${hostname} is the only node. Add another host first. To end the swarm, run "docker swarm leave --force"`
+      ? `${hostname} is the only node. Add another host first. To end the swarm, run "docker swarm leave --force" there`
       : successor === undefined &&
         `${hostname} is the only manager. Run "docker node promote NODE" for another node first`,
     node.isUp &&

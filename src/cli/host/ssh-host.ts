@@ -1,9 +1,8 @@
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { Duplex, PassThrough, Readable } from 'node:stream'
 import { readAll } from '../../client/connection.js'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { sshArguments } from '../../client/ssh.js'
+import { logOut, startSession } from '../../client/ssh.js'
 import { memoize } from '../../env/memoize.js'
 import { systemSkepdSocket } from '../../model/docker-socket.js'
 import { errorText } from '../../model/errors.js'
@@ -57,12 +56,8 @@ export class SshHost {
   }
 
   /** Makes the next session log in again. */
-  async logOut(): Promise<void> {
-    // This fails only if there is no shared login.
-    await once(
-      spawn('ssh', ['-O', 'stop', ...sshArguments(`ssh://${this.destination}`)], { stdio: 'ignore' }),
-      'exit',
-    )
+  logOut(): Promise<void> {
+    return logOut(`ssh://${this.destination}`)
   }
 
   /** Like `run`, but never through sudo. */
@@ -94,9 +89,7 @@ export class SshHost {
   /** Returns the input and output of a script. The output ends with an error if the script fails. */
   #start(script: string, sudo = this.#sudo): Duplex {
     const command = sudo.command + shell`sh -ec ${script}`
-    const child = spawn('ssh', [...sshArguments(`ssh://${this.destination}`), command], {
-      timeout: timeoutMs,
-    })
+    const child = startSession(`ssh://${this.destination}`, [command], timeoutMs)
     let errors = ''
     child.stderr.on('data', (chunk: Buffer) => (errors = (errors + chunk.toString()).slice(-maxErrorLength)))
     const closed = once(child, 'close').catch((error: unknown) => (errors = errorText(error)))

@@ -12,6 +12,7 @@ import { anonymousCounter } from '../../node/cluster-port/connection-limits.js'
 import { DaemonClient, DaemonError } from '../../client/daemon-client.js'
 import { findEndpoint } from '../../client/endpoint.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
+import { targetFlags } from '../target.js'
 import { DashboardFiles } from './dashboard-files.js'
 import { BrowserProxy, newSecret } from './browser-proxy.js'
 import { forwarder } from './forward.js'
@@ -36,7 +37,7 @@ the command with Ctrl+C.`,
     const code = newSecret()
     const daemon = forwarder(endpoint)
     let deleteCode: (() => void) | undefined
-    const files = new DashboardFiles(daemon.download)
+    const files = new DashboardFiles(daemon.download, targetFlags())
     const anonymous = anonymousCounter(systemFiles)
     const proxy = new BrowserProxy({
       code,

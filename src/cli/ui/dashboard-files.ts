@@ -1,5 +1,6 @@
 import { promisify } from 'node:util'
 import { gunzip } from 'node:zlib'
+import type { TargetFlags } from '../../model/aimed-commands.js'
 import { SwarmError } from '../../model/errors.js'
 
 export interface DashboardFile {
@@ -29,10 +30,13 @@ const assetPaths = /\/ui\/assets\/[\w-]+\.\w+/g
  */
 export class DashboardFiles {
   readonly #download: DownloadFile
+  readonly #flags: TargetFlags
   #known: Dashboard | undefined
   #refreshing: Promise<Dashboard> | undefined
 
-  constructor(download: DownloadFile) {
+  /** @param flags the page adds these to the commands that it shows. */
+  constructor(download: DownloadFile, flags: TargetFlags) {
+    this.#flags = flags
     this.#download = download
   }
 
@@ -61,8 +65,10 @@ export class DashboardFiles {
   }
 
   async #load(): Promise<Dashboard> {
-    const document = await this.#download('/ui')
-    const html = await textOf(document)
+    const page = await this.#download('/ui')
+    const target = `data-target="${encodeURIComponent(JSON.stringify(this.#flags))}"`
+    const html = (await textOf(page)).replace('data-target=""', target)
+    const document = { ...page, encoding: 'identity', body: Buffer.from(html) } as const
     // An asset's name changes with its content, so an unchanged page means unchanged assets.
     if (html !== this.#known?.html) this.#known = { html, document, assets: await this.#assetsOf(html) }
     return this.#known

@@ -104,7 +104,7 @@ function join(
 function agentFor({ createConnection }: RequestOptions): Agent {
   if (createConnection === undefined) return new Agent({ keepAlive: true })
   // The agent's default keep-alive hooks set socket timeouts, which a pipe to `ssh` does not support. Replace them.
-  const agent = new Agent({ keepAlive: true, maxSockets: 4 })
+  const agent = new Agent({ keepAlive: true, maxFreeSockets: 2 })
   return Object.assign(agent, {
     createConnection,
     keepSocketAlive: () => true,

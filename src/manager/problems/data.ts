@@ -76,7 +76,7 @@ export function keptDataWarnings(view: View): readonly Warning[] {
       .filter(({ users }) => users.length > 0 && users.every((replica) => !serviceOfReplica(view, replica)))
       .map((copy) => `${volumeKey(copy)} on ${hostnameOfCopy(view, copy)}`)
     if (places.length === 0 || view.services.countBy('stack', stack) > 0) return []
-    const text = `the removed stack ${stack} has left its data in ${places.sort().join(', ')}. 'docker volume rm' or 'skep volume forget' ends this note`
+    const text = `the removed stack ${stack} has left its data in ${places.sort().join(', ')}. 'docker volume rm' there or 'skep volume forget' ends this note`
     return { text, services: names }
   })
 }

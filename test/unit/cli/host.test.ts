@@ -11,7 +11,8 @@ import { findNode, planRemove, type RemoveInput } from '../../../src/cli/host/re
 import { isDestination, SshHost } from '../../../src/cli/host/ssh-host.js'
 import { examineSwarm, type NodeInventory } from '../../../src/cli/host/swarm.js'
 import { lackAfter, planUpgrade } from '../../../src/cli/host/upgrade-plan.js'
-import { createContext, findEndpoint, hasContext } from '../../../src/client/endpoint.js'
+import { createContext, hasContext } from '../../../src/client/contexts.js'
+import { findEndpoint } from '../../../src/client/endpoint.js'
 import { replyTo } from '../../lib/replies.js'
 
 const packages = packagesAmong([
@@ -393,15 +394,15 @@ test('a package that does not exist is refused with the way to build one', () =>
   })
 })
 
-test('a new context becomes the current one, and the other settings stay', (t) => {
+test("a new context leaves Docker's current one alone", (t) => {
   const environment = { DOCKER_CONFIG: scratch(t) }
   const file = join(environment.DOCKER_CONFIG, 'config.json')
   writeFileSync(file, '{ "credsStore": "pass" }')
   assert.equal(hasContext('skep', environment), false)
   createContext('skep', 'ssh://root@h1', environment)
   assert.equal(hasContext('skep', environment), true)
-  assert.equal(findEndpoint(undefined, environment).url, 'ssh://root@h1')
-  assert.match(readFileSync(file, 'utf8'), /credsStore/)
+  assert.equal(findEndpoint(undefined, { ...environment, DOCKER_CONTEXT: 'skep' }).url, 'ssh://root@h1')
+  assert.equal(readFileSync(file, 'utf8'), '{ "credsStore": "pass" }')
 })
 
 describe('a hostile host', () => {

@@ -4,9 +4,16 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { findEndpoint, proxyVariables, usualSocket } from '../../../src/client/endpoint.js'
+import { createContext } from '../../../src/client/contexts.js'
+import {
+  chosenContext,
+  chosenSocket,
+  findEndpoint,
+  proxyVariables,
+  usualSocket,
+} from '../../../src/client/endpoint.js'
 
-test('the flag overrides DOCKER_HOST, which overrides DOCKER_CONTEXT', (t) => {
+test('the flag overrides DOCKER_HOST, which overrides the contexts', (t) => {
   const DOCKER_CONFIG = mkdtempSync(join(tmpdir(), 'skep-endpoint-'))
   t.after(() => rmSync(DOCKER_CONFIG, { recursive: true }))
   const addContext = (name: string, Host: string) => {
@@ -29,6 +36,26 @@ test('the flag overrides DOCKER_HOST, which overrides DOCKER_CONTEXT', (t) => {
     message: /context "gone" does not exist/,
   })
   assert.throws(() => url('http://a', {}), { message: /invalid host "http:\/\/a"/ })
+
+  const chosen = (currentContext: string, file = '', environment = {}) => {
+    writeFileSync(join(DOCKER_CONFIG, 'config.json'), JSON.stringify({ currentContext }))
+    return chosenContext(undefined, { DOCKER_CONFIG, ...environment }, (path) => path === file)
+  }
+  addContext('desktop-linux', 'unix:///home/me/.docker/run/docker.sock')
+  addContext('tunnel', 'unix:///home/me/staging/docker.sock')
+  assert.equal(chosen(''), undefined, "the user's own contexts are never a default")
+  createContext('skep', 'ssh://a', { DOCKER_CONFIG })
+  assert.deepEqual(
+    ['', 'prod', 'tunnel', 'gone', 'desktop-linux'].map((name) => chosen(name)),
+    ['skep', 'prod', 'tunnel', 'gone', 'skep'],
+  )
+  assert.equal(chosenSocket({ DOCKER_CONFIG }), '/home/me/.docker/run/docker.sock', "skepd's engine")
+  assert.equal(chosen('', '/var/lib/skep/skepd.sock'), undefined)
+  assert.equal(chosen('', '/etc/skep/skepd.json'), undefined, 'skepd is stopped')
+  assert.equal(chosen('', '', { DOCKER_CONTEXT: 'default' }), undefined)
+  createContext('staging', 'ssh://b', { DOCKER_CONFIG })
+  assert.throws(() => chosen(''), /\n {2}--context skep \(ssh:..a\)\n {2}--context staging \(ssh:..b\)$/)
+  assert.equal(chosen('staging'), 'staging')
 })
 
 test("the default daemon is the user's skepd, then root's skepd, then the one on dockerd's socket", () => {

@@ -1,23 +1,19 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { chmodSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { nodeIdOf } from '../../../src/cli/host/context.js'
 import { DaemonClient } from '../../../src/client/daemon-client.js'
-import {
-  createContext,
-  dockerEnvironment,
-  findOwnEndpoint,
-  readContextHosts,
-  writeContextHosts,
-} from '../../../src/client/endpoint.js'
-import { privateFolder } from '../../../src/client/ssh.js'
+import { createContext, readContextHosts, writeContextHosts } from '../../../src/client/contexts.js'
+import { dockerEnvironment, findOwnEndpoint } from '../../../src/client/endpoint.js'
+import { logIn, privateFolder, startSession } from '../../../src/client/ssh.js'
 
 /** A host is a file with its daemon's answer. Without the file, the host is dead. With an empty one, its daemon is. */
 const ssh = `#!/bin/sh
 cd "\${0%/*}"
-while [ "$1" != -- ]; do shift; done
+while [ "$1" != -- ]; do case $1 in ControlPath=*) echo $1 >>sockets ;; esac; shift; done
 [ -e "$2" ] || exit 255
 [ "$3" = true ] && { echo login >>log; exit; }
 [ -s "$2" ] || exit 1
@@ -36,14 +32,17 @@ function swarm(t: TestContext) {
   writeFileSync(join(folder, 'ssh'), ssh, { mode: 0o755 })
   process.env['PATH'] = `${folder}:${path}`
   const warnings = t.mock.method(console, 'error', () => undefined)
-  const serve = (host: string, NodeID = host) =>
-    writeFileSync(join(folder, host), `${JSON.stringify({ Swarm: { NodeID, ControlAvailable: true } })}\n`)
-  const environment = { DOCKER_CONFIG: folder }
+  const serve = (host: string, NodeID = host, ID = 'ours') =>
+    writeFileSync(
+      join(folder, host),
+      `${JSON.stringify({ Swarm: { NodeID, ControlAvailable: true, Cluster: { ID } } })}\n`,
+    )
+  const environment = { DOCKER_CONFIG: folder, DOCKER_CONTEXT: 'skep' }
   const user = `ssh://user${++swarms}`
   const managers = ['a', 'b', 'c'].map((nodeId) => ({ nodeId, url: `${user}@${nodeId}` }))
   for (const { nodeId } of managers) serve(nodeId)
   createContext('skep', `${user}@a`, environment)
-  writeContextHosts('skep', { url: `${user}@a`, managers }, environment)
+  writeContextHosts('skep', { url: `${user}@a`, swarm: { id: 'ours', managers } }, environment)
   return { folder, serve, environment, managers, warnings, api: new DaemonClient(undefined, environment) }
 }
 
@@ -59,7 +58,7 @@ test("a burst of requests waits for one login, and stays within sshd's ten sessi
 test('another manager replaces a dead host, unless it has joined another swarm', async (t) => {
   const { folder, serve, api, environment, warnings } = swarm(t)
   rmSync(join(folder, 'a'))
-  serve('b', 'stranger')
+  serve('b', 'stranger', 'theirs')
   await assert.rejects(nodeIdOf(new DaemonClient(findOwnEndpoint(undefined, environment))), /cannot log in/)
   assert.equal(await nodeIdOf(api), 'c')
   assert.match(String(warnings.mock.calls.at(-1)?.arguments[0]), /@a does not respond; trying .*@c$/)
@@ -74,10 +73,46 @@ test('a request that meets a dead daemon fails, and the next one goes to another
   assert.equal(await nodeIdOf(api), 'b')
 })
 
+test("the context's own host must be a manager of its swarm, or of none", async (t) => {
+  const { folder, serve, api, environment } = swarm(t)
+  const ask = () => nodeIdOf(new DaemonClient(findOwnEndpoint(undefined, environment)))
+  serve('a', 'stranger', 'theirs')
+  await assert.rejects(nodeIdOf(api), /not a known manager of the context's swarm ours/)
+  // A manager without a leader names no swarm.
+  serve('a', 'stranger', '')
+  await assert.rejects(ask(), /not a known manager/)
+  serve('a', 'a', '')
+  assert.equal(await ask(), 'a')
+  serve('a', 'rejoined')
+  assert.equal(await ask(), 'rejoined')
+  writeFileSync(join(folder, 'a'), JSON.stringify({ Swarm: { NodeID: '', ControlAvailable: false } }))
+  assert.equal(await ask(), '')
+})
+
+test('only sessions to one destination share a login, and only as many as sshd allows', async (t) => {
+  const { folder } = swarm(t)
+  const urls = [
+    ...Array<string>(10).fill('ssh://me@a'),
+    'ssh://me@a/skepd.sock',
+    'ssh://me@b',
+    'ssh://you@a',
+    'ssh://me@a:2222',
+  ]
+  const sessions = urls.map((url) => startSession(url, ['cat']))
+  await Promise.all(sessions.map((session) => (session.stdin.end(), once(session, 'exit'))))
+  await logIn('ssh://me@a')
+  const sockets = readFileSync(join(folder, 'sockets'), 'utf8').trim().split('\n')
+  const uses = [...new Set(sockets)].map((socket) => sockets.filter((one) => one === socket).length)
+  assert.deepEqual(
+    uses.toSorted((a, b) => a - b),
+    [1, 1, 1, 3, 8 + 1],
+  )
+})
+
 test('a context that now names another host forgets its managers', (t) => {
   const { environment, managers } = swarm(t)
-  writeContextHosts('skep', { url: 'ssh://other', managers }, environment)
-  assert.deepEqual(readContextHosts('skep', environment).managers, [])
+  writeContextHosts('skep', { url: 'ssh://other', swarm: { id: 'ours', managers } }, environment)
+  assert.equal(readContextHosts('skep', environment).swarm, undefined)
 })
 
 test('logins are never shared through a folder that others can reach', (t) => {

@@ -47,12 +47,25 @@ test('completion offers commands, then their arguments', async () => {
 test('completion offers the subcommands of skep volume, each with its own flags and the common ones', async () => {
   assert.deepEqual(await values('volume', ''), ['ls', 'move', 'use', 'forget', 'restore'])
   assert.deepEqual(await values('volume', '-H', 'ls', 'm'), ['move'])
-  assert.deepEqual(await values('volume', 'forget', '--'), ['--node', '--help', '--host', '--format'])
+  assert.deepEqual(await values('volume', 'forget', '--'), [
+    '--node',
+    '--help',
+    '--host',
+    '--format',
+    '--context',
+  ])
   assert.deepEqual(await values('volume', 'list', '--format', ''), ['text', 'json'])
 })
 
 test('completion offers flags and their values', async () => {
-  assert.deepEqual(await values('status', '--'), ['--watch', '--acknowledge', '--host', '--format', '--help'])
+  assert.deepEqual(await values('status', '--'), [
+    '--watch',
+    '--acknowledge',
+    '--host',
+    '--format',
+    '--context',
+    '--help',
+  ])
   assert.deepEqual(await values('status', '--format', ''), ['text', 'json'])
   assert.deepEqual(await values('history', '--rollback', '2', 'we'), ['web'])
   assert.deepEqual(await values('history', 'web', '--format', 'j'), ['json'])

@@ -50,7 +50,7 @@ export const engineChecks = [
       : [...leftovers].map(([nodeId, count]) =>
           warn(
             `${count} ${count === 1 ? 'container' : 'containers'} of node ${nodeId} in another swarm`,
-            `Remove them: \`docker rm -f $(docker ps -aqf label=com.docker.swarm.node.id=${nodeId})\``,
+            `Remove them on this node: \`docker rm -f $(docker ps -aqf label=com.docker.swarm.node.id=${nodeId})\``,
           ),
         ),
   ),

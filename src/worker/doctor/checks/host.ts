@@ -11,7 +11,7 @@ const spaceWarnBytes = 1024 * megabyte
 // `docker system prune` would also delete stopped containers, with the files that they have written.
 // `docker image prune` would delete the images for rollbacks, which have no tags.
 const spaceFix =
-  'Enlarge the disk, or delete the build cache: `docker builder prune -f`. In a swarm, remove old images with skep prune'
+  'Enlarge the disk, or delete the build cache on this node: `docker builder prune -f`. In a swarm, remove old images with skep prune'
 
 export const hostChecks = [
   check('disk latency', 'sync', ({ path, medianMs }) => {

@@ -1,0 +1,112 @@
+import { createHash } from 'node:crypto'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { join } from 'node:path'
+import { errorText } from '../model/errors.js'
+import type { KnownManager, KnownSwarm } from './ssh-endpoint.js'
+
+/** Reads the configuration of the docker CLI, and reads and writes its contexts. */
+
+export type ProcessVariables = Readonly<Record<string, string | undefined>>
+
+/** Folder of the Docker CLI's configuration. */
+export function configFolder(environment: ProcessVariables): string {
+  return environment['DOCKER_CONFIG'] ?? join(homedir(), '.docker')
+}
+
+interface CliConfig {
+  readonly currentContext?: string
+  /** Settings such as `httpProxy`, by the URL of a daemon or `default`. */
+  readonly proxies?: Readonly<Record<string, Readonly<Record<string, unknown>> | null>> | null
+}
+
+export function readConfig(environment: ProcessVariables): CliConfig {
+  const path = join(configFolder(environment), 'config.json')
+  return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as object) : {}
+}
+
+export function contextFolder(part: 'meta' | 'tls', name: string, environment: ProcessVariables): string {
+  return join(configFolder(environment), 'contexts', part, createHash('sha256').update(name).digest('hex'))
+}
+
+const contextFile = (name: string, environment: ProcessVariables) =>
+  join(contextFolder('meta', name, environment), 'meta.json')
+
+export function hasContext(name: string, environment: ProcessVariables): boolean {
+  return existsSync(contextFile(name, environment))
+}
+
+/** Does what `docker context create` does, also on a machine without the docker CLI. */
+export function createContext(name: string, url: string, environment: ProcessVariables): void {
+  const Endpoints = { docker: { Host: url, SkipTLSVerify: false } }
+  mkdirSync(contextFolder('meta', name, environment), { recursive: true })
+  writeFileSync(
+    contextFile(name, environment),
+    JSON.stringify({ Name: name, Metadata: { skepCreated: true }, Endpoints }),
+  )
+}
+
+/** Returns the sorted names of the contexts that `createContext` has made. */
+export function createdContexts(environment: ProcessVariables): readonly string[] {
+  const folder = join(configFolder(environment), 'contexts/meta')
+  return (existsSync(folder) ? readdirSync(folder) : [])
+    .map((hash) => join(folder, hash, 'meta.json'))
+    .filter((path) => existsSync(path))
+    .map(parseContextFile)
+    .flatMap(({ Name, Metadata }) => (Metadata?.skepCreated === true ? Name : []))
+    .sort()
+}
+
+/** Source: docker/cli cli/context/store. The docker CLI accepts any member in `Metadata`. */
+interface ContextFile {
+  readonly Name: string
+  readonly Metadata?: {
+    readonly skepCreated?: boolean
+    readonly skepSwarmId?: string
+    readonly skepManagers?: readonly KnownManager[]
+  } | null
+  readonly Endpoints?: { readonly docker?: { readonly Host?: string } }
+}
+
+export interface ContextHosts {
+  readonly url: string
+  /** Its managers include the node at `url`. */
+  readonly swarm?: KnownSwarm
+}
+
+function parseContextFile(path: string): ContextFile {
+  try {
+    return JSON.parse(readFileSync(path, 'utf8')) as ContextFile
+  } catch (cause) {
+    throw new Error(`cannot read the Docker context in ${path}: ${errorText(cause)}`, { cause })
+  }
+}
+
+function readContextFile(name: string, environment: ProcessVariables): ContextFile {
+  if (!hasContext(name, environment))
+    throw new Error(`context "${name}" does not exist: see 'docker context ls'`)
+  return parseContextFile(contextFile(name, environment))
+}
+
+/** @throws {Error} if the context does not exist, or has no host. */
+export function readContextHosts(name: string, environment: ProcessVariables): ContextHosts {
+  const { Endpoints, Metadata } = readContextFile(name, environment)
+  const url = Endpoints?.docker?.Host ?? ''
+  const { skepSwarmId: id, skepManagers: managers = [] } = Metadata ?? {}
+  if (url === '') throw new Error(`context "${name}" has no host of a Docker engine`)
+  // `docker context update` may have pointed the context at another swarm.
+  return id !== undefined && managers.some((manager) => manager.url === url)
+    ? { url, swarm: { id, managers } }
+    : { url }
+}
+
+export function writeContextHosts(
+  name: string,
+  { url, swarm }: Required<ContextHosts>,
+  environment: ProcessVariables,
+): void {
+  const old = readContextFile(name, environment)
+  const Endpoints = { ...old.Endpoints, docker: { ...old.Endpoints?.docker, Host: url } }
+  const Metadata = { ...old.Metadata, skepSwarmId: swarm.id, skepManagers: swarm.managers }
+  writeFileSync(contextFile(name, environment), JSON.stringify({ ...old, Metadata, Endpoints }))
+}

@@ -1,0 +1,30 @@
+import { commandLine, type Argv } from './shell.js'
+
+/**
+ * Points advised commands at the reader's swarm. skepd writes most advice, and cannot know how a reader reaches it. Its
+ * texts go to Docker's clients too, so they cannot carry marks. This file therefore finds commands by their words.
+ */
+
+/** The flags with which each program reaches a swarm. They are empty if it needs none. */
+export type TargetFlags = Readonly<Record<'docker' | 'skep', Argv>>
+
+/** The commands that act on the swarm. Those for one host, such as `docker volume rm`, run on that host. */
+const swarmCommands = {
+  docker:
+    'service|stack|node|secret|config|exec|cp|swarm (?:ca|init|update|unlock|join-token)|volume (?:create|update)|network create --driver',
+  // In a sentence, `grant` and `user add` are for an administrator, who has another context than the reader.
+  skep: 'audit|backup|deploy|doctor|drain|exec|explain|(?<=^ *skep )grant|history|host|http|keys|label|logs|net|notify|prune|rebalance|run|status|swarm|top|ui|user (?:ls|rm)|volume',
+}
+/** A command fills a line, or follows a quote, a colon or a shell's operator. `skep deploy: …` begins an error. */
+const start = /(?<=^(?![a-z -]+: ) *|(?:^|[ (])['"`“]|[:;&|] |\$\()/.source
+/** The advice names a target, or sends the reader to a host. */
+const hasPlace = /[^'"`”]{0,200}(?: --context | -H |['"`”] (?:there|on)\b)/.source
+const program = Object.entries(swarmCommands).map(([name, words]) => `${name}(?= (?:${words})\\b)`)
+const advisedProgram = new RegExp(`(?=docker |skep )${start}(?:${program.join('|')})(?!${hasPlace})`, 'g')
+
+/** Adds the flags to each command in one line of text. */
+export function aimed(line: string, flags: TargetFlags): string {
+  return line.replace(advisedProgram, (name) =>
+    commandLine([name, ...flags[name === 'skep' ? name : 'docker']]),
+  )
+}
