@@ -54,17 +54,19 @@ for (const suite of [undefined, 'sid']) {
 
 test(
   'a connection that changes its state after the listing is deleted too',
-  { skip: needs('nftables'), todo: 'conntrack deletes only the states that the listing had' },
+  { skip: needs('nftables') },
   async (t) => {
     const machine = await Machine.boot('host')
     t.after(() => machine.stop())
     const host = new HostPrograms()
-    const connection = '-p tcp -s 10.0.0.9 -d 10.0.0.1 --sport 5000 --dport 80'
+    const connection =
+      '-p tcp -s 10.0.0.9 -d 10.0.0.101 --sport 5000 --dport 80 -r 10.0.0.1 -q 10.0.0.9 --reply-port-src 80 --reply-port-dst 5000'
     machine.run(`conntrack -I -t 100 ${connection} --state ESTABLISHED 2>&1`)
     const programs: Programs = {
       async run(program, args) {
         const output = await host.run(...machine.wrap(program, ...args))
-        if (args.includes('-L')) machine.run(`conntrack -U ${connection} --state FIN_WAIT 2>&1`)
+        if (args.includes('-L') && output.includes('ESTABLISHED'))
+          machine.run(`conntrack -U ${connection} --state FIN_WAIT 2>&1`)
         return output
       },
     }

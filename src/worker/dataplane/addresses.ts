@@ -38,7 +38,8 @@ export const taskAddress = (offset: number): string => addressIn(241, offset)
 export const taskAddress6 = (offset: number): string =>
   `${prefix6}:1::${Math.floor(offset / 65536).toString(16)}:${(offset % 65536).toString(16)}`
 /** The subnet that contains every `taskAddress`, the internal addresses of tasks with published ports. */
-const taskSubnet = '241.0.0.0/8'
+export const taskSubnet = '241.0.0.0/8'
+export const taskSubnet6 = `${prefix6}:1::/64`
 
 /** The TCP port that peers probe. Each node refuses connections to it, which proves that it is reachable. */
 export const probePort = 9

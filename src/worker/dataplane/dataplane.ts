@@ -15,6 +15,7 @@ import { findUnderlay, isIpv6Enabled } from './apply/host-addresses.js'
 import type { HostFacts } from './apply/probe.js'
 import type { Kernel } from './apply/kernel.js'
 import { firstError } from './apply/programs.js'
+import { vethNames } from './attach/veth.js'
 import { BootFile } from './boot-file.js'
 import { awaitTable } from './dns/await-table.js'
 import type { DnsSupervisor } from './dns/supervisor.js'
@@ -23,6 +24,7 @@ import type { Tunnel } from './encryption/tunnel.js'
 import { gatewayNetworkName, type Gateway, type GatewaySettings } from './gateway.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
+import { namespaceAt } from './namespace-at.js'
 import { hostPart, Parts } from './parts.js'
 import { concernsHost, haveSameNodes } from './plan/host-tables.js'
 import { areSameForHost, planHost } from './plan/host.js'
@@ -76,6 +78,11 @@ const sharedParts = [gatewayNetworkId, hostPart]
 const meshPlanOf = memoize(planMesh)
 const withoutIpv6 = memoize((gateway: Gateway): Gateway => ({ ...gateway, subnets: [gateway.subnets[0]] }))
 
+const shareGatewayAddress = (a: LocalEndpoint, b: LocalEndpoint) =>
+  a.networkId === gatewayNetworkId &&
+  b.networkId === gatewayNetworkId &&
+  a.addresses.some((address) => b.addresses.includes(address))
+
 export class KernelDataPath implements DataPath {
   readonly #env: Env
   readonly #addr: string
@@ -102,6 +109,8 @@ export class KernelDataPath implements DataPath {
   /** The networks that exist on the engine, by ID. */
   readonly #networks = new Map<string, DataPathNetwork>()
   readonly #endpoints = new Map<string, LocalEndpoint>()
+  /** The endpoints that an earlier skepd has attached. Their containers may have ended since. */
+  #inherited: readonly LocalEndpoint[] = []
   /**
    * Recent errors from `openNetwork`, by network ID. A network that fails to open is torn down, so its error would
    * otherwise be lost.
@@ -155,6 +164,7 @@ export class KernelDataPath implements DataPath {
     const { networks, endpoints } = (await this.#file.read()) ?? { networks: [], endpoints: [] }
     for (const network of networks) this.#networks.set(network.id, network)
     for (const endpoint of endpoints) this.#endpoints.set(endpoint.id, endpoint)
+    this.#inherited = endpoints
     await this.#readHost()
     this.#watch.start()
     void this.#updateDns()
@@ -317,15 +327,64 @@ export class KernelDataPath implements DataPath {
     if (networkId === gatewayNetworkId ? this.gateway === undefined : !this.#networks.has(networkId)) {
       throw wrongState(`network ${networkId} is not open on this node`)
     }
+    if (!this.#endpoints.has(id)) await this.#vacate(endpoint)
     this.#endpoints.set(id, endpoint)
     this.#parts.expect(networkId, device)
     await Promise.all([this.#apply(this.#partsWith(endpoint)), this.#save(), this.#updateDns()])
     const problem = this.#parts.lacks(networkId, device)
       ? `interface ${device} does not exist`
-      : (this.#portProblem(endpoint) ?? this.#dns?.problem(endpoint.sandbox))
+      : (this.#addressProblem(endpoint) ??
+        this.#portProblem(endpoint) ??
+        this.#dns?.problem(endpoint.sandbox))
     if (problem === undefined) return
     await this.detach(id)
     throw wrongState(problem)
+  }
+
+  /** Frees the addresses and host ports that a new container may get from those that had them. */
+  async #vacate(endpoint: LocalEndpoint): Promise<void> {
+    // The engine chooses these addresses, so it has already disconnected the other container.
+    for (const other of this.endpoints()) if (shareGatewayAddress(endpoint, other)) await this.#discard(other)
+    await this.#discardEnded()
+    for (const stale of this.#staleConnections(endpoint)) stale.handOut(endpoint.addresses)
+  }
+
+  /** Removes the endpoints of containers that ended while skepd was away. The engine stops reporting that after a while. */
+  async #discardEnded(): Promise<void> {
+    if (this.#tables === undefined) return
+    this.#inherited = this.#inherited.filter(({ id }) => this.#endpoints.has(id))
+    const suspects = this.#inherited.filter(({ sandbox }) => namespaceAt(sandbox) === undefined)
+    if (suspects.length === 0) return
+    // A sandbox can outlive its name. The proof is an interface that is gone, or that the engine has moved back to the host.
+    const returned = new Set((await this.#kernel.list(undefined)).links.map(({ name }) => name))
+    for (const endpoint of suspects)
+      if (this.isLost(endpoint) || returned.has(vethNames(endpoint.id, false).inner))
+        await this.#discard(endpoint)
+  }
+
+  #discard({ id, networkId, device }: LocalEndpoint): Promise<void> {
+    return this.detach(id, () => this.#kernel.deleteLink(namespaceOf(networkId), device))
+  }
+
+  #staleConnections({ networkId }: LocalEndpoint) {
+    const ids = networkId === gatewayNetworkId ? sharedParts : [networkId]
+    return ids.map((id) => this.#parts.staleConnections(id))
+  }
+
+  /** Returns the reason why a container could get packets that are meant for the last one with its address. */
+  #addressProblem(endpoint: LocalEndpoint): string | undefined {
+    const { id, taskId, addresses } = endpoint
+    if (this.#staleConnections(endpoint).some((stale) => addresses.some((address) => stale.isDirty(address))))
+      return `cannot delete the old connections of ${addresses[0]}: run 'skep net diff' on this node for the reason`
+    // Without tables, the rules of the earlier skepd stay.
+    const kept = this.#tables === undefined ? this.#inherited : []
+    const former = kept.find((other) => other.id !== id && shareGatewayAddress(endpoint, other))
+    if (former === undefined || (taskId !== undefined && former.taskId === taskId)) return undefined
+    return kept.some(
+      ({ sandbox, isPublished, hostPorts }) => sandbox === former.sandbox && (isPublished ?? hostPorts),
+    )
+      ? `the published ports of another container still lead to ${addresses[0]}: try again when this node is unlocked and has reached a manager`
+      : undefined
   }
 
   /** Returns the reason why a container cannot get one of its host ports, or undefined if it can get them all. */
@@ -351,7 +410,7 @@ export class KernelDataPath implements DataPath {
       await Promise.all([update(), this.#save()])
       return
     }
-    await this.#parts.deleteDevice(endpoint.networkId, endpoint, async () => {
+    await this.#parts.deleteDevice(endpoint.networkId, endpoint.device, async () => {
       await deleteDevice()
       this.#endpoints.delete(endpointId)
     })
@@ -540,6 +599,7 @@ export class KernelDataPath implements DataPath {
     for (const [id, { untilMs }] of this.#failedOpens)
       if (untilMs <= this.#env.nowMs()) this.#failedOpens.delete(id)
     if (this.#isUnused) return
+    await this.#discardEnded()
     const isStale = !isDeepStrictEqual(this.#lastQuery, this.#hostQuery(this.#tables))
     if (isStale || this.#firewalld.problem !== undefined) this.#watch.doubtHost()
     const lacksUplink = this.#parts.lacks(hostPart, this.gateway?.device ?? '')

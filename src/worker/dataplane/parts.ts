@@ -2,9 +2,9 @@ import type { Env } from '../../env/env.js'
 import { Namespace, type Applied } from './apply/namespace.js'
 import type { Kernel } from './apply/kernel.js'
 import { firstError } from './apply/programs.js'
+import type { StaleConnections } from './apply/stale-connections.js'
 import { ourNamespaces } from './apply/vxlan-owner.js'
 import { namespaceOf, type Drift } from './interface.js'
-import type { LocalEndpoint } from './local-endpoint.js'
 import { Coalescer } from './coalescer.js'
 import type { DesiredNamespace } from './plan/desired.js'
 
@@ -135,18 +135,22 @@ export class Parts {
    * Deletes a container's interface by calling `remove` while no update of the namespace is running. By the time
    * `remove` returns, the interface must be gone from the desired state too.
    */
-  deleteDevice(id: string, { device, addresses }: LocalEndpoint, remove: () => Promise<void>): Promise<void> {
+  deleteDevice(id: string, device: string, remove: () => Promise<void>): Promise<void> {
     const part = this.#parts.get(id)
     if (part === undefined) return remove()
     return part.work.alone(async () => {
       await remove()
-      part.namespace.dropDevice(device, addresses)
+      part.namespace.dropDevice(device)
     })
   }
 
   /** Notes that a network interface has just been created, in case the cached kernel state lists it as missing. */
   expect(id: string, device: string): void {
     this.#part(id).namespace.expect(device)
+  }
+
+  staleConnections(id: string): StaleConnections {
+    return this.#part(id).namespace.stale
   }
 
   /** Whether a device in the namespace's desired state is missing from the kernel. */

@@ -69,12 +69,6 @@ export function differences(actual: Entries, desired: Entries): readonly string[
 export const withoutDevices = (entries: Entries, devices: ReadonlySet<string>): Entries =>
   devices.size === 0 ? entries : filterEntries(entries, ({ device }) => !device || !devices.has(device))
 
-/** Returns `[address]` for a /32 or /128 route in the main table, and `[]` for any other entry. */
-export function addressOfHostRoute(entry: NetworkEntry | undefined): readonly string[] {
-  if (entry?.kind !== 'route' || entry.table !== undefined) return []
-  return /^(.+)\/(32|128)$/.exec(entry.destination)?.slice(1, 2) ?? []
-}
-
 /** Whether two entries are equal, or both absent. */
 export const isSame = (a: NetworkEntry | undefined, b: NetworkEntry | undefined): boolean =>
   a === b || (a !== undefined && b !== undefined && textOf(a) === textOf(b))

@@ -1,17 +1,21 @@
+import { formatIp, parseIp } from '../../../model/ip.js'
 import { isIpv6 } from '../addresses.js'
 import { enter } from './kernel.js'
 import { ProgramError, type Programs } from './programs.js'
 
-/** A conntrack entry of a protocol that Skep forwards. */
+/** One end of a conntrack entry of a protocol that Skep forwards. */
 interface Connection {
   readonly protocol: string
   /** The TCP state, such as `ESTABLISHED`. */
   readonly state: string | undefined
-  readonly replySource: string
+  /** The address of one end. */
+  readonly address: string
+  /** The option of `conntrack` that selects this end: the server or the client. */
+  readonly end: '--reply-src' | '--orig-src'
 }
 
-/** Matches a line of `conntrack -L`. Captures the protocol, the state if there is one, and the source of replies. */
-const listedConnection = /^(tcp|udp|sctp) [ \d]+(?:(\w+) )?src=.*? src=(\S+)/gm
+/** Matches a line of `conntrack -L`. Captures the protocol, the state if there is one, and three addresses. */
+const listedConnection = /^(tcp|udp|sctp) [ \d]+(?:(\w+) )?src=(\S+) dst=(\S+) .*? src=(\S+)/gm
 
 /**
  * Deletes the conntrack entries of pending TCP handshakes and UDP flows to containers on an unreachable node. Otherwise
@@ -27,7 +31,7 @@ export function forgetUnaccepted(
 }
 
 /**
- * Deletes the conntrack entries for connections to removed containers. A client's next packet to the service then
+ * Deletes the conntrack entries of removed containers. A client's next packet to the service then
  * reaches another container, or is refused immediately.
  *
  * Entries in TIME_WAIT stay, because a new connection from the same port replaces them. That can happen while
@@ -49,33 +53,69 @@ async function forgetMatching(
 ): Promise<void> {
   for (const family of ['ipv4', 'ipv6']) {
     const gone = addresses.filter((address) => isIpv6(address) === (family === 'ipv6'))
-    const connections = await connectionsTo(programs, name, family, gone)
-    for (const filter of new Set(connections.filter(matches).map(filterOf)))
-      await forget(programs, name, family, filter.split(' '))
+    const done = new Set<string>()
+    // Lists again after deletions, because they miss an entry that has changed its state since the listing.
+    for (let count = -1; count < done.size;) {
+      count = done.size
+      const connections = await connectionsOf(programs, name, family, gone)
+      for (const filter of connections.filter(matches).map(filterOf)) {
+        if (!done.has(filter)) await forget(programs, name, family, filter.split(' '))
+        done.add(filter)
+      }
+    }
   }
 }
 
-async function connectionsTo(
+/** Returns the addresses for which `forgetConnections` may find entries. */
+export async function trackedAddresses(
+  programs: Programs,
+  name: string | undefined,
+  family: string,
+): Promise<ReadonlySet<string>> {
+  return new Set((await list(programs, name, family, [])).map(({ address }) => address))
+}
+
+async function connectionsOf(
   programs: Programs,
   name: string | undefined,
   family: string,
   addresses: readonly string[],
 ): Promise<readonly Connection[]> {
   if (addresses.length === 0) return []
+  const ends = name === undefined ? ['--reply-src'] : ['--reply-src', '--orig-src']
   // `conntrack` can filter by only one address.
-  const filter = addresses.length === 1 ? ['--reply-src', ...addresses] : []
+  const filters = addresses.length === 1 ? ends.map((end) => [end, ...addresses]) : [[]]
+  const listed = await Promise.all(filters.map((filter) => list(programs, name, family, filter)))
+  // An IPv6 address has several spellings, and `conntrack` prints the shortest.
+  const wanted = new Set(addresses.flatMap((text) => parseIp(text) ?? []).map(formatIp))
+  return listed.flat().filter(({ address }) => wanted.has(address))
+}
+
+/** On the host, lists only the targets of translations. Other entries there are not Skep's, or stop at the gateway namespace. */
+async function list(
+  programs: Programs,
+  name: string | undefined,
+  family: string,
+  filter: readonly string[],
+): Promise<readonly Connection[]> {
   const listed = await programs.run(...enter(name, 'conntrack', ['-L', '-f', family, ...filter]))
-  const wanted = new Set(addresses)
-  return Array.from(listed.matchAll(listedConnection), ([, protocol = '', state, replySource = '']) => ({
-    protocol,
-    state: protocol === 'tcp' ? state : undefined,
-    replySource,
-  })).filter(({ replySource }) => wanted.has(replySource))
+  return [...listed.matchAll(listedConnection)].flatMap(
+    ([, protocol = '', shown, client = '', dialled, address = '']): readonly Connection[] => {
+      const server = {
+        protocol,
+        state: protocol === 'tcp' ? shown : undefined,
+        address,
+        end: '--reply-src',
+      } as const
+      if (name === undefined) return dialled === address ? [] : [server]
+      return [server, { ...server, address: client, end: '--orig-src' }]
+    },
+  )
 }
 
 /** Returns the options of `conntrack` that select all connections with this protocol, state and container. */
-const filterOf = ({ protocol, state, replySource }: Connection) =>
-  `-p ${protocol}${state === undefined ? '' : ` --state ${state}`} --reply-src ${replySource}`
+const filterOf = ({ protocol, state, end, address }: Connection) =>
+  `-p ${protocol}${state === undefined ? '' : ` --state ${state}`} ${end} ${address}`
 
 /**
  * Deletes conntrack entries.

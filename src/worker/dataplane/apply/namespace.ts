@@ -3,7 +3,7 @@ import type { Logger } from '../../../env/log.js'
 import { asError } from '../../../env/as-error.js'
 import { sysctlEntry, type Link, type KernelOperation } from '../netlink/entries.js'
 import type { DesiredNamespace } from '../plan/desired.js'
-import { additionsOf, addressOfHostRoute, differences, withoutDevices, type Changes } from './compare.js'
+import { additionsOf, differences, withoutDevices, type Changes } from './compare.js'
 import { desiredEntries, sysctlsOf, type Entries } from './entries.js'
 import { prepareForwarding } from './forwarding.js'
 import { Iptables } from './iptables.js'
@@ -43,6 +43,7 @@ export interface Applied {
  * the operations that differ; `repair` reads the kernel first. Calls must not overlap.
  */
 export class Namespace {
+  readonly stale: StaleConnections
   readonly #name: string | undefined
   readonly #kernel: Kernel
   readonly #log: Logger
@@ -51,7 +52,6 @@ export class Namespace {
   readonly #file: NamespaceFile | undefined
   readonly #ruleset: Ruleset
   readonly #udpFlows: UdpFlows
-  readonly #stale: StaleConnections
   readonly #broadcast: Ruleset
   readonly #iptables: Iptables
   /** The kernel's expected state after the operations run so far. Undefined if it must be read again. */
@@ -82,7 +82,7 @@ export class Namespace {
     this.#file = name === undefined ? undefined : new NamespaceFile(name, kernel)
     this.#ruleset = new Ruleset(name, kernel, log)
     this.#udpFlows = new UdpFlows(name, kernel)
-    this.#stale = new StaleConnections(name, kernel)
+    this.stale = new StaleConnections(name, kernel)
     this.#broadcast = new Ruleset(name, kernel, log, 'ip skep')
     this.#iptables = new Iptables(kernel)
   }
@@ -121,9 +121,8 @@ export class Namespace {
    * Call this after deleting a container's interface, to drop its entries from the cached kernel state. The desired
    * state passed to later calls must not include the interface.
    */
-  dropDevice(device: string, addresses: readonly string[]): void {
+  dropDevice(device: string): void {
     this.#known?.dropDevice(device)
-    this.#stale.addGone(addresses)
   }
 
   /** @param settings values by key, such as `net.ipv4.ip_forward` → `1`. */
@@ -169,9 +168,6 @@ export class Namespace {
       file === 'created'
         ? [this.#startEmpty(), []]
         : await Promise.all([readKernel(this.#kernel, this.#name, [...sysctls]), this.#ruleDifferences()])
-    // After a skepd restart, the previous NAT rules are unknown. Assume that any address with a host route may have
-    // been a NAT target, and so may have conntrack entries.
-    if (before === undefined) this.#stale.addTargets([...actual.values()].flatMap(addressOfHostRoute))
     const used = [...planned.values()].flatMap(({ kind, device }) =>
       kind === 'sysctl' ? [] : (device ?? []),
     )
@@ -268,21 +264,20 @@ export class Namespace {
     const changes = known.advance(desired, this.#absent)
     this.#known = undefined
     const rules = new Map([[this.#ruleset, desired.nftables]])
+    const optional = (part: string, work: Promise<void>) => refusals?.tolerate(part, work) ?? work
     if (desired.isIncomplete === true) {
       if (await this.#ruleset.exists()) rules.clear()
       await this.#execute(additionsOf(changes), rules, refusals)
+      await optional('delete old connections', this.stale.forget(undefined))
       return
     }
-    this.#stale.addGone(changes.remove.flatMap(({ entry }) => addressOfHostRoute(entry)))
-    this.#stale.addTargets(desired.targets ?? [])
     // The broadcast rules need their own transaction only if the kernel may refuse them.
     if (desired.broadcast !== undefined && refusals === undefined && this.refused.length === 0)
       rules.set(this.#broadcast, desired.broadcast)
     await this.#execute(changes, rules, refusals)
-    const optional = (part: string, work: Promise<void>) => refusals?.tolerate(part, work) ?? work
     await optional(
       'delete old connections',
-      this.#stale.forget().then(() => this.#udpFlows.update(desired)),
+      this.stale.forget(desired.addressUse).then(() => this.#udpFlows.update(desired)),
     )
     if (desired.broadcast !== undefined)
       await optional('set up broadcast', this.#broadcast.load(desired.broadcast))

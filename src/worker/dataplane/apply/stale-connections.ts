@@ -1,15 +1,23 @@
-import { forgetConnections } from './connections.js'
+import { isInSubnet, parseIp, parseIpSubnet } from '../../../model/ip.js'
+import type { AddressUse } from '../plan/desired.js'
+import { forgetConnections, trackedAddresses } from './connections.js'
 import type { Kernel } from './kernel.js'
 
 /**
- * Deletes the conntrack entries of removed containers. Each search scans the whole conntrack table, which takes about
- * 10 ms even when it is empty. So addresses that no rule ever forwarded to are skipped.
+ * Keeps a container from inheriting conntrack entries with its address. Packets of an entry pass all rules, so they
+ * would reach that container on any port.
+ *
+ * It needs no notice of a removal: it compares the holders of each plan with those of the last, and the first plan with
+ * the kernel's table. Each search takes about 10 ms even in an empty table, so a free address needs none.
  */
 export class StaleConnections {
   readonly #name: string | undefined
   readonly #kernel: Kernel
-  readonly #targets = new Set<string>()
-  readonly #gone = new Set<string>()
+  #holders: AddressUse['holders'] = new Map()
+  /** False while the kernel may have entries of containers that only an earlier skepd knew. */
+  #isSwept = false
+  /** The addresses that may have entries of a former holder. */
+  readonly #dirty = new Set<string>()
 
   /** @param name the namespace's name, or undefined for the host's namespace. */
   constructor(name: string | undefined, kernel: Kernel) {
@@ -17,20 +25,43 @@ export class StaleConnections {
     this.#kernel = kernel
   }
 
-  /** Records the addresses that nftables rules forward connections to, now or possibly in the past. */
-  addTargets(addresses: Iterable<string>): void {
-    for (const address of addresses) this.#targets.add(address)
+  /** Call it before a plan has a new container. The first sweep would take old entries for that container's own. */
+  handOut(addresses: readonly string[]): void {
+    if (!this.#isSwept) for (const address of addresses) this.#dirty.add(address)
   }
 
-  /** Records that the containers with these addresses were removed. */
-  addGone(addresses: Iterable<string>): void {
-    for (const address of addresses) if (this.#targets.delete(address)) this.#gone.add(address)
+  isDirty(address: string): boolean {
+    return this.#dirty.has(address)
   }
 
-  /** Deletes the conntrack entries of removed containers. Call it after the rules that pointed to them are gone. */
-  async forget(): Promise<void> {
-    if (this.#gone.size > 0 && this.#kernel.mayHaveConnections(this.#name))
-      await forgetConnections(this.#kernel, this.#name, [...this.#gone])
-    this.#gone.clear()
+  /**
+   * Deletes the entries of former holders. Call it after the rules that pointed to them are gone.
+   * @param use undefined if the holders are not known.
+   */
+  async forget(use: AddressUse | undefined): Promise<void> {
+    if (use !== undefined) {
+      for (const [address, holder] of this.#holders)
+        if (use.holders.get(address) !== holder) this.#dirty.add(address)
+      this.#holders = use.holders
+      if (!this.#isSwept) await this.#sweep(use)
+    }
+    const dirty = [...this.#dirty]
+    if (dirty.length > 0 && this.#kernel.mayHaveConnections(this.#name))
+      await forgetConnections(this.#kernel, this.#name, dirty)
+    for (const address of dirty) this.#dirty.delete(address)
+  }
+
+  async #sweep({ subnets, holders }: AddressUse): Promise<void> {
+    const pools = subnets.flatMap((text) => parseIpSubnet(text) ?? [])
+    const families = this.#kernel.mayHaveConnections(this.#name) ? pools.map(({ family }) => family) : []
+    for (const family of new Set(families)) {
+      const held = new Set(Array.from(holders.keys(), (text) => parseIp(text)?.value))
+      for (const text of await trackedAddresses(this.#kernel, this.#name, `ipv${family}`)) {
+        const address = parseIp(text)
+        if (address && !held.has(address.value) && pools.some((pool) => isInSubnet(pool, address)))
+          this.#dirty.add(text)
+      }
+    }
+    this.#isSwept = true
   }
 }

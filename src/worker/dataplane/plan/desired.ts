@@ -17,11 +17,8 @@ export interface DesiredNamespace extends DesiredEntries {
    * applied last time. If two groups have an entry for the same destination, the newer one wins.
    */
   readonly groups?: readonly Partial<DesiredEntries>[]
-  /**
-   * The container addresses to which the nftables rules forward connections. When a container is removed, the conntrack
-   * entries for its address are deleted.
-   */
-  readonly targets?: readonly string[]
+  /** When an address loses or changes its holder, its conntrack entries are deleted. */
+  readonly addressUse?: AddressUse
   /** Body of `table inet skep`: sets, maps and chains in the syntax of `nft`. */
   readonly nftables: string
   /**
@@ -37,6 +34,19 @@ export interface DesiredNamespace extends DesiredEntries {
    */
   readonly iptables?: readonly DesiredIptablesRule[]
 }
+
+export interface AddressUse {
+  /** The subnets from which containers get their addresses. */
+  readonly subnets: readonly string[]
+  /** For each address in use, a text that differs for the next container with that address. */
+  readonly holders: ReadonlyMap<string, string>
+}
+
+/** Returns entries for `AddressUse.holders`. */
+export const heldBy = (
+  holder: string,
+  addresses: readonly string[],
+): readonly (readonly [string, string])[] => addresses.map((address) => [address, holder])
 
 export interface DesiredEntries {
   /** Values by key, such as `net.ipv4.ip_forward` → `1`. The key of a per-device setting contains the device's name. */

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
-import { halvesOf, hostPrefix, isIpv6 } from '../addresses.js'
+import { halvesOf, isIpv6 } from '../addresses.js'
 import { withPrefixOf, type Gateway, type GatewaySubnet } from '../gateway.js'
-import { emptyNamespace, type DesiredIptablesRule, type DesiredNamespace } from './desired.js'
+import { emptyNamespace, heldBy, type DesiredIptablesRule, type DesiredNamespace } from './desired.js'
 import { familyOf } from './families.js'
 import { hostFirewall, tunnelFirewall } from './firewall.js'
 import { loopbackRules } from './loopback.js'
@@ -9,7 +9,7 @@ import { routeTo } from './mesh-nodes.js'
 import { routersFor, type MeshInput } from './mesh.js'
 import { nftChain } from './nft.js'
 import { publishedRules, publishedTimeouts, publishedUdp } from './published-rules.js'
-import type { HeldPorts, PublishedPort } from './published.js'
+import { claimKey, type HeldPorts, type PublishedPort } from './published.js'
 import { memoize } from '../../../env/memoize.js'
 import { uplinkMac } from './uplink.js'
 import { vxlanSenderRules } from './vxlan-senders.js'
@@ -31,9 +31,11 @@ export function planHost({ tables, underlay, gateway, ports, held }: HostInput):
     return { ...emptyNamespace, nftables: betweenNodes.join(''), iptables: tunnelRules }
   const { device, subnets } = gateway
   const translated = hostViewOf(ports, gateway)
-  const containers = [
-    ...new Set(ports.filter(({ isHostMode }) => isHostMode).flatMap(({ targets }) => targets)),
-  ]
+  const holders = new Map(subnets.flatMap(({ router }) => heldBy(device, [router])))
+  // The host's entries are still right for a new container that has the same address and the same ports.
+  for (const port of ports.filter(({ isHostMode }) => isHostMode))
+    for (const target of port.targets)
+      holders.set(target, `${holders.get(target) ?? ''}${claimKey(port)}:${port.targetPort} `)
   return {
     ...emptyNamespace,
     sysctls: {
@@ -46,14 +48,11 @@ export function planHost({ tables, underlay, gateway, ports, held }: HostInput):
     },
     // Servers such as PostgreSQL (`samenet`) derive their allow lists from the prefix length.
     addresses: subnets.map(({ subnet, gateway }) => ({ device, address: withPrefixOf(subnet, gateway) })),
-    // A target has a route of its own, because `apply` deletes its connections when that route goes.
     routes: subnets.flatMap(({ subnet, router }) =>
-      [...halvesOf(subnet), ...containers.filter(familyOf(subnet).is).map(hostPrefix)].map((destination) =>
-        routeTo(destination, device, router),
-      ),
+      halvesOf(subnet).map((destination) => routeTo(destination, device, router)),
     ),
     neighbours: subnets.map(({ router }) => ({ device, address: router, mac: uplinkMac })),
-    targets: containers,
+    addressUse: { subnets: subnets.map(({ subnet }) => subnet), holders },
     nftables: [portRules(translated, held, gateway), translationRules(gateway), ...betweenNodes].join(''),
     udpDestinations: publishedUdp(translated, held),
     iptables: [

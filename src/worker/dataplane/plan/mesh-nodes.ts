@@ -42,6 +42,7 @@ export interface MeshPeer {
 }
 
 export interface MeshTask {
+  readonly id: string
   /** The task's addresses in the routing mesh, IPv4 first. */
   readonly addresses: readonly string[]
   readonly node: DataPathNode
@@ -139,12 +140,13 @@ function tasksOf(
 
 const taskOf = memoize(
   (
-    _: DataPathEndpoint,
+    { id }: DataPathEndpoint,
     addresses: readonly string[],
     node: DataPathNode,
     gatewayEndpoint: GatewayEndpoint | undefined,
     idleMs: number | undefined,
   ): MeshTask => ({
+    id,
     addresses,
     node,
     ...(gatewayEndpoint !== undefined && { gatewayEndpoint }),

@@ -1,4 +1,4 @@
-import { hostPrefix, isIpv6, minIpv6Mtu } from '../addresses.js'
+import { hostPrefix, isIpv6, minIpv6Mtu, taskSubnet, taskSubnet6 } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
 import { namespaceOf } from '../interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
@@ -20,7 +20,7 @@ import { memoize } from '../../../env/memoize.js'
 import { mtuOf, type Underlay } from './underlay.js'
 import { hostMac, uplinkDevice, uplinkMac } from './uplink.js'
 import { vxlanReceiverRules } from './vxlan-senders.js'
-import type { DesiredEntries, DesiredNamespace } from './desired.js'
+import { heldBy, type DesiredEntries, type DesiredNamespace } from './desired.js'
 
 /** The input for the plans of the host's namespace and of the gateway namespace. */
 export interface MeshInput {
@@ -130,10 +130,14 @@ export function planMesh(input: MeshInput): DesiredNamespace {
       ...(mesh === undefined ? [] : meshEntries(mesh, ipv6)),
       ...(serves ? [replyRoutes(mesh.peers, ipv6)] : []),
     ],
-    targets: [
-      ...published.map(({ gatewayEndpoint }) => gatewayEndpoint),
-      ...(mesh?.tasks ?? []).filter((task) => !isLocalTask(task)),
-    ].flatMap(({ addresses }) => addresses),
+    addressUse: {
+      subnets: [...subnets.map(({ subnet }) => subnet), taskSubnet, ...(ipv6 ? [taskSubnet6] : [])],
+      holders: new Map([
+        ...subnets.flatMap(({ gateway, router }) => heldBy(uplinkDevice, [gateway, router])),
+        ...gatewayEndpoints.flatMap(({ device, addresses }) => heldBy(device, addresses)),
+        ...(mesh?.tasks ?? []).flatMap((task) => (isLocalTask(task) ? [] : heldBy(task.id, task.addresses))),
+      ]),
+    },
     nftables: [
       meshRules(gateway, mesh, ports),
       ...gatewayFirewall(gateway, gatewayEndpoints, published),

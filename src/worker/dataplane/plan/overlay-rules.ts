@@ -17,7 +17,7 @@ export function overlayRules(
   input: OverlayInput,
   gateways: readonly string[],
   usable: (address: string) => boolean,
-): Required<Pick<DesiredNamespace, 'nftables' | 'udpDestinations' | 'targets'>> {
+): Required<Pick<DesiredNamespace, 'nftables' | 'udpDestinations'>> {
   const here = new Set(input.local.flatMap(({ addresses }) => addresses).filter(usable))
   // Skip local containers that the managers list but that are not attached here: not started yet, or already exited.
   const reachable = [...input.endpoints.values()].filter(
@@ -89,7 +89,7 @@ export function overlayRules(
       ),
     ]),
   ].join('')
-  return { nftables, udpDestinations, targets: [...targets.values()].flat() }
+  return { nftables, udpDestinations }
 }
 
 const chainOf = (serviceId: string): NftName => `sk_svc-${serviceId}`

@@ -11,7 +11,7 @@ import { overlayRules } from './overlay-rules.js'
 import { proxyNetworkRules } from './proxy-network.js'
 import { hasIpv6, mtuOf, underlayOf } from './underlay.js'
 import { overlayDevice, vxlanReceiverRules } from './vxlan-senders.js'
-import type { DesiredNamespace } from './desired.js'
+import { heldBy, type DesiredNamespace } from './desired.js'
 
 /** The bridge that holds the network's gateway addresses and the services' virtual IPs. */
 const gatewayDevice = 'gw0'
@@ -26,8 +26,9 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   const local = input.local.flatMap(({ device, mac, addresses }) =>
     addresses.filter(usable).map((address) => ({ device, mac, address })),
   )
-  const between = betweenNodes(input, usable)
-  const { nftables, udpDestinations, targets } = overlayRules(input, gateways, usable)
+  const remote = remoteEndpoints(input)
+  const between = betweenNodes(input, remote, usable)
+  const { nftables, udpDestinations } = overlayRules(input, gateways, usable)
   const isForProxies = network.id === proxyNetwork.id
   const guards = [
     sourceGuard,
@@ -56,7 +57,14 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
     rules: [],
     nftables: [nftables, ...guards, ...vxlanReceiverRules(overlayDevice, network, between.peers)].join(''),
     udpDestinations,
-    targets,
+    addressUse: {
+      subnets: network.subnets.map(({ subnet }) => subnet).filter(usable),
+      holders: new Map([
+        ...heldBy(gatewayDevice, gateways),
+        ...remote.flatMap(({ endpoint }) => heldBy(endpoint.id, endpoint.addresses.filter(usable))),
+        ...local.flatMap(({ device, address }) => heldBy(device, [address])),
+      ]),
+    },
     ...(input.broadcast === true && { broadcast: hasListeners ? broadcastRules(input.local) : '' }),
   }
 }
@@ -90,6 +98,7 @@ export const routing6 = {
 /** Returns the VXLAN device, and the entries that route through it to containers on other nodes. */
 function betweenNodes(
   input: OverlayInput,
+  remote: readonly RemoteEndpoint[],
   usable: (address: string) => boolean,
 ): Pick<DesiredNamespace, 'links' | 'routes' | 'neighbours' | 'forwarding'> & {
   readonly peers: readonly MeshPeer[]
@@ -100,7 +109,6 @@ function betweenNodes(
   // we cannot create the VXLAN device.
   if (self === undefined) return { peers: [], links: [], routes: [], neighbours: [], forwarding: [] }
   const local = network.encrypted ? underlayOf(network, self) : underlay.address
-  const remote = remoteEndpoints(input)
   const peers = [...new Set(remote.map(({ node }) => node))]
     .map((node) => ({ index: node.index, destination: underlayOf(network, node) }))
     // A VXLAN device can reach only peers in the IP family of its own address.

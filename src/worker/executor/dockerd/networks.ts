@@ -498,6 +498,9 @@ export class EngineNetworks implements Attacher {
     const onDataPath = new Map(
       networks.filter(({ Driver }) => Driver === dataPathDriver.name).map((one) => [idOf(one), one.Name]),
     )
+    // The engine cannot tell its plugin about a network that a prune removes while skepd is away.
+    for (const { id } of this.#dataPath?.networks() ?? [])
+      if (!onDataPath.has(id)) await this.#dataPath?.closeNetwork(id)
     for (const network of networks) {
       // A fallback bridge has a successor once the node has gained overlay support. New containers use the successor.
       const successor = network.Driver === dataPathDriver.name ? undefined : onDataPath.get(idOf(network))

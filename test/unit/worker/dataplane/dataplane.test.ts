@@ -13,6 +13,7 @@ import { NamespaceFile } from '../../../../src/worker/dataplane/apply/namespace-
 import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
 import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
 import { NetworkPlugin } from '../../../../src/worker/dataplane/attach/index.js'
+import { vethNames } from '../../../../src/worker/dataplane/attach/veth.js'
 import { KernelDataPath } from '../../../../src/worker/dataplane/dataplane.js'
 import { DnsSupervisor } from '../../../../src/worker/dataplane/dns/supervisor.js'
 import { Tunnel } from '../../../../src/worker/dataplane/encryption/tunnel.js'
@@ -203,7 +204,7 @@ test('a device is deleted also if its part is unknown, and a known part forgets 
     observer,
   )
   let deletions = 0
-  const deleteDevice = () => parts.deleteDevice('host', local, () => Promise.resolve(void deletions++))
+  const deleteDevice = () => parts.deleteDevice('host', local.device, () => Promise.resolve(void deletions++))
   await deleteDevice()
   await parts.apply(['host'])
   await deleteDevice()
@@ -343,8 +344,14 @@ test('a container is refused if another container or program has its host port',
     port === 22 ? 'sshd has it' : undefined,
   )
   await dataPath.attach({ ...gateway, id: 'plain' })
+  let last = 10
   const attach = (id: string, ...ports: number[]) =>
-    dataPath.attach({ ...gateway, id, hostPorts: ports.map((hostPort) => ({ ...http, hostPort })) })
+    dataPath.attach({
+      ...gateway,
+      id,
+      addresses: [`172.18.0.${last++}`],
+      hostPorts: ports.map((hostPort) => ({ ...http, hostPort })),
+    })
   await attach('first', 80, 81)
   await assert.rejects(attach('second', 82, 81), {
     message: 'port 81/tcp of the host: another container has it',
@@ -354,6 +361,46 @@ test('a container is refused if another container or program has its host port',
   assert.deepEqual(
     dataPath.endpoints().map(({ id }) => id),
     ['plain', 'first', 'fourth'],
+  )
+})
+
+test('a container gets an address only without the endpoint and the connections of its last holder', async (t) => {
+  const { kernel, dataPath } = await aHost(t)
+  await dataPath.openGateway(gatewaySettings())
+  await dataPath.attach(gateway)
+  kernel.outputs['conntrack -L'] = conntrackLine('tcp SYN_SENT', gateway.addresses[0] ?? '')
+  await dataPath.attach({ ...gateway, id: 'g2', device: 'sko1' })
+  assert.deepEqual([dataPath.endpoints().length, kernel.take(/sk-gateway conntrack -D/).length], [1, 1])
+  kernel.outputs['conntrack -D'] = new ProgramError('conntrack', '', 1, 'not permitted')
+  await assert.rejects(dataPath.attach(gateway), /cannot delete the old connections/)
+})
+
+test("without tables, only the same task gets an address to which an earlier skepd's ports lead", async (t) => {
+  const { dataPath, start } = await aHost(t)
+  await dataPath.openGateway(gatewaySettings())
+  await dataPath.attach({ ...gateway, taskId: 'web', isPublished: true })
+  await dataPath.close()
+  const next = await start()
+  await next.openGateway(gatewaySettings())
+  await assert.rejects(
+    next.attach({ ...gateway, id: 'g2', taskId: 'db' }),
+    /ports of another container still lead/,
+  )
+  await next.attach({ ...gateway, id: 'g3', taskId: 'web' })
+})
+
+test('an endpoint from before a restart goes once the engine has moved its interface back to the host', async (t) => {
+  const { kernel, dataPath, start } = await aHost(t)
+  await dataPath.openNetwork(network)
+  for (const id of ['ended', 'alive']) await dataPath.attach({ ...local, id })
+  await dataPath.close()
+  kernel.links = [...kernel.links, aDevice(vethNames('ended', false).inner)]
+  const next = await start()
+  await next.setTables(tables)
+  await next.attach(local)
+  assert.deepEqual(
+    next.endpoints().map(({ id }) => id),
+    ['alive', local.id],
   )
 })
 

@@ -74,8 +74,10 @@ test('one command deletes all connections of a kind to a removed container', asy
     'conntrack -D -f ipv4 -p tcp --state ESTABLISHED --reply-src 10.0.0.1',
     'conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 10.0.0.1',
     'conntrack -D -f ipv4 -p udp --reply-src 10.0.0.1',
+    'conntrack -L -f ipv4',
     'conntrack -L -f ipv6 --reply-src fd00::1',
     'conntrack -D -f ipv6 -p sctp --reply-src fd00::1',
+    'conntrack -L -f ipv6 --reply-src fd00::1',
   ])
 })
 
@@ -84,7 +86,14 @@ test('closed connections are not deleted, because a client may be reusing their 
   await forgetConnections(programs, 'sk-a', ['10.0.0.2'])
   assert.deepEqual(programs.take(), [
     'nsenter --net=/run/netns/sk-a conntrack -L -f ipv4 --reply-src 10.0.0.2',
+    'nsenter --net=/run/netns/sk-a conntrack -L -f ipv4 --orig-src 10.0.0.2',
   ])
+})
+
+test("a removed container's own connections are deleted, and an IPv6 address in any spelling", async () => {
+  const programs = connections()
+  await forgetConnections(programs, 'sk-a', ['192.0.2.9', 'fd00::0:1'])
+  assert.match(programs.take(/-D/).join(), /-p udp --orig-src 192.0.2.9.*--reply-src fd00::1/)
 })
 
 test('an unreachable container keeps the connections that it has accepted', async () => {

@@ -101,6 +101,12 @@ function viewOf(plan: DesiredNamespace) {
 
 const udp = [{ Protocol: 'udp', TargetPort: 53, PublishedPort: 53 }]
 
+/** Returns the addresses that containers hold in a plan. */
+const heldIn = ({ addressUse }: Pick<ReturnType<typeof planMesh>, 'addressUse'>) =>
+  [...(addressUse?.holders ?? [])].flatMap(([address, holder]) =>
+    ['uplink', 'docker_gwbridge'].includes(holder) ? [] : address,
+  )
+
 test('every nftables object is well-formed, defined if it is used, and used if it is defined', () => {
   const rulesets = [
     planOf().nftables,
@@ -165,7 +171,7 @@ test('the peers of the mesh are the real nodes that the VXLAN device can reach',
   assert.deepEqual(reached({ underlay: { address: 'fd00::1', mtu: 1500 } }), ['fd00::1', 1430, 'fd00::4'])
   assert.deepEqual(reached({ encrypted: true }), ['243.0.0.1', 1370, '243.0.0.2', '243.0.0.4'])
   assert.deepEqual(reached({ nodes: [node(2)] }), [])
-  assert.deepEqual(planOf({ nodes, tasks, endpoints: [], gateway: ipv4Gateway }).targets, ['241.0.0.12'])
+  assert.deepEqual(heldIn(planOf({ nodes, tasks, endpoints: [], gateway: ipv4Gateway })), ['241.0.0.12'])
 })
 
 test('a connection from another entry node reaches the local container, and its replies return there', () => {
@@ -337,7 +343,7 @@ test('a host-mode port leads only to its own container, and containers can share
       .match(/172\S+:80/g),
     ['172.18.1.1:80', '172.18.1.2:80'],
   )
-  assert.deepEqual(hostOf(swarm).targets, ['172.18.1.1', '172.18.1.2'])
+  assert.deepEqual(heldIn(hostOf(swarm)), ['172.18.1.1', '172.18.1.2'])
   for (const plan of [planOf(swarm), planOf({ ...swarm, tables: undefined })])
     assert.deepEqual(plan.elements('sk_targets'), ['172.18.1.1 . tcp . 80', '172.18.1.2 . tcp . 80'])
 })
@@ -429,7 +435,7 @@ test('the gateway namespace routes to the host, to local containers, to its peer
     { destination: 'default', family: 6, device: 'skmesh', via: `${prefix6}::2`, table: 0x5b000002 },
   ])
   assert.deepEqual(plan.forwarding, [{ device: 'skmesh', mac: nodeMac(2), destination: '192.0.2.2' }])
-  assert.deepEqual(plan.targets, [...gateway.addresses, '241.0.0.12', `${prefix6}:1::0:c`])
+  assert.deepEqual(heldIn(plan), [...gateway.addresses, '241.0.0.12', `${prefix6}:1::0:c`])
 })
 
 test('the host sends a port of the mesh to the same port of the gateway namespace, whatever its containers', () => {

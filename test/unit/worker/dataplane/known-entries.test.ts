@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
-  addressOfHostRoute,
   changesBetween,
   differences,
   withoutDevices,
@@ -155,18 +154,5 @@ test('each kind of entry has a name in the differences', () => {
     'missing route 242.0.0.2/32 table main dev skg1',
     'missing IPv4 rule fwmark 0x0/0x0 pref 1 nop',
     'missing IPv6 rule fwmark 0x0/0x0 pref 1 nop',
-  ])
-})
-
-test('only a host route in the main table stands for a container', () => {
-  const routes = [
-    routeTo('10.0.0.2', 'a'),
-    routeTo('fd00::2', 'a'),
-    { ...routeTo('10.0.0.3', 'a'), table: 9 },
-    { ...routeTo('10.0.0.0', 'a'), destination: '10.0.0.0/24' },
-  ]
-  assert.deepEqual([...desiredEntries(plan([{ routes }])).values()].flatMap(addressOfHostRoute), [
-    '10.0.0.2',
-    'fd00::2',
   ])
 })

@@ -304,7 +304,10 @@ test('a task gets an IPv6 route in the mesh only if its node has IPv6', () => {
     nodes: [node(1), node(2), node(3, { ipv6: true })],
     tasks: [task(2, 2), task(3, 3)],
   })
-  const { targets = [] } = planMesh({ ...input, gateway: dualStackGateway })
+  const { addressUse } = planMesh({ ...input, gateway: dualStackGateway })
+  const targets = [...(addressUse?.holders ?? [])].flatMap(([address, holder]) =>
+    holder === 'uplink' ? [] : address,
+  )
   assert.deepEqual(
     targets.map((address) => address.includes(':')),
     [false, false, true],

@@ -87,27 +87,29 @@ test('an entry for a missing device is skipped', async () => {
   assert.ok(kernel.take().every((call) => !call.includes('skg2')))
 })
 
-test('conntrack entries are deleted only for addresses that rules pointed to', async () => {
+/** @param holders by the last byte of the address. */
+const useOf = (holders: Record<number, string>) => ({
+  subnets: ['242.0.0.0/24'],
+  holders: new Map(Object.entries(holders).map(([last, holder]) => [`242.0.0.${last}`, holder])),
+})
+
+test('an address loses its conntrack entries with its holder, although nobody reports a removal', async () => {
   const { kernel, namespace } = await setUp()
-  kernel.outputs['conntrack -L'] = [2, 3, 4].map((last) => conntrackLine('udp', `242.0.0.${last}`)).join('')
-  const forgotten = () => kernel.take().flatMap((call) => /^conntrack -D .* (\S+)$/.exec(call)?.[1] ?? [])
-  await namespace.apply({
-    ...desired([route(2), route(3), route(4)], 11),
-    targets: ['242.0.0.3', '242.0.0.4'],
-  })
-  await namespace.apply(desired([route(2), route(3), route(4)], 11))
-  assert.deepEqual(forgotten(), [])
-  await namespace.apply(desired([route(4)], 11))
-  assert.deepEqual(forgotten(), ['242.0.0.3'])
-  // The next container reuses the address before the plan that follows the deletion is applied.
-  namespace.dropDevice('skg1', ['242.0.0.4'])
-  await namespace.apply(desired([{ ...route(4), device: 'skg2' }], 11))
-  assert.deepEqual(forgotten(), ['242.0.0.4'])
+  const addresses = ['242.0.0.2', '242.0.0.3', '242.0.0.4', '242.0.0.5', '172.17.0.2']
+  kernel.outputs['conntrack -L'] = addresses.map((address) => conntrackLine('udp', address)).join('')
+  const forgotten = async (holders: Record<number, string>) => {
+    await namespace.apply({ ...desired([], 11), addressUse: useOf(holders) })
+    return kernel.take().flatMap((call) => /^conntrack -D .* (\S+)$/.exec(call)?.[1] ?? [])
+  }
+  namespace.stale.handOut(['242.0.0.4'])
+  assert.deepEqual(await forgotten({ 2: 'a', 3: 'b', 4: 'new' }), ['242.0.0.4', '242.0.0.5'])
+  assert.deepEqual(await forgotten({ 2: 'a', 3: 'b', 4: 'new' }), [])
+  assert.deepEqual(await forgotten({ 2: 'a', 3: 'next' }), ['242.0.0.3', '242.0.0.4'])
 })
 
 test('the entries of a deleted device need no commands', async () => {
   const { kernel, namespace } = await setUp()
-  namespace.dropDevice('skg1', ['242.0.0.2'])
+  namespace.dropDevice('skg1')
   await namespace.apply(desired([], 11))
   assert.deepEqual(kernel.take(), [])
 })
@@ -239,8 +241,8 @@ test('a namespace without connections is not searched for old ones', async (t) =
   const { kernel, namespace } = await setUp()
   t.mock.method(kernel, 'mayHaveConnections', () => false)
   const udpDestinations = [{ family: 'ipv4', port: 53 } as const]
-  await namespace.apply({ ...desired([route(2)], 11), udpDestinations, targets: ['242.0.0.2'] })
-  await namespace.apply({ ...desired([], 11), udpDestinations })
+  await namespace.apply({ ...desired([route(2)], 11), udpDestinations, addressUse: useOf({ 2: 'a' }) })
+  await namespace.apply({ ...desired([], 11), udpDestinations, addressUse: useOf({}) })
   assert.deepEqual(kernel.take(/conntrack/), [])
 })
 
@@ -330,6 +332,7 @@ test('a repair reports and fixes what others have changed, and a comparison only
     sysctls: { 'net.ipv4.ip_forward': '1' },
     iptables: [{ family: 4, chain: 'FORWARD', match: '-i skg+', target: 'ACCEPT' }],
     broadcast: nftChain('sk_copy', []),
+    addressUse: useOf({}),
   }
   const kernel = aHost({ unshare: nftChain('sk_any', []) })
   kernel.entries = [hostRoute('242.0.0.9', 'skg1')]
@@ -338,9 +341,8 @@ test('a repair reports and fixes what others have changed, and a comparison only
   const namespace = new Namespace(undefined, kernel, silentLog)
   assert.deepEqual(await namespace.repair(plan), [])
   // An earlier skepd may have sent connections to the address of the old route.
-  assert.deepEqual(kernel.take(/DROP|^conntrack/), [
+  assert.deepEqual(kernel.take(/DROP|^conntrack -D/), [
     'iptables -w 10 -P FORWARD DROP',
-    'conntrack -L -f ipv4 --reply-src 242.0.0.9',
     'conntrack -D -f ipv4 -p udp --reply-src 242.0.0.9',
   ])
   const expected = [

@@ -92,7 +92,17 @@ test('a network connects a local container and one on another node', () => {
     ],
     forwarding: [{ device: 'vx0', mac: '02:53:00:00:00:02', destination: '10.77.0.2' }],
     rules: [],
-    targets: ['10.0.2.11', 'fd00:2::11', '10.0.2.12', 'fd00:2::12'],
+    addressUse: {
+      subnets: dualStackNetwork.subnets.map(({ subnet }) => subnet),
+      holders: new Map([
+        ['10.0.2.1', 'gw0'],
+        ['fd00:2::1', 'gw0'],
+        ['10.0.2.11', 'sko11'],
+        ['fd00:2::11', 'sko11'],
+        ['10.0.2.12', 'task12'],
+        ['fd00:2::12', 'task12'],
+      ]),
+    },
     udpDestinations: [
       { family: 'ipv4', address: '10.0.2.2' },
       { family: 'ipv6', address: 'fd00:2::2' },

@@ -20,6 +20,7 @@ import { nodeLocalNetwork } from '../../../../src/worker/executor/task-networks.
 import { aTask, attached } from '../../../contract/executor-suite.js'
 import { EngineServer } from '../../../lib/engine-server.js'
 import { eventually } from '../../../lib/eventually.js'
+import { dualStackNetwork } from '../../../lib/network-tables.js'
 import { MemoryDataPath } from '../../../lib/memory-data-path.js'
 import { fakeRoot } from '../dataplane/fake-root.js'
 
@@ -212,6 +213,13 @@ describe('networks of the swarm on an engine', () => {
       await dataPath.attach({ id: networkId, networkId, sandbox: '', device: '', mac: '', addresses: [] })
     }
     assert.equal(await listsForTask(), 0)
+  })
+
+  it('leave the data path if the engine has removed them while skepd was away', async () => {
+    const dataPath = new MemoryDataPath()
+    await dataPath.openNetwork(dualStackNetwork)
+    await new EngineNetworks(env, new ApiWithPlugin(engine), { dataPath }).tidy()
+    assert.deepEqual(dataPath.networks(), [])
   })
 
   it('are private to each task in the proxy network, and end with that task', async (t) => {
