@@ -130,6 +130,7 @@ export const containerShape = new Shape(
     Id: Type.String(),
     /** The container's name, with a leading slash. */
     Name: text,
+    Mounts: mounts,
     State: Type.Object({
       Status: Type.String(),
       Running: Type.Boolean(),

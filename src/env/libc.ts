@@ -7,6 +7,8 @@ import koffi from 'koffi'
 
 const { EAGAIN, EALREADY, EINPROGRESS, EMSGSIZE, ENOBUFS } = constants.errno
 const CLONE_NEWNET = 0x4000_0000
+/** Gets a handle for a file of any type, without opening the file itself. Node.js does not export this flag. */
+export const O_PATH = 0o10000000
 
 /** A failed system call, or a request that the kernel refused. */
 export class SystemCallError extends Error {

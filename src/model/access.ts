@@ -62,6 +62,20 @@ export function parseMountGrant(value: string) {
   return { service, path, isReadOnly: mode === 'ro' }
 }
 
+/** Whether a grant lets a deployer write to files that other services can mount. */
+export const opensFiles = (grant: string): boolean => /^(volume=|mount=(?!.*:ro$))/.test(grant)
+
+/** The places in which deployers may have put links. */
+export interface DeployerFiles {
+  readonly paths: readonly string[]
+  readonly volumes: readonly string[]
+  /** All volumes that are named after these stacks count too. */
+  readonly stacks: readonly string[]
+}
+
+/** Waits until a manager has told this node. Resolves with undefined if there are no such places. */
+export type AskDeployerFiles = () => Promise<DeployerFiles | undefined>
+
 /** Returns the values of one kind among grants such as `port=443`. */
 export function grantsOfKind(grants: readonly string[] = [], kind: GrantKind): readonly string[] {
   return grants.flatMap((grant) => (grant.startsWith(`${kind}=`) ? grant.slice(kind.length + 1) : []))

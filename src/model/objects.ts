@@ -841,6 +841,8 @@ export interface User extends Meta {
 export interface StackAccess extends Meta {
   /** From `skep grant`, such as `port=443`. */
   readonly grants: readonly string[]
+  /** Removed grants of writable paths and volumes. A deployer's links outlast its grant. */
+  readonly revoked?: readonly string[]
   /** The digests of the images that were uploaded for the stack, oldest first. */
   readonly images: readonly string[]
 }

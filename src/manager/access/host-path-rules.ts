@@ -1,5 +1,4 @@
 import { parseMountGrant } from '../../model/access.js'
-import { isBelow } from '../../model/local-volumes.js'
 import { oneOffLabel } from '../../model/one-off.js'
 import { parseProjectPaths, projectPathsLabel } from '../../model/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
@@ -28,10 +27,6 @@ export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scop
   const [name, path] = [serviceName(scope), Source.replace(/(?<=.)\/$/, '')]
   const reason = `it mounts ${Source} of the host`
   const mounts = granted(scope, 'mount').map(parseMountGrant)
-  const above = mounts.find((one) => !one.isReadOnly && isBelow(path, one.path))
-  // The engine would follow that link to any path of the host.
-  if (above !== undefined)
-    return refuse(`${reason}, which ${above.service} could replace with a link`, `Mount only ${above.path}`)
   if (mounts.some((one) => one.service === name && one.path === path && (ReadOnly || !one.isReadOnly)))
     return undefined
   const way = howToGrant(scope, 'mount', `${name}:${path}${ReadOnly ? ':ro' : ''}`)

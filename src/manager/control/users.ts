@@ -7,6 +7,7 @@ import {
   isHostCaller,
   isNamedAfter,
   isValidGrant,
+  opensFiles,
   localCallerName,
 } from '../../model/access.js'
 import { existingCluster } from '../../model/cluster-of.js'
@@ -80,13 +81,19 @@ export function changeGrants(
   return store.update((tx) => {
     checkStackName(tx, stack)
     for (const grant of add) checkGrant(stack, grant)
-    const before = stackAccessOf(tx, stack).grants
-    const missing = remove.find((grant) => !before.includes(grant))
+    const { grants: before, revoked: former = [], images } = stackAccessOf(tx, stack)
+    const missing = remove.find((grant) => ![...before, ...former].includes(grant))
     if (missing !== undefined) throw new SwarmError('NotFound', `stack ${stack} has no grant ${missing}`)
     const isReplaced = (grant: string) => [[grant], add].every((list) => list.some(isTaskLimit))
     const kept = before.filter((grant) => !remove.includes(grant) && !isReplaced(grant))
-    const { grants, images } = tx.update('stacks', stack, { grants: [...new Set([...kept, ...add])].sort() })
-    if (grants.length + images.length === 0) tx.remove('stacks', stack)
+    const grants = [...new Set([...kept, ...add])].sort()
+    // A second removal says that an administrator has checked the links there.
+    const revoked = [
+      ...before.filter(opensFiles),
+      ...former.filter((grant) => !remove.includes(grant)),
+    ].filter((grant) => !grants.includes(grant))
+    if (grants.length + revoked.length + images.length === 0) tx.remove('stacks', stack)
+    else tx.update('stacks', stack, { grants, revoked })
     return { grants }
   })
 }

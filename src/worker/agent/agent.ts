@@ -4,6 +4,7 @@ import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { Executor } from '../executor/interface.js'
+import type { AskDeployerFiles, DeployerFiles } from '../../model/access.js'
 import type { DataPathDescription } from '../../model/data-path.js'
 import { errorText, isTransient, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/node-absence.js'
@@ -118,6 +119,10 @@ export class Agent {
   #isAbandoned = false
   #stopNotice: StopNotice | undefined
   #stopped: Promise<void> | undefined
+  #deployerFiles: DeployerFiles | undefined
+  #onFirstSession: () => void = () => undefined
+  readonly #firstSession = new Promise<void>((resolve) => (this.#onFirstSession = resolve))
+  readonly deployerFiles: AskDeployerFiles = () => this.#firstSession.then(() => this.#deployerFiles)
 
   constructor(env: Env, options: AgentOptions) {
     this.#env = env
@@ -265,6 +270,7 @@ export class Agent {
       node: { id: nodeId, hostname, platform: { Architecture, OS } },
       executor,
       inspector: this.#options.inspector,
+      deployerFiles: this.deployerFiles,
       db,
       ...this.#helpers,
       listener: {
@@ -296,6 +302,8 @@ export class Agent {
     const session = new SessionClient(this.#env, dial, this.#facts, {
       onSession: (message) => {
         if (this.disk !== undefined) this.disk.cleanAbovePercent = message.cleanAbovePercent
+        this.#deployerFiles = message.deployerFiles
+        this.#onFirstSession()
         this.#options.onSession?.(message)
       },
       onOpen: () => {

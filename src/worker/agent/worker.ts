@@ -50,6 +50,7 @@ export class Worker implements TaskManagerHost {
   readonly #env: Env
   readonly #node: Dependencies['node']
   readonly #inspector: Inspector | undefined
+  readonly #deployerFiles: Dependencies['deployerFiles']
   readonly #executor: Executor
   readonly #db: TaskStorage
   readonly #helpers: WorkerHelpers
@@ -75,6 +76,7 @@ export class Worker implements TaskManagerHost {
       readonly node: Dependencies['node']
       readonly executor: Executor
       readonly inspector?: Inspector | undefined
+      readonly deployerFiles?: Dependencies['deployerFiles']
       readonly db: TaskStorage
       readonly listener: WorkerListener
     },
@@ -85,6 +87,7 @@ export class Worker implements TaskManagerHost {
     this.#shares = new TimeShares(env, deployerTime)
     this.#node = parts.node
     this.#inspector = parts.inspector
+    this.#deployerFiles = parts.deployerFiles
     this.#executor = parts.executor
     this.#db = parts.db
     this.#helpers = parts
@@ -188,6 +191,7 @@ export class Worker implements TaskManagerHost {
     const { images, clusterVolumes, proxies } = this.#helpers
     return this.#executor.controller(task, {
       ...this.#dependencies.of(task),
+      deployerFiles: this.#deployerFiles,
       volumePath: (volumeId) => clusterVolumes?.hostPath(volumeId),
       ...(proxies &&
         isProxy(task.serviceAnnotations.labels) && { linkProxy: (container) => proxies.link(container) }),
@@ -199,7 +203,12 @@ export class Worker implements TaskManagerHost {
   rehearse(task: AssignedTask, signal: AbortSignal): Promise<void> {
     const { images } = this.#helpers
     const copies = images && { requestImage: images.request }
-    const dependencies = { ...this.#dependencies.of(task), ...copies, isRehearsal: true } as const
+    const dependencies = {
+      ...this.#dependencies.of(task),
+      ...copies,
+      deployerFiles: this.#deployerFiles,
+      isRehearsal: true,
+    } as const
     const controller = this.#executor.controller(task, dependencies)
     return rehearse(task, { controller, data: this.dataGuard(task), ...copies }, signal)
   }

@@ -3,6 +3,7 @@ import { dirname } from 'node:path'
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { fileSystemOf, readMountInfo } from '../../env/mount-table.js'
+import type { AskDeployerFiles } from '../../model/access.js'
 import type { DataFacts } from '../../model/data-check.js'
 import {
   isPlainVolume,
@@ -13,6 +14,7 @@ import {
 import type { Stamp } from '../../model/objects.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import { volumeCalls } from '../../wire/calls/volume-calls.js'
+import { boundPath, followPath } from '../engine/host-paths.js'
 import type { HostEngine } from '../engine/index.js'
 import type { EngineVolume } from '../../client/responses.js'
 import { EngineVolumes, type VolumeUser } from '../transfer/volumes/engine-volumes.js'
@@ -42,9 +44,9 @@ export class DataInspector {
   /** The last stamp that is being written onto each folder. Tasks that share a folder must take turns. */
   readonly #stamping = new Map<string, Promise<unknown>>()
 
-  constructor(env: Env, engine: HostEngine, nodeId: string) {
+  constructor(env: Env, engine: HostEngine, nodeId: string, deployerFiles?: AskDeployerFiles) {
     this.#env = env
-    this.#volumes = new EngineVolumes(engine)
+    this.#volumes = new EngineVolumes(engine, deployerFiles)
     this.#isSimulated = engine.kind === 'simulated'
     this.#nodeId = nodeId
   }
@@ -68,12 +70,21 @@ export class DataInspector {
     const inspected: InspectedData[] = []
     for (const { type, source } of names) {
       const volume = volumes.find(({ Name }) => Name === source)
-      const data =
+      const { folder, ...facts } =
         type === 'bind' ? await inspectPath(source, mountInfo) : await inspectVolume(volume, mountInfo)
+      const path = type === 'bind' ? source : volume && boundPath(volume)
+      const isOwn = folder !== undefined && (path === undefined || (await this.#follow(path)) === folder)
+      const data = { ...facts, ...(isOwn && { folder }) }
       const writers = await findWriters(others, source, data, mountInfo)
       inspected.push({ ...data, ...(writers[0] !== undefined && { writer: writers[0], writers }) })
     }
     return inspected
+  }
+
+  /** Returns undefined behind a deployer's link, because others' data must get no stamp. The executor reports that link. */
+  async #follow(path: string): Promise<string | undefined> {
+    const [followed] = await Promise.allSettled([followPath(path, await this.#volumes.deployerFolders())])
+    return followed.status === 'fulfilled' ? followed.value.path : undefined
   }
 
   /**
@@ -82,7 +93,10 @@ export class DataInspector {
    */
   async createFolder(path: string): Promise<void> {
     const owner = await this.#volumes.ownerOfNewFolders()
-    if (owner !== undefined && (await ifVisible(mkdir(path, { recursive: true, mode: 0o755 }))) !== undefined)
+    if (owner === undefined) return
+    // In a deployer's folder, the executor creates it, because that follows no link.
+    if ((await followPath(path, await this.#volumes.deployerFolders())).exposedIn !== undefined) return
+    if ((await ifVisible(mkdir(path, { recursive: true, mode: 0o755 }))) !== undefined)
       await chown(path, owner.uid, owner.gid)
   }
 
@@ -157,10 +171,10 @@ async function inspectVolume(
   mountInfo: string | undefined,
 ): Promise<InspectedData> {
   if (volume === undefined) return { isLocal: true, exists: false }
-  const { type = '', o: flags = '', device = '' } = volume.Options ?? {}
+  const { type = '' } = volume.Options ?? {}
   if (volume.Driver !== 'local' || !keepsLocalData(type)) return notLocal
-  if (flags.split(',').some((flag) => flag === 'bind' || flag === 'rbind'))
-    return { ...(await inspectPath(device, mountInfo)), exists: true }
+  const device = boundPath(volume)
+  if (device !== undefined) return { ...(await inspectPath(device, mountInfo)), exists: true }
   // A volume on a device of its own is mounted only while a container uses it.
   const files = isPlainVolume(volume) && mountInfo !== undefined && (await inspectFolder(volume.Mountpoint))
   return { isLocal: true, exists: true, ...files }

@@ -99,6 +99,7 @@ export interface EngineMount {
   readonly BindOptions?: { readonly CreateMountpoint?: boolean; readonly Propagation?: string }
   readonly VolumeOptions?: {
     readonly NoCopy?: boolean
+    readonly Subpath?: string
     readonly Labels?: Readonly<Record<string, string>> | null
     readonly DriverConfig?: {
       readonly Name?: string

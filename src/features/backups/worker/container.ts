@@ -11,7 +11,7 @@ import type { Repository } from '../calls.js'
 import { EngineApi } from '../../../worker/engine/api.js'
 import { tolerating } from '../../../client/client.js'
 import { readFrames } from '../../../client/multiplexed.js'
-import type { HostEngine } from '../../../worker/engine/index.js'
+import type { PartHost } from '../../../worker/agent/part.js'
 import { createdShape, infoShape } from '../../../client/responses.js'
 import type { ContainerCreateBody, EngineMount } from '../../../worker/engine/types.js'
 import { EngineVolumes, helperLabel } from '../../../worker/transfer/volumes/engine-volumes.js'
@@ -80,7 +80,7 @@ const sshScript = `cd /root/.ssh && umask 077 && echo "$SSH_KEY" >key && echo "$
  * Runs restic in containers of the engine, so hosts need no restic. Secrets go only into the environment of an exec,
  * which `docker inspect` does not show.
  */
-export function resticContainers(env: Env, engine: HostEngine): ResticPlace {
+export function resticContainers({ env, engine, deployerFiles }: PartHost): ResticPlace {
   const api = new EngineApi(engine)
   let owner: string | undefined
 
@@ -111,7 +111,7 @@ export function resticContainers(env: Env, engine: HostEngine): ResticPlace {
     }
     const { MemTotal = 0 } = await api.read(infoShape, 'GET', '/info', { signal })
     const memoryBytes = Math.max(listMemoryBytes, onlyLists ? 0 : Math.floor(MemTotal / 2))
-    const sealed = await resolveMounts(taskMounts, await new EngineVolumes(engine).users())
+    const sealed = await resolveMounts(taskMounts, new EngineVolumes(engine, deployerFiles))
     const name = `skep-backup-${newId(env)}`
     // An aborted request could still create the container, and nobody would remove it.
     const id = await api.createContainer(

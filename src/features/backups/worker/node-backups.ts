@@ -42,7 +42,7 @@ export class NodeBackups {
   readonly #jobs = new Map<string, { readonly abort: AbortController; restic?: Restic }>()
 
   /** @param place runs restic. */
-  constructor(host: PartHost, place: ResticPlace = resticContainers(host.env, host.engine)) {
+  constructor(host: PartHost, place: ResticPlace = resticContainers(host)) {
     this.#env = host.env
     this.#host = host
     this.#place = place

@@ -1,10 +1,11 @@
 import { open, readFile, readlink, stat } from 'node:fs/promises'
+import { O_PATH } from '../../../env/libc.js'
 import { errorText, wrongState } from '../../../model/errors.js'
 import { isBelow } from '../../../model/local-volumes.js'
+import { asBind } from '../../../worker/engine/host-paths.js'
 import type { EngineMount } from '../../../worker/engine/types.js'
 import { stopFollowingLinks } from '../../../worker/transfer/archive/process.js'
-import { O_PATH } from '../../../worker/transfer/archive/syscalls.js'
-import type { VolumeUser } from '../../../worker/transfer/volumes/engine-volumes.js'
+import type { EngineVolumes } from '../../../worker/transfer/volumes/engine-volumes.js'
 import { resolveHostPath } from '../../../worker/transfer/volumes/exposed-paths.js'
 
 /**
@@ -19,14 +20,20 @@ import { resolveHostPath } from '../../../worker/transfer/volumes/exposed-paths.
  */
 export async function resolveMounts(
   mounts: readonly EngineMount[],
-  containers: readonly VolumeUser[],
+  host: Pick<EngineVolumes, 'list' | 'users' | 'deployerFolders'>,
 ): Promise<readonly EngineMount[]> {
+  if (mounts.length === 0) return []
+  const [volumes, containers, folders] = await Promise.all([
+    host.list(),
+    host.users(),
+    host.deployerFolders(),
+  ])
   const resolved = await Promise.all(
-    mounts.map(async (mount) =>
-      mount.Type === 'bind'
-        ? { ...mount, Source: (await resolveHostPath(mount.Source ?? '', containers)).path }
-        : mount,
-    ),
+    mounts.map(async (given) => {
+      const mount = asBind(given, volumes)
+      if (mount.Type !== 'bind') return mount
+      return { ...mount, Source: (await resolveHostPath(mount.Source ?? '', containers, folders)).path }
+    }),
   )
   return resolved.filter(({ Target }) => !mounts.some((outer) => isBelow(Target, outer.Target)))
 }

@@ -1,7 +1,7 @@
 import { awaitsVolumes } from '../../../model/assigned-task.js'
 import { protectsStart } from '../../../model/protected-start.js'
 import type { ContainerInspect } from '../../../client/responses.js'
-import type { ContainerCreateBody } from '../../engine/types.js'
+import type { ContainerCreateBody, EngineMount } from '../../engine/types.js'
 import { abortable } from '../../../env/abortable.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { systemFiles } from '../../../env/system-files.js'
@@ -60,6 +60,7 @@ import { checkMountOptions, withCreatedSources } from './old-engines.js'
 import { wasOomKilled } from './oom-kills.js'
 import { untilRequestsEnd } from './open-requests.js'
 import { ownerLabel, type Owner } from './owner.js'
+import { hasPins, PinnedMounts, unpin } from './pinned-mounts.js'
 import { checkPlatform } from './platform.js'
 import { forPodman } from './podman.js'
 import { awaitedPorts, dialledPorts, isTcp, numberOf, tcpPorts, type DialledPort } from './port-check.js'
@@ -92,6 +93,7 @@ export class DockerController implements Controller {
   readonly #host: ControllerHost
   readonly #dependencies: Dependencies
   readonly #watch: ContainerWatch
+  readonly #pins: PinnedMounts
   readonly proxy: ProxyLink | undefined
   #proxyVersion: string | undefined
   #exposedPort: number | undefined
@@ -108,6 +110,7 @@ export class DockerController implements Controller {
   constructor(host: ControllerHost, task: AssignedTask, dependencies: Dependencies) {
     this.#host = host
     this.#watch = new ContainerWatch(host, (signal) => this.#mustInspect(signal))
+    this.#pins = new PinnedMounts(host.api, task.id, dependencies.deployerFiles)
     this.#task = task
     this.#dependencies = dependencies
     this.proxy = dependencies.linkProxy?.({
@@ -151,8 +154,9 @@ export class DockerController implements Controller {
       const network = await this.#host.networks.plan(task, signal)
       const mounts = await this.#writeFiles(files, Image, signal)
       const whole = containerConfig(task, this.#dependencies, mounts, network)
+      const wanted = (whole.HostConfig?.Mounts ?? []).filter((mount) => !(isRehearsal && mayBeNew(mount)))
       const config = withCreatedSources(
-        isRehearsal ? withoutNewMounts(whole) : whole,
+        { ...whole, HostConfig: { ...whole.HostConfig, Mounts: await this.#pins.pin(wanted, signal) } },
         this.#host.api.engine.apiVersion,
       )
       const body = usesDiscovery(task.serviceAnnotations.labels)
@@ -306,6 +310,12 @@ export class DockerController implements Controller {
     await this.#engineStep(signal, () =>
       this.#writeFiles(planFiles(this.#task, this.#dependencies), container.Config.Image, signal),
     )
+    await this.#engineStep(signal, async () => {
+      await this.#pins.check(container, signal)
+      // A restore or the predecessor may have replaced a folder since `prepare`.
+      if (hasPins(container))
+        await this.#pins.pin(containerConfig(this.#task, this.#dependencies).HostConfig?.Mounts ?? [], signal)
+    })
     try {
       await api.startContainer(container.Id, signal)
       this.#watch.noteStart()
@@ -383,16 +393,33 @@ export class DockerController implements Controller {
   async wait(signal: AbortSignal, onPause?: (isPaused: boolean) => void): Promise<void> {
     signal.throwIfAborted()
     const id = this.#outcome?.Id
+    let startedAt = this.#outcome?.State.StartedAt
     this.#outcome = undefined
     const isOver = (container: ContainerInspect) => {
-      if (hasEnded(container) || isUnhealthy(container)) return true
+      startedAt ??= container.State.StartedAt
+      if (hasEnded(container) || isUnhealthy(container) || container.State.StartedAt !== startedAt)
+        return true
       onPause?.(container.State.Status === 'paused')
       return false
     }
     for (;;) {
       const container = await this.#watch.until(signal, isOver, id)
-      if (!hasEnded(container) || !(await this.#runsAgain(signal))) return this.#reportEnd(container, signal)
+      if (hasEnded(container) ? !(await this.#runsAgain(signal)) : isUnhealthy(container))
+        return this.#reportEnd(container, signal)
+      startedAt = container.State.StartedAt
+      await this.#checkRestarted(container, signal)
     }
+  }
+
+  /** `docker restart` makes the engine follow the paths of the mounts again. */
+  async #checkRestarted(container: ContainerInspect, signal: AbortSignal): Promise<void> {
+    await this.#engineStep(signal, () => this.#pins.check(container, signal)).catch(
+      async (error: unknown) => {
+        signal.throwIfAborted()
+        await this.#engineStep(signal, () => this.#host.api.stopContainer(container.Id, 0, signal))
+        throw error
+      },
+    )
   }
 
   /**
@@ -465,6 +492,7 @@ export class DockerController implements Controller {
   async removeFiles(): Promise<void> {
     await this.proxy?.close()
     await this.#host.files.remove(this.#task.id)
+    await unpin(this.#task.id)
     await this.#host.socketMounts?.removeTaskSockets((id) => id === this.#task.id)
   }
 
@@ -583,13 +611,9 @@ export class DockerController implements Controller {
   }
 }
 
-/** Leaves out the mounts whose sources the engine would create. */
-function withoutNewMounts(body: ContainerCreateBody): ContainerCreateBody {
-  const Mounts = (body.HostConfig?.Mounts ?? []).filter(
-    ({ Type, BindOptions }) => Type !== 'volume' && BindOptions?.CreateMountpoint !== true,
-  )
-  return { ...body, HostConfig: { ...body.HostConfig, Mounts } }
-}
+/** Whether the engine would create the mount's source. */
+const mayBeNew = ({ Type, BindOptions }: EngineMount) =>
+  Type === 'volume' || BindOptions?.CreateMountpoint === true
 
 const wholeSeconds = (ms: number | undefined): number | undefined => ms && Math.floor(ms / 1000) * 1000
 

@@ -5,8 +5,6 @@ import { cFunction } from '../../../env/libc.js'
 
 const { ENOTSUP, ENXIO } = constants.errno
 export const AT_FDCWD = -100
-/** Gets a handle for a file of any type, without opening the file itself. Node.js does not export this flag. */
-export const O_PATH = 0o10000000
 const AT_SYMLINK_NOFOLLOW = 0x100
 const SEEK_DATA = 3
 const SEEK_HOLE = 4

@@ -1,6 +1,7 @@
 import { closeSync, constants, fstatSync, lstatSync, openSync, readdirSync, type BigIntStats } from 'node:fs'
 import type { DiskUse } from './limits.js'
-import { bytesOf, O_PATH } from './syscalls.js'
+import { O_PATH } from '../../../env/libc.js'
+import { bytesOf } from './syscalls.js'
 
 const { O_DIRECTORY, O_NOFOLLOW, O_RDONLY } = constants
 

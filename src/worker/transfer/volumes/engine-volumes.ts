@@ -1,5 +1,7 @@
 import { existsSync } from 'node:fs'
 import { basename } from 'node:path'
+import type { AskDeployerFiles } from '../../../model/access.js'
+import { deployerFolders, unpinnedPath } from '../../engine/host-paths.js'
 import { EngineApi } from '../../engine/api.js'
 import type { HostIds } from '../../engine/interface.js'
 import { infoShape, volumesShape, type EngineVolume } from '../../../client/responses.js'
@@ -25,8 +27,10 @@ const stoppedStates = new Set(['created', 'configured', 'exited', 'stopped', 're
 /** The engine's volumes, as the data rule and moves need them. Methods throw as those of `EngineApi` do. */
 export class EngineVolumes {
   readonly #api: EngineApi
+  readonly #deployerFiles: AskDeployerFiles | undefined
 
-  constructor(engine: HostEngine) {
+  constructor(engine: HostEngine, deployerFiles?: AskDeployerFiles) {
+    this.#deployerFiles = deployerFiles
     this.#api = new EngineApi(engine)
   }
 
@@ -52,6 +56,11 @@ export class EngineVolumes {
     if ((await this.find(name)) !== undefined) await this.#api.send('DELETE', `/volumes/${name}`)
   }
 
+  async deployerFolders(): Promise<readonly string[]> {
+    const files = await this.#deployerFiles?.()
+    return files === undefined ? [] : deployerFolders(files, await this.list())
+  }
+
   async users(): Promise<readonly VolumeUser[]> {
     const containers = (await this.#api.listContainers()).filter(
       ({ Labels }) => Labels?.[helperLabel] === undefined,
@@ -65,7 +74,7 @@ export class EngineVolumes {
       volumes: (container.Mounts ?? []).flatMap(({ Name }) => Name ?? []),
       writable: (container.Mounts ?? [])
         .filter(({ RW }) => RW !== false)
-        .flatMap(({ Name, Source }) => [Name || [], Source || []].flat()),
+        .flatMap(({ Name, Source }) => [Name || [], Source ? unpinnedPath(Source) : []].flat()),
     }))
   }
 

@@ -4,6 +4,7 @@ import type { HostEngine } from '../../engine/index.js'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { inTime, withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
+import type { AskDeployerFiles } from '../../../model/access.js'
 import { isBelow, isPlainVolume } from '../../../model/local-volumes.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { argv, inline } from '../../../model/shell.js'
@@ -52,9 +53,10 @@ export class NodeVolumes {
     handle(volumeCalls.cleanUp, (args, context) => this.#alone(args, context, () => this.#cleanUp(args))),
   ]
 
-  constructor(env: Env, engine: HostEngine) {
+  constructor(env: Env, engine: HostEngine, deployerFiles?: AskDeployerFiles) {
     this.#env = env
-    this.#volumes = engine.kind === 'simulated' ? new SimulatedPaths(engine) : new VolumesAndPaths(engine)
+    this.#volumes =
+      engine.kind === 'simulated' ? new SimulatedPaths(engine) : new VolumesAndPaths(engine, deployerFiles)
     this.#files = engine.kind === 'simulated' ? simulatedFiles : hostFiles
   }
 

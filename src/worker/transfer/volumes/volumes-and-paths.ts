@@ -76,7 +76,15 @@ export class VolumesAndPaths extends EngineVolumes {
 
   /** Root creates, renames and deletes files beside the path. A link there would lead it to any folder of the host. */
   async #mustBeOutOfReach(name: string): Promise<string> {
-    const { path, writer } = await resolveHostPath(name, await this.users())
+    const { path, writer, exposedIn } = await resolveHostPath(
+      name,
+      await this.users(),
+      await this.deployerFolders(),
+    )
+    if (exposedIn !== undefined)
+      throw wrongState(
+        `${name} lies in ${exposedIn}, where a deployer could redirect the copy: name that whole folder, or restore into a volume with --as`,
+      )
     if (writer === undefined) return path
     throw wrongState(
       `container ${writer} writes to a folder above ${name}, and could redirect the copy: remove it or scale its service to 0, name that whole folder, or restore into a volume with --as`,

@@ -2,7 +2,37 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { resolveMounts, sealMounts } from '../../../../src/features/backups/worker/task-mounts.js'
+import type { EngineVolume } from '../../../../src/client/responses.js'
+import type { VolumeUser } from '../../../../src/worker/transfer/volumes/engine-volumes.js'
 import { plantLinks } from '../../worker/transfer/planted-links.js'
+
+const hostWith = (
+  containers: readonly VolumeUser[],
+  folders: readonly string[] = [],
+  volumes: readonly EngineVolume[] = [],
+) => ({
+  users: () => Promise.resolve(containers),
+  deployerFolders: () => Promise.resolve(folders),
+  list: () => Promise.resolve(volumes),
+})
+
+test("a deployer's link is refused without its container, and behind a volume", async (t) => {
+  const { at } = plantLinks(t)
+  const device = at('shared/planted')
+  const host = hostWith(
+    [],
+    [at('alias')],
+    [{ Name: 'pub', Driver: 'local', Mountpoint: '', Options: { o: 'bind', device } }],
+  )
+  for (const mount of [
+    { Type: 'bind', Source: device },
+    { Type: 'volume', Source: 'pub' },
+  ])
+    await assert.rejects(
+      resolveMounts([{ ...mount, Target: '/data' }], host),
+      /planted is a link that leads out/,
+    )
+})
 
 test('a path within another gets no mount, whose mount point a task could redirect', async (t) => {
   const { at, containers } = plantLinks(t)
@@ -11,7 +41,10 @@ test('a path within another gets no mount, whose mount point a task could redire
     Source: at(source),
     Target: `/paths/${path}`,
   })
-  const mounts = await resolveMounts([bind('shared/inner'), bind('shared'), bind('data')], containers)
+  const mounts = await resolveMounts(
+    [bind('shared/inner'), bind('shared'), bind('data')],
+    hostWith(containers),
+  )
   assert.deepEqual(mounts, [bind('shared'), bind('data', 'disk')])
 })
 

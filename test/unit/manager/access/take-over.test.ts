@@ -44,7 +44,7 @@ test('the needs of a stack are the grants by name, and what no grant allows', as
 })
 
 test('a grant opens one path to one service, and nothing beside or below it', async () => {
-  const shop = await Shop.open(...grants, 'mount=shop_db:/srv/db/link')
+  const shop = await Shop.open(...grants)
   await shop.addService(db)
   assert.equal(shop.judge('service', db), undefined)
   const refused = [

@@ -9,7 +9,8 @@ import { plantLinks } from './planted-links.js'
 
 test("a path follows an administrator's links, but none that a container can change", async (t) => {
   const { at, containers } = plantLinks(t)
-  const resolve = (path: string) => resolveHostPath(at(path), containers)
+  const resolve = (source: string) =>
+    resolveHostPath(at(source), containers, []).then(({ path, writer }) => ({ path, writer }))
   assert.deepEqual(await resolve('data/new'), { path: at('disk/new'), writer: undefined })
   assert.deepEqual(await resolve('alias'), { path: at('shared'), writer: undefined })
   assert.deepEqual(await resolve('alias/inner'), { path: at('shared/inner'), writer: 'web' })
