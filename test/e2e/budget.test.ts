@@ -24,7 +24,7 @@ type Budget = Readonly<Record<keyof Work, number>>
 
 /**
  * Budgets for a task in an overlay network that already has a task on the node. A start runs 3 programs and makes 10
- * engine calls, and a stop 3 and 5. The margin covers work that ends late. Lower these numbers when you can. Counts that
+ * engine calls, and a stop 4 and 5. The margin covers work that ends late. Lower these numbers when you can. Counts that
  * depend on timing here, such as those of 30 tasks at once, have unit tests: `bench/README.md` lists them.
  */
 const budgets = {

@@ -72,7 +72,8 @@ export async function trackedAddresses(
   name: string | undefined,
   family: string,
 ): Promise<ReadonlySet<string>> {
-  return new Set((await list(programs, name, family, [])).map(({ address }) => address))
+  const listed = await programs.run(...enter(name, 'conntrack', ['-L', '-f', family]))
+  return new Set(endsIn(listed, name).map(({ address }) => address))
 }
 
 async function connectionsOf(
@@ -82,23 +83,19 @@ async function connectionsOf(
   addresses: readonly string[],
 ): Promise<readonly Connection[]> {
   if (addresses.length === 0) return []
-  const ends = name === undefined ? ['--reply-src'] : ['--reply-src', '--orig-src']
-  // `conntrack` can filter by only one address.
-  const filters = addresses.length === 1 ? ends.map((end) => [end, ...addresses]) : [[]]
-  const listed = await Promise.all(filters.map((filter) => list(programs, name, family, filter)))
+  // `conntrack` can filter by only one address, at one end.
+  const filter = name === undefined && addresses.length === 1 ? ['--reply-src', ...addresses] : []
+  const listed = await programs.run(...enter(name, 'conntrack', ['-L', '-f', family, ...filter]))
   // An IPv6 address has several spellings, and `conntrack` prints the shortest.
   const wanted = new Set(addresses.flatMap((text) => parseIp(text) ?? []).map(formatIp))
-  return listed.flat().filter(({ address }) => wanted.has(address))
+  // A busy node has many thousands of entries, so parse only those that can match.
+  const mentions = new RegExp(`src=(?:${[...wanted].join('|')}) `)
+  const lines = listed.split('\n').filter((line) => mentions.test(line))
+  return endsIn(lines.join('\n'), name).filter(({ address }) => wanted.has(address))
 }
 
-/** On the host, lists only the targets of translations. Other entries there are not Skep's, or stop at the gateway namespace. */
-async function list(
-  programs: Programs,
-  name: string | undefined,
-  family: string,
-  filter: readonly string[],
-): Promise<readonly Connection[]> {
-  const listed = await programs.run(...enter(name, 'conntrack', ['-L', '-f', family, ...filter]))
+/** On the host, returns only the targets of translations. Other entries there are not Skep's, or stop at the gateway namespace. */
+function endsIn(listed: string, name: string | undefined): readonly Connection[] {
   return [...listed.matchAll(listedConnection)].flatMap(
     ([, protocol = '', shown, client = '', dialled, address = '']): readonly Connection[] => {
       const server = {

@@ -84,10 +84,7 @@ test('one command deletes all connections of a kind to a removed container', asy
 test('closed connections are not deleted, because a client may be reusing their ports', async () => {
   const programs = connections()
   await forgetConnections(programs, 'sk-a', ['10.0.0.2'])
-  assert.deepEqual(programs.take(), [
-    'nsenter --net=/run/netns/sk-a conntrack -L -f ipv4 --reply-src 10.0.0.2',
-    'nsenter --net=/run/netns/sk-a conntrack -L -f ipv4 --orig-src 10.0.0.2',
-  ])
+  assert.deepEqual(programs.take(), ['nsenter --net=/run/netns/sk-a conntrack -L -f ipv4'])
 })
 
 test("a removed container's own connections are deleted, and an IPv6 address in any spelling", async () => {
