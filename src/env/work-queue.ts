@@ -1,9 +1,16 @@
 import { backoffMs, type Backoff } from './backoff.js'
 import type { Env } from './env.js'
+import { defaultBackoff, ErrorBoundary, type FailureSink } from './error-boundary.js'
 
 type Clock = Pick<Env, 'after' | 'monotonicMs'>
 
-const defaultBackoff: Backoff = { firstMs: 1000, maxMs: 30_000 }
+/** Where a queue reports unexpected errors. */
+export interface Reporting {
+  readonly sink: FailureSink
+  /** Whether the failure of a run is an ordinary one, such as a node that does not respond. */
+  readonly isExpected: (error: unknown) => boolean
+}
+
 /** A key's failures no longer count once it has not failed for this many times its longest backoff. */
 const backoffsRemembered = 10
 
@@ -14,6 +21,9 @@ const backoffsRemembered = 10
  * Iteration yields the ready keys, oldest first.
  */
 export class WorkQueue implements Iterable<string> {
+  /** Guards the work for each key, and adds the key again after its backoff. `forget` does not end that. */
+  readonly errors: ErrorBoundary
+  readonly #reporting: Reporting | undefined
   readonly #env: Clock
   readonly #onReady: () => void
   readonly #backoff: Backoff
@@ -28,7 +38,14 @@ export class WorkQueue implements Iterable<string> {
   #isStopped = false
 
   /** @param onReady called when a key is added or its timer fires. It runs within `add`. */
-  constructor(env: Clock, onReady: () => void, backoff = defaultBackoff) {
+  constructor(env: Clock, onReady: () => void, backoff = defaultBackoff, reporting?: Reporting) {
+    this.errors = new ErrorBoundary(env, {
+      sink: reporting?.sink,
+      retry: (key) => this.add(key),
+      isPending: (key) => this.has(key) || this.isRunning(key),
+      backoff,
+    })
+    this.#reporting = reporting
     this.#env = env
     this.#onReady = onReady
     this.#backoff = backoff
@@ -123,16 +140,20 @@ export class WorkQueue implements Iterable<string> {
 
   /**
    * Starts `work` in the background, for a key that is not running. If it fails, the key is retried, so `work` only has
-   * to log why. The outcome of an aborted run is ignored.
+   * to log why. An unexpected error is also reported. The outcome of an aborted run is ignored.
    */
   run(key: string, work: (signal: AbortSignal) => Promise<void>): void {
     const run = { abort: new AbortController(), atMs: this.#env.monotonicMs(), again: false }
     this.#runs.set(key, run)
-    void Promise.allSettled([work(run.abort.signal)]).then(([{ status }]) => {
+    const ended = new Promise<void>((resolve, reject) => void work(run.abort.signal).then(resolve, reject))
+    void Promise.allSettled([ended]).then(([outcome]) => {
       if (run.abort.signal.aborted) return
       this.#runs.delete(key)
-      if (status === 'rejected') this.retry(key)
-      else this.#failures.delete(key)
+      if (outcome.status === 'fulfilled') this.#failures.delete(key)
+      else {
+        if (this.#reporting?.isExpected(outcome.reason) === false) this.errors.fail(key, outcome.reason)
+        this.retry(key)
+      }
       if (run.again) this.add(key)
     })
   }
@@ -150,6 +171,7 @@ export class WorkQueue implements Iterable<string> {
   /** Cancels all timers and aborts all runs. Afterwards, the queue accepts no keys. */
   stop(): void {
     this.#isStopped = true
+    this.errors.stop()
     for (const key of [...this.#ready, ...this.#timers.keys(), ...this.#runs.keys()]) this.forget(key)
   }
 }

@@ -406,8 +406,8 @@ export class Manager implements ManagerContext {
       return
     }
     this.#loops = new LoopRunner(this.env, this.store, this.#controlLoops())
-    this.#loops.start()
-    this.dispatcher.start(this.#formerLeaderId)
+    const errors = this.#loops.start()
+    this.dispatcher.start(this.#formerLeaderId, errors.sinkOf('dispatcher'))
     this.#ready = true
     this.env.log.info({ node: this.nodeId }, 'this manager leads the swarm')
   }

@@ -1,10 +1,12 @@
 import type { DataPathDescription } from './data-path.js'
 import type { DiskPressure } from './disk.js'
+import type { LoopError } from './loop-errors.js'
 import type { NodeDescription } from './spec/index.js'
 
 /** The information that a node reports about itself. */
 export interface NodeFacts {
   readonly description: NodeDescription
+  readonly loopErrors?: readonly LoopError[]
   /** Absent if the node does not participate in overlay networks. */
   readonly dataPath?: DataPathDescription
   readonly diskPressure?: DiskPressure

@@ -1,3 +1,4 @@
+import type { LoopError } from './loop-errors.js'
 import type {
   ClusterVolumeSpec,
   ConfigSpec,
@@ -366,6 +367,8 @@ export interface Node extends Meta {
   readonly dataPath?: DataPathDescription
   /** Set while the node reports that one of its disks is short of room. Not in the API. */
   readonly diskPressure?: DiskPressure
+  /** The errors of the agent's loops. Not in Docker's API. */
+  readonly loopErrors?: readonly LoopError[]
   /**
    * Maps each of the node's overlay addresses and WireGuard keys to the Raft index at which the node first reported it.
    * Breaks the tie if two nodes claim the same one. Not in the API.
@@ -724,6 +727,8 @@ export interface Cluster extends Meta {
   readonly awaitsTakeOver?: true
   /** The problems that a user has accepted. Never empty. Not in Docker's API. */
   readonly acknowledgements?: readonly Acknowledgement[]
+  /** The errors of the leader's loops. Never empty. Not in Docker's API. */
+  readonly loopErrors?: readonly LoopError[]
   /** Present while the swarm has the label `skep.notify`. Not in Docker's API. */
   readonly notify?: NotifyState
   /** Present with the label `skep.notify.heartbeat`. `url` is a secret. `error` says why its calls fail. */

@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { Env } from '../env/env.js'
 import { findService } from '../manager/control/lookup.js'
+import { unknownState } from '../manager/orchestrator/index.js'
 import { firstFailureOf } from '../manager/orchestrator/restart-policy.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
@@ -48,21 +49,33 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     const portProblem = name === '' ? backend.userPortProblem?.() : undefined
     const ofPort = portProblem === undefined ? [] : [{ text: portProblem, services: [] }]
     const problems = { ...found, warnings: [...ofPort, ...found.warnings] }
+    const describeFully = (service: Service) => {
+      const state = serviceState(view, service, nowMs)
+      // Compute stability only if the request names a service or stack: it is too slow for a whole swarm.
+      const stability = name !== '' && { stability: stabilityOf(view, service, state, nowMs) }
+      const dataMounts = name === '' ? [] : dataTargets(service.spec)
+      const cron = cronStateOf(service, env.nowMs())
+      const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
+      return {
+        ...describe(view, service, state),
+        ...stability,
+        ...((name !== '' || state.state === 'failing') && describeFirstFailure(view, service)),
+        ...(dataMounts.length > 0 && { dataMounts }),
+        ...(cron && { cron }),
+        ...(sites.length > 0 && { sites }),
+      }
+    }
     const states = services
-      .map((service) => {
-        const state = serviceState(view, service, nowMs)
-        // Compute stability only if the request names a service or stack: it is too slow for a whole swarm.
-        const stability = name !== '' && { stability: stabilityOf(view, service, state, nowMs) }
-        const dataMounts = name === '' ? [] : dataTargets(service.spec)
-        const cron = cronStateOf(service, env.nowMs())
-        const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
-        return {
-          ...describe(view, service, state),
-          ...stability,
-          ...((name !== '' || state.state === 'failing') && describeFirstFailure(view, service)),
-          ...(dataMounts.length > 0 && { dataMounts }),
-          ...(cron && { cron }),
-          ...(sites.length > 0 && { sites }),
+      .map((service): ReturnType<typeof describeFully> => {
+        try {
+          return describeFully(service)
+        } catch (err) {
+          env.log.error({ service: service.id, err }, 'could not describe a service in the status')
+          return {
+            ...identify(view, service),
+            ...unknownState,
+            ...(name !== '' && { stability: 'given-up' }),
+          }
         }
       })
       .sort(worstFirst)
@@ -167,16 +180,21 @@ export function selectServices(view: View, name: string): readonly Service[] {
   return stack.length > 0 ? stack : [findService(view, name)]
 }
 
-function describe(view: View, service: Service, state: ServiceState) {
-  const { Name = '' } = service.spec
+function identify(view: View, service: Service) {
   const stack = stackOf(service)
+  return {
+    serviceId: service.id,
+    serviceName: service.spec.Name ?? '',
+    ...(stack !== undefined && { stack }),
+    revision: currentRevision(view, service).number,
+  }
+}
+
+function describe(view: View, service: Service, state: ServiceState) {
   const { verdict } = service.updateStatus ?? {}
   const [last] = isSettled(state) ? [] : revisionEntries(view, service)
   return {
-    serviceId: service.id,
-    serviceName: Name,
-    ...(stack !== undefined && { stack }),
-    revision: currentRevision(view, service).number,
+    ...identify(view, service),
     ...state,
     ...(verdict !== undefined && { verdict }),
     ...(last !== undefined && {

@@ -1,6 +1,7 @@
 import { Type, type Static, type TSchema } from 'typebox'
 import type { AssignedTask } from '../model/assigned-task.js'
 import type { DiskPressure } from '../model/disk.js'
+import { loopErrorLimits, type LoopError } from '../model/loop-errors.js'
 import type { StopScope } from '../model/node-absence.js'
 import { DigestSchema } from '../model/local-images.js'
 import type { Node, TaskStatus } from '../model/objects.js'
@@ -251,6 +252,13 @@ const DiskPressureSchema = Type.Unsafe<DiskPressure>(
   }),
 )
 
+const ErrorText = Type.String({ maxLength: loopErrorLimits.textLength })
+const LoopErrorsSchema = Type.Unsafe<readonly LoopError[]>(
+  Type.Array(Type.Object({ loop: ErrorText, key: ErrorText, error: ErrorText }), {
+    maxItems: loopErrorLimits.count,
+  }),
+)
+
 /** The messages that an agent sends. All fields have size limits: see bounds.ts. */
 export const agentMessageSchemas = {
   /** The first message of a session. */
@@ -265,6 +273,7 @@ export const agentMessageSchemas = {
     /** Absent if the node takes no part in overlay networks. */
     dataPath: Type.Optional(DataPathDescriptionSchema),
     diskPressure: Type.Optional(DiskPressureSchema),
+    loopErrors: Type.Optional(LoopErrorsSchema),
   }),
   heartbeat: Type.Object({ type: Type.Literal('heartbeat') }),
   description: Type.Object({
@@ -273,6 +282,7 @@ export const agentMessageSchemas = {
     /** Absent if the node takes no part in overlay networks. */
     dataPath: Type.Optional(DataPathDescriptionSchema),
     diskPressure: Type.Optional(DiskPressureSchema),
+    loopErrors: Type.Optional(LoopErrorsSchema),
   }),
   /** The agent has missed an incremental assignment set. The manager responds with a complete one. */
   resync: Type.Object({ type: Type.Literal('resync') }),

@@ -15,7 +15,7 @@ export function manualContext(
     queues.push(queue)
     return queue
   }
-  return { env, store, newQueue, queues }
+  return { env, store, newQueue, readEach: (_table, objects, read) => objects.forEach(read), queues }
 }
 
 /** Starts a loop that sees all changes, but ticks only when the test says so. */

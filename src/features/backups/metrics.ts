@@ -1,4 +1,5 @@
 import type { Collector } from '../../daemon/metrics/collector.js'
+import { skipFailing } from '../../env/error-boundary.js'
 import { backupFault, backupPlans } from './manager/plans.js'
 
 /** The last success of each backup. Every manager reports them. */
@@ -13,7 +14,7 @@ export const backupMetrics: Collector = (gauge) => {
   return (_env, { swarm }) => {
     const manager = swarm.localManager()
     if (manager === undefined) return
-    for (const plan of backupPlans(manager.view)) {
+    for (const plan of backupPlans(manager.view, skipFailing)) {
       const { id: name } = plan
       const job = manager.view.backups.get(name)
       success.set({ name }, (job?.last?.atMs ?? 0) / 1000)

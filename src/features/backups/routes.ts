@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { parseUnlockKey } from '../../ca/index.js'
+import { skipFailing } from '../../env/error-boundary.js'
 import { memoize } from '../../env/memoize.js'
 import { hostnameOfCopy, isMissing, isRestorable, serviceOfReplica } from '../../manager/data/copies.js'
 import {
@@ -266,7 +267,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
 
 /** Lists each replica's data with the state of its backup, and then the swarm's own jobs. */
 function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly BackupState[] {
-  const plans = new Map(backupPlans(view).map((plan) => [plan.id, plan]))
+  const plans = new Map(backupPlans(view, skipFailing).map((plan) => [plan.id, plan]))
   const moves = view.volumeMoves.list().toSorted((a, b) => a.createdAtMs - b.createdAtMs)
   const lastRestores = new Map(moves.map(({ id, restore }) => [restore?.replica, id]))
   const nextRun = memoize((schedule: string) =>
@@ -306,7 +307,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
     }
   }
   return [
-    ...replicaData(view)
+    ...replicaData(view, skipFailing)
       .map(({ replica, copies }) => stateOf(replica, copies, plans.get(replica)))
       .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
     ...[...plans.values()].flatMap((plan) => (plan.kind === 'data' ? [] : stateOf(plan.id, [], plan))),

@@ -279,7 +279,7 @@ class Allocator implements Loop {
   /** Allocates networks first, then services, then tasks, because each kind depends on the one before. */
   async #allocateAll(work: Work): Promise<void> {
     await work.inBatches(
-      () => this.#nextKind() !== undefined,
+      () => !this.#mustRestart && this.#nextKind() !== undefined,
       () => this.#writeChunk(work),
     )
     await work.end()
@@ -294,14 +294,19 @@ class Allocator implements Loop {
     const kind = this.#nextKind()
     if (kind === undefined) return 0
     const ids = this.#takeChunk(kind)
-    work.update((tx) => {
-      for (const id of kind === 'networks' ? ingressFirst(tx, ids) : ids) {
-        this.#waiting[kind].delete(id)
-        this.#allocate(tx, kind, id)
+    const queue = this.#dirty[kind]
+    for (const batch of queue.errors.isolate(ids, (id) => id)) {
+      const write = (tx: Tx) => {
+        for (const id of kind === 'networks' ? ingressFirst(tx, batch) : batch) {
+          this.#waiting[kind].delete(id)
+          // `Allocation` undoes a call that throws, so the transaction can go on, and needs no restart.
+          queue.errors.guard(id, () => this.#allocate(tx, kind, id))
+        }
+        this.#retryFreed()
+        this.#logShortages(tx)
       }
-      this.#retryFreed()
-      this.#logShortages(tx)
-    })
+      work.update(queue, batch, write, (isCommitted) => (this.#mustRestart ||= !isCommitted))
+    }
     return ids.length
   }
 
@@ -309,7 +314,7 @@ class Allocator implements Loop {
     const ids: string[] = []
     let ports = 0
     for (const id of this.#dirty[kind]) {
-      ports += portsOf(this.#store.view, id)
+      ports += this.#dirty[kind].errors.guard(id, () => portsOf(this.#store.view, id)) ?? 0
       if (ids.length === chunkSize || (ids.length > 0 && ports > portsPerChunk)) break
       ids.push(id)
     }
@@ -405,7 +410,7 @@ class Allocator implements Loop {
     const service = tx.services.get(task.serviceId)
     // The orchestrator removes the tasks of a deleted service.
     if (task.serviceId !== undefined && service === undefined) return
-    const reason = service && this.#waiting.services.reasonOf(service.id)
+    const reason = service && this.#obstacleOf(service.id)
     if (service !== undefined && reason !== undefined) throw new AllocationError(reason, service.id)
     tx.update('tasks', task.id, this.#grant(tx, task, service))
   }
@@ -433,7 +438,14 @@ class Allocator implements Loop {
   /** Whether the service has all the VIPs and ports that its current spec requires. */
   #isAllocated({ id, spec }: Service): boolean {
     const isKnown = this.#store.view.services.get(id)?.spec === spec
-    return isKnown && !this.#dirty.services.has(id) && this.#waiting.services.reasonOf(id) === undefined
+    return isKnown && !this.#dirty.services.has(id) && this.#obstacleOf(id) === undefined
+  }
+
+  /** Says why a service could not be allocated, if so. */
+  #obstacleOf(serviceId: string): string | undefined {
+    if (this.#dirty.services.errors.isBackingOff(serviceId))
+      return "its service causes an internal error: see 'skep status'"
+    return this.#waiting.services.reasonOf(serviceId)
   }
 
   #allocateNode(tx: Tx, node: Node | undefined): void {

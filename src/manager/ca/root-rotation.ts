@@ -5,8 +5,9 @@ import type { Env } from '../../env/env.js'
 import type { WorkQueue } from '../../env/work-queue.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import type { Cluster, Node, RootCa } from '../../model/objects.js'
-import type { Change, Store, View } from '../../store/store.js'
+import type { Change, Store, Tx, View } from '../../store/store.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../loop/loop.js'
+import type { Work } from '../loop/work.js'
 
 /** Number of nodes that renew their certificates at a time. Behaviour: moby/swarmkit ca/reconciler.go. */
 const nodesAtOnce = 30
@@ -50,8 +51,9 @@ class RootRotator implements Loop {
     return isRotating || change.before?.description !== change.after?.description
   }
 
-  async tick(): Promise<void> {
-    this.#queue.take()
+  async tick(work: Work): Promise<void> {
+    // A node's ID is in the queue if the request to it was not committed.
+    for (const key of this.#queue.take()) this.#askedAtMs.delete(key)
     const cluster = clusterOf(this.#store.view)
     if (cluster === undefined) return
     const { rotation, certPem } = cluster.rootCa
@@ -64,7 +66,7 @@ class RootRotator implements Loop {
       return
     }
     const toAsk = this.#nextToAsk(others, rotation !== undefined)
-    if (toAsk.length > 0) await this.#ask(toAsk)
+    if (toAsk.length > 0) await this.#ask(work, toAsk)
     if (rotation !== undefined) this.#report(others)
   }
 
@@ -84,16 +86,14 @@ class RootRotator implements Loop {
     return idle.slice(0, Math.max(0, nodesAtOnce - underWay))
   }
 
-  async #ask(nodes: readonly Node[]): Promise<void> {
+  async #ask(work: Work, nodes: readonly Node[]): Promise<void> {
     for (const { id } of nodes) this.#askedAtMs.set(id, this.#env.monotonicMs())
-    await this.#store.update((tx) => {
-      for (const { id } of nodes) {
-        const certificate = tx.nodes.get(id)?.certificate
-        if (certificate !== undefined) {
-          tx.update('nodes', id, { certificate: { ...certificate, status: 'rotate' } })
-        }
-      }
-    })
+    const ask = (tx: Tx, id: string) => {
+      const certificate = tx.nodes.get(id)?.certificate
+      if (certificate !== undefined)
+        tx.update('nodes', id, { certificate: { ...certificate, status: 'rotate' } })
+    }
+    await work.updateInChunks(this.#queue, nodesAtOnce, ask, new Set(nodes.map(({ id }) => id)))
   }
 
   async #finish(clusterId: string, seen: RootCa): Promise<void> {

@@ -1,4 +1,5 @@
 import { constraintsIn, nodeMatches } from '../../model/constraint.js'
+import { SwarmError } from '../../model/errors.js'
 import { volumeKey } from '../../model/local-volumes.js'
 import type { LocalVolume, Node } from '../../model/objects.js'
 import type { Tx, View } from '../../store/store.js'
@@ -31,7 +32,7 @@ export function dataLocateLoop(inspect: InspectData): LoopFactory {
       const isPatient = copies.failures(id) < patientTries
       const answers = (await askNodes(inspect, [{ volume, nodes }])).get(volumeKey(volume)) ?? []
       if (!(await store.update((tx) => record(tx, id, answers, isPatient))))
-        throw new Error('no node has shown the data')
+        throw new SwarmError('Unavailable', 'no node has shown the data')
     }
 
     addAll()

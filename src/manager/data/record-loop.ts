@@ -18,6 +18,7 @@ const tasksPerBatch = 10
 class LocalDataLoop implements Loop {
   readonly name = 'local data'
   readonly #store: Store
+  readonly #readEach: LoopContext['readEach']
   /** IDs of the tasks to record. */
   readonly #dirty: WorkQueue
   /** The queued tasks themselves, because the task reaper may delete one from the store before it is recorded. */
@@ -27,8 +28,9 @@ class LocalDataLoop implements Loop {
   /** IDs of the services that may have declared recorded data as scratch. */
   readonly #services: WorkQueue
 
-  constructor({ store, newQueue }: LoopContext) {
+  constructor({ store, newQueue, readEach }: LoopContext) {
     this.#store = store
+    this.#readEach = readEach
     this.#dirty = newQueue()
     this.#released = newQueue()
     this.#services = newQueue()
@@ -50,7 +52,8 @@ class LocalDataLoop implements Loop {
       stopIfHeld(tx, task)
     })
     await work.end()
-    for (const id of this.#tasks.keys()) if (!this.#dirty.has(id)) this.#tasks.delete(id)
+    for (const id of this.#tasks.keys())
+      if (!this.#dirty.has(id) && !this.#dirty.errors.isBackingOff(id)) this.#tasks.delete(id)
     if (this.#released.size > 0) await this.#prune(work)
   }
 
@@ -59,7 +62,7 @@ class LocalDataLoop implements Loop {
     switch (table) {
       case 'tasks':
         if (after === undefined) this.#release(before)
-        else if (after.status !== before?.status) this.#mark([after])
+        else if (after.status !== before?.status) this.#markTask(after)
         break
       case 'nodes':
         if (isLostNode(after)) this.#mark(view.tasks.by('node', id))
@@ -77,11 +80,13 @@ class LocalDataLoop implements Loop {
   }
 
   #mark(tasks: readonly Task[]): void {
-    for (const task of tasks) {
-      if (task.nodeId === undefined || !hasLocalMounts(task)) continue
-      this.#tasks.set(task.id, task)
-      this.#dirty.add(task.id)
-    }
+    this.#readEach('tasks', tasks, (task) => this.#markTask(task))
+  }
+
+  #markTask(task: Task): void {
+    if (task.nodeId === undefined || !hasLocalMounts(task)) return
+    this.#tasks.set(task.id, task)
+    this.#dirty.add(task.id)
   }
 
   #markService({ id, spec }: Service): void {
@@ -113,8 +118,9 @@ class LocalDataLoop implements Loop {
     await work.end()
     const surplus = new Set(surplusRecords(this.#store.view).map(({ id }) => id))
     await work.updateEach(
-      surplus,
+      this.#released,
       ifUnused((tx, id) => tx.remove('localVolumes', id)),
+      surplus,
     )
   }
 }

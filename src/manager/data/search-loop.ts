@@ -36,13 +36,13 @@ class SearchLoop implements Loop {
   /** The IDs of the nodes that did not answer their last question. */
   readonly #silent = new Set<string>()
 
-  constructor({ env, store, newQueue }: LoopContext, inspect: InspectData) {
+  constructor({ env, store, newQueue, readEach }: LoopContext, inspect: InspectData) {
     this.#env = env
     this.#store = store
     this.#inspect = inspect
     this.#queue = newQueue()
     this.#queue.add(allTasks)
-    for (const task of store.view.tasks.unsorted()) this.#note(task.id, task)
+    readEach('tasks', store.view.tasks.unsorted(), (task) => this.#note(task.id, task))
   }
 
   onChange({ table, id, before, after }: Change): void {
@@ -56,12 +56,14 @@ class SearchLoop implements Loop {
 
   async tick(work: Work): Promise<void> {
     const { view } = this.#store
-    const repeats = this.#queue.take().includes(allTasks)
+    const { errors } = this.#queue
+    // Any other key is a task or a volume whose backoff has ended.
+    const repeats = this.#queue.take().some((key) => key !== newTasks)
     const searches = new Map(
       [...this.#pending]
         .flatMap((id) => view.tasks.get(id) ?? [])
         .filter(({ unsearchedNodes }) => repeats || unsearchedNodes === undefined)
-        .map((task) => [task.id, questionsOf(view, task)] as const)
+        .map((task) => [task.id, errors.guard(task.id, () => questionsOf(view, task)) ?? []] as const)
         .filter(([, questions]) => questions.length > 0),
     )
     if (searches.size === 0) return
@@ -69,20 +71,25 @@ class SearchLoop implements Loop {
     const answers = await askNodes((node, volumes) => this.#ask(node, volumes), questions)
     if (!work.canContinue) return
     const volumes = new Map(questions.map(({ volume }) => [volumeKey(volume), volume]))
-    const findings = new Map(
-      Array.from(volumes, ([key, volume]) => [key, findingOf(view, volume, answers.get(key) ?? [])]),
-    )
-    if ([...findings.values()].some(({ holders, unsearched }) => holders.length > 1 || unsearched.length > 0))
-      this.#queue.addAfter(allTasks, repeatMs)
-
-    await work.updateEach(new Set(volumes.keys()), (tx, key) => {
+    const findings = new Map<string, ReturnType<typeof findingOf>>()
+    const record = (tx: Tx, key: string) => {
       const volume = volumes.get(key)
-      return volume === undefined ? 0 : recordAnswers(tx, volume, answers.get(key) ?? [])
-    })
+      if (volume === undefined) return 0
+      const finding = findingOf(view, volume, answers.get(key) ?? [])
+      if (finding.holders.length > 1 || finding.unsearched.length > 0)
+        this.#queue.addAfter(allTasks, repeatMs)
+      const changes = recordAnswers(tx, volume, answers.get(key) ?? [])
+      findings.set(key, finding)
+      return changes
+    }
+    await work.updateEach(this.#queue, record, new Set(volumes.keys()))
     // The records must be committed first, or the scheduler could place a task without them.
     await work.end()
-    await work.updateEach(new Set(searches.keys()), (tx, id) => {
-      const silent = (searches.get(id) ?? []).flatMap(({ volume, nodes }) =>
+    const isRecorded = (key: string) => findings.has(key) && !errors.isBackingOff(key)
+    const markSearched = (tx: Tx, id: string) => {
+      const asked = searches.get(id) ?? []
+      if (!asked.every(({ volume }) => isRecorded(volumeKey(volume)))) return 1
+      const silent = asked.flatMap(({ volume, nodes }) =>
         (findings.get(volumeKey(volume))?.unsearched ?? []).filter((node) => nodes.includes(node)),
       )
       const unsearchedNodes = [...new Set(silent.map((node) => node.id))]
@@ -90,7 +97,8 @@ class SearchLoop implements Loop {
       if (task !== undefined && !isDeepStrictEqual(task.unsearchedNodes, unsearchedNodes))
         tx.update('tasks', id, { unsearchedNodes })
       return 1
-    })
+    }
+    await work.updateEach(this.#queue, markSearched, new Set(searches.keys()))
   }
 
   /** A node that was silent last time gets little patience, so that it does not delay the searches of other tasks. */

@@ -25,9 +25,19 @@ export class AssignmentSet {
   readonly #volumes = new Map<string, AssignedTask['clusterVolumes']>()
   readonly #touched = new Set<string>()
   readonly #isHeld: (task: Task) => boolean
+  readonly #onError: ((taskId: string, error: unknown) => void) | undefined
 
-  /** @param isHeld returns true if a task's stop request must be withheld from the node for now. */
-  constructor(view: View, nodeId: string, isHeld: (task: Task) => boolean = () => false) {
+  /**
+   * @param isHeld returns true if a task's stop request must be withheld from the node for now.
+   * @param onError called for a task that is left out because it throws. A later `touch` tries it again.
+   */
+  constructor(
+    view: View,
+    nodeId: string,
+    isHeld: (task: Task) => boolean = () => false,
+    onError?: (taskId: string, error: unknown) => void,
+  ) {
+    this.#onError = onError
     this.#view = view
     this.#nodeId = nodeId
     this.#isHeld = isHeld
@@ -58,20 +68,26 @@ export class AssignmentSet {
     const maybeUnused: FileRef[] = []
     for (const id of [...this.#touched].sort()) {
       const sent = this.#tasks.get(id)
-      const task = this.#assigned(id)
-      if (task === undefined) {
-        if (sent === undefined) continue
-        this.#tasks.delete(id)
+      try {
+        const task = this.#assigned(id)
+        if (task === undefined) {
+          if (sent === undefined) continue
+          this.#tasks.delete(id)
+          this.#volumes.delete(id)
+          tasks.push({ op: 'remove', kind: 'task', id })
+          maybeUnused.push(...fileRefs(sent))
+          continue
+        }
+        if (needsFiles(task)) files.push(...this.#use(task))
+        else if (sent !== undefined && needsFiles(sent)) maybeUnused.push(...fileRefs(sent))
+        if (this.#noteVolumes(task) || sent === undefined || !isAlreadySent(sent, task)) {
+          tasks.push({ op: 'update', kind: 'task', task: taskAssignment(this.#view, task) })
+        }
+        this.#tasks.set(id, task)
+      } catch (error) {
+        if (this.#onError === undefined) throw error
         this.#volumes.delete(id)
-        tasks.push({ op: 'remove', kind: 'task', id })
-        maybeUnused.push(...fileRefs(sent))
-        continue
-      }
-      this.#tasks.set(id, task)
-      if (needsFiles(task)) files.push(...this.#use(task))
-      else if (sent !== undefined && needsFiles(sent)) maybeUnused.push(...fileRefs(sent))
-      if (this.#noteVolumes(task) || sent === undefined || !isAlreadySent(sent, task)) {
-        tasks.push({ op: 'update', kind: 'task', task: taskAssignment(this.#view, task) })
+        this.#onError(id, error)
       }
     }
     const touched = new Set(this.#touched)

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
+import { ErrorBoundary, type FailureSink } from '../../env/error-boundary.js'
 import { epochProblem } from '../../model/data-format.js'
 import { clusterError, hasCode } from '../../model/errors.js'
 import type { LogBatch, LogRequest } from '../../model/logs.js'
@@ -11,7 +12,7 @@ import { TaskState } from '../../model/task-state.js'
 import type { TableChange } from '../../store/apply.js'
 import type { View } from '../../store/schema.js'
 import { recordStamps } from '../data/copies.js'
-import type { Commit, Store, Tx } from '../../store/store.js'
+import type { Change, Commit, Store, Tx } from '../../store/store.js'
 import {
   CloseCode,
   type AgentMessage,
@@ -22,6 +23,8 @@ import {
   type TunnelMessage,
   type SessionMessage,
 } from '../../wire/index.js'
+import { ChangeDelivery } from '../loop/hooks.js'
+import { isLeadershipError } from '../loop/work.js'
 import type { HostProbe } from './absence.js'
 import { concernsNode } from './assignment-set.js'
 import { DirectSessions } from './direct-sessions.js'
@@ -96,11 +99,11 @@ export class Dispatcher {
    * Starts serving sessions after this manager becomes the leader.
    * @param formerLeaderId node ID of the previous leader, which is presumed lost.
    */
-  start(formerLeaderId?: string): void {
+  start(formerLeaderId?: string, sink?: FailureSink): void {
     if (this.#term !== undefined) return
     const lost = this.#relay?.recentlyLost() ?? []
     const former = formerLeaderId === undefined ? [] : [{ nodeId: formerLeaderId, agoMs: 0 }]
-    this.#term = new Term(this.#env, this.#store, this.#options, [...former, ...lost])
+    this.#term = new Term(this.#env, this.#store, this.#options, [...former, ...lost], sink)
     this.#relay?.leaderChanged()
   }
 
@@ -168,6 +171,7 @@ export class Dispatcher {
 
 /** The dispatcher's state during one term of leadership. */
 class Term implements SessionHost {
+  readonly errors: ErrorBoundary
   readonly logs: LogBroker
   readonly networks: NetworkFeed
   readonly sites: SiteSource | undefined
@@ -187,9 +191,24 @@ class Term implements SessionHost {
   /** The one valid session of each node. */
   readonly #sessions = new Map<string, Session>()
   readonly #queue: PushQueue
+  readonly #statusErrors: ErrorBoundary
+  readonly #changes: ChangeDelivery
 
   /** @param lost nodes whose connections broke before this manager became the leader. */
-  constructor(env: Env, store: Store, options: DispatcherOptions, lost: readonly LostNode[]) {
+  constructor(
+    env: Env,
+    store: Store,
+    options: DispatcherOptions,
+    lost: readonly LostNode[],
+    sink: FailureSink | undefined,
+  ) {
+    this.errors = new ErrorBoundary(env, { sink, retry: (id) => this.#retry(id) })
+    // A node reports a status again if its assignments show that the managers lack it.
+    this.#statusErrors = new ErrorBoundary(env, {
+      sink,
+      retry: (id) => this.#resend(store.view.tasks.get(id)?.nodeId ?? ''),
+    })
+    this.#changes = new ChangeDelivery(env, sink, (change) => this.#onChange(change))
     this.#env = env
     this.#store = store
     this.#options = options
@@ -208,12 +227,19 @@ class Term implements SessionHost {
         const node = store.view.nodes.get(nodeId)
         return node && this.#facts.message(id, node)
       },
+      guard: this.errors.guard,
       onOpened: (nodeId) => this.logs.onNodeOpened(nodeId),
     })
-    this.networks = new NetworkFeed(env, store, {
-      onTables: (nodeId) => this.#pushOpen(this.#sessions.get(nodeId)),
-      onDrained: (taskId) => this.#pushTask(taskId, store.view.tasks.get(taskId)?.nodeId),
-    })
+    this.networks = new NetworkFeed(
+      env,
+      store,
+      {
+        onTables: (nodeId) => this.#pushOpen(this.#sessions.get(nodeId)),
+        onDrained: (taskId) => this.#pushTask(taskId, store.view.tasks.get(taskId)?.nodeId),
+        onRepaired: () => this.#sessions.forEach((session) => this.#resend(session.nodeId)),
+      },
+      sink,
+    )
     this.sites = options.siteSource?.(store.view)
     this.#liveness.start(this.#facts.heartbeatPeriodMs)
     this.#liveness.lostBefore(lost)
@@ -237,6 +263,7 @@ class Term implements SessionHost {
 
   stop(): void {
     this.#unwatch()
+    for (const part of [this.errors, this.#statusErrors, this.#changes]) part.stop()
     this.#liveness.stop()
     this.#direct.stop()
     this.#writer.stop()
@@ -426,9 +453,13 @@ class Term implements SessionHost {
       await this.#writer.write(note, updates.length)
       return []
     } catch (error) {
-      if (!hasCode(error, 'InvalidArgument')) throw error
+      if (isLeadershipError(error)) throw error
       const [first, ...more] = updates
-      if (first !== undefined && more.length === 0) return [{ taskId: first.taskId, reason: error.message }]
+      if (first !== undefined && more.length === 0) {
+        if (hasCode(error, 'InvalidArgument')) return [{ taskId: first.taskId, reason: error.message }]
+        this.#statusErrors.fail(first.taskId, error)
+        return []
+      }
       // Writes the updates one by one, so that an invalid update does not fail the others.
       return (await Promise.all(updates.map((update) => this.#noteStatuses([update])))).flat()
     }
@@ -450,21 +481,36 @@ class Term implements SessionHost {
     // routing to the task.
     this.networks.onCommit(commit)
     for (const nodeId of this.sites?.onCommit(commit) ?? []) this.#pushOpen(this.#sessions.get(nodeId))
-    for (const change of commit.changes) {
-      if (change.table === 'tasks') {
-        this.#measureStart(change)
-        if (concernsNode(change.before, change.after))
-          this.#pushTask(change.id, change.after?.nodeId ?? change.before?.nodeId)
-      } else if (change.table === 'volumes') {
-        for (const { id, nodeId } of this.#store.view.tasks.by('volume', change.id))
-          this.#pushTask(id, nodeId)
-      } else if (change.table === 'nodes') {
-        if (change.after === undefined) this.#removeNode(change.id)
-        else if (affectsSession(change.before, change.after))
-          this.#pushSessionIfOpen(this.#sessions.get(change.id))
-      }
-    }
+    for (const change of commit.changes) this.#changes.deliver(change)
     this.logs.onCommit(commit)
+  }
+
+  /** @param id of a task or a node. */
+  #retry(id: string): void {
+    this.#pushTask(id, this.#store.view.tasks.get(id)?.nodeId)
+    this.#resend(id)
+  }
+
+  /** Sends a node everything again, because it may have missed any change. */
+  #resend(nodeId: string): void {
+    const session = this.#sessions.get(nodeId)
+    if (session === undefined) return
+    session.forgetSent()
+    this.#queue.push(session)
+  }
+
+  #onChange(change: Change): void {
+    if (change.table === 'tasks') {
+      this.#measureStart(change)
+      if (concernsNode(change.before, change.after))
+        this.#pushTask(change.id, change.after?.nodeId ?? change.before?.nodeId)
+    } else if (change.table === 'volumes') {
+      for (const { id, nodeId } of this.#store.view.tasks.by('volume', change.id)) this.#pushTask(id, nodeId)
+    } else if (change.table === 'nodes') {
+      if (change.after === undefined) this.#removeNode(change.id)
+      else if (affectsSession(change.before, change.after))
+        this.#pushSessionIfOpen(this.#sessions.get(change.id))
+    }
   }
 
   /** Records how long a task took from creation to RUNNING. Only the manager that accepted the status records it. */

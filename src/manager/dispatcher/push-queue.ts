@@ -1,10 +1,13 @@
 import type { Env } from '../../env/env.js'
+import type { KeyGuard } from '../../env/error-boundary.js'
 import { inSlices, ownTurn } from '../../env/turns.js'
 import type { SessionMessage } from '../../wire/index.js'
 import type { Session } from './session.js'
 
 /** The callbacks that the queue needs from the dispatcher. */
 export interface PushSource {
+  /** Its keys are node IDs. */
+  readonly guard: KeyGuard
   /** Builds the `session` message, which tells a node about itself and the managers. Undefined for a removed node. */
   sessionMessage(session: Session): (SessionMessage & { readonly type: 'session' }) | undefined
   /** Called after the first message has been sent on a session. */
@@ -67,10 +70,13 @@ export class PushQueue {
     await ownTurn(this.#env)
     const sessions = [...this.#toPush]
     this.#toPush.clear()
-    await inSlices(this.#env, sessions, (session) => {
-      if (this.#needSession.delete(session)) this.#sendSession(session)
-      session.pushChanges()
-    })
+    await inSlices(this.#env, sessions, (session) =>
+      this.#source.guard(session.nodeId, () => {
+        if (this.#needSession.has(session)) this.#sendSession(session)
+        this.#needSession.delete(session)
+        session.pushChanges()
+      }),
+    )
     this.#restUntilMs = this.#env.monotonicMs() + Math.min(sessions.length * restMsPerMessage, maxRestMs)
     this.#isScheduled = false
     if (this.#toPush.size > 0) this.#schedule()

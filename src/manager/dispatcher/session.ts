@@ -1,5 +1,6 @@
 import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
+import type { ErrorBoundary } from '../../env/error-boundary.js'
 import { newId } from '../../env/id.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Sites } from '../../model/sites.js'
@@ -40,6 +41,8 @@ const maxUnreadBytes = 128 * 1024 * 1024
 
 /** The callbacks that a session needs from the dispatcher. */
 export interface SessionHost {
+  /** Its keys are the IDs of tasks and nodes. */
+  readonly errors: ErrorBoundary
   readonly networks: NetworkFeed
   readonly sites: SiteSource | undefined
   onMessage(session: Session, message: AgentMessage): void
@@ -96,7 +99,12 @@ export class Session {
     this.imageQueries = new Throttle(env)
     this.pruneReports = new Throttle(env)
     this.#resyncs = new Throttle(env)
-    this.#assignments = new AssignmentSet(view, peer.nodeId, (task) => host.networks.holds(task))
+    this.#assignments = new AssignmentSet(
+      view,
+      peer.nodeId,
+      (task) => host.networks.holds(task),
+      (id, error) => host.errors.fail(id, error),
+    )
     this.#tables = host.networks.newSet(peer.nodeId)
     this.#cancelHello = env.after(helloTimeoutMs, () => this.close(CloseCode.Silent, 'no hello came'))
     peer.connection.onMessage((data) => this.#receive(data))
@@ -137,10 +145,15 @@ export class Session {
   /** Resends all assignments and the full overlay network state to a node that is out of sync. */
   resync(): void {
     this.#resyncs.run(() => {
-      this.#wantsComplete = true
-      this.#tables.reset()
-      this.pushChanges()
+      this.forgetSent()
+      this.#host.errors.guard(this.nodeId, () => this.pushChanges())
     })
+  }
+
+  /** Makes the next push a complete one. */
+  forgetSent(): void {
+    this.#wantsComplete = true
+    this.#tables.reset()
   }
 
   /** Sends what changed since the last time: one message each for the sites, the assignments and the network tables. */
@@ -194,7 +207,7 @@ export class Session {
   #awaitDrain(): void {
     this.#cancelSlow = this.#env.after(slowPollMs, () => {
       this.#cancelSlow = undefined
-      this.pushChanges()
+      this.#host.errors.guard(this.nodeId, () => this.pushChanges())
     })
   }
 

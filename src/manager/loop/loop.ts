@@ -1,9 +1,15 @@
 import { backoffMs, type Backoff } from '../../env/backoff.js'
 import type { Env } from '../../env/env.js'
+import { ErrorBoundary, type FailureSink, type KeyFailure } from '../../env/error-boundary.js'
 import { WorkQueue } from '../../env/work-queue.js'
+import { SwarmError } from '../../model/errors.js'
+import type { LoopErrors } from '../../model/loop-errors.js'
+import type { TableName, Tables } from '../../model/objects.js'
 import type { Change, Store } from '../../store/store.js'
 import type { Completer } from '../../store/transaction.js'
-import { Work } from './work.js'
+import { recordErrors } from './error-recorder.js'
+import { ChangeDelivery, guardedCompleter } from './hooks.js'
+import { isLeadershipError, Work } from './work.js'
 
 /**
  * A control loop on the leader: it watches the store, decides what to change, and writes the changes back. Loops are
@@ -18,6 +24,7 @@ export interface Loop extends Completer {
   /**
    * Takes the ready keys and handles them. Called at the start, and whenever one of the loop's queues has a ready key.
    * Calls never overlap, and a failed tick is repeated. Must not write to the store once `work.signal` has aborted.
+   * The work for each object belongs in a method of `work` that takes a queue, or in that queue's `errors.guard`.
    */
   tick(work: Work): Promise<void> | void
 }
@@ -27,6 +34,12 @@ export interface LoopContext {
   readonly store: Store
   /** Creates a queue whose ready keys cause a tick. Its timers and runs end with the leadership. */
   readonly newQueue: (backoff?: Backoff) => WorkQueue
+  /** Calls `read` for each object. If that throws, `onChange` later gets the object as a new one. */
+  readonly readEach: <K extends TableName>(
+    table: K,
+    objects: readonly Tables[K][],
+    read: (object: Tables[K]) => void,
+  ) => void
 }
 
 /** Creates a loop, which reads its first keys from `store.view`. `onChange` then receives every later change. */
@@ -48,15 +61,24 @@ const ticksAtOnce = 4
 
 /** Runs loops while this member leads. */
 export class LoopRunner {
-  readonly #start: () => readonly LoopRun[]
+  readonly #env: Env
+  readonly #store: Store
+  readonly #factories: readonly LoopFactory[]
   #runs: readonly LoopRun[] = []
+  #recorder: ReturnType<typeof recordErrors> | undefined
 
   constructor(env: Env, store: Store, factories: readonly LoopFactory[]) {
-    this.#start = () => factories.map((factory) => new LoopRun(env, store, factory))
+    this.#env = env
+    this.#store = store
+    this.#factories = factories
   }
 
-  start(): void {
-    this.#runs = this.#start()
+  /** @returns where the leader's other parts report their errors. */
+  start(): LoopErrors {
+    this.#recorder = recordErrors(this.#env, this.#store)
+    const { errors } = this.#recorder
+    this.#runs = this.#factories.map((factory) => new LoopRun(this.#env, this.#store, errors, factory))
+    return errors
   }
 
   /** The status of each loop, for the daemon's state dump. */
@@ -66,6 +88,7 @@ export class LoopRunner {
 
   /** Stops all loops, and resolves when no tick is running. */
   async stop(): Promise<void> {
+    this.#recorder?.stop()
     await Promise.all(this.#runs.map((run) => run.stop()))
   }
 }
@@ -75,31 +98,47 @@ class LoopRun {
   readonly #store: Store
   readonly #loop: Loop
   readonly #queues: WorkQueue[] = []
+  readonly #sink: FailureSink
+  readonly #changes: ChangeDelivery
+  readonly #hookErrors: ErrorBoundary
+  /** The errors of ticks in a row that belong to no object. */
+  readonly #tickFailure = { key: wholeCluster, error: undefined as unknown, count: 0 }
   readonly #abort = new AbortController()
   readonly #unwatch: () => void
   readonly #removeCompleter: () => void
   #cancelTimer: (() => void) | undefined
   #running: Promise<void> | undefined
-  #failures = 0
   /**
    * Rate-limits ticks like a leaky bucket. Each tick pushes this monotonic time forward by `tickPeriodMs`. Once it is
    * too far in the future, the next tick is delayed.
    */
   #spentUntilMs = 0
 
-  constructor(env: Env, store: Store, factory: LoopFactory) {
+  constructor(env: Env, store: Store, errors: LoopErrors, factory: LoopFactory) {
     this.#env = env
     this.#store = store
+    // The factory can already report errors, before the loop has a name.
+    const early = new Set<KeyFailure>()
+    let named: FailureSink = early
+    const sink: FailureSink = { add: (one) => named.add(one), delete: (one) => named.delete(one) }
+    this.#sink = sink
+    this.#changes = new ChangeDelivery(env, sink, (change) => this.#loop.onChange(change))
+    this.#hookErrors = new ErrorBoundary(env, { sink, retry: () => this.#wake() })
     const newQueue = (backoff?: Backoff) => {
-      const queue = new WorkQueue(env, () => this.#wake(), backoff)
+      const queue = new WorkQueue(env, () => this.#wake(), backoff, {
+        sink,
+        isExpected: (error) => error instanceof SwarmError,
+      })
       this.#queues.push(queue)
       return queue
     }
-    this.#loop = factory({ env, store, newQueue })
+    this.#loop = factory({ env, store, newQueue, readEach: (...args) => this.#changes.readEach(...args) })
+    named = errors.sinkOf(this.#loop.name)
+    for (const failure of early) named.add(failure)
     this.#unwatch = store.watch(({ changes }) => {
-      for (const change of changes) this.#loop.onChange(change)
+      for (const change of changes) this.#changes.deliver(change)
     })
-    this.#removeCompleter = store.addCompleter(this.#loop)
+    this.#removeCompleter = store.addCompleter(guardedCompleter(this.#loop, this.#hookErrors))
     this.#wake()
   }
 
@@ -109,7 +148,7 @@ class LoopRun {
       loop: this.#loop.name,
       isRunning: this.#running !== undefined,
       readyKeys,
-      failures: this.#failures,
+      failures: this.#tickFailure.count,
     }
   }
 
@@ -118,7 +157,7 @@ class LoopRun {
     this.#removeCompleter()
     this.#cancelTimer?.()
     this.#abort.abort()
-    for (const queue of this.#queues) queue.stop()
+    for (const part of [...this.#queues, this.#changes, this.#hookErrors]) part.stop()
     await this.#running
   }
 
@@ -132,7 +171,7 @@ class LoopRun {
     this.#cancelTimer = this.#env.after(Math.max(delayMs, pacedMs, 0), () => {
       this.#running = this.#tick().then(() => {
         this.#running = undefined
-        if (this.#failures > 0) this.#wake(backoffMs(tickBackoff, this.#failures))
+        if (this.#tickFailure.count > 0) this.#wake(backoffMs(tickBackoff, this.#tickFailure.count))
         else if (this.#queues.some(({ size }) => size > 0)) this.#wake()
       })
       this.#cancelTimer = undefined
@@ -145,10 +184,13 @@ class LoopRun {
     try {
       await this.#loop.tick(work)
       await work.end()
-      this.#failures = 0
+      this.#tickFailure.count = 0
+      this.#sink.delete(this.#tickFailure)
     } catch (error) {
       if (work.signal.aborted) return
-      this.#failures++
+      this.#tickFailure.count++
+      this.#tickFailure.error = error
+      if (!isLeadershipError(error)) this.#sink.add(this.#tickFailure)
       this.#env.log.warn({ loop: this.#loop.name, err: error }, 'control loop failed; retrying')
     }
   }

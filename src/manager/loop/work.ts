@@ -2,6 +2,7 @@ import { asError } from '../../env/as-error.js'
 import { chunksOf } from '../../env/chunks.js'
 import { ownTurn } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
+import { hasCode, hasReason } from '../../model/errors.js'
 import type { Store, Tx } from '../../store/store.js'
 
 /** A queue, or a plain set for keys that need not cause a tick. */
@@ -16,6 +17,11 @@ const maxInFlight = 64
  * transactions would only delay client writes.
  */
 const maxCommitLagMs = 5
+
+/** Whether a write has failed because this manager does not lead. No object is to blame for that. */
+export function isLeadershipError(error: unknown): boolean {
+  return hasCode(error, 'Unavailable') || hasReason(error, 'no-leader') || hasReason(error, 'lost-leadership')
+}
 
 /**
  * Runs the store transactions for one iteration of a control loop. Transactions are pipelined as long as Raft keeps up.
@@ -35,30 +41,56 @@ export class Work {
     this.signal = signal
   }
 
-  /** False once leadership is lost or a transaction has failed. The loop must then start no more work. */
+  /** False once leadership is lost. The loop must then start no more work. */
   get canContinue(): boolean {
     return this.#failure === undefined && !this.signal.aborted
   }
 
   /**
-   * Runs `fn` as a transaction, without waiting for it to commit.
-   * @param redo called if the transaction fails, so that the caller can schedule a retry. `end()` throws the error
-   * later.
-   * @param done called once the transaction is committed.
+   * Runs `fn` as a transaction for some keys of `queue`, without waiting for it to commit. If it fails, the queue gets
+   * the keys back: see `ErrorBoundary.failBatch`. A suspect must be the only key.
+   * @param keys is read after a failure, so `fn` can add to it.
+   * @param ended called after the commit or the failure.
    */
-  update(fn: (tx: Tx) => void, redo?: () => void, done?: () => void): void {
-    const write: Promise<void> = this.#store.update(fn).then(
+  update(
+    queue: WorkQueue,
+    keys: Iterable<string>,
+    fn: (tx: Tx) => void,
+    ended?: (isCommitted: boolean) => void,
+  ): void {
+    let hasThrown = false
+    // The store rejects only after earlier commits, and the loop must not repeat the keys until then.
+    const blaming = (tx: Tx) => {
+      try {
+        fn(tx)
+      } catch (error) {
+        queue.errors.failBatch([...keys], error)
+        hasThrown = true
+        throw error
+      }
+    }
+    const write: Promise<void> = this.#store.update(blaming).then(
       () => {
         this.#inFlight.delete(write)
-        done?.()
+        ended?.(true)
       },
       (error: unknown) => {
         this.#inFlight.delete(write)
-        redo?.()
-        this.#failure ??= asError(error)
+        if (!hasThrown) this.#fail(queue, [...keys], error)
+        ended?.(false)
       },
     )
     this.#inFlight.set(write, this.#store.clock.nowMs())
+  }
+
+  /** Like `queue.errors.guard`, for work that waits, such as for its own commit. */
+  async guard(queue: WorkQueue, key: string, work: () => Promise<unknown>): Promise<void> {
+    if (!this.canContinue || queue.errors.isBackingOff(key)) return
+    try {
+      await work()
+    } catch (error) {
+      this.#fail(queue, [key], error)
+    }
   }
 
   /**
@@ -75,38 +107,42 @@ export class Work {
    * Takes each ID out of `dirty`, in sorted order, and runs `fn` for it in a separate transaction. IDs that are added
    * in the meantime stay there for the next call.
    * @param fn returns how many objects it has read or changed.
-   * @param failed collects the IDs whose transaction failed. By default, they go back into `dirty`.
+   * @param queue gets the IDs whose transaction failed.
    */
-  async updateEach(dirty: Keys, fn: (tx: Tx, id: string) => number, failed = dirty): Promise<void> {
+  async updateEach(queue: WorkQueue, fn: (tx: Tx, id: string) => number, dirty: Keys = queue): Promise<void> {
     for (const id of [...dirty].sort()) {
       if (!this.canContinue) return
       dirty.delete(id)
+      if (queue.errors.isBackingOff(id)) continue
       let cost = 1
-      this.update(
-        (tx) => {
-          cost += fn(tx, id)
-        },
-        () => failed.add(id),
-      )
+      this.update(queue, [id], (tx) => {
+        cost += fn(tx, id)
+      })
       await this.#pauseAfter(cost)
     }
   }
 
   /** Like `updateEach`, but for cheap changes: `perTransaction` keys share a transaction, oldest first. */
   async updateInChunks(
-    dirty: Keys,
+    queue: WorkQueue,
     perTransaction: number,
     fn: (tx: Tx, key: string) => void,
+    dirty: Keys = queue,
   ): Promise<void> {
-    for (const keys of chunksOf([...dirty], perTransaction)) {
+    for (const chunk of chunksOf([...dirty], perTransaction)) {
       if (!this.canContinue) return
-      for (const key of keys) dirty.delete(key)
-      this.update(
-        (tx) => keys.forEach((key) => fn(tx, key)),
-        () => keys.forEach((key) => dirty.add(key)),
-      )
-      await this.#pauseAfter(keys.length)
+      for (const key of chunk) dirty.delete(key)
+      const due = chunk.filter((key) => !queue.errors.isBackingOff(key))
+      for (const keys of queue.errors.isolate(due, (key) => key))
+        this.update(queue, keys, (tx) => keys.forEach((key) => fn(tx, key)))
+      await this.#pauseAfter(chunk.length)
     }
+  }
+
+  #fail(queue: WorkQueue, keys: readonly string[], error: unknown): void {
+    if (keys.length > 0 && !isLeadershipError(error)) return queue.errors.failBatch(keys, error)
+    for (const key of keys) queue.add(key)
+    this.#failure ??= asError(error)
   }
 
   async #pauseAfter(cost: number): Promise<void> {
@@ -121,7 +157,7 @@ export class Work {
     await ownTurn(this.#store.env)
   }
 
-  /** Resolves when everything is committed. Throws the first failure. */
+  /** Resolves when all transactions have ended. @throws the first failure that belongs to no key. */
   async end(): Promise<void> {
     await Promise.all(this.#inFlight.keys())
     if (this.#failure !== undefined) throw this.#failure

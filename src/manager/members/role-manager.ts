@@ -2,6 +2,7 @@ import type { Env } from '../../env/env.js'
 import type { WorkQueue } from '../../env/work-queue.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Node } from '../../model/objects.js'
+import { MembershipError, NotLeaderError } from '../../raft/index.js'
 import type { Change, Store } from '../../store/store.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../loop/loop.js'
 import type { Work } from '../loop/work.js'
@@ -38,11 +39,12 @@ class RoleManager implements Loop {
 
   async tick(work: Work): Promise<void> {
     this.#queue.forget(wholeCluster)
+    this.#queue.take()
     for (const node of this.#store.view.nodes.list()) {
       if (!work.canContinue || !this.#members.leads) return
       if (node.spec.Role === node.role) continue
-      const step = node.spec.Role === 'manager' ? this.#promote(node) : this.#demote(node)
-      await this.#orRetry(step, `node ${node.id} could not change its role yet`)
+      const step = () => (node.spec.Role === 'manager' ? this.#promote(node) : this.#demote(node))
+      await this.#orRetry(node.id, step, `node ${node.id} could not change its role yet`)
     }
     for (const member of this.#members.list()) {
       if (!work.canContinue || !this.#members.leads) return
@@ -51,9 +53,13 @@ class RoleManager implements Loop {
       const isGone = node === undefined && nodeId !== this.#nodeId
       // A worker can be a Raft member if it was demoted while it was joining.
       if (isGone || node?.role === 'worker')
-        await this.#orRetry(this.#members.remove(nodeId), `${nodeId}, which is no manager, stays in raft`)
+        await this.#orRetry(
+          nodeId,
+          () => this.#members.remove(nodeId),
+          `${nodeId}, which is no manager, stays in raft`,
+        )
       else if (kind === 'learner')
-        await this.#orRetry(this.#members.promote(member), `manager ${nodeId} has no vote yet`)
+        await this.#orRetry(nodeId, () => this.#members.promote(member), `manager ${nodeId} has no vote yet`)
     }
   }
 
@@ -79,10 +85,13 @@ class RoleManager implements Loop {
     })
   }
 
-  async #orRetry(step: Promise<void>, what: string): Promise<void> {
+  async #orRetry(nodeId: string, step: () => Promise<void>, what: string): Promise<void> {
+    if (this.#queue.errors.isBackingOff(nodeId)) return
     try {
-      await step
+      await step()
     } catch (error) {
+      const isRefusal = [SwarmError, NotLeaderError, MembershipError].some((type) => error instanceof type)
+      if (!isRefusal) return this.#queue.errors.fail(nodeId, error)
       const isExpected =
         error instanceof SwarmError && ['Unavailable', 'FailedPrecondition'].includes(error.code)
       if (isExpected) this.#env.log.debug({ err: error }, what)

@@ -157,13 +157,11 @@ export class DirtySet {
     // A task that was allowed to stay after a change of its service's placement may now have to go.
     for (const task of this.#view.tasks.by('node', id)) {
       const service = this.#view.services.get(task.serviceId)
-      if (
-        service !== undefined &&
-        isLive(task) &&
-        isTaskDirty(service, task, after) &&
-        !isTaskDirty(service, task, before)
-      )
-        this.services.add(service.id)
+      if (service === undefined || !isLive(task)) continue
+      this.services.errors.guard(service.id, () => {
+        if (isTaskDirty(service, task, after) && !isTaskDirty(service, task, before))
+          this.services.add(service.id)
+      })
     }
     const resumed = before?.spec.Availability === 'pause' && after?.spec.Availability !== 'pause'
     for (const serviceId of this.#globalServices) {

@@ -22,6 +22,12 @@ export function createOrchestratorLoops(fitsInsteadOf: PlacementCheck): readonly
 
 export { backedOffTasks, effectOfSpec, planRetry } from './deployment.js'
 export { isTaskDirty } from './dirty.js'
-export { isSettled, serviceState, slotStates, type ServiceState } from './status/service-state.js'
+export {
+  isSettled,
+  serviceState,
+  slotStates,
+  unknownState,
+  type ServiceState,
+} from './status/service-state.js'
 export { holdupOf, slotFacts, waitingReason, type SlotState } from './status/slot-state.js'
 export { stabilityOf } from './status/stability.js'

@@ -61,7 +61,9 @@ class ServiceLoop implements Loop {
     this.#store = context.store
     this.#fitsInsteadOf = fitsInsteadOf
     this.#marks = new DirtySet(context, this.#rollouts)
-    for (const service of view.services.list()) this.#marks.noteService(service.id, undefined, service)
+    context.readEach('services', view.services.list(), (service) =>
+      this.#marks.noteService(service.id, undefined, service),
+    )
     this.#unscanned = view.tasks.unsorted()
   }
 
@@ -79,7 +81,7 @@ class ServiceLoop implements Loop {
       // Small services share a transaction, and a large one takes several.
       await writeSteps(this.#env, work, this.#stepsOf([...services].sort()), services)
       await writeSteps(this.#env, work, this.#slotSteps(), slots)
-      await work.updateEach(rollouts, (tx, id) => this.#advanceRollout(tx, id), services)
+      await work.updateEach(services, (tx, id) => this.#advanceRollout(tx, id), rollouts)
     }
   }
 

@@ -33,21 +33,29 @@ export async function writeSteps(
   steps: Iterator<OwnedStep>,
   queue: WorkQueue,
 ): Promise<void> {
+  const { errors } = queue
   let next = steps.next()
+  /** The owner of a step that has thrown. Its further steps build on that one. */
+  let failed: string | undefined
   const writeBatch = () => {
     const owners = new Set<string>()
     let cost = 0
-    const write = (tx: Tx) => {
+    let hasSuspect = false
+    work.update(queue, owners, (tx) => {
       const writer = new TaskWriter(env, tx)
       for (; next.done !== true && !writer.isFull && cost < costPerTransaction; next = steps.next()) {
         const { owner, step } = next.value
-        owners.add(owner)
-        cost += step.cost
-        step.run(tx, writer)
+        if (errors.isBackingOff(owner)) queue.delete(owner)
+        else if (owner !== failed) {
+          hasSuspect ||= errors.isSuspect(owner)
+          if (hasSuspect && owners.size > 0 && !owners.has(owner)) return
+          owners.add(owner)
+          cost += step.cost
+          failed = owner
+          step.run(tx, writer)
+          failed = undefined
+        }
       }
-    }
-    work.update(write, () => {
-      for (const owner of owners) queue.add(owner)
     })
     return cost
   }

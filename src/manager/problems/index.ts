@@ -1,6 +1,9 @@
 import { clusterOf } from '../../model/cluster-of.js'
+import { errorText } from '../../model/errors.js'
+import { wholeCluster } from '../loop/loop.js'
 import { droppedDataProblems, keptDataWarnings, moveProblems } from './data.js'
 import { keyProblems } from './keys.js'
+import { loopProblem, loopProblems } from './loop-errors.js'
 import { networkProblems, nodeProblems, noLeader, simulatedNodeProblems } from './nodes.js'
 import { listeningProblems } from './ports.js'
 import { problemKinds, type Findings, type Problem, type ProblemFacts, type Warning } from './problem.js'
@@ -29,21 +32,38 @@ const everything: ProblemScope = { hasService: () => true, hasSwarm: true }
 export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = everything): Problems {
   const { view, hasLeader, parts } = facts
   const services = view.services.unsorted().filter(({ spec }) => hasService(spec.Name ?? ''))
+  // A check that throws becomes a problem itself, and hides no other.
+  const failures = new Map<string, string>()
+  const check = <T>(key: string, find: () => T | undefined): T | readonly [] => {
+    try {
+      return find() ?? []
+    } catch (error) {
+      failures.set(key, errorText(error))
+      return []
+    }
+  }
   const findings: readonly Findings[] = [
-    ...services.map((service) => listeningProblems(view, service)),
-    ...parts.flatMap((part) => part.findInSwarm?.(facts) ?? []),
-    ...parts.flatMap((part) => services.flatMap((service) => part.findInService?.(facts, service) ?? [])),
+    ...services.flatMap((service) => check(service.id, () => listeningProblems(view, service))),
+    ...parts.flatMap((part) => check(wholeCluster, () => part.findInSwarm?.(facts))),
+    ...parts.flatMap((part) =>
+      services.flatMap((service) => check(service.id, () => part.findInService?.(facts, service))),
+    ),
+  ]
+  const warnings = [
+    ...findings.flatMap((one) => one.warnings ?? []),
+    ...[stoppingWarnings, keptDataWarnings].flatMap((find) => check(wholeCluster, () => find(view))),
   ]
   const isInScope = ({ services: names }: Warning) => (names.length === 0 ? hasSwarm : names.some(hasService))
   const found = [
-    ...nodeProblems(facts),
-    ...simulatedNodeProblems(view),
-    ...networkProblems(facts),
-    ...droppedDataProblems(view),
-    ...moveProblems(view),
-    ...keyProblems(view),
+    ...[loopProblems, nodeProblems, networkProblems].flatMap((find) =>
+      check(wholeCluster, () => find(facts)),
+    ),
+    ...[simulatedNodeProblems, droppedDataProblems, moveProblems, keyProblems].flatMap((find) =>
+      check(wholeCluster, () => find(view)),
+    ),
     ...findings.flatMap(({ problems = [] }) => problems),
-    ...services.flatMap((service) => serviceProblems(facts, service)),
+    ...services.flatMap((service) => check(service.id, () => serviceProblems(facts, service))),
+    ...[...failures].flatMap(([key, error]) => loopProblem(facts, { loop: 'status', key, error })),
   ]
     .filter(isInScope)
     .sort((a, b) => problemKinds.indexOf(a.kind) - problemKinds.indexOf(b.kind) || (a.text < b.text ? -1 : 1))
@@ -54,12 +74,6 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
       const acknowledgedAtMs = times.get(problem.id)
       return acknowledgedAtMs === undefined ? [] : { ...problem, acknowledgedAtMs }
     }),
-    warnings: [
-      ...findings.flatMap(({ warnings = [] }) => warnings),
-      ...stoppingWarnings(view),
-      ...keptDataWarnings(view),
-    ]
-      .filter(isInScope)
-      .sort((a, b) => (a.text < b.text ? -1 : 1)),
+    warnings: warnings.filter(isInScope).sort((a, b) => (a.text < b.text ? -1 : 1)),
   }
 }

@@ -7,6 +7,7 @@ import type { View } from '../../store/schema.js'
 /** The kinds of problems, in the order in which the status lists them. `docs/status.md` describes each. */
 export const problemKinds = [
   'no-leader',
+  'internal-error',
   'node-down',
   'manager-unreachable',
   'node-simulated',

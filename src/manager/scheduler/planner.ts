@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { hasLocalMounts } from '../../model/local-volumes.js'
 import type { DataWait, Node, Task, TaskVolume } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
-import { awaitsScheduling, isActiveTask, isDesired, mayRun } from '../../model/task-predicates.js'
+import { awaitsScheduling, isActiveTask, isAssigned, isDesired, mayRun } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Change } from '../../store/apply.js'
 import { predecessorOf } from '../policy/successors.js'
@@ -95,6 +95,7 @@ export class Planner {
   readonly #held = new Map<string, string>()
   readonly #facts: ClusterFacts
   readonly #replacements: Replacements
+  readonly #onError: ((taskId: string, error: unknown) => void) | undefined
   /**
    * Caches the "no suitable node" message for each set of requirements (keyed by `filterKey`). The cache is valid until
    * the `nodes.improvements` counter changes, which signals that tasks may fit now.
@@ -113,7 +114,9 @@ export class Planner {
    */
   #newest: { readonly key: string; readonly requirements: Requirements; readonly plan: GroupPlan } | undefined
 
-  constructor(facts: ClusterFacts) {
+  /** @param onError called for each task whose decision has thrown in `step`. See `setAside`. */
+  constructor(facts: ClusterFacts, onError?: (taskId: string, error: unknown) => void) {
+    this.#onError = onError
     this.#facts = facts
     this.#replacements = new Replacements(facts.view)
   }
@@ -158,6 +161,12 @@ export class Planner {
   holdTask(task: Task, reason: string): void {
     this.removeTask(task.id)
     if (task.status.err !== reason) this.#held.set(task.id, reason)
+  }
+
+  /** Decides nothing for a task until the next `setTask`. An assigned task keeps its share of its node. */
+  setAside(task: Task): void {
+    if (isAssigned(task)) this.#provisional.delete(task.id)
+    else this.removeTask(task.id)
   }
 
   removeTask(taskId: string): void {
@@ -255,6 +264,22 @@ export class Planner {
     this.#preassigned.set(task.id, { task, triedAt: isReported ? triedAt : undefined, reason })
   }
 
+  /** Sets the tasks aside if their decision throws, which also undoes the placements that it has assumed. */
+  #guard<T>(tasks: readonly Task[], decide: () => T): T | undefined {
+    try {
+      return decide()
+    } catch (error) {
+      if (this.#onError === undefined) throw error
+      this.#turn = undefined
+      this.#newest = undefined
+      for (const task of tasks) {
+        this.setAside(task)
+        this.#onError(task.id, error)
+      }
+      return undefined
+    }
+  }
+
   #shutDownStep(): readonly Decision[] | undefined {
     if (this.#toShutDown.size === 0) return undefined
     const ids = [...this.#toShutDown].slice(0, decisionsPerStep)
@@ -272,7 +297,7 @@ export class Planner {
   #releaseStep(): readonly Decision[] | undefined {
     const decisions: Decision[] = []
     for (const task of this.#provisional.values()) {
-      const decision = this.#release(task)
+      const decision = this.#guard([task], () => this.#release(task))
       if (decision === undefined) continue
       // `setTask` adds the task again if it still waits after the write.
       this.#provisional.delete(task.id)
@@ -331,7 +356,7 @@ export class Planner {
     while (decisions.length < decisionsPerStep) {
       const task = this.#dataTasks.next(this.nodes.improvements)
       if (task === undefined) break
-      const decision = this.#decideByData(task, nowMs)
+      const decision = this.#guard([task], () => this.#decideByData(task, nowMs))
       if (decision === undefined || (decision.kind === 'explain' && isExplained(task, decision))) continue
       decisions.push(decision)
       if (decision.kind === 'assign') this.#dataTasks.assume(task, decision.nodeId)
@@ -385,7 +410,7 @@ export class Planner {
     for (const [taskId, entry] of this.#preassigned) {
       if (entry.triedAt === this.nodes.improvements) continue
       entry.triedAt = this.nodes.improvements
-      const decision = this.#confirm(entry)
+      const decision = this.#guard([entry.task], () => this.#confirm(entry))
       if (decision === undefined) continue
       decisions.push(decision)
       if (decision.kind === 'assign') this.#preassigned.delete(taskId)
@@ -427,7 +452,8 @@ export class Planner {
 
   #groupStep(nowMs: number): readonly Decision[] | undefined {
     for (let group = this.#nextGroup(); group !== undefined; group = this.#nextGroup()) {
-      const decisions = this.#place(group, nowMs)
+      const tasks = firstTasks(group, decisionsPerStep)
+      const decisions = this.#guard(tasks, () => this.#place(group, tasks, nowMs)) ?? []
       if (decisions.length > 0) return decisions
     }
     return undefined
@@ -454,8 +480,7 @@ export class Planner {
     return undefined
   }
 
-  #place(group: Group, nowMs: number): readonly Decision[] {
-    const tasks = firstTasks(group, decisionsPerStep)
+  #place(group: Group, tasks: readonly Task[], nowMs: number): readonly Decision[] {
     const [first] = tasks
     if (first === undefined) return []
     const requirements = requirementsOf(first, this.#facts)
@@ -468,7 +493,7 @@ export class Planner {
     if (placements.length === tasks.length) return decisions
     for (const task of this.#replacements.successorsAmong(first.serviceId, group.tasks)) {
       if (decisions.length === decisionsPerStep) return decisions
-      const instead = this.#placeInstead(task, requirements)
+      const instead = this.#guard([task], () => this.#placeInstead(task, requirements))
       if (instead === undefined) continue
       decisions.push(instead)
       this.#queue.delete(task.id)

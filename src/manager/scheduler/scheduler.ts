@@ -26,6 +26,8 @@ class Scheduler implements Loop {
   readonly #env: Env
   readonly #store: Store
   readonly #queue: WorkQueue
+  /** The tasks and nodes that the planner must read again after a failure. */
+  readonly #failed: WorkQueue
   readonly #planner: Planner
   /**
    * IDs of the tasks whose scheduling result is being written to the store. The scheduler ignores changes to these
@@ -43,7 +45,10 @@ class Scheduler implements Loop {
     this.#env = env
     this.#store = store
     this.#queue = newQueue()
-    this.#planner = new Planner(new ClusterFacts(store.view))
+    this.#failed = newQueue()
+    this.#planner = new Planner(new ClusterFacts(store.view), (id, error) =>
+      this.#failed.errors.fail(id, error),
+    )
     this.#unread = { nodes: store.view.nodes.unsorted(), tasks: store.view.tasks.unsorted() }
   }
 
@@ -75,11 +80,14 @@ class Scheduler implements Loop {
   async tick(work: Work): Promise<void> {
     this.#queue.forget(wholeCluster)
     await this.#readAll(work.signal)
+    await inSlices(this.#env, this.#failed.take(), (id) => this.#read(id), work.signal)
     let hasMore = true
     const decide = () => {
       const decisions = this.#planner.step(this.#env.monotonicMs())
       hasMore = decisions.length > 0
-      if (hasMore) this.#write(work, decisions)
+      if (hasMore)
+        for (const batch of this.#failed.errors.isolate(decisions, ({ taskId }) => taskId))
+          this.#write(work, batch)
       return decisions.length
     }
     await work.inBatches(() => hasMore, decide)
@@ -94,14 +102,16 @@ class Scheduler implements Loop {
   async #readAll(signal: AbortSignal): Promise<void> {
     if (this.#unread === undefined) return
     const { nodes, tasks } = this.#unread
-    const { view } = this.#store
-    const readNode = ({ id }: Node) => {
-      const node = view.nodes.get(id)
-      if (node !== undefined) this.#planner.setNode(node)
-    }
-    await inSlices(this.#env, nodes, readNode, signal)
-    await inSlices(this.#env, tasks, ({ id }) => this.#setTask(id, view.tasks.get(id)), signal)
+    await inSlices(this.#env, [...nodes, ...tasks], ({ id }) => this.#read(id), signal)
     if (!signal.aborted) this.#unread = undefined
+  }
+
+  /** Gives the planner the stored node or task with this ID. */
+  #read(id: string): void {
+    const { nodes, tasks } = this.#store.view
+    const node = nodes.get(id)
+    if (node !== undefined) this.#failed.errors.guard(id, () => this.#planner.setNode(node))
+    else if (!this.#inFlight.has(id)) this.#setTask(id, tasks.get(id))
   }
 
   #learn(change: Change): void {
@@ -155,8 +165,15 @@ class Scheduler implements Loop {
       return
     }
     const service = awaitsScheduling(task) ? this.#store.view.services.get(task.serviceId) : undefined
-    if (service?.waitsFor === undefined) this.#planner.setTask(task)
-    else this.#planner.holdTask(task, service.waitsFor)
+    const { errors } = this.#failed
+    // The planner must learn of a task's end also during its backoff, to free its resources.
+    try {
+      if (service?.waitsFor === undefined) this.#planner.setTask(task)
+      else this.#planner.holdTask(task, service.waitsFor)
+    } catch (error) {
+      errors.fail(taskId, error)
+    }
+    if (errors.isBackingOff(taskId)) this.#planner.setAside(task)
   }
 
   /** Reevaluates a service's tasks when the service starts or stops waiting for a dependency, or waits for another. */
@@ -171,9 +188,10 @@ class Scheduler implements Loop {
    * in-memory state matches the store even if the write failed.
    */
   #write(work: Work, decisions: readonly Decision[]): void {
-    for (const { taskId } of decisions) this.#inFlight.add(taskId)
+    const taskIds = decisions.map(({ taskId }) => taskId)
+    for (const taskId of taskIds) this.#inFlight.add(taskId)
     const learn = () => {
-      for (const { taskId } of decisions) {
+      for (const taskId of taskIds) {
         this.#inFlight.delete(taskId)
         this.#setTask(taskId, this.#store.view.tasks.get(taskId))
       }
@@ -181,7 +199,7 @@ class Scheduler implements Loop {
     const write = (tx: Tx) => {
       for (const decision of decisions) applyDecision(tx, decision)
     }
-    work.update(write, learn, learn)
+    work.update(this.#failed, taskIds, write, learn)
   }
 }
 

@@ -3,6 +3,7 @@ import { countsOf } from '../../env/counts.js'
 import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
+import { LoopErrors } from '../../model/loop-errors.js'
 import type { Executor } from '../executor/interface.js'
 import type { AskDeployerFiles, DeployerFiles } from '../../model/access.js'
 import type { DataPathDescription } from '../../model/data-path.js'
@@ -99,6 +100,7 @@ export class Agent {
   readonly #env: Env
   readonly #options: AgentOptions
   readonly #reporter: Reporter
+  readonly #errors: LoopErrors
   readonly #helpers: WorkerHelpers
   #running: Running | undefined
   #logs: LogPublisher | undefined
@@ -128,6 +130,8 @@ export class Agent {
     this.#env = env
     this.#options = options
     this.#reporter = new Reporter(env)
+    const serviceOf = (key: string) => this.#running?.worker.managers.get(key)?.task.serviceId ?? key
+    this.#errors = new LoopErrors(env.log, serviceOf, () => this.redescribe())
     const { parts = [] } = options
     this.#helpers = {
       images: parts.find((part) => part.images)?.images,
@@ -272,6 +276,7 @@ export class Agent {
       inspector: this.#options.inspector,
       deployerFiles: this.deployerFiles,
       db,
+      sink: this.#errors.sinkOf('agent'),
       ...this.#helpers,
       listener: {
         onStatus: (taskId, status, isTransient) => {
@@ -506,7 +511,8 @@ export class Agent {
     // The first description must have the pressure too, or a restart would let new tasks onto a full disk.
     if (this.#running === undefined) this.disk?.check()
     const diskPressure = this.disk?.pressure
-    const facts = { description, ...(diskPressure && { diskPressure }) }
+    const loopErrors = this.#errors.list
+    const facts = { description, ...(diskPressure && { diskPressure }), ...(loopErrors && { loopErrors }) }
     if (network === undefined) return facts
     this.#driverProblem = await withDeadline(this.#env, engineTimeoutMs, async (signal) => {
       try {

@@ -3,8 +3,9 @@ import { backoffMs } from '../../env/backoff.js'
 import { Condition } from '../../env/condition.js'
 import type { Env } from '../../env/env.js'
 import { sleep } from '../../env/env.js'
+import type { ErrorBoundary } from '../../env/error-boundary.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
-import { errorText } from '../../model/errors.js'
+import { errorText, SwarmError } from '../../model/errors.js'
 import type { ContainerStatus, TaskStatus } from '../../model/objects.js'
 import { isInteractive } from '../../model/one-off.js'
 import { hasDialledPorts, isDesired } from '../../model/task-predicates.js'
@@ -26,6 +27,8 @@ export interface TaskGate {
 
 /** The functions that a task manager needs from the worker. */
 export interface TaskManagerHost {
+  /** Its keys are task IDs, and its retry is `TaskManager.resume`. */
+  readonly errors?: ErrorBoundary
   readonly gate?: TaskGate | undefined
   /**
    * Creates the task's controller.
@@ -80,7 +83,7 @@ export class TaskManager {
   #isAttached = false
   readonly #attachment = new Condition()
   readonly #listening: ListeningWatch
-  readonly #data: DataGuard | undefined
+  #data: DataGuard | undefined
   /** True if the container predates this skepd process, and `#reportIsolation` has not yet checked its networking. */
   #isAdopted: boolean
   #running: Promise<void> | undefined
@@ -92,7 +95,6 @@ export class TaskManager {
     this.#status = status
     this.#isAdopted = status.state >= TaskState.Preparing
     this.#listening = new ListeningWatch(env, (result) => this.#reportServing(result))
-    this.#data = host.dataGuard?.(task)
   }
 
   get task(): AssignedTask {
@@ -111,6 +113,11 @@ export class TaskManager {
 
   start(): void {
     this.#running ??= this.#run()
+  }
+
+  /** Repeats a step that has failed unexpectedly. */
+  resume(): void {
+    this.#wake()
   }
 
   /** Reports a running container as isolated if it has lost an interface, so that the managers replace it. */
@@ -134,7 +141,6 @@ export class TaskManager {
     this.#task = { ...task, desiredState }
     if (isSameTask(known, this.#task)) return
     this.#isUpdated = true
-    this.#data?.update(this.#task)
     // Always abort a `wait` step, because it can safely restart. Abort other steps only if the update affects them.
     const isWaiting = this.#step.kind === 'act' && this.#step.action === 'wait'
     const waitedForVolumes =
@@ -142,6 +148,7 @@ export class TaskManager {
     if (isWaiting || waitedForVolumes || !isSameStep(this.#step, this.#nextStep()))
       this.#abort.abort(new Error('the task is to do something else'))
     this.#wake()
+    this.#data?.update(this.#task)
   }
 
   /** Stops the task without an order from the managers. It ends as failed, so that they replace it. */
@@ -205,16 +212,29 @@ export class TaskManager {
       try {
         await this.#once()
       } catch (error) {
-        // An unexpected error must not end the loop, or the task would be stuck.
-        this.#env.log.error({ task: this.#task.id, err: error }, 'a step of the task failed unexpectedly')
-        await this.#backOff()
+        // An error must not end the loop, or the task would be stuck.
+        const { errors } = this.#host
+        const isExpected =
+          error instanceof SwarmError || error instanceof TaskError || this.#abort.signal.aborted
+        if (isExpected || errors === undefined) {
+          this.#env.log.error({ task: this.#task.id, err: error }, 'a step of the task failed unexpectedly')
+          await this.#backOff()
+        } else {
+          errors.fail(this.#task.id, error)
+          await this.#woken()
+        }
       }
     }
+  }
+
+  #woken(): Promise<void> {
+    return new Promise((resolve) => (this.#wake = resolve))
   }
 
   async #once(): Promise<void> {
     // Reuses the `AbortController` until it is aborted, because creating one costs more than many of the steps do.
     if (this.#abort.signal.aborted) this.#abort = new AbortController()
+    this.#data ??= this.#host.dataGuard?.(this.#task)
     this.#step = this.#nextStep()
     const hasEnded = this.#status.state > TaskState.Running
     if (this.#isUpdated) {
@@ -228,9 +248,7 @@ export class TaskManager {
       await this.resolve()?.removeFiles?.()
       this.#areFilesRemoved = true
     } else if (this.#step.kind === 'idle') {
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve
-      })
+      await this.#woken()
     } else if (this.resolve() === undefined) {
       // The executor rejected the task, and `resolve` has already recorded that.
     } else if (this.#step.kind === 'enter') {

@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { backoffMs } from '../../env/backoff.js'
 import { sleep, type Env } from '../../env/env.js'
+import { ErrorBoundary, type FailureSink } from '../../env/error-boundary.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { abortable } from '../../env/abortable.js'
 import { TimeShares } from '../../env/time-shares.js'
@@ -47,6 +48,7 @@ export interface WorkerListener {
  * Behaviour: moby/swarmkit agent/worker.go.
  */
 export class Worker implements TaskManagerHost {
+  readonly errors: ErrorBoundary
   readonly #env: Env
   readonly #node: Dependencies['node']
   readonly #inspector: Inspector | undefined
@@ -78,12 +80,18 @@ export class Worker implements TaskManagerHost {
       readonly inspector?: Inspector | undefined
       readonly deployerFiles?: Dependencies['deployerFiles']
       readonly db: TaskStorage
+      readonly sink: FailureSink
       readonly listener: WorkerListener
     },
   ) {
     // Removes the listener limit, because every task that is being removed listens to this signal.
     setMaxListeners(0, this.#closing.signal)
     this.#env = env
+    this.errors = new ErrorBoundary(env, {
+      sink: parts.sink,
+      retry: (id) => this.#managers.get(id)?.resume(),
+    })
+    this.#closing.signal.addEventListener('abort', () => this.errors.stop())
     this.#shares = new TimeShares(env, deployerTime)
     this.#node = parts.node
     this.#inspector = parts.inspector
@@ -317,14 +325,20 @@ export class Worker implements TaskManagerHost {
     await this.#db.putTasks(tasks)
     this.#helpers.clusterVolumes?.note(tasks)
     for (const task of tasks) {
-      const manager = this.#managers.get(task.id)
-      if (manager === undefined) {
-        this.#startTask(task)
-        continue
+      // A task takes its updates also during its backoff, because no later message repeats them.
+      try {
+        this.#startOrUpdate(task)
+      } catch (error) {
+        this.errors.fail(task.id, error)
       }
-      manager.update(task)
-      if (!isKnown(manager.status, task.status)) this.#listener.onStatus(task.id, manager.status, false)
     }
+  }
+
+  #startOrUpdate(task: AssignedTask): void {
+    const manager = this.#managers.get(task.id)
+    if (manager === undefined) return this.#startTask(task)
+    manager.update(task)
+    if (!isKnown(manager.status, task.status)) this.#listener.onStatus(task.id, manager.status, false)
   }
 
   #startTask(task: AssignedTask): void {

@@ -30,6 +30,7 @@ const labels = { 'skep.backup': '@yearly', 'skep.backup.mode': 'pause', 'skep.fa
  */
 export class FailoverShop {
   readonly cluster: Cluster
+  readonly operator: Operator
   readonly bucket: SimulatedBucket
   /** The machine of each start of the database. */
   readonly starts: Machine[] = []
@@ -39,6 +40,7 @@ export class FailoverShop {
   constructor(cluster: Cluster) {
     const fail = (text: string) => cluster.world.fail(new Error(text))
     this.cluster = cluster
+    this.operator = new Operator(cluster, new Invariants(cluster))
     this.bucket = new SimulatedBucket(cluster.world)
     this.bucket.onPublish = ({ isTorn }) => isTorn && fail('a torn copy was published')
     this.bucket.onRestore = (name) => this.#restored.add(name)
@@ -81,7 +83,7 @@ export class FailoverShop {
   }
 
   async start(build: Build = { ...program, clusterVersion: latestClusterVersion }): Promise<void> {
-    const operator = new Operator(this.cluster, new Invariants(this.cluster))
+    const { operator } = this
     await operator.init(build)
     for (const role of ['manager', 'manager', 'worker'] as const) assert.ok(await operator.join(build, role))
     const { control, view, calleeOf, nodeId } = this.manager

@@ -47,6 +47,8 @@ export class Machine {
   newExecutor = (): Executor => new SimExecutor(this.engine)
   newDataPath = () => simulatedNetwork
   bucket: SimulatedBucket | undefined
+  /** A loop survives an unexpected error, so only this shows the bug. */
+  onLoopError: (error: unknown) => void = (error) => this.#world.fail(error)
   /** Called just before the process ends. */
   onEnding: () => void = () => undefined
   readonly #world: World
@@ -250,7 +252,10 @@ export class Machine {
       debug: line('debug'),
       info: line('info'),
       warn: line('warn'),
-      error: line('error'),
+      error: (fields: object, message: string) => {
+        line('error')(fields, message)
+        if (life.isAlive && 'loop' in fields && 'err' in fields) this.onLoopError(fields.err)
+      },
       child: () => log,
     }
     return {

@@ -1,8 +1,9 @@
 import { withAnySignal } from '../../../env/any-signal.js'
 import { backoffMs } from '../../../env/backoff.js'
+import { memoize } from '../../../env/memoize.js'
 import type { WorkQueue } from '../../../env/work-queue.js'
 import { activeMoveOf } from '../../../manager/data/moves.js'
-import { wholeCluster, type Loop, type LoopFactory } from '../../../manager/loop/loop.js'
+import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../../../manager/loop/loop.js'
 import type { Work } from '../../../manager/loop/work.js'
 import { hasPlace, Turns, withinLimit, type CopyPlaces } from '../../../manager/transfer/turns.js'
 import { maxClockStepMs } from '../../../model/backups.js'
@@ -51,15 +52,18 @@ class BackupLoop implements Loop {
   readonly name = 'backups'
   readonly #context: BackupContext
   readonly #queue: WorkQueue
+  /** The jobs whose record could not be updated. A job whose plan fails must still release its data. */
+  readonly #records: WorkQueue
   /** By job ID. */
   readonly #running = new Map<string, RunningAttempt>()
   readonly #turns = new Turns()
   /** The `outlineOf` the swarm when its last backup began. */
   #savedOutline = ''
 
-  constructor(context: BackupContext, queue: WorkQueue) {
+  constructor(context: BackupContext, newQueue: LoopContext['newQueue']) {
     this.#context = context
-    this.#queue = queue
+    this.#queue = newQueue()
+    this.#records = newQueue()
   }
 
   onChange({ table, before, after }: Change): void {
@@ -74,25 +78,26 @@ class BackupLoop implements Loop {
 
   async tick(work: Work): Promise<void> {
     const { view } = this.#context.store
-    this.#queue.take()
+    for (const queue of [this.#queue, this.#records]) queue.take()
     if (view.backups.size === 0) return
     const target = clusterOf(view)?.backupTarget
     if (target !== undefined) this.#queue.addAfter(wholeCluster, recheckMs)
-    const plans = new Map((isRebuilding(view) ? [] : backupPlans(view)).map((plan) => [plan.id, plan]))
+    const { guard } = this.#queue.errors
+    const plans = new Map((isRebuilding(view) ? [] : backupPlans(view, guard)).map((plan) => [plan.id, plan]))
     for (const [id, { basis }] of this.#running) {
       const plan = plans.get(id)
-      if (plan === undefined || this.#basisOf(plan) !== basis) this.#queue.forget(id)
+      if (plan === undefined || guard(id, () => this.#basisOf(plan)) !== basis) this.#queue.forget(id)
       if (!this.#queue.isRunning(id)) this.#running.delete(id)
     }
-    work.update((tx) => {
-      const needed = new Set(backupPlans(tx).map(({ id }) => id))
-      for (const { id, run } of tx.backups.list()) {
-        if (run !== undefined && !this.#running.has(id)) endRun(tx, id, { isRequested: true })
-        if (!needed.has(id)) retire(tx, id)
-      }
-      for (const plan of plans.values())
-        if (isDue(ensureBackupJob(tx, plan), plan, tx)) requestBackup(tx, plan)
-    })
+    const neededIn = memoize((tx: Tx) => new Set(backupPlans(tx, guard).map(({ id }) => id)))
+    const update = (tx: Tx, id: string) => {
+      const [job, plan, isNeeded] = [tx.backups.get(id), plans.get(id), neededIn(tx).has(id)]
+      if (job?.run !== undefined && !this.#running.has(id)) endRun(tx, id, { isRequested: true })
+      if (job !== undefined && !isNeeded && !this.#queue.errors.isSuspect(id)) retire(tx, id)
+      if (plan !== undefined && isDue(ensureBackupJob(tx, plan), plan, tx)) requestBackup(tx, plan)
+    }
+    const ids = new Set([...view.backups.list().map(({ id }) => id), ...plans.keys()])
+    await work.updateInChunks(this.#records, ids.size, update, ids)
     await work.end()
     // Within a stack, the job that has waited longest goes first, so that a frequent one cannot starve the others.
     const turnOf = ({ id }: BackupPlan) => view.backups.get(id)?.scheduledAfterMs ?? 0
@@ -101,7 +106,7 @@ class BackupLoop implements Loop {
     this.#turns.serve(
       waiting.toSorted((a, b) => turnOf(a) - turnOf(b)),
       ({ repository }) => repository,
-      (plan) => this.#tryStart(plan, target),
+      (plan) => guard(plan.id, () => this.#tryStart(plan, target)) === true,
     )
   }
 
@@ -279,5 +284,5 @@ export function backupLoop(
   ownNodeId: string,
 ): LoopFactory {
   return ({ env, store, newQueue }) =>
-    new BackupLoop({ env, store, obstaclesOn, calleeOf, ownNodeId }, newQueue())
+    new BackupLoop({ env, store, obstaclesOn, calleeOf, ownNodeId }, newQueue)
 }

@@ -4,6 +4,7 @@ import type { WorkQueue } from '../../../env/work-queue.js'
 import { abandonMove, activeMoveOf } from '../../../manager/data/moves.js'
 import { probeIntervalMs } from '../../../manager/dispatcher/absence.js'
 import { wholeCluster, type Loop, type LoopContext } from '../../../manager/loop/loop.js'
+import type { Work } from '../../../manager/loop/work.js'
 import type { ManagerContext } from '../../../manager/part.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
@@ -62,22 +63,25 @@ export class FailoverLoop implements Loop {
     if (isRelevant && this.#manager.view.backups.size > 0) this.#queue.add(wholeCluster)
   }
 
-  async tick(): Promise<void> {
+  async tick(work: Work): Promise<void> {
     const { store, view } = this.#manager
-    for (const queue of [this.#queue, this.#offers]) queue.take()
+    for (const queue of [this.#queue, this.#probes, this.#offers]) queue.take()
     if (view.backups.size === 0) return
-    const plans = failoverPlans(view)
+    const plans = failoverPlans(view, this.#queue.errors.guard)
     if (plans.length > 0) this.#queue.addAfter(wholeCluster, recheckMs)
     const nodes = plans.flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
     this.#watchOutages(nodes.filter(({ status }) => status.state === 'down'))
     this.#offerLeases(plans)
-    await store.update(settleMoves)
-    for (const plan of plans) {
-      const failoverObstacle = await this.#tryFailover(plan)
-      const job = view.backups.get(plan.id)
-      if (job !== undefined && job.failoverObstacle !== failoverObstacle)
-        await store.update((tx) => tx.update('backups', plan.id, { failoverObstacle }))
-    }
+    const moves = view.volumeMoves.list().flatMap(({ id, failover }) => (failover === undefined ? [] : id))
+    await work.updateInChunks(this.#queue, 1, settleMove, new Set(moves))
+    await work.end()
+    for (const plan of plans)
+      await work.guard(this.#queue, plan.id, async () => {
+        const failoverObstacle = await this.#tryFailover(plan)
+        const job = view.backups.get(plan.id)
+        if (job !== undefined && job.failoverObstacle !== failoverObstacle)
+          await store.update((tx) => tx.update('backups', plan.id, { failoverObstacle }))
+      })
   }
 
   #offerLeases(plans: readonly FailoverPlan[]): void {
@@ -177,20 +181,17 @@ export class FailoverLoop implements Loop {
   }
 }
 
-/** Gives up the failovers whose old node is back or whose new one is lost, and closes those that a person has read. */
-function settleMoves(tx: Tx): void {
-  const acknowledged = new Set(clusterOf(tx)?.acknowledgements?.map(({ id }) => id))
-  for (const move of tx.volumeMoves.list()) {
-    const { id, failover, from, to, state, isCleanedUp } = move
-    if (failover === undefined) continue
-    const isBack =
-      (tx.nodes.get(from.nodeId)?.status.sinceMs ?? failover.downSinceMs) !== failover.downSinceMs
-    if (state === 'done') {
-      if (acknowledged.has(lostWritesId(move))) tx.update('volumeMoves', id, { failover: undefined })
-    } else if (hasEnded(move)) {
-      if (isBack && isCleanedUp) tx.remove('volumeMoves', id)
-    } else if (isBack) abandonMove(tx, move)
-    else if (tx.nodes.get(to.nodeId)?.status.state === 'down')
-      abandonMove(tx, move, `${to.hostname} went down`)
-  }
+/** Gives up a failover whose old node is back or whose new one is lost, and closes one that a person has read. */
+function settleMove(tx: Tx, id: string): void {
+  const move = tx.volumeMoves.get(id)
+  if (move?.failover === undefined) return
+  const { failover, from, to, state, isCleanedUp } = move
+  const acknowledged = new Set(clusterOf(tx)?.acknowledgements?.map((one) => one.id))
+  const isBack = (tx.nodes.get(from.nodeId)?.status.sinceMs ?? failover.downSinceMs) !== failover.downSinceMs
+  if (state === 'done') {
+    if (acknowledged.has(lostWritesId(move))) tx.update('volumeMoves', id, { failover: undefined })
+  } else if (hasEnded(move)) {
+    if (isBack && isCleanedUp) tx.remove('volumeMoves', id)
+  } else if (isBack) abandonMove(tx, move)
+  else if (tx.nodes.get(to.nodeId)?.status.state === 'down') abandonMove(tx, move, `${to.hostname} went down`)
 }

@@ -1,3 +1,4 @@
+import { skipFailing } from '../../../env/error-boundary.js'
 import { hostnameOfCopy, serviceOfReplica } from '../../../manager/data/copies.js'
 import { mayMount } from '../../../manager/data/mounts.js'
 import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
@@ -10,7 +11,7 @@ import { timetableOf } from '../../../model/timetable.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Store, View } from '../../../store/store.js'
 import type { Lease } from '../calls.js'
-import { backupPlans, isRebuilding, subjectOf, type DataPlan } from './plans.js'
+import { backupPlans, isRebuilding, subjectOf, type BackupPlan, type DataPlan } from './plans.js'
 
 /** The rules of `skep.failover`. `../DESIGN.md` shows why they allow no second writer. */
 
@@ -29,9 +30,9 @@ export interface FailoverPlan extends DataPlan {
 export const delayText = (delayMs: number): string => formatDuration(delayMs * nanosPerMs)
 
 /** Lists the plans by the age of their backups. So of replicas that share data, the one with the newest fails over. */
-export function failoverPlans(view: View): readonly FailoverPlan[] {
+export function failoverPlans(view: View, guard = skipFailing): readonly FailoverPlan[] {
   const savedAtMs = ({ id }: FailoverPlan) => view.backups.get(id)?.last?.snapshot?.clusterMs ?? 0
-  const plans = backupPlans(view).flatMap((plan): FailoverPlan | readonly [] => {
+  const extend = (plan: BackupPlan): FailoverPlan | readonly [] => {
     if (plan.kind !== 'data' || plan.rules.failoverMs === undefined) return []
     const [first] = plan.copies
     const { Replicas = Infinity } = serviceOfReplica(view, plan.id)?.spec.Mode?.Replicated ?? {}
@@ -39,7 +40,8 @@ export function failoverPlans(view: View): readonly FailoverPlan[] {
     const { nodeId } = first
     const [hostname, tie] = [hostnameOfCopy(view, first), tieOf(view, plan, nodeId)]
     return { ...plan, delayMs: plan.rules.failoverMs, nodeId, hostname, tie }
-  })
+  }
+  const plans = backupPlans(view, guard).flatMap((plan) => guard(plan.id, () => extend(plan)) ?? [])
   return plans.toSorted((a, b) => savedAtMs(b) - savedAtMs(a))
 }
 

@@ -1,3 +1,4 @@
+import { unguarded } from '../../../env/error-boundary.js'
 import { groupBy } from '../../../env/group-by.js'
 import { backupsOf, copyOn, copyUsedBy, isRestorable } from '../../../manager/data/copies.js'
 import { declaringSpec } from '../../../manager/data/mounts.js'
@@ -75,12 +76,12 @@ interface ReplicaData {
 }
 
 /** Lists the data of all services. If replicas of one service share a copy, only the first one lists it. */
-export function replicaData(view: View): readonly ReplicaData[] {
+export function replicaData(view: View, guard = unguarded): readonly ReplicaData[] {
   const uses = view.localVolumes.list().flatMap((copy) =>
     Array.from(groupBy(copy.users, serviceNameIn)).flatMap(([name, replicas]) => {
       const [service] = view.services.by('name', name.toLowerCase())
       const [replica = ''] = replicas.toSorted((a, b) => (slotIn(a) ?? 0) - (slotIn(b) ?? 0))
-      return service !== undefined && mountOf(service, replica, copy) !== undefined
+      return service !== undefined && guard(replica, () => mountOf(service, replica, copy)) !== undefined
         ? { replica, service, copy }
         : []
     }),
@@ -129,18 +130,9 @@ export function copiesToHold(
 }
 
 /** Lists the jobs that the swarm needs: one for each labelled replica, one for itself, and a check of each repository. */
-export function backupPlans(view: View): readonly BackupPlan[] {
+export function backupPlans(view: View, guard = unguarded): readonly BackupPlan[] {
   if (clusterOf(view)?.backupTarget === undefined) return []
-  const data = replicaData(view).flatMap(
-    ({ replica: id, service, copies: all }): BackupPlan | readonly [] => {
-      const rules = backupRulesOf(service.spec.Labels)
-      const repository = repositoryOf(service.spec.Name ?? '', stackOf(service))
-      const copies = all.filter((copy) => !isLeftOut(service, id, copy))
-      return rules === undefined || copies.length === 0
-        ? []
-        : { kind: 'data', id, repository, schedule: rules.schedule, rules, copies }
-    },
-  )
+  const data = replicaData(view, guard).flatMap((one) => guard(one.replica, () => dataPlan(one)) ?? [])
   const saves = [...data, swarmPlan]
   const filled = saves.filter(({ id, repository }) => {
     const job = view.backups.get(id)
@@ -148,6 +140,14 @@ export function backupPlans(view: View): readonly BackupPlan[] {
   })
   const checks = Array.from(new Set(filled.map(({ repository }) => repository)), checkPlan)
   return [...saves, ...checks]
+}
+
+function dataPlan({ replica: id, service, copies: all }: ReplicaData): DataPlan | undefined {
+  const rules = backupRulesOf(service.spec.Labels)
+  const repository = repositoryOf(service.spec.Name ?? '', stackOf(service))
+  const copies = all.filter((copy) => !isLeftOut(service, id, copy))
+  if (rules === undefined || copies.length === 0) return undefined
+  return { kind: 'data', id, repository, schedule: rules.schedule, rules, copies }
 }
 
 /** Lists a replica's data that has a backup, and that a restore of the swarm has not found again. */

@@ -1,3 +1,4 @@
+import { skipFailing } from '../../../env/error-boundary.js'
 import { groupBy } from '../../../env/group-by.js'
 import { whyUnconfirmed } from '../../../manager/data/choose.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
@@ -29,7 +30,7 @@ import {
 
 /** Finds the backups that have failed, are overdue, cannot run at all, or wait for the end of a rebuild. */
 export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[] {
-  const plans = backupPlans(view)
+  const plans = backupPlans(view, skipFailing)
   if (isRebuilding(view)) {
     const missing = plans.flatMap((plan) => missingRestore(view, plan))
     return missing.length > 0 ? missing : [awaitedTakeOver]
@@ -109,7 +110,7 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
 /** Finds the data that once had backups, and has lost its label or, with a new target, all of them. */
 function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
   if (plans.length === 0) return []
-  return replicaData(view).flatMap(({ replica, service: { spec } }): Problem | readonly [] => {
+  return replicaData(view, skipFailing).flatMap(({ replica, service: { spec } }): Problem | readonly [] => {
     const job = view.backups.get(replica)
     const hasLabel = spec.Labels?.[backupLabel] !== undefined
     if (job === undefined || job.volumes.length === 0) return []

@@ -37,7 +37,8 @@ class CsiLoop implements Loop {
     this.#volumes = newQueue()
     this.#holds = newQueue()
     for (const volume of store.view.volumes.list()) {
-      if (stepsOf(volume).length > 0) this.#holds.addAfter(volume.id, takeOverMs)
+      if (this.#volumes.errors.guard(volume.id, () => stepsOf(volume).length) !== 0)
+        this.#holds.addAfter(volume.id, takeOverMs)
       // Only the former leader knew when a node was removed, so the wait for its containers starts again.
       for (const { nodeId } of volume.unconfirmed ?? volume.publishStatus ?? [])
         if (store.view.nodes.get(nodeId) === undefined) this.#holds.addAfter(nodeId, removalMs)
@@ -54,7 +55,7 @@ class CsiLoop implements Loop {
     const { volumes } = this.#store.view
     if (this.#holds.take().length > 0) this.#volumes.addAll(volumes.list())
     for (const volume of this.#volumes.take().flatMap((id) => volumes.get(id) ?? [])) {
-      const step = this.#nextStep(volume)
+      const step = this.#volumes.errors.guard(volume.id, () => this.#nextStep(volume))
       if (step !== undefined) this.#volumes.run(volume.id, (signal) => this.#run(volume, step, signal))
     }
   }

@@ -19,7 +19,7 @@ const pollMs = 500
 
 /** Control loop that judges updates by their traffic. The counts stay in memory, so a new leader begins each trial again. */
 export function canaryLoop(calleeOf: CalleeOf): LoopFactory {
-  return ({ env, store, newQueue }) => {
+  return ({ env, store, newQueue, readEach }) => {
     const { view } = store
     const queue = newQueue()
     /** By service ID. */
@@ -38,11 +38,26 @@ export function canaryLoop(calleeOf: CalleeOf): LoopFactory {
       const report = await askProxy(calleeOf, node, [...asked.keys()])
       for (const [id, trial] of asked) {
         const service = view.services.get(id)
-        if (service !== undefined) trial.hear(node.id, report, trialFacts(view, service, env.monotonicMs()))
+        if (service !== undefined)
+          queue.errors.guard(id, () =>
+            trial.hear(node.id, report, trialFacts(view, service, env.monotonicMs())),
+          )
       }
     }
 
-    view.services.by('http', 'site').filter(awaitsVerdict).forEach(begin)
+    async function judge(id: string, trial: Trial): Promise<void> {
+      const judged = view.services.get(id)
+      const verdict = judged && trial.verdict(trialFacts(view, judged, env.monotonicMs()))
+      if (judged === undefined || verdict === undefined) return
+      await store.update((tx) => {
+        const service = tx.services.get(id)
+        if (service?.specVersion === judged.specVersion) applyVerdict(tx, service, verdict)
+      })
+    }
+
+    readEach('services', view.services.by('http', 'site'), (service) => {
+      if (awaitsVerdict(service)) begin(service)
+    })
     return {
       name: 'canaries',
       onChange({ table, id, before, after }) {
@@ -51,21 +66,13 @@ export function canaryLoop(calleeOf: CalleeOf): LoopFactory {
         if (!isOpen || before?.specVersion !== after.specVersion) trials.delete(id)
         if (isOpen) begin(after)
       },
-      async tick({ signal }) {
+      async tick(work) {
         queue.take()
         if (trials.size === 0) return
         queue.addAfter(wholeCluster, pollMs)
         for (const node of proxyNodes(view))
           if (!queue.isRunning(node.id)) queue.run(node.id, () => poll(node))
-        for (const [id, trial] of trials) {
-          const judged = view.services.get(id)
-          const verdict = judged && trial.verdict(trialFacts(view, judged, env.monotonicMs()))
-          if (judged === undefined || verdict === undefined || signal.aborted) continue
-          await store.update((tx) => {
-            const service = tx.services.get(id)
-            if (service?.specVersion === judged.specVersion) applyVerdict(tx, service, verdict)
-          })
-        }
+        for (const [id, trial] of trials) await work.guard(queue, id, () => judge(id, trial))
       },
     }
   }

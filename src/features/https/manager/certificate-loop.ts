@@ -17,7 +17,10 @@ export function certificateLoop(web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
     const hosts = newQueue()
-    const wanted = () => view.services.by('http', 'site').flatMap(orderedHosts)
+    const failedSites = newQueue()
+    const sites = () => view.services.by('http', 'site')
+    const wanted = () =>
+      sites().flatMap((site) => failedSites.errors.guard(site.id, () => orderedHosts(site)) ?? [])
     const addWanted = () => wanted().forEach((host) => hosts.add(host))
 
     function visit(host: string, isWanted: boolean): void {
@@ -48,9 +51,13 @@ export function certificateLoop(web: Web): LoopFactory {
             for (const { host } of sitePlaces(service?.spec.Labels)) hosts.add(host)
       },
       tick() {
+        if (failedSites.take().length > 0) addAll()
         // Without a proxy, nobody serves a certificate, so a retired one need not wait for a successor.
         const names = new Set(view.services.countBy('http', 'proxy') > 0 ? wanted() : [])
-        for (const host of hosts.take()) visit(host, names.has(host))
+        // A certificate may belong to a site whose names are unknown, so none counts as unwanted then.
+        const knowsAll = !sites().some(({ id }) => failedSites.errors.isBackingOff(id))
+        for (const host of hosts.take())
+          if (knowsAll || names.has(host)) hosts.errors.guard(host, () => visit(host, names.has(host)))
       },
     }
   }

@@ -2,7 +2,7 @@ import { isFinalRefusal } from './acme.js'
 import { sleep, type Env } from '../../../env/env.js'
 import type { Web } from '../../../env/web.js'
 import { existingCluster } from '../../../model/cluster-of.js'
-import { errorText } from '../../../model/errors.js'
+import { errorText, SwarmError } from '../../../model/errors.js'
 import type { AcmeAccount, RetirementFailure } from '../../../model/objects.js'
 import type { Store } from '../../../store/store.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
@@ -47,7 +47,7 @@ export function retirementLoop(web: Web): LoopFactory {
         for (const [name, job] of Object.entries(jobs))
           if (queue.delete(name) && !queue.isRunning(name))
             queue.run(name, async (signal) => {
-              if (!(await job({ env, store, web, signal }))) throw new Error('not done')
+              if (!(await job({ env, store, web, signal }))) throw new SwarmError('Unavailable', 'not done')
             })
       },
     }

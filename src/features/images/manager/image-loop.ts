@@ -1,6 +1,8 @@
 import type { WorkQueue } from '../../../env/work-queue.js'
-import { errorText } from '../../../model/errors.js'
+import type { Work } from '../../../manager/loop/work.js'
+import { errorText, SwarmError } from '../../../model/errors.js'
 import { localDigestOfTask, usesLocalImage } from '../../../model/local-images.js'
+import type { LocalImage } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import { acceptsImageCalls, awaitedDigest, setPresence } from '../../../manager/policy/local-images.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../../../manager/loop/loop.js'
@@ -73,7 +75,7 @@ class ImageLoop implements Loop {
       this.#queue.add(wholeCluster)
   }
 
-  async tick(): Promise<void> {
+  async tick(work: Work): Promise<void> {
     const { view } = this.#context.store
     this.#queue.take()
     for (const copy of this.#copies) {
@@ -87,7 +89,8 @@ class ImageLoop implements Loop {
     if (!hasImages(view)) return
     this.#queue.addAfter(wholeCluster, tickEveryMs)
     this.#startCopies(use)
-    await this.#dropRecords(use)
+    for (const image of view.localImages.unsorted())
+      await work.guard(this.#queue, image.id, () => this.#tidyRecord(image, use))
   }
 
   #startCopies(use: ImageUse): void {
@@ -100,7 +103,7 @@ class ImageLoop implements Loop {
       toHolders.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
     )
     const copies = [
-      ...desiredCopies(store.view, use, failuresOf, slow),
+      ...desiredCopies(store.view, use, failuresOf, slow, this.#queue.errors.guard),
       ...copiesForBackups(store.view, this.#ownNodeId),
     ]
     const ownerOf = ({ image }: DesiredCopy) => use.owners.get(image) ?? ''
@@ -156,7 +159,7 @@ class ImageLoop implements Loop {
           if (into === 'engine' && failures >= failuresUntilRejection) rejectTasks(tx, image, nodeId, reason)
         }),
       ])
-      throw error
+      throw new SwarmError('Unavailable', reason, { cause: error })
     } finally {
       this.#copies.delete(copy)
       this.#queue.add(wholeCluster)
@@ -164,39 +167,30 @@ class ImageLoop implements Loop {
   }
 
   /**
-   * Cleans up the store's image records: deletes references to nodes that have left the swarm and to copies that no
-   * longer run, and deletes a record once its image is unused and no node has it.
+   * Cleans up an image's record: deletes references to nodes that have left the swarm and to copies that no
+   * longer run, and deletes the record once its image is unused and no node has it.
    */
-  async #dropRecords({ digests }: ImageUse): Promise<void> {
+  async #tidyRecord(image: LocalImage, { digests }: ImageUse): Promise<void> {
     const { store } = this.#context
     const { view } = store
-    for (const {
-      id,
-      version,
-      holders,
-      cachedOn,
-      copies,
-      failures,
-      requestedBy = [],
-    } of view.localImages.unsorted()) {
-      const nodeIds = [...holders, ...cachedOn]
-      const gone = [...nodeIds, ...Object.keys(failures), ...requestedBy].filter(
-        (nodeId) => view.nodes.get(nodeId) === undefined,
-      )
-      const hasEnded = (nodeId: string) => !this.#copiesTo(nodeId).some(({ desired }) => desired.image === id)
-      const ended = Object.keys(copies).filter(hasEnded)
-      const isUnused = nodeIds.length === 0 && !digests.has(id)
-      if (gone.length + ended.length === 0 && !isUnused) continue
-      await store.update((tx) => {
-        if (isUnused && tx.localImages.get(id)?.version === version && !imageUse(tx).digests.has(id))
-          tx.remove('localImages', id)
-        for (const nodeId of [...gone, ...ended.filter(hasEnded)]) endCopy(tx, id, nodeId, undefined)
-        for (const nodeId of gone) {
-          endRequest(tx, id, nodeId)
-          for (const place of ['holders', 'cachedOn'] as const) setPresence(tx, id, place, nodeId, false)
-        }
-      })
-    }
+    const { id, version, holders, cachedOn, copies, failures, requestedBy = [] } = image
+    const nodeIds = [...holders, ...cachedOn]
+    const gone = [...nodeIds, ...Object.keys(failures), ...requestedBy].filter(
+      (nodeId) => view.nodes.get(nodeId) === undefined,
+    )
+    const hasEnded = (nodeId: string) => !this.#copiesTo(nodeId).some(({ desired }) => desired.image === id)
+    const ended = Object.keys(copies).filter(hasEnded)
+    const isUnused = nodeIds.length === 0 && !digests.has(id)
+    if (gone.length + ended.length === 0 && !isUnused) return
+    await store.update((tx) => {
+      if (isUnused && tx.localImages.get(id)?.version === version && !imageUse(tx).digests.has(id))
+        tx.remove('localImages', id)
+      for (const nodeId of [...gone, ...ended.filter(hasEnded)]) endCopy(tx, id, nodeId, undefined)
+      for (const nodeId of gone) {
+        endRequest(tx, id, nodeId)
+        for (const place of ['holders', 'cachedOn'] as const) setPresence(tx, id, place, nodeId, false)
+      }
+    })
   }
 }
 

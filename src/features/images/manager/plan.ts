@@ -1,3 +1,4 @@
+import { unguarded } from '../../../env/error-boundary.js'
 import { tasksStoppedBy } from '../../../manager/data/moves.js'
 import {
   acceptsImageCalls,
@@ -145,6 +146,7 @@ export function desiredCopies(
   use: ImageUse,
   failuresOf: (copy: DesiredCopy) => number,
   slow: ReadonlySet<string>,
+  guard = unguarded,
 ): readonly DesiredCopy[] {
   const nodes = view.nodes.unsorted().filter(acceptsImageCalls)
   const reachable = new Set(nodes.map(({ id }) => id))
@@ -152,12 +154,12 @@ export function desiredCopies(
   const forTasks = services
     .flatMap(({ id }) => view.tasks.by('service', id))
     .flatMap((task): DesiredCopy[] => {
-      const image = awaitedDigest(task)
+      const image = guard(task.id, () => awaitedDigest(task))
       const { nodeId } = task
       return image === undefined || nodeId === undefined ? [] : [{ image, nodeId, into: 'engine' }]
     })
   const forUpdates = services
-    .flatMap((service) => awaitedImage(view, service) ?? [])
+    .flatMap((service) => guard(service.id, () => awaitedImage(view, service)) ?? [])
     .flatMap(({ image, nodes: lacking }) =>
       Array.from(lacking.keys(), (nodeId): DesiredCopy => ({ image: image.id, nodeId, into: 'engine' })),
     )
@@ -167,7 +169,7 @@ export function desiredCopies(
       requestedBy.map((nodeId): DesiredCopy => ({ image: id, nodeId, into: 'engine' })),
     )
   const urgent = [...forTasks, ...forUpdates, ...requested].filter(({ nodeId }) => reachable.has(nodeId))
-  const spare = [...use.digests].flatMap((digest): DesiredCopy[] => {
+  const spareOf = (digest: string): DesiredCopy[] => {
     if (use.standIns.has(digest)) return []
     const image = view.localImages.get(digest)
     // A node that is reconnecting still counts as a holder.
@@ -183,7 +185,8 @@ export function desiredCopies(
     const copyTo = (nodeId: string) => ({ image: digest, nodeId, into: 'store' }) as const
     const holder = chooseHolder(view, image, candidates, slow, (nodeId) => failuresOf(copyTo(nodeId)))
     return holder === undefined ? [] : [copyTo(holder.id)]
-  })
+  }
+  const spare = [...use.digests].flatMap((digest) => guard(digest, () => spareOf(digest)) ?? [])
   // A new holder that also runs the image gets it once for both. If that fails, the two copies run apart.
   const isNeeded = (copy: DesiredCopy) =>
     urgent.some(({ image, nodeId }) => image === copy.image && nodeId === copy.nodeId)

@@ -8,7 +8,7 @@ import {
   type ProblemSource,
 } from '../../../manager/problems/problem.js'
 import { clusterOf } from '../../../model/cluster-of.js'
-import { errorText } from '../../../model/errors.js'
+import { errorText, SwarmError } from '../../../model/errors.js'
 import type { Cluster, NotifyState } from '../../../model/objects.js'
 import { cutText } from '../../../wire/index.js'
 import { lastsMs, lookEveryMs, postBackoff, postNotification, remindAfterMs } from './post.js'
@@ -81,7 +81,7 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
         const error = errorText(cause)
         env.log.warn({ err: error }, 'could not send a notification; retrying')
         if (error !== state.error) await record({ ...state, error })
-        throw cause
+        throw new SwarmError('Unavailable', error, { cause })
       }
       const announced = [
         ...state.announced.filter(({ topic }) => !topics.includes(topic)),

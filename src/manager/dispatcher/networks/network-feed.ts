@@ -1,4 +1,5 @@
 import type { Env } from '../../../env/env.js'
+import { ErrorBoundary, type FailureSink } from '../../../env/error-boundary.js'
 import { inSlices } from '../../../env/turns.js'
 import { networkLabelsOf } from '../../../model/network-labels.js'
 import type { Task } from '../../../model/objects.js'
@@ -22,6 +23,8 @@ export interface NetworkListener {
   onTables(nodeId: string): void
   /** Called when the task has drained and can be stopped. */
   onDrained(taskId: string): void
+  /** Called when rows have returned after an error. They have no new revision, so nodes need the complete tables. */
+  onRepaired(): void
 }
 
 /**
@@ -34,17 +37,19 @@ export class NetworkFeed {
   readonly #listener: NetworkListener
   readonly #index: NetworkIndex
   readonly #drains: Drains
+  readonly #errors: ErrorBoundary
   readonly #stopping = new AbortController()
   readonly #affected = new Set<string>()
   #cancelGathering: (() => void) | undefined
   /** IDs of the tasks that were marked for shutdown before this leader had built its overlay network state. */
   readonly #early = new Set<string>()
 
-  constructor(env: Env, store: Store, listener: NetworkListener) {
+  constructor(env: Env, store: Store, listener: NetworkListener, sink?: FailureSink) {
     this.#env = env
     this.#view = store.view
     this.#listener = listener
-    this.#index = new NetworkIndex(store.view, store.appliedIndex)
+    this.#errors = new ErrorBoundary(env, { sink, retry: (id) => this.#reread(id) })
+    this.#index = new NetworkIndex(store.view, store.appliedIndex, this.#errors.guard)
     this.#drains = new Drains(env, (taskId) => listener.onDrained(taskId))
     void this.#build()
   }
@@ -93,6 +98,18 @@ export class NetworkFeed {
     this.#stopping.abort()
     this.#cancelGathering?.()
     this.#drains.stop()
+    this.#errors.stop()
+  }
+
+  #reread(id: string): void {
+    const { networks, services, tasks, nodes } = this.#view
+    const [network, service, task, node] = [networks.get(id), services.get(id), tasks.get(id), nodes.get(id)]
+    if (network !== undefined) this.#index.setNetwork(id, network)
+    else if (service !== undefined) this.#index.setService(id, service)
+    else if (task !== undefined) this.#index.setTask(id, task)
+    else if (node !== undefined) this.#index.setNode(id, node)
+    else return
+    if (!this.#errors.isBackingOff(id)) this.#listener.onRepaired()
   }
 
   /**
@@ -147,7 +164,8 @@ export class NetworkFeed {
   #beginDrain(tasks: readonly Task[], waitsFor: ReadonlySet<string>): void {
     const draining = tasks.map(({ id, serviceId }) => {
       const service = this.#view.services.get(serviceId)
-      return { id, delayMs: service === undefined ? 0 : networkLabelsOf(service.spec.Labels).drainDelayMs }
+      const labels = service && this.#errors.guard(service.id, () => networkLabelsOf(service.spec.Labels))
+      return { id, delayMs: labels?.drainDelayMs ?? 0 }
     })
     this.#drains.begin(this.#index.revision, draining, waitsFor)
   }

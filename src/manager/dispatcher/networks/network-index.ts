@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { unguarded, type KeyGuard } from '../../../env/error-boundary.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { defaultDataPathPort } from '../../../model/cluster-defaults.js'
 import type { DataPathNetwork, DataPathNode } from '../../../model/data-path.js'
@@ -32,6 +33,7 @@ export class NetworkIndex {
   /** True once the index has been populated from the store. Until then, nothing from it may be sent to nodes. */
   isBuilt = false
   readonly #view: View
+  readonly #guard: KeyGuard
   /** The Raft index of the last commit applied here. */
   #revision: number
   readonly #tables = new Map<string, TrackedTable>()
@@ -47,13 +49,15 @@ export class NetworkIndex {
   readonly #onLoopback = new Set<string>()
   #effect = noEffect()
 
-  constructor(view: View, revision: number) {
+  /** @param guard leaves out an object whose row throws. Its old row could lead to another container by now. */
+  constructor(view: View, revision: number, guard = unguarded) {
+    this.#guard = guard
     this.#view = view
     this.#revision = revision
     this.#nodeLog = new ChangeLog(revision)
     this.#claims = new Claims(view)
     for (const network of view.networks.list()) {
-      const row = networkRow(network)
+      const row = guard(network.id, () => networkRow(network))
       if (row !== undefined) this.#addTable(row)
     }
   }
@@ -151,7 +155,7 @@ export class NetworkIndex {
   }
 
   setNetwork(id: string, network: Network | undefined): void {
-    const row = network && networkRow(network)
+    const row = network && this.#guard(id, () => networkRow(network))
     const known = this.#tables.get(id)
     if (isDeepStrictEqual(known?.network, row)) return
     if (known !== undefined) this.#dropTable(known)
@@ -168,12 +172,15 @@ export class NetworkIndex {
 
   setService(id: string, service: Service | undefined): void {
     const before = this.#networksOf.get(id) ?? []
-    const now = service === undefined ? [] : [...networksOfService(service)]
+    const now = (service && this.#guard(id, () => [...networksOfService(service)])) ?? []
     for (const networkId of new Set([...before, ...now])) {
       const table = this.#tables.get(networkId)
       if (table === undefined) continue
       const wasPublishing = this.#isPublishing
-      const row = service && now.includes(networkId) ? serviceRow(service, table.network) : undefined
+      const row =
+        service && now.includes(networkId)
+          ? this.#guard(id, () => serviceRow(service, table.network))
+          : undefined
       const isNew = table.setService(this.#revision, id, row)
       if (isNew) this.#markAffected(networkId)
       if (this.#isPublishing !== wasPublishing)
@@ -193,7 +200,7 @@ export class NetworkIndex {
       if (table === undefined) continue
       const known = table.endpoints.get(id)
       const attachment = task?.networks.find((network) => network.networkId === networkId)
-      const row = task && attachment && endpointRow(task, attachment, node)
+      const row = task && attachment && this.#guard(id, () => endpointRow(task, attachment, node))
       if (!table.setEndpoint(this.#revision, id, row)) continue
       hasServed ||= known?.serving === true
       if (known !== undefined) this.#joinOrLeave(known.nodeId, table)
@@ -205,7 +212,7 @@ export class NetworkIndex {
   }
 
   setNode(id: string, node: Node | undefined): void {
-    const row = node && nodeRow(node)
+    const row = node && this.#guard(id, () => nodeRow(node))
     const rivals = this.#claims.set(id, row)
     if (row === undefined || row.simulated === true || peerAddress(row.addr) !== undefined)
       this.#onLoopback.delete(id)

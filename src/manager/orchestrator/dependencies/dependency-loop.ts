@@ -23,7 +23,8 @@ export const dependencyLoop: LoopFactory = ({ store, newQueue }) => {
     },
     tick(work) {
       queue.take()
-      return work.updateEach(new Set([...waiting].filter(isOutdated)), refresh)
+      const outdated = [...waiting].filter((id) => queue.errors.guard(id, () => isOutdated(id)))
+      return work.updateEach(queue, refresh, new Set(outdated))
     },
   }
 }

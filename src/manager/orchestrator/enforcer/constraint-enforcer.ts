@@ -1,3 +1,4 @@
+import type { KeyGuard } from '../../../env/error-boundary.js'
 import type { Node } from '../../../model/objects.js'
 import { sameValue } from '../equal.js'
 import type { LoopFactory } from '../../loop/loop.js'
@@ -14,13 +15,18 @@ import { stopTask } from '../../policy/stop-task.js'
  */
 export const constraintEnforcer: LoopFactory = ({ store, newQueue }) => {
   const nodes = newQueue()
+  const failedTasks = newQueue()
   nodes.addAll(store.view.nodes.list())
   return {
     name: 'constraint enforcer',
     onChange({ table, id, before, after }) {
       if (table === 'nodes' && mayMatter(before, after)) nodes.add(id)
     },
-    tick: (work) => work.updateEach(nodes, enforce),
+    tick(work) {
+      for (const id of failedTasks.take().flatMap((taskId) => store.view.tasks.get(taskId)?.nodeId ?? []))
+        nodes.add(id)
+      return work.updateEach(nodes, (tx, id) => enforce(tx, id, failedTasks.errors.guard))
+    },
   }
 }
 
@@ -31,11 +37,11 @@ function mayMatter(before: Node | undefined, after: Node | undefined): boolean {
 }
 
 /** @returns the number of tasks checked. */
-function enforce(tx: Tx, nodeId: string): number {
+function enforce(tx: Tx, nodeId: string, guard: KeyGuard): number {
   const node = tx.nodes.get(nodeId)
   if (node === undefined) return 0
   const tasks = tx.tasks.by('node', nodeId)
-  for (const id of planEnforcement(node, tasks, (serviceId) => tx.services.get(serviceId))) {
+  for (const id of planEnforcement(node, tasks, (serviceId) => tx.services.get(serviceId), guard)) {
     stopTask(tx, id, 'constraint enforcer', 'assigned node no longer meets constraints')
   }
   return tasks.length

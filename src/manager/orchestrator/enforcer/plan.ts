@@ -1,3 +1,4 @@
+import { unguarded } from '../../../env/error-boundary.js'
 import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import type { GenericResource } from '../../../model/spec/index.js'
@@ -5,7 +6,7 @@ import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
 
 /**
  * Returns the IDs of tasks that must leave the node, because it fails their constraints or lacks resources for all of
- * them. If resources are short, running tasks are kept first, then older ones.
+ * them. If resources are short, running tasks are kept first, then older ones. A task whose check throws stays.
  *
  * Behaviour: moby/swarmkit manager/orchestrator/constraintenforcer, which evicts tasks in arbitrary order.
  */
@@ -13,15 +14,19 @@ export function planEnforcement(
   node: Node,
   tasks: readonly Task[],
   serviceOf: (id: string) => Service | undefined,
+  guard = unguarded,
 ): readonly string[] {
   if ((node.spec.Availability ?? 'active') !== 'active' || node.status.state === 'down') return []
   const free = freeResources(node)
   const victims: string[] = []
   for (const task of tasks.filter(isActiveTask).sort(inOrderOfKeeping)) {
-    const fits =
-      constraintsHold(node, task, serviceOf) &&
-      (free === undefined || task.insteadOf !== undefined || take(free, task))
-    if (!fits) victims.push(task.id)
+    const fits = guard(
+      task.id,
+      () =>
+        constraintsHold(node, task, serviceOf) &&
+        (free === undefined || task.insteadOf !== undefined || take(free, task)),
+    )
+    if (fits === false) victims.push(task.id)
   }
   return victims.sort()
 }

@@ -25,12 +25,12 @@ class JobLoop implements Loop {
   /** When this manager became the leader, as measured by `ClusterClock`. */
   readonly #leadsSinceMs: number
 
-  constructor({ env, store, newQueue }: LoopContext) {
+  constructor({ env, store, newQueue, readEach }: LoopContext) {
     this.#env = env
     this.#store = store
     this.#dirty = newQueue()
     this.#leadsSinceMs = store.clock.nowMs()
-    for (const service of store.view.services.list()) this.#noteService(undefined, service)
+    readEach('services', store.view.services.list(), (service) => this.#noteService(undefined, service))
   }
 
   onChange({ table, id, before, after }: Change): void {

@@ -20,6 +20,9 @@ class TaskReaper implements Loop {
   readonly #store: Store
   /** Ready when the collected slots and tasks are due. */
   readonly #batch: WorkQueue
+  /** The tasks and slots whose transaction has failed. */
+  readonly #failed: WorkQueue
+  readonly #readEach: LoopContext['readEach']
   /** Keys of the slots that may now have more tasks than the task history limit allows. */
   readonly #dirtySlots = new Set<string>()
   /** Slots to check again once their stopping tasks have stopped. */
@@ -28,9 +31,11 @@ class TaskReaper implements Loop {
   #unscanned: readonly Task[]
   #limit: number
 
-  constructor({ store, newQueue }: LoopContext) {
+  constructor({ store, newQueue, readEach }: LoopContext) {
     this.#store = store
     this.#batch = newQueue()
+    this.#failed = newQueue()
+    this.#readEach = readEach
     this.#unscanned = store.view.tasks.unsorted()
     this.#limit = historyLimit(store.view)
   }
@@ -45,10 +50,17 @@ class TaskReaper implements Loop {
       () => this.#unscanned.length > 0,
       () => this.#scanSome(),
     )
+    for (const key of this.#failed.take())
+      this.#collect(this.#store.view.tasks.get(key) === undefined ? this.#dirtySlots : this.#removable, key)
     if (!this.#batch.has(wholeCluster)) return
     this.#batch.forget(wholeCluster)
-    await work.updateInChunks(this.#removable, keysPerTransaction, removeTask)
-    await work.updateInChunks(this.#dirtySlots, keysPerTransaction, (tx, key) => this.#tidySlot(tx, key))
+    await work.updateInChunks(this.#failed, keysPerTransaction, removeTask, this.#removable)
+    await work.updateInChunks(
+      this.#failed,
+      keysPerTransaction,
+      (tx, key) => this.#tidySlot(tx, key),
+      this.#dirtySlots,
+    )
     await work.end().finally(() => this.#scheduleBatch())
   }
 
@@ -78,8 +90,9 @@ class TaskReaper implements Loop {
 
   #scanSome(): number {
     // Skip tasks that have not ended, because they cannot be deleted.
-    for (const task of this.#unscanned.slice(0, tasksPerSlice))
+    this.#readEach('tasks', this.#unscanned.slice(0, tasksPerSlice), (task) => {
       if (isOver(task)) this.#noteTask(undefined, task)
+    })
     this.#unscanned = this.#unscanned.slice(tasksPerSlice)
     return tasksPerSlice
   }

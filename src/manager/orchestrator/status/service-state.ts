@@ -85,6 +85,14 @@ export function serviceState(view: View, service: Service, nowMs: number): Servi
   return cache.state
 }
 
+/** What lists of services show for one whose state throws. Its problem has the error. */
+export const unknownState: ServiceState = {
+  state: 'failing',
+  reason: 'it causes an internal error',
+  running: 0,
+  desired: 0,
+}
+
 function determine(view: View, facts: SlotFacts): ServiceState {
   const { service } = facts
   const slots = slotStates(view, facts)

@@ -1,4 +1,5 @@
 import type { Env } from '../../../env/env.js'
+import { unguarded } from '../../../env/error-boundary.js'
 import { inSlices } from '../../../env/turns.js'
 import type { WorkQueue } from '../../../env/work-queue.js'
 import { clusterOf } from '../../../model/cluster-of.js'
@@ -27,6 +28,7 @@ const moveTimeoutMs = 600_000
 const failurePauseMs = 600_000
 /** A rebalance request that is still blocked after this time is dropped. */
 const requestTimeoutMs = 600_000
+const requestsPerTransaction = 200
 
 /**
  * Spreads a service's tasks across the nodes again. This happens on request or, for services with
@@ -40,6 +42,7 @@ class Rebalancer implements Loop {
   readonly name = 'rebalancer'
   readonly #env: Env
   readonly #store: Store
+  readonly #readEach: LoopContext['readEach']
   /** IDs of the services to check. */
   readonly #due: WorkQueue
   /** Ready when a move may have ended, failed or timed out. */
@@ -54,27 +57,30 @@ class Rebalancer implements Loop {
   #hasMoved = false
   #unread: readonly Task[]
 
-  constructor({ env, store, newQueue }: LoopContext) {
+  constructor({ env, store, newQueue, readEach }: LoopContext) {
     this.#env = env
     this.#store = store
+    this.#readEach = readEach
     this.#due = newQueue()
     this.#followUp = newQueue()
     this.#unread = store.view.tasks.unsorted()
-    for (const service of store.view.services.list()) {
-      this.#noteMode(service)
-      if (service.rebalanceRequestedMs !== undefined) this.#mark(service.id, 0)
-    }
+    readEach('services', store.view.services.list(), (service) =>
+      this.#noteService(service.id, undefined, service),
+    )
     this.#markAutomatic()
   }
 
-  async tick({ signal }: Work): Promise<void> {
+  async tick(work: Work): Promise<void> {
+    const { signal } = work
     await inSlices(this.#env, this.#unread, (task) => this.#noteMove(task), signal)
     if (signal.aborted) return
     this.#followUp.forget(wholeCluster)
+    this.#followUp.take()
     this.#unread = []
     try {
-      await this.#followMoves()
-      await this.#beginMoves(signal)
+      for (const [taskId, serviceId] of this.#moving)
+        await work.guard(this.#followUp, taskId, () => this.#followMove(taskId, serviceId))
+      await this.#beginMoves(work)
     } catch (error) {
       // The services that we were checking are no longer queued in `#due`. Requeue every service that needs
       // rebalancing, so that the error does not make us forget one.
@@ -88,7 +94,7 @@ class Rebalancer implements Loop {
   onChange(change: Change): void {
     if (change.table === 'nodes' && isBetterNow(change.before, change.after)) this.#markAutomatic()
     else if (change.table === 'clusters' && change.before?.spec !== change.after?.spec) {
-      for (const service of this.#store.view.services.list()) this.#noteMode(service)
+      this.#readEach('services', this.#store.view.services.list(), (service) => this.#noteMode(service))
       this.#markAutomatic()
     }
     if (change.table === 'services') this.#noteService(change.id, change.before, change.after)
@@ -148,35 +154,27 @@ class Rebalancer implements Loop {
     else this.#due.addAfter(serviceId, delayMs)
   }
 
-  /** Checks the moves in progress, and abandons those that failed or timed out. */
-  async #followMoves(): Promise<void> {
+  /** Checks a move in progress, and abandons it if it has failed or timed out. */
+  async #followMove(taskId: string, serviceId: string): Promise<void> {
     const { view } = this.#store
-    const failed: string[] = []
-    for (const [taskId, serviceId] of this.#moving) {
-      const task = view.tasks.get(taskId)
-      // Stop tracking the move if it was cancelled, or if the old task has been told to shut down. The latter also
-      // happens when its container exits.
-      if (task?.moveTo === undefined || !isLive(task)) {
-        this.#moving.delete(taskId)
-        this.#mark(serviceId, 0)
-        continue
-      }
-      const leftMs = task.moveTo.sinceMs + moveTimeoutMs - this.#store.clock.nowMs()
-      if (leftMs <= 0 || hasMoveFailed(task, task.moveTo, view)) failed.push(taskId)
-      else this.#followUp.addAfter(wholeCluster, leftMs)
+    const task = view.tasks.get(taskId)
+    // Stop tracking the move if it was cancelled, or if the old task has been told to shut down. The latter also
+    // happens when its container exits.
+    if (task?.moveTo === undefined || !isLive(task)) {
+      this.#moving.delete(taskId)
+      return this.#mark(serviceId, 0)
     }
-    if (failed.length === 0) return
-    await this.#store.update((tx) => {
-      for (const id of failed) this.#giveUp(tx, id)
-    })
-    for (const id of failed) {
-      const serviceId = this.#moving.get(id)
-      if (serviceId === undefined) continue
-      this.#moving.delete(id)
-      this.#resting.set(serviceId, this.#env.monotonicMs() + failurePauseMs)
-      this.#mark(serviceId, failurePauseMs)
-      this.#env.log.warn({ task: id, service: serviceId }, 'a task could not be moved and stays where it is')
-    }
+    const leftMs = task.moveTo.sinceMs + moveTimeoutMs - this.#store.clock.nowMs()
+    if (leftMs > 0 && !hasMoveFailed(task, task.moveTo, view))
+      return this.#followUp.addAfter(wholeCluster, leftMs)
+    await this.#store.update((tx) => this.#giveUp(tx, taskId))
+    this.#moving.delete(taskId)
+    this.#resting.set(serviceId, this.#env.monotonicMs() + failurePauseMs)
+    this.#mark(serviceId, failurePauseMs)
+    this.#env.log.warn(
+      { task: taskId, service: serviceId },
+      'a task could not be moved and stays where it is',
+    )
   }
 
   /** Cancels a move. The task stays on its node, and the orchestrator stops its replacement. */
@@ -187,7 +185,7 @@ class Rebalancer implements Loop {
     if (task.serviceId !== undefined) endRequest(tx, task.serviceId)
   }
 
-  async #beginMoves(signal: AbortSignal): Promise<void> {
+  async #beginMoves(work: Work): Promise<void> {
     const { view } = this.#store
     const facts = new ClusterFacts(view)
     const busy = new Set(this.#moving.values())
@@ -197,21 +195,21 @@ class Rebalancer implements Loop {
       const service = view.services.get(id)
       // A service that is already moving a task can be skipped, because it is requeued when that move ends.
       if (service === undefined || !this.#needsRebalancing(service) || busy.has(id)) continue
-      const waitMs = this.#obstructedForMs(service, facts)
-      if (waitMs === undefined) ready.push(service)
-      else if (waitMs === Infinity) done.push(id)
-      else this.#mark(id, waitMs)
+      this.#due.errors.guard(id, () => {
+        const waitMs = this.#obstructedForMs(service, facts)
+        if (waitMs === undefined) ready.push(service)
+        else if (waitMs === Infinity) done.push(id)
+        else this.#mark(id, waitMs)
+      })
     }
-    const moves = await this.#planMoves(ready, facts, done, signal)
+    const moves = await this.#planMoves(ready, facts, done, work.signal)
     if (this.#hasMoved && moves.length + this.#moving.size === 0) {
       this.#hasMoved = false
       this.#markAutomatic()
     }
-    if (signal.aborted || moves.length + done.length === 0) return
-    await this.#store.update((tx) => {
-      for (const move of moves) begin(tx, move)
-      for (const id of done) endRequest(tx, id)
-    })
+    if (!work.canContinue) return
+    for (const move of moves) work.update(this.#due, [move.serviceId], (tx) => begin(tx, move))
+    await work.updateInChunks(this.#due, requestsPerTransaction, endRequest, new Set(done))
   }
 
   /**
@@ -237,8 +235,10 @@ class Rebalancer implements Loop {
     signal: AbortSignal,
   ): Promise<readonly Move[]> {
     if (services.length === 0) return []
+    const { guard } = this.#due.errors
     const room = maxMovesAtOnce - this.#moving.size
-    const nodes = room > 0 ? await nodesAsTheyWillBe(this.#env, this.#store.view, signal) : new NodeSet()
+    const nodes =
+      room > 0 ? await nodesAsTheyWillBe(this.#env, this.#store.view, signal, guard) : new NodeSet()
     const nowMs = this.#store.clock.nowMs()
     const moves: Move[] = []
     const check = (service: Service) => {
@@ -253,7 +253,7 @@ class Rebalancer implements Loop {
       else if (!isAsked && !planner.hasSettled(tasks)) this.#mark(service.id, retryMs)
       else done.push(service.id)
     }
-    await inSlices(this.#env, services, check, signal)
+    await inSlices(this.#env, services, (service) => guard(service.id, () => check(service)), signal)
     return moves
   }
 }
@@ -261,12 +261,17 @@ class Rebalancer implements Loop {
 export const rebalancerLoop: LoopFactory = (context) => new Rebalancer(context)
 
 /** Builds the scheduler's view of the nodes, leaving out the tasks that are being moved off them. */
-export async function nodesAsTheyWillBe(env: Env, view: View, signal: AbortSignal): Promise<NodeSet> {
+export async function nodesAsTheyWillBe(
+  env: Env,
+  view: View,
+  signal: AbortSignal,
+  guard = unguarded,
+): Promise<NodeSet> {
   const nodes = new NodeSet()
   const all = view.nodes.list()
-  await inSlices(env, all, (node) => nodes.setNode(node), signal)
+  await inSlices(env, all, (node) => guard(node.id, () => nodes.setNode(node)), signal)
   const count = (task: Task) => {
-    if (task.moveTo === undefined) nodes.setTask(task)
+    if (task.moveTo === undefined) guard(task.id, () => nodes.setTask(task))
   }
   await inSlices(env, all, ({ id }) => view.tasks.by('node', id).forEach(count), signal)
   return nodes

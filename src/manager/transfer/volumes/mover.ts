@@ -1,3 +1,4 @@
+import { SwarmError } from '../../../model/errors.js'
 import type { View } from '../../../store/store.js'
 import type { LoopFactory } from '../../loop/loop.js'
 import { MoveStep, type FetchFiles, type MoverContext } from './move-step.js'
@@ -37,7 +38,7 @@ export function volumeMoverLoop(
         await new MoveStep({ env, store, obstaclesOn, calleeOf, fetchFiles }, move, signal).run(ageMs)
       } catch (error) {
         env.log.debug({ move: id, err: error }, 'volume move: step was interrupted')
-        throw error
+        throw new SwarmError('Unavailable', 'the move shows why its step failed', { cause: error })
       }
     }
 

@@ -1,9 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Tx } from '../../../../src/store/store.js'
+import type { KeyFailure } from '../../../../src/env/error-boundary.js'
+import { WorkQueue } from '../../../../src/env/work-queue.js'
+import { writeSteps } from '../../../../src/manager/orchestrator/steps.js'
+import { maxEntryBytes, type Tx } from '../../../../src/store/store.js'
 import { Work } from '../../../../src/manager/loop/work.js'
 import { memoryStore } from '../../../lib/memory-log.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+
+function aQueue(keys: readonly string[], env = new SimulatedEnv(), sink = new Set<KeyFailure>()) {
+  const queue = new WorkQueue(env, () => undefined, undefined, { sink, isExpected: () => false })
+  for (const key of keys) queue.add(key)
+  return queue
+}
 
 /** Starts a tick that creates `count` configs, each taking `eachMs`. The log commits only when the test says so. */
 function aTick(count: number, eachMs: number) {
@@ -11,7 +20,7 @@ function aTick(count: number, eachMs: number) {
   const { store, log } = memoryStore(env)
   log.held = true
   const work = new Work(store, new AbortController().signal)
-  const dirty = new Set(Array.from({ length: count }, (_, at) => `c${at}`))
+  const dirty = aQueue(Array.from({ length: count }, (_, at) => `c${at}`))
   const create = (tx: Tx, id: string) => {
     env.advance(eachMs)
     tx.create('configs', { id, spec: { Name: id } })
@@ -62,19 +71,55 @@ test('batches run until the work is done or the loop stops, and other events get
   assert.equal(batches, 2)
 })
 
-test('a tick ends with the first error of its writes, and reports the others as done', async () => {
-  const work = new Work(memoryStore(new SimulatedEnv()).store, new AbortController().signal)
-  let isDone = false
-  work.update((tx) => tx.remove('configs', 'first'))
-  work.update((tx) => tx.remove('configs', 'second'))
-  work.update(
-    () => undefined,
-    undefined,
-    () => (isDone = true),
-  )
-  await assert.rejects(work.end(), /config first not found/)
-  assert.ok(isDone)
-})
+type Write = (tx: Tx, key: string) => void
+const batchers: Record<string, (work: Work, queue: WorkQueue, write: Write) => Promise<void>> = {
+  updateEach: (work, queue, write) =>
+    work.updateEach(queue, (tx, key) => {
+      write(tx, key)
+      return 0
+    }),
+  updateInChunks: (work, queue, write) => work.updateInChunks(queue, 10, write),
+  writeSteps(work, queue, write) {
+    const steps = queue
+      .take()
+      .map((owner) => ({ owner, step: { cost: 1, run: (tx: Tx) => write(tx, owner) } }))
+    return writeSteps(new SimulatedEnv(), work, steps.values(), queue)
+  },
+}
+const faults: Record<string, Write> = {
+  throws: (tx) => tx.remove('configs', 'missing'),
+  'is too large for the log': (tx, id) =>
+    tx.update('configs', id, { spec: { Data: 'a'.repeat(maxEntryBytes) } }),
+}
+
+for (const [method, batch] of Object.entries(batchers))
+  for (const [how, fault] of Object.entries(faults))
+    test(`${method}: a key whose write ${how} backs off alone, and leaves nothing in the store`, async () => {
+      const [env, failures] = [new SimulatedEnv(), new Set<KeyFailure>()]
+      const { store } = memoryStore(env)
+      const queue = aQueue(['a', 'bad', 'c'], env, failures)
+      const tick = async () => {
+        const work = new Work(store, new AbortController().signal)
+        await batch(work, queue, (tx, id) => {
+          tx.create('configs', { id, spec: { Name: id } })
+          if (id === 'bad') fault(tx, id)
+        })
+        await work.end()
+        return Array.from(failures, ({ key, count }) => `${key} ${count}`)
+      }
+      await tick()
+      assert.deepEqual(await tick(), ['bad 1'])
+      assert.deepEqual(
+        store.view.configs.list().map(({ id }) => id),
+        ['a', 'c'],
+      )
+      queue.add('bad')
+      assert.deepEqual([await tick(), queue.size], [['bad 1'], 0], 'a change does not end the backoff')
+      env.advance(1000)
+      assert.deepEqual(await tick(), ['bad 2'])
+      env.advance(1999)
+      assert.equal(queue.size, 0)
+    })
 
 test('a commit that takes 5 ms is not late yet', async () => {
   const { dirty } = aTick(9, 5)
@@ -86,7 +131,7 @@ test('IDs are handled in sorted order, and other events get a turn after every 1
   const work = new Work(memoryStore(new SimulatedEnv()).store, new AbortController().signal)
   const order: string[] = []
   setImmediate(() => order.push('other'))
-  await work.updateEach(new Set(['d', 'b', 'a', 'c']), (_tx, id) => {
+  await work.updateEach(aQueue(['d', 'b', 'a', 'c']), (_tx, id) => {
     order.push(id)
     if (id === 'c') setImmediate(() => order.push('other'))
     return 49

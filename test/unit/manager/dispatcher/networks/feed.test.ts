@@ -275,7 +275,11 @@ test('containers that end while a new leader reads the cluster are not held back
     for (const id of ['n1', 'n2', 'n3']) tx.create('nodes', newObject(carrier(id, Number(id.slice(1)))))
     for (const task of tasks) tx.create('tasks', newObject(task))
   })
-  const feed = new NetworkFeed(env, store, { onTables: () => undefined, onDrained: () => undefined })
+  const feed = new NetworkFeed(env, store, {
+    onTables: () => undefined,
+    onDrained: () => undefined,
+    onRepaired: () => undefined,
+  })
   store.watch((commit) => feed.onCommit(commit))
   const desiredState = TaskState.Shutdown
   await store.update((tx) => {

@@ -1,0 +1,155 @@
+import { backoffMs, type Backoff } from './backoff.js'
+import type { Env } from './env.js'
+
+/** Runs the work for one key, usually an object's ID. Returns undefined if the work has thrown, or was skipped. */
+export type KeyGuard = <T>(key: string, work: () => T) => T | undefined
+
+/** The guard of a caller that must fail as a whole. */
+export const unguarded: KeyGuard = (_key, work) => work()
+
+/** The guard of a reader that repeats the work of a loop or of the status, which already report the error. */
+export const skipFailing: KeyGuard = (_key, work) => {
+  try {
+    return work()
+  } catch {
+    return undefined
+  }
+}
+
+/** The errors of one key in a row. */
+export interface KeyFailure {
+  readonly key: string
+  readonly error: unknown
+  readonly count: number
+  /** Forgets the failure, and retries the key at once. */
+  readonly reset?: () => void
+}
+
+/** Collects the failures of one loop. */
+export interface FailureSink {
+  /** Called after each error of a key, with the same object until `delete`. */
+  add(failure: KeyFailure): void
+  delete(failure: KeyFailure): void
+}
+
+export interface BoundaryOptions {
+  /** Without it, errors pass through the boundary, because nobody would learn of them. */
+  readonly sink: FailureSink | undefined
+  /** Makes the loop repeat the key's work. */
+  readonly retry: (key: string) => void
+  /** Whether the key's retry has yet to finish. */
+  readonly isPending?: (key: string) => boolean
+  readonly backoff?: Backoff
+}
+
+interface Entry extends KeyFailure {
+  error: unknown
+  count: number
+  isBackingOff: boolean
+  cancelTimer?: () => void
+}
+
+export const defaultBackoff: Backoff = { firstMs: 1000, maxMs: 30_000 }
+/** A key has recovered if it does not fail within this time after its retry. One step that succeeds proves nothing. */
+export const recoveryMs = 5000
+
+/** Confines an unexpected error to its key: that key backs off and is reported, while the loop goes on with the others. */
+export class ErrorBoundary {
+  readonly #env: Pick<Env, 'after'>
+  readonly #options: BoundaryOptions
+  readonly #entries = new Map<string, Entry>()
+  #isStopped = false
+
+  constructor(env: Pick<Env, 'after'>, options: BoundaryOptions) {
+    this.#env = env
+    this.#options = options
+  }
+
+  /** Skips the work while the key backs off. */
+  readonly guard: KeyGuard = (key, work) => {
+    if (this.isBackingOff(key)) return undefined
+    try {
+      return work()
+    } catch (error) {
+      this.fail(key, error)
+      return undefined
+    }
+  }
+
+  /** Reports the error, and retries the key after a delay that doubles each time. */
+  fail(key: string, error: unknown): void {
+    const { sink, backoff = defaultBackoff } = this.#options
+    if (sink === undefined) throw error
+    if (this.#isStopped || this.isBackingOff(key)) return
+    const entry = this.#entryOf(key)
+    entry.error = error
+    entry.isBackingOff = true
+    this.#setTimer(entry, backoffMs(backoff, ++entry.count), () => this.#retry(entry))
+    sink.add(entry)
+  }
+
+  /** Blames a batch of one key on that key. The keys of a larger batch become suspects, and are retried at once. */
+  failBatch(keys: readonly string[], error: unknown): void {
+    for (const key of keys) {
+      if (keys.length === 1) this.fail(key, error)
+      else if (!this.#isStopped && !this.isBackingOff(key)) this.#retry(this.#entryOf(key))
+    }
+  }
+
+  isBackingOff(key: string): boolean {
+    return this.#entries.size > 0 && this.#entries.get(key)?.isBackingOff === true
+  }
+
+  /** Whether the key has failed, alone or in a batch, and has not recovered yet. It must not share a batch. */
+  isSuspect(key: string): boolean {
+    return this.#entries.size > 0 && this.#entries.has(key)
+  }
+
+  /** Splits a batch, so that each suspect is alone. */
+  isolate<T>(batch: readonly T[], keyOf: (item: T) => string): readonly (readonly T[])[] {
+    if (this.#entries.size === 0) return [batch]
+    const others = batch.filter((item) => !this.isSuspect(keyOf(item)))
+    const suspects = batch.filter((item) => this.isSuspect(keyOf(item))).map((item) => [item])
+    return others.length === 0 ? suspects : [others, ...suspects]
+  }
+
+  /** Cancels all retries, and withdraws all reports. */
+  stop(): void {
+    this.#isStopped = true
+    for (const entry of this.#entries.values()) this.#delete(entry)
+  }
+
+  #entryOf(key: string): Entry {
+    const reset = () => {
+      this.#delete(entry)
+      this.#options.retry(key)
+    }
+    const entry = this.#entries.get(key) ?? { key, error: undefined, count: 0, isBackingOff: false, reset }
+    this.#entries.set(key, entry)
+    return entry
+  }
+
+  #retry(entry: Entry): void {
+    entry.isBackingOff = false
+    this.#awaitRecovery(entry)
+    this.#options.retry(entry.key)
+  }
+
+  #awaitRecovery(entry: Entry): void {
+    this.#setTimer(entry, recoveryMs, () => {
+      if (this.#options.isPending?.(entry.key) === true) this.#awaitRecovery(entry)
+      else this.#delete(entry)
+    })
+  }
+
+  #setTimer(entry: Entry, delayMs: number, fn: () => void): void {
+    entry.cancelTimer?.()
+    entry.cancelTimer = this.#env.after(delayMs, fn)
+  }
+
+  #delete(entry: Entry): void {
+    entry.cancelTimer?.()
+    this.#entries.delete(entry.key)
+    this.#options.sink?.delete(entry)
+  }
+}

@@ -1,0 +1,35 @@
+import { serviceNameIn, slotIn } from '../../model/local-volumes.js'
+import { hostnameOf, type Service } from '../../model/objects.js'
+import type { View } from '../../store/store.js'
+
+/** The object that a loop's key is about, as users know it. */
+export interface Subject {
+  readonly id: string
+  /** Such as `service web`. */
+  readonly name: string
+  readonly service?: Service
+}
+
+/** Finds the object behind a key, which is an ID or a `placeKey`. A service stands for its slots, tasks and data. */
+export function subjectOf(view: View, key: string): Subject | undefined {
+  const [id = ''] = key.split('/')
+  const copy = view.localVolumes.get(key)
+  const replica = copy?.users[0] ?? (slotIn(key) === undefined ? undefined : key)
+  const service =
+    replica === undefined
+      ? view.services.get(view.tasks.get(id)?.serviceId ?? id)
+      : view.services.by('name', serviceNameIn(replica).toLowerCase())[0]
+  if (service !== undefined) return { id: service.id, name: `service ${service.spec.Name}`, service }
+  const node = view.nodes.get(key)
+  const [kind, name] =
+    Object.entries({
+      node: node && hostnameOf(node),
+      task: view.tasks.get(key)?.id,
+      network: view.networks.get(key)?.spec.Name,
+      volume: view.volumes.get(key)?.spec.Name ?? copy?.source,
+      image: view.localImages.get(key)?.id,
+      'the move of': view.volumeMoves.get(key)?.volumes.join(', '),
+      'the certificate of': view.certificates.get(key)?.id,
+    }).find(([, found]) => found !== undefined) ?? []
+  return name === undefined ? undefined : { id: key, name: `${kind} ${name}` }
+}

@@ -1,0 +1,50 @@
+import { clusterOf } from '../../model/cluster-of.js'
+import type { LoopError } from '../../model/loop-errors.js'
+import { hostnameOf, type Node } from '../../model/objects.js'
+import { wholeCluster } from '../loop/loop.js'
+import { subjectOf } from '../loop/subject.js'
+import { nodeArgument } from '../policy/node-argument.js'
+import { problemId, type Problem, type ProblemFacts } from './problem.js'
+
+/** Finds the objects whose work keeps throwing, on the leader or on a node. */
+export function loopProblems(facts: ProblemFacts): readonly Problem[] {
+  const { view } = facts
+  return [
+    ...(clusterOf(view)?.loopErrors ?? []).flatMap((error) => loopProblem(facts, error)),
+    ...view.nodes
+      .unsorted()
+      .filter(({ loopErrors, status }) => loopErrors !== undefined && status.state !== 'down')
+      .flatMap((node) => (node.loopErrors ?? []).flatMap((error) => loopProblem(facts, error, node))),
+  ]
+}
+
+/** Words an error, unless its object is hidden from the user. @param node the node that has reported it. */
+export function loopProblem(
+  { view, wholeView = view }: ProblemFacts,
+  { loop, key, error }: LoopError,
+  node?: Node,
+): readonly Problem[] {
+  const subject = subjectOf(view, key)
+  const seesAll = view === wholeView
+  if (subject === undefined && key !== wholeCluster && !seesAll) return []
+  const { name = key === wholeCluster ? 'the whole swarm' : key, service } = subject ?? {}
+  // A node must not fail the deployments of services that it does not run.
+  const isAffected =
+    service !== undefined &&
+    (node === undefined || view.tasks.by('node', node.id).some(({ serviceId }) => serviceId === service.id))
+  const place = node === undefined ? loop : `${loop} on ${hostnameOf(node)}`
+  const host = node === undefined ? 'the leader' : nodeArgument(view, node)
+  return [
+    {
+      id: problemId('internal-error', node?.id, loop, key),
+      kind: 'internal-error',
+      // An unexpected error may quote anything, also of other stacks.
+      text: `${name} causes an internal error (${place})${seesAll ? `: ${error}` : ''}`,
+      advice: [
+        { text: 'Skep keeps retrying. If the error began with a change, undo that change.' },
+        { text: `Report it as a bug, with the log of skepd on ${host}.` },
+      ],
+      services: isAffected ? [service.spec.Name ?? ''] : [],
+    },
+  ]
+}
