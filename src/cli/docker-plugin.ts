@@ -1,3 +1,5 @@
+import { ownValue } from '../env/own.js'
+
 /**
  * The argument that Docker passes to a CLI plugin to ask for its metadata.
  * Source: docker/cli cli-plugins/metadata/metadata.go.
@@ -47,7 +49,7 @@ export function readPluginCall(args: readonly string[]): PluginCall {
   const rest = args.slice(isCompletion ? 1 : 0)
   for (let word = rest.shift(); word !== undefined && word !== 'skep'; word = rest.shift()) {
     const [, flag = word, inline] = /^(-\w(?=.)|--[\w-]+(?==))=?(.*)/s.exec(word) ?? []
-    const name = valueFlags[flag]
+    const name = ownValue(valueFlags, flag)
     if (name === undefined) continue
     const value = inline ?? rest.shift() ?? ''
     if (name !== '') environment[name] = value

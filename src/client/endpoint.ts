@@ -1,6 +1,7 @@
 import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { ownValue } from '../env/own.js'
 import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../model/docker-socket.js'
 import type { DaemonEndpoint } from './connection.js'
 import {
@@ -158,7 +159,7 @@ export function proxyVariables(
   environment: ProcessVariables,
 ): Record<string, string> {
   const { proxies } = readConfig(environment)
-  const settings = proxies?.[findEndpoint(flag, environment).url] ?? proxies?.['default'] ?? {}
+  const settings = ownValue(proxies, findEndpoint(flag, environment).url) ?? proxies?.['default'] ?? {}
   return Object.fromEntries(
     Object.entries(settings).flatMap(([key, value]) => {
       const [, scheme] = /^(https?|ftp|no|all)proxy$/.exec(key.toLowerCase()) ?? []

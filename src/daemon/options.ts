@@ -98,18 +98,18 @@ export function parseConfigFile(path: string, text: string): RawOptions {
   }
   if (typeof json !== 'object' || json === null || Array.isArray(json)) throw fail('it must be a JSON object')
   const options: Record<string, unknown> = {}
-  const engine: Record<string, unknown> = {}
+  const engine = new Map<string, unknown>()
   for (const [key, value] of Object.entries(json)) {
     const spec = optionSpecs.find(({ flag, configKey }: OptionSpec) => flag === key || configKey === key)
     const refused = refusedFlags.find(({ flag, configKey }) => flag === key || configKey === key)
     if (refused !== undefined) throw fail(`"${key}" is not supported: ${refused.why}`)
     // dockerd judges its own settings, because each release adds some.
-    if (spec === undefined || spec.flag === 'config-file') engine[key] = value
+    if (spec === undefined || spec.flag === 'config-file') engine.set(key, value)
     else if (!fits(spec, value))
       throw fail(`"${key}" must be a ${spec.type === 'list' ? 'list of strings' : spec.type}`)
     else options[spec.flag] = value
   }
-  return Object.keys(engine).length === 0 ? options : { ...options, engineDirectives: engine }
+  return engine.size === 0 ? options : { ...options, engineDirectives: Object.fromEntries(engine) }
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Counts how often each word occurs. */
 export function countsOf(words: Iterable<string>): Readonly<Record<string, number>> {
-  const counts: Record<string, number> = {}
-  for (const word of words) counts[word] = (counts[word] ?? 0) + 1
-  return counts
+  const counts = new Map<string, number>()
+  for (const word of words) counts.set(word, (counts.get(word) ?? 0) + 1)
+  return Object.fromEntries(counts)
 }

@@ -1,4 +1,5 @@
 import { BlockList, isIP } from 'node:net'
+import { ownValue } from '../env/own.js'
 import { clusterError } from './errors.js'
 import type { Node } from './objects.js'
 import type { TaskSpec } from './spec/index.js'
@@ -78,10 +79,10 @@ export function constrainedValue(key: string, node: ConstrainedNode): string | u
     default:
       // The prefix is case-insensitive, but the label name is case-sensitive.
       if (name.length > nodeLabels.length && name.startsWith(nodeLabels)) {
-        return node.spec.Labels?.[key.slice(nodeLabels.length)] ?? ''
+        return ownValue(node.spec.Labels, key.slice(nodeLabels.length)) ?? ''
       }
       if (name.length > engineLabels.length && name.startsWith(engineLabels)) {
-        return node.description?.Engine?.Labels?.[key.slice(engineLabels.length)] ?? ''
+        return ownValue(node.description?.Engine?.Labels, key.slice(engineLabels.length)) ?? ''
       }
       return undefined
   }

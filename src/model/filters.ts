@@ -1,3 +1,4 @@
+import { ownValue } from '../env/own.js'
 import { badRequest, errorText, SwarmError } from './errors.js'
 import { parseDurationMs } from './duration.js'
 import { tryParseJson } from './json.js'
@@ -131,7 +132,7 @@ export class Filters {
 
 /** Returns a filter's boolean, or undefined unless it has exactly one value, which is a boolean. */
 export function booleanOf([word = '', another]: readonly string[]): boolean | undefined {
-  return another === undefined && Object.hasOwn(booleans, word) ? booleans[word] : undefined
+  return another === undefined ? ownValue(booleans, word) : undefined
 }
 
 function readFilters(text: string): Map<string, readonly string[]> {

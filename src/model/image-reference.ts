@@ -1,4 +1,5 @@
 import { memoize } from '../env/memoize.js'
+import { ownValue } from '../env/own.js'
 
 /** A parsed image reference, with the default registry and namespace filled in. */
 export interface ImageReference {
@@ -68,6 +69,6 @@ export function isSameTag(a: string, b: string): boolean {
 function isDigest(text: string): boolean {
   if (!digestPattern.test(text)) return false
   const [algorithm = '', hex = ''] = text.split(':')
-  const length = digestLengths[algorithm]
+  const length = ownValue(digestLengths, algorithm)
   return length === undefined || (hex.length === length && hex === hex.toLowerCase())
 }

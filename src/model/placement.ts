@@ -1,4 +1,5 @@
 import { memoize } from '../env/memoize.js'
+import { ownValue } from '../env/own.js'
 import type { AffinityTerm, ServiceSelector } from './labels/affinity.js'
 import { readValidLabel, type LabelValue } from './labels/index.js'
 import type { Node } from './objects.js'
@@ -38,7 +39,7 @@ export const hasPlacementLabels = (labels: Labels | undefined): boolean =>
 /** Whether the selector matches a service with this name and these labels. */
 export function selects(selector: ServiceSelector, name: string, labels: Labels | undefined): boolean {
   if ('name' in selector) return selector.name === name
-  const value = labels?.[selector.label]
+  const value = ownValue(labels, selector.label)
   return value !== undefined && (selector.value === undefined || selector.value === value)
 }
 
@@ -58,5 +59,5 @@ export function spreadDescriptors(
 export function spreadValue(descriptor: string, node: Node): string {
   const [owner = '', , ...name] = descriptor.split('.')
   const labels = owner.toLowerCase() === 'node' ? node.spec.Labels : node.description?.Engine?.Labels
-  return labels?.[name.join('.')] ?? ''
+  return ownValue(labels, name.join('.')) ?? ''
 }

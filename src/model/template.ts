@@ -1,4 +1,5 @@
 import { posix } from 'node:path'
+import { ownValue } from '../env/own.js'
 import { errorText } from './errors.js'
 import { taskName, type Task } from './objects.js'
 import type { ContainerSpec, Mount } from './spec/index.js'
@@ -143,7 +144,7 @@ export function payloadExpander(context: TemplateContext, sources: PayloadSource
       parameters: ['string'],
       call: ([name]) => {
         const key = asText(name)
-        return Object.hasOwn(sources.env, key) ? sources.env[key] : ''
+        return ownValue(sources.env, key) ?? ''
       },
     },
   })

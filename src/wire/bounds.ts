@@ -1,4 +1,5 @@
 import { Type, type TSchema } from 'typebox'
+import { ownValue } from '../env/own.js'
 import { lastTimeMs } from '../model/time.js'
 import { printable, printableLines } from '../model/printable.js'
 
@@ -122,17 +123,13 @@ function plainObject(
   const kept: [string, unknown][] = []
   let isSame = true
   for (const name of Object.keys(fields)) {
-    const schema = properties === undefined ? inner : fieldOf(properties, name)
+    const schema = properties === undefined ? inner : ownValue(properties, name)
     const plainName = properties === undefined ? printable(name) : name
     const field = schema && plainValue(schema, fields[name])
     if (schema !== undefined) kept.push([plainName, field])
     isSame &&= plainName === name && field === fields[name]
   }
   return isSame ? fields : Object.fromEntries(kept)
-}
-
-function fieldOf(properties: Readonly<Record<string, SchemaNode>>, name: string): SchemaNode | undefined {
-  return Object.hasOwn(properties, name) ? properties[name] : undefined
 }
 
 /** The fields of a `Stamp` that both a folder and a task's status have, apart from its ID. */

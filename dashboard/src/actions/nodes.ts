@@ -1,3 +1,4 @@
+import { ownValue } from '../../../src/env/own.js'
 import { argv, inline } from '../../../src/model/shell.js'
 import { hostname, nodeName, nodes, tasksByNode } from '../api/derived.js'
 import { call, get } from '../api/http.js'
@@ -98,7 +99,13 @@ export function setLabel(node: Node, label: string, value: string): Action {
       changes:
         key === ''
           ? []
-          : [{ path: `Labels[${key}]`, ...(Labels[key] !== undefined && { before: Labels[key] }), after }],
+          : [
+              {
+                path: `Labels[${key}]`,
+                ...(ownValue(Labels, key) !== undefined && { before: ownValue(Labels, key) }),
+                after,
+              },
+            ],
       notes: ['Services whose constraints use this label may start or stop tasks on this node.'],
     }),
     command: ({ label: key = '', value: after = '' }) =>

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { ownValue } from '../../env/own.js'
 import { call, checked, type Api } from '../api/call.js'
 import { mountsOf } from '../compose/files/binds.js'
 import { ComposeError } from '../compose/positions.js'
@@ -91,7 +92,9 @@ export function compareVolume({ DriverConfig: config, Labels = {} }: Declaration
     return isPlainVolume(declared) && copy.labels?.[stackLabel] !== stack
       ? 'driver and driver_opts'
       : 'conflict'
-  return Object.entries(labels).every(([name, value]) => copy.labels?.[name] === value) ? 'same' : 'labels'
+  return Object.entries(labels).every(([name, value]) => ownValue(copy.labels, name) === value)
+    ? 'same'
+    : 'labels'
 }
 
 /** Whether an existing volume has the declared driver and options. Returns undefined if its options are unknown. */
@@ -103,7 +106,9 @@ function hasSameSettings(
   if (copy.isPlain && Object.keys(declared.Options).length === 0) return true
   if (copy.options === undefined) return copy.isPlain && !isPlainVolume(declared) ? false : undefined
   // Podman adds options of its own, with upper-case names. Leave those out of the comparison.
-  const options = Object.entries(copy.options).filter(([key]) => key in declared.Options || /[a-z]/.test(key))
+  const options = Object.entries(copy.options).filter(
+    ([key]) => Object.hasOwn(declared.Options, key) || /[a-z]/.test(key),
+  )
   if (isDeepStrictEqual(Object.fromEntries(options), { ...declared.Options })) return true
   // An engine may not know the options of a plugin volume that another node created, so empty means unknown.
   return declared.Driver === 'local' || options.length > 0 ? false : undefined

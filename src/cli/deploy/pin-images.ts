@@ -1,4 +1,5 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
+import { ownValue } from '../../env/own.js'
 import { isSameTag, parseImageReference } from '../../model/image-reference.js'
 import { usesLocalImage } from '../../model/local-images.js'
 import { placeOf, protectedMounts } from '../../model/service-data.js'
@@ -32,7 +33,7 @@ const policyAdvice =
 export async function pinImages(draft: StackDraft, context: DeployContext): Promise<DraftEdit> {
   const { options, project } = context
   const policyOf = ({ Name }: ServiceSpec) =>
-    project.model.services[keyOfService(Name, project.model) ?? '']?.pull_policy
+    ownValue(project.model.services, keyOfService(Name, project.model) ?? '')?.pull_policy
   // Skep treats `daily` and the other periods like `always`.
   const pulls = (spec: ServiceSpec) =>
     options.pull || /^(always|refresh|daily|weekly|every_)/.test(policyOf(spec) ?? '')

@@ -18,12 +18,14 @@ export async function registryHeaders(
   const registries = new Set(
     services.flatMap(({ TaskTemplate: task }) => registryOf(task?.ContainerSpec?.Image ?? '') ?? []),
   )
-  const logins: Record<string, object> = {}
+  const logins = new Map<string, object>()
   for (const registry of registries) {
     const login = await credentials.find(registry)
-    if (login !== undefined) logins[registry] = login
+    if (login !== undefined) logins.set(registry, login)
   }
-  return { 'X-Registry-Config': Buffer.from(JSON.stringify(logins)).toString('base64url') }
+  return {
+    'X-Registry-Config': Buffer.from(JSON.stringify(Object.fromEntries(logins))).toString('base64url'),
+  }
 }
 
 /**

@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
+import { ownValue } from '../../env/own.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 import { cronLabel } from '../../model/cron.js'
 import { call } from '../api/call.js'
@@ -70,6 +71,6 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
 
 /** A variable without a value gets that of this shell, as in Docker. */
 function withValue(variable: string): string {
-  const value = process.env[variable]
+  const value = ownValue(process.env, variable)
   return value === undefined ? variable : `${variable}=${value.replaceAll('{{', '{{"{{"}}')}`
 }

@@ -1,3 +1,4 @@
+import { ownValue } from '../../env/own.js'
 import type { Advice, Problem, Warning } from '../../manager/problems/problem.js'
 import { argv, commandLine } from '../../model/shell.js'
 import type { CronState } from '../../routes/schema/cron.js'
@@ -85,7 +86,7 @@ function lastChangeText({
 }: NonNullable<SwarmState['services'][number]['lastChange']>): string {
   const [first, ...more] = changeTexts(changes ?? [])
   const what = first === undefined ? '' : `: ${first}${more.length === 0 ? '' : ` and ${more.length} more`}`
-  return `${verbs[cause] ?? 'updated'} ${timeText(setAt)}, revision ${revision}${what}`
+  return `${ownValue(verbs, cause) ?? 'updated'} ${timeText(setAt)}, revision ${revision}${what}`
 }
 
 /** Formats a table of the services that are cron jobs, preceded by a blank line. Returns no lines if there are none. */

@@ -1,3 +1,4 @@
+import { ownValue } from '../../env/own.js'
 import { serviceNameIn } from '../../model/local-volumes.js'
 import { stackOf } from '../../model/stack.js'
 import type { AuditAttempt } from '../../store/audit.js'
@@ -83,7 +84,7 @@ export function describeWrite(view: View, write: keyof Control, args: unknown): 
 
 function tryFind(view: View, kind: string, ref: string): Labelled | undefined {
   try {
-    return finders[kind]?.(view, ref)
+    return ownValue(finders, kind)?.(view, ref)
   } catch {
     // The write itself reports an object that is missing or ambiguous.
     return undefined

@@ -1,3 +1,4 @@
+import { ownValue } from '../../env/own.js'
 import { parseMountGrant } from '../../model/access.js'
 import { oneOffLabel } from '../../model/one-off.js'
 import { parseProjectPaths, projectPathsLabel } from '../../model/service-data.js'
@@ -43,7 +44,7 @@ export const keptProjectPaths: Rule<string> = (text, scope) => {
   if (paths === undefined) return refuse('it is malformed', askAdministrator)
   const before = scope.isStored ? paths : parseProjectPaths(deployedSpec(scope)?.Labels?.[projectPathsLabel])
   const added = Object.entries(paths).find(
-    ([name, path]) => before?.[name] !== path || bindsOf(scope.service, path).length === 0,
+    ([name, path]) => ownValue(before, name) !== path || bindsOf(scope.service, path).length === 0,
   )
   if (added === undefined) return undefined
   const [name, path] = added

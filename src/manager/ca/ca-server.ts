@@ -193,7 +193,7 @@ function requesterIn(
 ): Requester {
   const cluster = clusterIn(view)
   // A removed node counts as a new node, so it can join again with a token.
-  if (peer !== undefined && !(peer.nodeId in cluster.blacklistedCertificates)) {
+  if (peer !== undefined && !Object.hasOwn(cluster.blacklistedCertificates, peer.nodeId)) {
     const node = view.nodes.get(peer.nodeId)
     if (node !== undefined) {
       return { id: node.id, role: node.role, isWitness: node.witness === true, isNew: false }

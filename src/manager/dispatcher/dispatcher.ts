@@ -563,7 +563,7 @@ class Term implements SessionHost {
   #isBlacklisted(nodeId: string): boolean {
     return this.#store.view.clusters
       .list()
-      .some(({ blacklistedCertificates }) => nodeId in blacklistedCertificates)
+      .some(({ blacklistedCertificates }) => Object.hasOwn(blacklistedCertificates, nodeId))
   }
 
   /**

@@ -14,7 +14,7 @@ export function presentRole(
   { nodeId, role }: NodeIdentity,
   shown?: { readonly certificate: Certificate; readonly nowMs: number },
 ): NodeRole | undefined {
-  if (clusters.list().some(({ blacklistedCertificates }) => nodeId in blacklistedCertificates))
+  if (clusters.list().some(({ blacklistedCertificates }) => Object.hasOwn(blacklistedCertificates, nodeId)))
     return undefined
   const node = nodes.get(nodeId)
   if (node === undefined) {
@@ -49,7 +49,9 @@ export function nodesWithOtherRoles({ changes }: Commit): ReadonlySet<string> {
       }
       if (change.table !== 'clusters') return []
       const before = change.before?.blacklistedCertificates ?? {}
-      return Object.keys(change.after?.blacklistedCertificates ?? {}).filter((nodeId) => !(nodeId in before))
+      return Object.keys(change.after?.blacklistedCertificates ?? {}).filter(
+        (nodeId) => !Object.hasOwn(before, nodeId),
+      )
     }),
   )
 }

@@ -1,3 +1,5 @@
+import { ownValue } from '../../env/own.js'
+
 /** Compares JSON values deeply. As in protobuf, a missing field, an empty list and `undefined` are equal. */
 export function sameValue(a: unknown, b: unknown): boolean {
   if (a === b) return true
@@ -9,8 +11,8 @@ export function sameValue(a: unknown, b: unknown): boolean {
   }
   const left = a as Readonly<Record<string, unknown>>
   const right = b as Readonly<Record<string, unknown>>
-  for (const key in left) if (!sameValue(left[key], right[key])) return false
-  for (const key in right) if (!(key in left) && !isNothing(right[key])) return false
+  for (const key in left) if (!sameValue(left[key], ownValue(right, key))) return false
+  for (const key in right) if (!Object.hasOwn(left, key) && !isNothing(right[key])) return false
   return true
 }
 

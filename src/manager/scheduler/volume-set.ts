@@ -1,3 +1,4 @@
+import { ownValue } from '../../env/own.js'
 import { isExclusive, isReleasing, pluginOn } from '../../model/cluster-volumes.js'
 import {
   hostnameOf,
@@ -213,6 +214,6 @@ const groupPrefix = 'group:'
 function isReachable(own: Topology | undefined, accessible: readonly Topology[]): boolean {
   if (own === undefined || accessible.length === 0) return true
   return accessible.some(({ Segments = {} }) =>
-    Object.entries(Segments).every(([name, segment]) => own.Segments?.[name] === segment),
+    Object.entries(Segments).every(([name, segment]) => ownValue(own.Segments, name) === segment),
   )
 }

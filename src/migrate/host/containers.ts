@@ -1,5 +1,6 @@
 // Lists, stops and removes the containers of this host's tasks during a migration.
 import Type, { type Static } from 'typebox'
+import { ownValue } from '../../env/own.js'
 import { filtersQuery, type ListFilters } from '../../model/filters.js'
 import { Shape } from '../../model/shape.js'
 import { stringMap } from '../../model/spec/schema.js'
@@ -111,7 +112,7 @@ export async function removeTasks(
   graceSeconds: MigrationPlan['graceSeconds'],
 ): Promise<void> {
   const remove = async ({ Id, Labels }: ListedContainer) => {
-    const seconds = graceSeconds[Labels?.[serviceIdLabel] ?? ''] ?? stopTimeoutSeconds({ spec: {} })
+    const seconds = ownValue(graceSeconds, Labels?.[serviceIdLabel] ?? '') ?? stopTimeoutSeconds({ spec: {} })
     const timeoutMs = seconds * 1000 + stopMarginMs
     await tolerating([404], engine.send('POST', `/containers/${Id}/stop?t=${seconds}`, undefined, timeoutMs))
     // Ignore 404 and 409, because the swarm agent may be removing the same container.

@@ -1,3 +1,4 @@
+import { ownValue } from '../../env/own.js'
 import { errorText } from '../errors.js'
 import { printed } from './format.js'
 import { shownAlone, type TemplateFunction } from './functions.js'
@@ -279,7 +280,7 @@ class Evaluator {
   ): TemplateValue {
     this.#node = operand
     const { name } = operand
-    const definition = this.#functions[name]
+    const definition = ownValue(this.#functions, name)
     if (definition === undefined) throw this.#error(`${goQuote(name)} is not a defined function`)
     const { parameters, rest, call } = definition
     const count = others.length + piped.length

@@ -1,3 +1,4 @@
+import { ownValue } from '../../env/own.js'
 import type { NetworkIdentity } from '../../manager/control/attachments.js'
 import type { CreateBody, EndpointSettings } from '../../worker/engine/types.js'
 import { chosenSettings, localEndpoint, type EndpointRequest } from './requests.js'
@@ -26,7 +27,7 @@ export function splitEndpoints(
   const requests = new Map<string, EndpointRequest>()
   for (const [ref, { id, name }] of found) {
     const isMain = found.get(mode)?.id === id
-    const settings = chosenSettings(endpoints[ref] ?? {})
+    const settings = chosenSettings(ownValue(endpoints, ref) ?? {})
     const MacAddress = settings.MacAddress || (isMain && body.MacAddress) || ''
     requests.set(id, {
       network: name,

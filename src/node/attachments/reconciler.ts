@@ -1,5 +1,6 @@
 import type { ContainerInspect } from '../../client/responses.js'
 import type { Env } from '../../env/env.js'
+import { ownValue } from '../../env/own.js'
 import { activeStates } from '../../worker/executor/dockerd/container-states.js'
 import type { AssignedTask, Executor, NetworkPlan } from '../../worker/executor/interface.js'
 import { errorText, hasCode, SwarmError } from '../../model/errors.js'
@@ -160,7 +161,7 @@ export class Reconciler {
    * Docker 28 accepts a MAC address only at container creation, so a new endpoint would lose it.
    */
   async #keepsMac({ NetworkSettings }: ContainerInspect, name: string): Promise<boolean> {
-    const endpoint = NetworkSettings.Networks?.[name]
+    const endpoint = ownValue(NetworkSettings.Networks, name)
     const request = endpoint && endpointRequestOf(endpoint)
     if ((request?.settings.MacAddress ?? '') === '') return false
     const current = (await this.#host.engine.listNetworks()).find(({ Name }) => Name === name)

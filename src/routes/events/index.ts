@@ -2,6 +2,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { anySignal } from '../../env/any-signal.js'
 import { chunksOf } from '../../env/chunks.js'
 import { inTime } from '../../env/deadline.js'
+import { ownValue } from '../../env/own.js'
 import { inSlices } from '../../env/turns.js'
 import { isWithin, type TimeRange } from '../../manager/events/event-log.js'
 import { encodeEvent, type SwarmEvent } from '../../manager/events/event.js'
@@ -203,7 +204,7 @@ function matchesEventFilters(event: SwarmEvent, filters: Filters): boolean {
 }
 
 function isOf(key: string, { attributes }: SwarmEvent, filters: Filters): boolean {
-  return [attributes[key], attributes[`${key}.name`]].some(
+  return [ownValue(attributes, key), attributes[`${key}.name`]].some(
     (value) => value !== undefined && filters.allowsPrefixOf(key, value),
   )
 }

@@ -31,7 +31,9 @@ export function connectRoutes(app: FastifyInstance, { env, backend: { engine, sw
     if (carriers.length === 1) return undefined
     const api = new EngineApi(engine)
     const joined = (await api.findContainer(container))?.NetworkSettings.Networks ?? {}
-    return (await api.listNetworks()).find(({ Id, Name }) => carriers.includes(Id) && Name in joined)?.Id
+    return (await api.listNetworks()).find(
+      ({ Id, Name }) => carriers.includes(Id) && Object.hasOwn(joined, Name),
+    )?.Id
   }
 
   const connect = async (request: FastifyRequest<WithId>, reply: FastifyReply) => {

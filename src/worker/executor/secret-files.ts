@@ -76,15 +76,19 @@ export function planFiles(task: AssignedTask, dependencies: Dependencies): reado
 
 /** Returns the data that templates may read: secrets and configs by target name, and the unexpanded environment. */
 function payloadSources(spec: ContainerSpec, dependencies: Dependencies): PayloadSources {
-  const secrets: Record<string, string> = {}
+  const secrets = new Map<string, string>()
   for (const { SecretID = '', SecretName = '', File } of spec.Secrets ?? []) {
     const data = dependencies.secret(SecretID)?.data
-    if (data !== undefined) secrets[File?.Name ?? SecretName] = data.toString('utf8')
+    if (data !== undefined) secrets.set(File?.Name ?? SecretName, data.toString('utf8'))
   }
-  const configs: Record<string, string> = {}
+  const configs = new Map<string, string>()
   for (const { ConfigID = '', ConfigName = '', File } of spec.Configs ?? []) {
     const data = dependencies.config(ConfigID)?.data
-    if (data !== undefined) configs[File?.Name ?? ConfigName] = data.toString('utf8')
+    if (data !== undefined) configs.set(File?.Name ?? ConfigName, data.toString('utf8'))
   }
-  return { secrets, configs, env: parsePairs(spec.Env ?? []) }
+  return {
+    secrets: Object.fromEntries(secrets),
+    configs: Object.fromEntries(configs),
+    env: parsePairs(spec.Env ?? []),
+  }
 }

@@ -41,6 +41,8 @@ const oddEndings = [
   '/\xff',
   '?%',
   '?filters=null',
+  '?filters={"label":["constructor"],"__proto__":{"toString":true}}',
+  '?__proto__=a&constructor=b',
   '?filters={"a":[1]}',
   '?since=1e999&tail=-1',
   '?a=1'.repeat(2000),

@@ -51,6 +51,9 @@ export function mutateBytes(random: Random, input: Buffer): Buffer {
   return Buffer.concat(parts())
 }
 
+/** The names that every object inherits, such as `constructor` and `__proto__`. */
+export const inheritedNames = Object.getOwnPropertyNames(Object.prototype)
+
 const oddValues: readonly unknown[] = [
   null,
   true,
@@ -64,6 +67,8 @@ const oddValues: readonly unknown[] = [
   '\ud800',
   '\0',
   '__proto__',
+  'constructor',
+  'node.labels.constructor==x',
   '../..',
   '{{',
   'a'.repeat(20_000),
@@ -77,11 +82,13 @@ const oddValues: readonly unknown[] = [
   JSON.parse('{"__proto__":{"a":1}}'),
 ]
 
-/** Replaces one field of `value`, at any depth. */
+/** Replaces one field of `value`, or copies it under an inherited name, at any depth. */
 export function mutateJson(random: Random, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || random() < 0.1) return pick(random, oddValues)
   const entries = Object.entries(value)
   const chosen = below(random, entries.length)
+  if (!Array.isArray(value) && random() < 0.1)
+    return { ...value, [pick(random, inheritedNames)]: (entries[chosen]?.[1] ?? '') as unknown }
   const changed = entries.map(
     ([name, member], at) => [name, at === chosen ? mutateJson(random, member) : member] as const,
   )

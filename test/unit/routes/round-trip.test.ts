@@ -13,6 +13,7 @@ import {
   VolumeCreateOptionsSchema,
 } from '../../../src/model/spec/index.js'
 import { aNode, newObject } from '../../lib/builders.js'
+import { inheritedNames } from '../../lib/fuzz/mutations.js'
 import { testApp, type TestApp } from './fake-backend.js'
 
 /**
@@ -55,7 +56,7 @@ function fullSpec(schema: Schema, given: Given, path = ''): unknown {
     return Object.fromEntries(fields.filter(([, value]) => value !== undefined)) as object
   }
   if (type === 'array') return items && [fullSpec(items, given, `${path}[]`)]
-  if (type === 'object') return { key: 'value' }
+  if (type === 'object') return Object.fromEntries(['key', ...inheritedNames].map((key) => [key, 'value']))
   if (type === 'boolean') return true
   if (type === 'integer') return number
   if (type === 'number') return 0.5

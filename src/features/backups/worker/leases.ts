@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { Condition } from '../../../env/condition.js'
 import { replaceFile } from '../../../env/io.js'
+import { ownValue } from '../../../env/own.js'
 import { WorkQueue } from '../../../env/work-queue.js'
 import type { AssignedTask } from '../../../model/assigned-task.js'
 import { Shape } from '../../../model/shape.js'
@@ -65,7 +66,7 @@ export class Leases {
     if (this.#held.length === 0) return
     this.#resumed = this.#tell({}).then(async (alarms) => {
       const resume = (lease: HeldLease) => {
-        const alarm = alarms?.[lease.key]
+        const alarm = ownValue(alarms, lease.key)
         return alarm ? { ...lease, sinceMs: alarm.atMs - shares.kill * lease.delayMs } : lease
       }
       await this.#hold(this.#held.map(resume))

@@ -30,13 +30,13 @@ export async function localNetworksIn(
   { store, findLocalNetwork }: Pick<ControlContext, 'store' | 'findLocalNetwork'>,
   spec: ServiceSpec,
 ): Promise<Readonly<Record<string, string>>> {
-  const found: Record<string, string> = {}
+  const found = new Map<string, string>()
   for (const { Target: target = '' } of [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])]) {
     if (isOfCluster(store.view, target)) continue
     const local = await findLocalNetwork(target)
-    if (local !== undefined) found[target] = local
+    if (local !== undefined) found.set(target, local)
   }
-  return found
+  return Object.fromEntries(found)
 }
 
 function isOfCluster(view: View, target: string): boolean {

@@ -1,3 +1,5 @@
+import { ownValue } from '../../../env/own.js'
+
 /** The lists in a service spec whose order does not matter. `docker service update` sorts some of them. */
 const sets: ReadonlySet<string> = new Set([
   'Aliases',
@@ -27,7 +29,7 @@ function visit(next: unknown, before: unknown, name: string): unknown {
   }
   if (!isObject(next) || !isObject(before)) return next
   return Object.fromEntries(
-    Object.entries(next).map(([field, value]) => [field, visit(value, before[field], field)]),
+    Object.entries(next).map(([field, value]) => [field, visit(value, ownValue(before, field), field)]),
   )
 }
 

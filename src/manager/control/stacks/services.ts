@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
+import { ownValue } from '../../../env/own.js'
 import { findCycle, waitingText, type Dependency } from '../../../model/dependencies.js'
 import { badRequest, SwarmError } from '../../../model/errors.js'
 import { isSameTag, parseImageReference } from '../../../model/image-reference.js'
@@ -46,7 +47,7 @@ export function applyServices(
     const mustRestart = dependsOn.some(({ dependsOn: other, restart }) => restart && renewed.has(other))
     const isForced = mustRestart && !replacesAllTasks(tx, service)
     const desired = isForced ? { ...service, spec: forced(service.spec) } : service
-    const registryAuth = registryAuths[registryOf(service.spec)]
+    const registryAuth = ownValue(registryAuths, registryOf(service.spec))
     return naming(service.name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
   })
   // Check ports and routes only after all services are updated, because they may move from one service to another.

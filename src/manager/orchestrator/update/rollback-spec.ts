@@ -1,3 +1,4 @@
+import { ownValue } from '../../../env/own.js'
 import { guardsOf, hasRoute, publishedRoute, routesOf } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 
@@ -9,7 +10,7 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 export function rollbackSpec({ Labels = {} }: ServiceSpec, previous: ServiceSpec): ServiceSpec | undefined {
   const names = new Set(guardsOf(Labels).map((guard) => `skep.http.${guard}`))
   const changed = Object.entries(Labels).filter(
-    ([name, value]) => names.has(name) && value !== previous.Labels?.[name],
+    ([name, value]) => names.has(name) && value !== ownValue(previous.Labels, name),
   )
   const [routes, restored] = [routesOf(Labels), routesOf(previous.Labels)]
   const shared = restored.filter((route) => hasRoute(routes, route))

@@ -4,6 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { dirname } from 'node:path'
 import { isListening } from '../../../env/detached.js'
 import { limitRequests } from '../../../env/http-limits.js'
+import { ownValue } from '../../../env/own.js'
 import { readAtMost } from '../../../env/read-at-most.js'
 import { badRequest, errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import { hostKernel } from '../apply/host-kernel.js'
@@ -80,7 +81,7 @@ export class NetworkPlugin {
 
 async function respond(driver: NetworkDriver, request: IncomingMessage): Promise<object> {
   const name = request.url?.slice(1) ?? ''
-  const call = Object.hasOwn(driver.calls, name) ? driver.calls[name] : undefined
+  const call = ownValue(driver.calls, name)
   const body = await readCall(request)
   if (call === undefined) throw new SwarmError('Unimplemented', `the driver ${driverName} has no ${name}`)
   return call(body === '' ? {} : (JSON.parse(body) as unknown))

@@ -1,4 +1,5 @@
 import type { Env } from '../../../env/env.js'
+import { ownValue } from '../../../env/own.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { ContainerCreateBody } from '../types.js'
 import { simBehaviour } from './behaviour.js'
@@ -227,7 +228,7 @@ const signalNumbers: Readonly<Record<string, string>> = {
 /** Normalizes a signal name: `TERM`, `sigterm`, `15` and the empty string all become `SIGTERM`. */
 export function signalName(text: string): string {
   if (text === '') return 'SIGTERM'
-  const byNumber = signalNumbers[text]
+  const byNumber = ownValue(signalNumbers, text)
   if (byNumber !== undefined) return byNumber
   const upper = text.toUpperCase()
   return upper.startsWith('SIG') ? upper : `SIG${upper}`

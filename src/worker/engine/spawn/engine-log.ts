@@ -1,5 +1,6 @@
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync, watch, type FSWatcher } from 'node:fs'
 import type { Logger } from '../../../env/log.js'
+import { ownValue } from '../../../env/own.js'
 
 /** The log file is truncated when it exceeds this size, after all of it has been forwarded. */
 const longestBytes = 8 << 20
@@ -102,12 +103,12 @@ const levels: Readonly<Record<string, LogLine['level']>> = {
 
 /** Parses a line in logrus's text format: `time="…" level=info msg="…" key=value`. */
 export function parseLine(line: string): LogLine | undefined {
-  const pairs: Record<string, string> = {}
+  const pairs = new Map<string, string>()
   for (const [, key = '', value = ''] of line.matchAll(/([\w.-]+)=("(?:[^"\\]|\\.)*"|\S*)/g)) {
-    pairs[key] ??= value.startsWith('"') ? unquote(value) : value
+    if (!pairs.has(key)) pairs.set(key, value.startsWith('"') ? unquote(value) : value)
   }
-  const { time, level = '', msg, ...fields } = pairs
-  const known = levels[level]
+  const { time, level = '', msg, ...fields } = Object.fromEntries(pairs)
+  const known = ownValue(levels, level)
   if (!line.startsWith('time=') || time === undefined || known === undefined || msg === undefined)
     return undefined
   return { level: known, message: msg, fields }

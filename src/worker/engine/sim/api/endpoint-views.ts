@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { ownValue } from '../../../../env/own.js'
 import { parseIpSubnet } from '../../../../model/ip.js'
 import type { ContainerCreateBody, EndpointSettings } from '../../types.js'
 import type { SimContainer } from '../container.js'
@@ -45,7 +46,7 @@ export function endpointsOf(
 ): Readonly<Record<string, object>> {
   return Object.fromEntries(
     container.spec.networks.map((name) => {
-      const settings = networking?.EndpointsConfig?.[name] ?? {}
+      const settings = ownValue(networking?.EndpointsConfig, name) ?? {}
       const endpoint = {
         IPAMConfig: settings.IPAMConfig ?? null,
         Links: null,
@@ -63,7 +64,7 @@ export function endpointsOf(
 
 /** Returns one entry of `Containers` in `GET /networks/{id}`. */
 export function memberOf(network: SimNetwork, container: SimContainer): object {
-  const settings = container.spec.body().NetworkingConfig?.EndpointsConfig?.[network.name] ?? {}
+  const settings = ownValue(container.spec.body().NetworkingConfig?.EndpointsConfig, network.name) ?? {}
   const { EndpointID, MacAddress, IPAddress, IPPrefixLen } = addressing(network, container, settings)
   return {
     Name: container.spec.name,

@@ -1,3 +1,4 @@
+import { ownValue } from '../../../../env/own.js'
 import { badRequest, SwarmError } from '../../../../model/errors.js'
 import { connectBodyShape } from '../../../../client/responses.js'
 import type { SimWorld } from '../world.js'
@@ -33,6 +34,6 @@ function read(world: SimWorld, { ref, body }: SimRequest) {
   if (network === undefined && container.state === 'running')
     throw new SwarmError('NotFound', `network ${ref} not found`)
   const configured = container.spec.body().NetworkingConfig?.EndpointsConfig
-  const endpoints = new Map(container.spec.networks.map((name) => [name, configured?.[name] ?? {}]))
+  const endpoints = new Map(container.spec.networks.map((name) => [name, ownValue(configured, name) ?? {}]))
   return { container, ref, name: network?.name ?? ref, endpoints, settings: body.EndpointConfig ?? {} }
 }
