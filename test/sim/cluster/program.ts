@@ -10,6 +10,7 @@ export { WitnessDirectory } from '../../../src/node/roles/witness-directory.js'
 export { collectUsage } from '../../../src/features/usage/manager/collect.js'
 export { backupsOnWorker } from '../../../src/features/backups/worker/index.js'
 export { csiOnWorker } from '../../../src/features/csi/worker/index.js'
+export { TraefikLink } from '../../../src/features/https/worker/proxy-link.js'
 
 export const managerParts = await loadAll(Object.values(features).map(({ manager }) => manager))
 

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { TraefikLink } from '../../../src/features/https/worker/proxy-link.js'
 import type { ProxyConfig } from '../../../src/features/https/worker/traefik-config.js'
 import { EngineApi } from '../../../src/worker/engine/api.js'
 import { SimulatedEngine } from '../../../src/worker/engine/sim/engine.js'
@@ -71,7 +70,7 @@ export class SimulatedProxies {
       })
       const known = () => this.#all.get(task.id)?.[1]
       const reload = () => {
-        const config = link instanceof TraefikLink ? link.config() : undefined
+        const config = link instanceof machine.build.TraefikLink ? link.config() : undefined
         if (config !== undefined) {
           const proxy = known() ?? new SimulatedProxy(task.id, config)
           proxy.load(config)
