@@ -1,3 +1,4 @@
+import { overlapCall } from '../wire/calls/overlap-call.js'
 import type { VolumeRemoval } from '../wire/calls/volume-calls.js'
 import { allocatorLoop } from './allocator/allocator.js'
 import { AccessControl, guardedControl, UserShares } from './access/index.js'
@@ -23,6 +24,7 @@ import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/log
 import { hostnameOf, type Cluster, type Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
 import { firstFailureLoop } from './orchestrator/first-failure-loop.js'
+import { overlapLoop } from './orchestrator/overlap/overlap-loop.js'
 import type { ManagerContext, ManagerPart } from './part.js'
 import { obstaclesOn, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
 import { LoopRunner, type LoopFactory } from './loop/loop.js'
@@ -424,6 +426,7 @@ export class Manager implements ManagerContext {
       dataLocateLoop(inspectThrough(env, calleeOf)),
       dataMarkLoop(markThrough(calleeOf)),
       firstFailureLoop((...request) => this.logs(...request)),
+      overlapLoop((nodeId, taskId, signal) => calleeOf(nodeId).call(overlapCall, { taskId }, { signal })),
       versionLoop,
       acknowledgementLoop(this),
       ...parts.flatMap((part) => part.loops?.(this) ?? []),

@@ -20,6 +20,7 @@ export interface AssignedTask extends Pick<
   | 'registryAuth'
   | 'jobIteration'
   | 'migrated'
+  | 'fromCompose'
   | 'mustListen'
   | 'expectedData'
   | 'volumes'

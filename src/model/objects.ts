@@ -67,6 +67,8 @@ export interface Service extends Meta {
   readonly previousRegistryAuth?: string
   /** When a user requested a rebalance, in cluster time. Cleared once it is done. Not in the API. */
   readonly rebalanceRequestedMs?: number
+  /** Set if `skep deploy` has deployed the service. Not in the API. */
+  readonly compose?: ComposeService
   /** The `depends_on` entries from the service's Compose file. Not in the API. */
   readonly dependsOn?: readonly Dependency[]
   /**
@@ -74,6 +76,22 @@ export interface Service extends Meta {
    * scheduled, and tasks with the previous spec keep running.
    */
   readonly waitsFor?: string
+}
+
+/** What a Compose file says about a service beyond its spec. */
+export interface ComposeService {
+  readonly serviceName: string
+  /** True if the file itself asks for start-first. Otherwise that order holds only with an `Overlap` that allows it. */
+  readonly overlapsUpdates: boolean
+  readonly overlapsRollbacks: boolean
+}
+
+/** The leader's verdict on whether a new task may start beside the one that it replaces. */
+export interface Overlap {
+  /** The memory that the old task used, and that the new one is expected to need. 0 if it is unknown. */
+  readonly memoryBytes: number
+  /** Tells users why the old task stops first. Absent if both may run. */
+  readonly obstacle?: string
 }
 
 export interface Endpoint {
@@ -130,6 +148,9 @@ export interface Task extends Meta {
   /** The swarm's `skep.logs.limit` when the task was created, if set. 0 means no limit. Not in the API. */
   readonly logLimitBytes?: number
   readonly jobIteration?: number
+  /** Set if the task has the defaults of `compose-service.ts`. Not in the API. */
+  readonly fromCompose?: true
+  readonly overlap?: Overlap
   /** Set if the task replaces one that ended. Not in the API. */
   readonly restart?: TaskRestart
   /** The end of the task's log, if it was the first to fail in a crash loop. Only the status shows it. */
@@ -822,6 +843,7 @@ export interface Deployment extends Meta {
   /** The stack's service specs. They refer to networks, configs and secrets by name instead of ID. */
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
+  readonly composeServices?: readonly ComposeService[]
 }
 
 /** What the store remembers of a stack's removed service, while its data remains. The ID is its name in lower case. */

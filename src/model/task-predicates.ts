@@ -99,6 +99,11 @@ export function servesAsDesired(task: Desired & Parameters<typeof isServing>[0])
   return isLive(task) && isServing(task)
 }
 
+/** Whether the task is prepared, and waits for the managers to start it. */
+export function standsBy({ desiredState, status }: Desired & Observed): boolean {
+  return desiredState === TaskState.Ready && status.state === TaskState.Ready
+}
+
 /** Whether the task was told to stop, but may still be running. */
 export function isStopping(task: Desired & Observed): boolean {
   return !isDesired(task) && mayRun(task)

@@ -76,6 +76,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
             secrets: [],
             services: state.services,
             dependencies: state.dependencies,
+            composeServices: state.composeServices ?? [],
           },
         }
         deployments.unshift(stringifyExact(deployment))
@@ -158,6 +159,13 @@ function completed(body: StackBody): StackSpec {
     secrets,
     services,
     dependencies: dependencies.map(toDependency),
+    composeServices: (body.composeServices ?? []).map(
+      ({ serviceName = '', overlapsUpdates = false, overlapsRollbacks = false }) => ({
+        serviceName,
+        overlapsUpdates,
+        overlapsRollbacks,
+      }),
+    ),
     homes: homesIn(body),
   }
 }

@@ -90,6 +90,7 @@ export const TaskAssignmentSchema = Type.Unsafe<AssignedTask>(
     nodeId: Type.Optional(Type.String()),
     serviceAnnotations: Type.Object({ name: Type.String(), labels: opaque() }),
     desiredState: TaskStateSchema,
+    fromCompose: Type.Optional(Type.Literal(true)),
     mustListen: Type.Optional(Type.Object({ port: Type.Optional(Type.Integer()) })),
     status: Type.Object({ state: TaskStateSchema, timestampMs: Type.Number(), message: Type.String() }),
     networks: Type.Array(

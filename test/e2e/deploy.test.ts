@@ -75,13 +75,19 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal(code, 2, stderr)
   })
 
-  await t.test('a service that exits with 0 fails until it is declared as the output says', async () => {
+  await t.test('a service that exits with 0 is done, unless it has a port or restarts', async () => {
     const other = join(folder, 'other.yaml')
     const deployWith = (more: string) => {
       writeFileSync(other, `services: { init: { image: busybox, command: 'true', ${more} } }`)
       return skep({ skepd }, ['deploy', 'once', '-c', other])
     }
-    const { code, stderr } = await deployWith('')
+    for (const keys of ['', 'restart: "no"']) {
+      const { code, stdout } = await deployWith(keys)
+      assert.match(stdout, /once_init +complete +1 of 1\n$/)
+      assert.deepEqual([code, (await skep({ skepd }, ['status', 'once'])).code], [0, 0])
+    }
+    await skepd.request('DELETE', '/services/once_init')
+    const { code, stderr } = await deployWith('ports: ["8099:80"]')
     assert.equal(code, 2, stderr)
     assert.match(stderr, /^once_init: task \w+ complete: exit code 0$/m)
     assert.match(stderr, /`deploy: { mode: replicated-job }`, and run 'docker service rm once_init'/)

@@ -203,6 +203,26 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     )
   })
 
+  await t.test("a deployer's update gets its verdict, and reports a task that dies", async () => {
+    const file = join(dir, 'shop/compose.yaml')
+    const deploy = (VERSION: number, labels = {}) => {
+      const api = {
+        image: 'busybox',
+        environment: { VERSION },
+        labels,
+        deploy: { update_config: { monitor: '1s' } },
+      }
+      writeFileSync(file, JSON.stringify({ services: { api } }))
+      return skep(leader, ['deploy', '-c', file], asCi)
+    }
+    for (const version of [1, 2]) {
+      const { code, stdout, stderr } = await deploy(version)
+      assert.deepEqual([code, stdout.includes('stopped first')], [0, false], stdout + stderr)
+    }
+    assert.match((await deploy(3, { 'skep.sim.exit': '7@100ms' })).stderr, /shop_api: a task died during/)
+    await ok(deployer, 'DELETE', '/services/shop_api')
+  })
+
   await t.test('the audit log has calls to the engine, no bodies, and survives a flood', async () => {
     await leader.docker.ok('volume create plain')
     await eventually('the record', async () =>

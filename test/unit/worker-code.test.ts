@@ -14,7 +14,7 @@ const shared = [
   /^src\/manager\/dispatcher\/(assignment-set|volume-assignment|networks\/rows)\./,
   /^src\/manager\/events\/(event|event-log)\./,
   /^src\/manager\/forwarding-control\./,
-  /^src\/manager\/orchestrator\/(status\/|(equal|node|slot|spec|restart-policy|dirty)\.)/,
+  /^src\/manager\/orchestrator\/(status\/|(completion|equal|node|slot|spec|restart-policy|dirty)\.)/,
   /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
   /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|revisions|stop-task)\./,

@@ -12,7 +12,8 @@ import { follow } from './follow.js'
 import { DeployTimeout, isInterruption, OutOfTime } from './timeout.js'
 import type { Expected } from './progress.js'
 import { registryHeaders } from './registry-headers.js'
-import { dataFailures, formerTasksOf } from './task-failures.js'
+import { sideEffects, tasksOfStack } from './side-effects.js'
+import { dataFailures, startedTaskIds } from './task-failures.js'
 import { hasChanges, newNotes, planText } from './text.js'
 import type { ServiceNote } from '../compose/service-note.js'
 
@@ -90,7 +91,8 @@ export async function applyStack(
   const apply = (basis: string) =>
     call(api, 'POST /skep/v1/stacks/{id}', { ...request(), query: { ...query, basis, author }, headers })
   const timeout = new DeployTimeout(clock, timeoutMs)
-  const before = { formerTasks: await formerTasksOf(api, name), sendsLogin: options.withRegistryAuth }
+  const tasks = await tasksOfStack(api, name)
+  const before = { formerTasks: startedTaskIds(tasks), sendsLogin: options.withRegistryAuth }
   const isWithholding = withheld.some(({ needsChoice }) => needsChoice)
   let changes: DeployPlan['changes'] | undefined
   try {
@@ -107,10 +109,13 @@ export async function applyStack(
     const isDeployed = outcome === 'converged' || outcome === 'troubled'
     const isPruned = !isDeployed || !options.prune || (await removeLeftNetworks(api, changes))
     for (const { text } of withheld) console.log(`! ${text}`)
+    const effects = await timeout.ask(() => sideEffects(api, name, tasks, plan.changes))
+    for (const line of effects.notes) console.log(line)
+    for (const line of effects.warnings) console.error(line)
     if (!isDeployed) return exitCodes[outcome]
     const failures = await timeout.ask(() => dataFailures(api, stack.services, expected))
     for (const line of failures) console.error(line)
-    if (failures.length > 0) return exitCodes.failed
+    if (failures.length > 0 || effects.hasKilled) return exitCodes.failed
     return exitCodes[isWithholding || !isPruned ? 'troubled' : outcome]
   } catch (error) {
     // A thrown error means exit code 1, "nothing has changed". So rethrow only if the stack was not stored.

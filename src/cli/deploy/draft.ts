@@ -7,7 +7,7 @@ import { call } from '../api/call.js'
 import type { ImageBuild } from '../compose/builds/builds.js'
 import { withLocalDataLabels, withProtectedStart } from '../compose/stack/local-data.js'
 import type { Stack } from '../compose/stack/stack.js'
-import { withStartFirst } from '../compose/stack/update-order.js'
+import { toComposeService, withStartFirst } from '../compose/stack/update-order.js'
 import { stackQuery, type Remarks } from './apply.js'
 import type { DeployContext } from './context.js'
 
@@ -62,7 +62,13 @@ export function draftedStack(
   { written }: DeployContext,
 ): Omit<Stack, 'unused'> {
   const ordered = services.map((spec) => withStartFirst(spec, written.dependencies))
-  return { ...written, secrets, homes, services: ordered.map(withLocalDataLabels).map(withProtectedStart) }
+  return {
+    ...written,
+    secrets,
+    homes,
+    composeServices: services.map(toComposeService),
+    services: ordered.map(withLocalDataLabels).map(withProtectedStart),
+  }
 }
 
 /** The swarm refuses a path in `skep.data` that has no mount, but it may be a `VOLUME` that the draft still lacks. */

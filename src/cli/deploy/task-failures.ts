@@ -3,7 +3,6 @@ import type { DaemonClient } from '../../client/daemon-client.js'
 import { cronLabel } from '../../model/cron.js'
 import { neverStarted } from '../../model/task-failure.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackLabel } from '../../model/stack.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 import { hasData } from '../compose/stack/local-data.js'
 import { endedTasks, listTasks, logTail } from './log-tail.js'
@@ -14,11 +13,12 @@ type Api = Pick<DaemonClient, 'json' | 'open'>
 
 const notYetRunning = ['new', 'pending', 'assigned', 'accepted', 'preparing', 'ready', 'starting']
 
-/** Returns the IDs of a stack's tasks that run or have ended. Call this before the deployment is stored. */
-export async function formerTasksOf(api: Api, stack: string): Promise<ReadonlySet<string>> {
-  const tasks = await listTasks(api, { label: [`${stackLabel}=${stack}`] })
+/** Returns the IDs of the tasks that run or have ended. */
+export function startedTaskIds(tasks: readonly TaskResponse[]): ReadonlySet<string> {
   return new Set(tasks.flatMap(({ ID, Status }) => (notYetRunning.includes(Status.State) ? [] : ID)))
 }
+
+const replicaOf = ({ Slot, NodeID }: TaskResponse) => Slot ?? NodeID
 
 /** A failure that only the user can repair. */
 export interface Diagnosis {
@@ -36,11 +36,10 @@ export function diagnose(
   if (last?.Status.State === 'complete' && !mustComplete) {
     const advice = [
       `${name}: if this service is meant to end, declare that in one of two ways:`,
-      '  Let another service depend on it with `condition: service_completed_successfully`.',
+      '  Remove its `restart`, its ports and its routes, and let no service wait for it to be healthy.',
       `  Give it \`deploy: { mode: replicated-job }\`, and run 'docker service rm ${name}' before you deploy again.`,
     ].join('\n')
     // A single exit may be a server that somebody has stopped.
-    const replicaOf = ({ Slot, NodeID }: TaskResponse) => Slot ?? NodeID
     const isRepeat = (task: TaskResponse) =>
       task.Status.State === 'complete' && replicaOf(task) === replicaOf(last)
     return { advice, isFinal: earlier.some(isRepeat) }
@@ -66,16 +65,18 @@ export async function dataFailures(
   // A deployment does not run cron jobs.
   const watched = services.filter((spec) => hasData(spec) && spec.Labels?.[cronLabel] === undefined)
   const lines: string[] = []
-  for (const { name, mustComplete, formerTasks } of expected) {
+  for (const { name, formerTasks } of expected) {
     if (!watched.some(({ Name }) => Name === name)) continue
-    const failures = mustComplete ? ['failed'] : ['failed', 'complete']
     const tasks = await listTasks(api, { service: [name], '_up-to-date': ['true'] })
-    const failed = tasks.filter(
-      ({ ID, Status }) =>
-        formerTasks?.has(ID) !== true &&
-        failures.includes(Status.State) &&
-        !neverStarted(Status.State, Status.Failure),
-    )
+    const running = new Set(tasks.filter(({ Status }) => Status.State === 'running').map(replicaOf))
+    // An exit with 0 counts only for a server, which runs again by now.
+    const hasFailed = (task: TaskResponse) =>
+      task.Status.State === 'failed' || (task.Status.State === 'complete' && running.has(replicaOf(task)))
+    const failed = tasks
+      .filter(hasFailed)
+      .filter(
+        ({ ID, Status }) => formerTasks?.has(ID) !== true && !neverStarted(Status.State, Status.Failure),
+      )
     if (failed.length === 0) continue
     lines.push(
       ...(await logTail(api, name, failed)),

@@ -3,6 +3,7 @@ import type { Dependency } from '../../model/dependencies.js'
 import type { FoundImage } from '../../model/local-images.js'
 import type { RotationStep } from '../../model/key-rotation.js'
 import type {
+  ComposeService,
   Acknowledgement,
   BackupTarget,
   Cluster,
@@ -29,6 +30,7 @@ export interface StackSpec {
   readonly secrets: readonly SecretSpec[]
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
+  readonly composeServices?: readonly ComposeService[]
   readonly homes?: readonly DataHome[]
 }
 

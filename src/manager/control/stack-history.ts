@@ -11,7 +11,7 @@ import type { Tx, View } from '../../store/store.js'
 /** Number of deployments kept per stack. */
 const deploymentLimit = 10
 
-type Content = Pick<Deployment, 'networks' | 'services' | 'dependencies'>
+type Content = Pick<Deployment, 'networks' | 'services' | 'dependencies' | 'composeServices'>
 
 /** A deployment of a stack, as users see it. */
 export type StackState = Omit<Deployment, 'id' | 'version' | 'createdAtMs' | 'updatedAtMs'>
@@ -90,9 +90,8 @@ function changedState(view: View, stack: string, setAtMs: number): StackState | 
   if (last === undefined && content.services.length === 0) return undefined
   if (last !== undefined) {
     // Ignore the stack's networks here, so that removing an unused network does not count as a new deployment.
-    const { services, dependencies } = last
-    if (isDeepStrictEqual([services, dependencies], [content.services, content.dependencies]))
-      return undefined
+    const compared = (one: Content) => [one.services, one.dependencies, one.composeServices ?? []]
+    if (isDeepStrictEqual(compared(last), compared(content))) return undefined
   }
   return { stack, number: (last?.number ?? 0) + 1, setAtMs, ...content }
 }
@@ -111,6 +110,7 @@ function contentOf(view: View, stack: string): Content {
       .map(({ spec }) => spec),
     services: services.map(({ spec }) => withNames(view, spec)),
     dependencies: services.flatMap(({ dependsOn = [] }) => dependsOn),
+    composeServices: services.flatMap(({ compose }) => compose ?? []),
   }
 }
 

@@ -1,10 +1,12 @@
+import { mayComplete } from '../../model/compose-service.js'
 import type { Service, Task } from '../../model/objects.js'
 import { hasCompleted } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
-import { mustComplete } from '../policy/completion.js'
+import { isAwaited, mustComplete } from '../policy/completion.js'
 import { shouldRestart } from './restart-policy.js'
 
-/** Whether the task of a service that is meant to end has exited with code 0, and is not restarted. */
+/** Whether the task has exited with code 0, is not restarted, and is no server that is now down. */
 export function hasDoneItsWork(view: Pick<View, 'services'>, service: Service, task: Task): boolean {
-  return hasCompleted(task) && !shouldRestart(task) && mustComplete(view, service)
+  if (!hasCompleted(task) || shouldRestart(task)) return false
+  return mustComplete(view, service) || (mayComplete(task) && !isAwaited(view, service, 'healthy'))
 }

@@ -14,6 +14,7 @@ import { fillingTasks, groupBySlot, placeOf } from './slot.js'
 import { restartRules, statusTimeMs } from './spec.js'
 import { slotsOf } from './status/service-state.js'
 import { isPausedNode, needOf, type RolloutSlot } from './update/slot-update.js'
+import { mustComplete } from '../policy/completion.js'
 
 /** A deployment's questions to the orchestrator. The answers come from the planners of the loops, and write nothing. */
 
@@ -53,7 +54,9 @@ export function planRetry(view: View, service: Service, nowMs: number): RetryPla
   const slots = slotsToKeep(view, service)
   const resumed = withoutUpdateStatus(service)
   const { rollout: { slots: total = 1, idle = 0 } = {} } = service.updateStatus ?? {}
-  const isDown = (task: Task) => !isDesired(task) && !hasDoneItsWork(view, service, task)
+  // A program that is not declared to end may be a server that has quit. So it starts again, even if it counts as done.
+  const isDown = (task: Task) =>
+    !isDesired(task) && !(mustComplete(view, service) && hasDoneItsWork(view, service, task))
   // If a paused update continued while its new tasks fail, each deployment would stop one more healthy task. So it is
   // retried only if no old task is left to stop.
   const retriesUpdate =

@@ -2,7 +2,14 @@ import type { WorkQueue } from '../../env/work-queue.js'
 import { isLostNode } from '../../model/node-absence.js'
 import type { Node, Service, Task } from '../../model/objects.js'
 import { modeOf } from '../../model/service-mode.js'
-import { isDead, isLive, isMarkedForRemoval, isRunning, isServing } from '../../model/task-predicates.js'
+import {
+  isDead,
+  isLive,
+  isMarkedForRemoval,
+  isRunning,
+  isServing,
+  standsBy,
+} from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { isPaused, isUpdating } from '../../model/update-state.js'
 import { slotKey, type View } from '../../store/schema.js'
@@ -72,7 +79,10 @@ export class DirtySet {
       return
     }
     if (modeOf(after.spec) === 'global') this.#globalServices.add(id)
-    const specChanged = before?.spec !== after.spec || before.specVersion !== after.specVersion
+    const specChanged =
+      before?.spec !== after.spec ||
+      before.specVersion !== after.specVersion ||
+      before.compose !== after.compose
     // A commit that only counts a failure can arrive after its rollout has ended. It must not begin another one.
     const isNewState = before?.updateStatus?.state !== after.updateStatus?.state
     const begun = isNewState && isUpdating(after) && this.#underWay.get(id)?.matches(after) !== true
@@ -116,7 +126,7 @@ export class DirtySet {
 
   #concernsSlot(before: Task, after: Task, serviceId: string): boolean {
     if (isDead(after) !== isDead(before) || after.retry !== before.retry) return true
-    if (after.insteadOf !== before.insteadOf) return true
+    if (after.insteadOf !== before.insteadOf || after.overlap !== before.overlap) return true
     if (standsBy(after) && !standsBy(before)) return this.#sharesSlot(after)
     if (isLive(before) && !isLive(after)) return !isMarkedForRemoval(after)
     if (before.nodeId !== after.nodeId && this.#isOnInvalidNode(after)) return true
@@ -181,11 +191,6 @@ export class DirtySet {
   #markSlotOf(task: Task): void {
     if (task.serviceId !== undefined) this.markSlot(task.serviceId, placeOf(task))
   }
-}
-
-/** Whether the task is prepared, and waits for the managers to start it. */
-function standsBy({ desiredState, status }: Task): boolean {
-  return desiredState === TaskState.Ready && status.state === TaskState.Ready
 }
 
 /** Returns how long a task ran. Uses the node's timestamps, unless the node's clock was set back meanwhile. */

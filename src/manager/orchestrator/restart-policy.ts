@@ -1,3 +1,4 @@
+import { mayComplete } from '../../model/compose-service.js'
 import { cronLabel } from '../../model/cron.js'
 import { madeAtMs, type Service, type Task, type TaskRestart } from '../../model/objects.js'
 import { endedByItself, hasCompleted, isDead } from '../../model/task-predicates.js'
@@ -14,7 +15,8 @@ export function shouldRestart(task: Task): boolean {
   const rules = restartRules(task.spec.RestartPolicy)
   if (rules.condition === 'none') return false
   const succeeded = hasCompleted(task)
-  if (succeeded && (rules.condition === 'on-failure' || task.jobIteration !== undefined)) return false
+  if (succeeded && (rules.condition === 'on-failure' || task.jobIteration !== undefined || mayComplete(task)))
+    return false
   // A cron task restarts only up to an explicit `MaxAttempts`, because endless restarts would block all later runs.
   if (cronLabel in task.serviceAnnotations.labels) return (task.restart?.attempts ?? 0) < rules.maxAttempts
   if (rules.maxAttempts === 0 || task.restart === undefined) return true

@@ -7,7 +7,9 @@ import { TaskState } from '../../model/task-state.js'
 import { awaitsVerdict, isRollingBack, isUpdating } from '../../model/update-state.js'
 import { isTiedToNode } from '../data/mounts.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
+import { mustComplete } from '../policy/completion.js'
 import { keepRevision } from '../policy/revisions.js'
+import { predecessorOf } from '../policy/successors.js'
 import type { Change, Store, Tx, View } from '../../store/store.js'
 import { hasDoneItsWork } from './completion.js'
 import { planGlobalSlot, type GlobalPlan } from './global/plan.js'
@@ -257,7 +259,7 @@ class ServiceLoop implements Loop {
     const create = plan.replacement ?? plan.create
     if (create !== undefined) write.create(service, place, create)
     for (const id of plan.shutdownTaskIds) this.#marks.forgetRun(id)
-    if (plan.relieved.length > 0) noteStopFirst(tx, service, place)
+    if (plan.relieved.length > 0) noteStopFirst(tx, service, place, tx.tasks.get(plan.preparedTaskIds[0]))
     if (create !== undefined && awaitsVerdict(service))
       this.#rollouts.get(serviceId)?.reopen(key, place, tx.clusterMs)
     if (plan.empty) this.#marks.services.add(serviceId)
@@ -276,8 +278,11 @@ class ServiceLoop implements Loop {
     const failed = new Set<string>()
     let current = service
     for (const task of tasks) {
-      if (!isUpdateFailure(current, task, this.#marks.ranMs(task)) || !isDue(task, tx.clusterMs)) continue
-      if (hasDoneItsWork(tx, current, task)) continue
+      const isDone = hasDoneItsWork(tx, current, task)
+      // A task that is done while its predecessor still serves can never relieve it, however long it has run.
+      if (isDone && (mustComplete(tx, current) || predecessorOf(tx, task) === undefined)) continue
+      if (!isUpdateFailure(current, task, isDone ? 0 : this.#marks.ranMs(task)) || !isDue(task, tx.clusterMs))
+        continue
       failed.add(task.id)
       this.#rollouts.get(service.id)?.noteFailure(key, tx.clusterMs)
       const patch = afterUpdateFailure(tx, current, task)
@@ -327,12 +332,14 @@ export function serviceLoop(fitsInsteadOf: PlacementCheck): LoopFactory {
 }
 
 /** Notes in the update status that a slot stops its old task first, if the update is start-first. */
-function noteStopFirst(tx: Tx, service: Service, place: Place): void {
+function noteStopFirst(tx: Tx, service: Service, place: Place, successor: Task | undefined): void {
   const status = service.updateStatus
   if (status === undefined || !isUpdating(service) || updateRules(service).order === 'stop-first') return
   const where = 'slot' in place ? `slot ${place.slot}` : `node ${place.nodeId}`
   const what = isRollingBack(service) ? 'rollback' : 'update'
-  const message = `${what} in progress: stop-first on ${where}, where the old task is in the way`
+  const obstacle = successor?.overlap?.obstacle
+  const why = obstacle === undefined ? 'where the old task is in the way' : `because ${obstacle}`
+  const message = `${what} in progress: stop-first on ${where}, ${why}`
   tx.update('services', service.id, { updateStatus: { ...status, message } })
 }
 

@@ -12,7 +12,7 @@ import {
 import { isRollback, isUpdating } from '../../model/update-state.js'
 import { canConnect, isDraining, type NodeOf } from './node.js'
 import { shouldRestart } from './restart-policy.js'
-import { updateRules, type UpdateRules } from './spec.js'
+import { checksOverlap, updateRules, type UpdateRules } from './spec.js'
 import { isTaskDirty } from './dirty.js'
 import type { Place } from './task.js'
 
@@ -90,9 +90,21 @@ export function moveTargetOf(task: Task, { service, nodeOf }: SlotContext): stri
   return isTaskDirty(service, task, nodeOf(task.nodeId)) ? undefined : task.moveTo.nodeId
 }
 
-/** Returns the order in which a task is replaced. Rebalancing is optional, so it never stops a task first. */
-export function orderOf(task: Task, context: SlotContext): UpdateRules['order'] {
-  return moveTargetOf(task, context) === undefined ? updateRules(context.service).order : 'start-first'
+/**
+ * Returns the order in which a task is replaced, or undefined while its successor awaits a verdict. Rebalancing is
+ * optional, so it never stops a task first.
+ */
+export function orderOf(
+  task: Task,
+  context: SlotContext,
+  successor?: Task,
+): UpdateRules['order'] | undefined {
+  // The old task has a port, resources or data that the new one needs.
+  if (successor?.insteadOf !== undefined) return 'stop-first'
+  if (moveTargetOf(task, context) !== undefined) return 'start-first'
+  if (!checksOverlap(context.service)) return updateRules(context.service).order
+  if (successor?.overlap === undefined) return undefined
+  return successor.overlap.obstacle === undefined ? 'start-first' : 'stop-first'
 }
 
 /**

@@ -58,6 +58,13 @@ export function updateRules(service: Pick<Service, 'spec' | 'updateStatus'>): Up
   }
 }
 
+/** Whether `skep deploy` has chosen start-first by itself, so that each new task needs a verdict (`Task.overlap`). */
+export function checksOverlap(service: Service): boolean {
+  const { compose } = service
+  const isDemanded = isRollingBack(service) ? compose?.overlapsRollbacks : compose?.overlapsUpdates
+  return isDemanded === false && updateRules(service).order === 'start-first'
+}
+
 /** Returns the time of the task's status, by the leader's clock if known, otherwise by the node's. */
 export function statusTimeMs({ status }: Pick<Task, 'status'>): number {
   return status.appliedAtMs ?? status.timestampMs

@@ -50,6 +50,7 @@ export function newTask(
     ...(logDriver === undefined ? {} : { logDriver }),
     ...(logLimit === undefined ? {} : { logLimitBytes: logLimit }),
     ...(service.registryAuth === undefined ? {} : { registryAuth: service.registryAuth }),
+    ...(service.compose && { fromCompose: true }),
     ...options,
   }
 }

@@ -122,7 +122,7 @@ export class WorkerRole {
       ...volumes.handlers,
       ...this.#inspector.handlers,
       ...(this.agent.disk === undefined ? [] : [this.agent.disk.handler]),
-      this.agent.rehearsalHandler,
+      ...this.agent.handlers,
       ...this.parts.flatMap((part) => part.calls(volumes)),
     ])
   }

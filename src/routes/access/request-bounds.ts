@@ -58,11 +58,12 @@ const stack: BodyBound = {
   bytes: 4 * megabytes,
   values: 15_000,
   members: {
-    ...each(200, 'networks services'),
+    ...each(200, 'networks services composeServices'),
     ...each(500, 'configs secrets'),
     dependencies: 1000,
     ...each(name, 'dependencies.*.serviceName dependencies.*.dependsOn'),
     'dependencies.*.condition': word,
+    'composeServices.*.serviceName': name,
     homes: 1000,
     ...each(name, 'homes.*.serviceName homes.*.nodeId'),
     'homes.*.target': 4096,

@@ -62,7 +62,7 @@ const encodeTaskSpec = memoize((spec: TaskSpec) => {
  */
 const noContainer: ContainerStatus = { containerId: '', pid: 0, exitCode: 0 }
 
-function toTaskStatus({ status, nodeId }: Task): object {
+function toTaskStatus({ status, nodeId, overlap }: Task): object {
   const endedOnNode = nodeId !== undefined && status.state > TaskState.Running
   const container = status.container ?? (endedOnNode ? noContainer : undefined)
   return {
@@ -71,6 +71,7 @@ function toTaskStatus({ status, nodeId }: Task): object {
     ...unlessEmpty('Message', status.message),
     ...unlessEmpty('Err', status.err),
     ...unlessEmpty('Failure', status.failure),
+    ...unlessEmpty('StopFirstReason', overlap?.obstacle),
     ...(container !== undefined && {
       ContainerStatus: {
         ContainerID: container.containerId,

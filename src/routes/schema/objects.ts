@@ -197,6 +197,14 @@ export const TaskStatusSchema = responseStruct(
         'Only in Skep. Set if the node could not get the `image`, if the engine could not `start` the process, if the container ran out of `memory`, or if it was `lost` in a reboot or removed.',
       ),
     ),
+    StopFirstReason: optional(
+      example(
+        'it accepts no connections',
+        text(
+          'Only in Skep. Why the task that this one replaces stops first, although `skep deploy` has chosen `start-first`.',
+        ),
+      ),
+    ),
     ContainerStatus: optional(ContainerStatusSchema),
     PortStatus: PortStatusSchema,
   },

@@ -30,6 +30,19 @@ const DependencySchema = struct(
   },
 )
 
+const ComposeServiceSchema = struct(
+  'ComposeService',
+  {
+    serviceName: example('shop_web', text('Name of the service.')),
+    overlapsUpdates: flag('The file demands `start-first` for updates, so the swarm checks nothing.'),
+    overlapsRollbacks: flag('The same for rollbacks.'),
+  },
+  {
+    description:
+      'A service with the defaults of `skep deploy`. Without a port, a route or a restart policy, it is done when it exits with 0. Its replicas with data keep their host names. `start-first` applies only if the old task accepts connections, and the node has the memory for both.',
+  },
+)
+
 const DataHomeSchema = struct(
   'DataHome',
   {
@@ -57,6 +70,7 @@ const StackSpecSchema = struct(
       'Services. They refer to networks, configs and secrets by the names in this object, without IDs.',
     ),
     dependencies: list(DependencySchema, 'The order in which services start.'),
+    composeServices: list(ComposeServiceSchema, 'The services that come from a Compose file.'),
     homes: list(DataHomeSchema, 'The nodes for new data. Data that a task has used stays where it is.'),
   },
   {

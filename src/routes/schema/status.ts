@@ -47,7 +47,7 @@ const ServiceStateSchema = responseStruct(
     revision: int64('Number of the current revision in the history of the service.'),
     state: oneOf(
       serviceStateNames,
-      '`converged`: every replica runs with the current spec. `complete`: all tasks of a job, or of a service that another one waits for, are done. `stopped`: the service ' +
+      '`converged`: every replica runs with the current spec. `complete`: all tasks of a job, or of a set-up service of a Compose file, are done. `stopped`: the service ' +
         'wants no tasks. `updating`: an update, a rollback or a job is under way. `pending`: tasks are missing, and ' +
         'none of them has failed. `failing`: tasks end soon after their start. `exited`: a task of any other service exited with 0 or was stopped, and is not restarted. `paused`: an update failed and waits ' +
         'for you. `rolled-back`: the last update failed, and the service has its former spec again. ' +

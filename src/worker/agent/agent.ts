@@ -19,6 +19,7 @@ import type {
   SessionMessage,
   TunnelMessage,
 } from '../../wire/index.js'
+import { overlapCall } from '../../wire/calls/overlap-call.js'
 import { rehearseCall } from '../../wire/calls/rehearse-call.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import type { Inspector } from '../data/guard.js'
@@ -26,6 +27,7 @@ import { DiskKeeper, type OwnDisk } from './disk/keeper.js'
 import { EngineWatch } from './engine-watch.js'
 import { LogPublisher } from './log-publisher.js'
 import { boundedDescription, NetworkTablesKeeper, type NetworkConsumer } from './network-tables.js'
+import { overlapFacts } from './overlap-facts.js'
 import type { WorkerPart } from './part.js'
 import { Reporter } from './reporter.js'
 import { SessionClient } from './session-client.js'
@@ -406,12 +408,21 @@ export class Agent {
     await this.#running?.worker.requireUnused(...args)
   }
 
-  get rehearsalHandler(): Handler {
-    return handle(rehearseCall, async (task, { signal }) => {
+  /** Answers the leader's questions before it stops a task. */
+  get handlers(): readonly Handler[] {
+    const worker = () => {
       if (this.#running === undefined) throw new SwarmError('Unavailable', 'the agent has not started')
-      await this.#running.worker.rehearse(task, signal)
-      return null
-    })
+      return this.#running.worker
+    }
+    return [
+      handle(rehearseCall, async (task, { signal }) => {
+        await worker().rehearse(task, signal)
+        return null
+      }),
+      handle(overlapCall, ({ taskId }, { signal }) =>
+        overlapFacts(worker().meter, [...this.tasks], taskId, signal),
+      ),
+    ]
   }
 
   /** Returns the local task that owns the container, if any. */

@@ -5,6 +5,7 @@ import type { Env } from '../../env/env.js'
 import { sleep } from '../../env/env.js'
 import type { ErrorBoundary } from '../../env/error-boundary.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
+import { measurable, type Meter } from '../executor/meter.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { ContainerStatus, TaskStatus } from '../../model/objects.js'
 import { isInteractive } from '../../model/one-off.js'
@@ -30,6 +31,7 @@ export interface TaskManagerHost {
   /** Its keys are task IDs, and its retry is `TaskManager.resume`. */
   readonly errors?: ErrorBoundary
   readonly gate?: TaskGate | undefined
+  readonly meter?: Meter
   /**
    * Creates the task's controller.
    * @throws any error of the executor. The task is then rejected.
@@ -78,6 +80,7 @@ export class TaskManager {
   /** Wakes the `#run` loop when it is waiting for something to do. */
   #wake: () => void = () => undefined
   #retries = 0
+  #lastMemoryBytes: number | undefined
   #closed = false
   readonly #statusChange = new Condition()
   #isAttached = false
@@ -103,6 +106,11 @@ export class TaskManager {
 
   get status(): TaskStatus {
     return this.#status
+  }
+
+  /** The memory that a task of `skep deploy` used before it was stopped. Its successor will probably need as much. */
+  get lastMemoryBytes(): number | undefined {
+    return this.#lastMemoryBytes
   }
 
   /** Resolves when the task is in `state` or past it; rejects with the signal's reason. */
@@ -290,6 +298,7 @@ export class TaskManager {
           await this.#host.gate?.pass(this.#task, step.action, signal)
         await this.#guardData(this.#data, step, signal)
       }
+      if (step.action === 'shutdown' && this.#task.fromCompose) await this.#noteMemory()
       if (setsUp) await this.#host.turn?.(this.#task, signal)
       const controller = this.resolve()
       // A task that was prepared while its predecessor had its cluster volumes has no container yet.
@@ -309,6 +318,15 @@ export class TaskManager {
     if (step.action === 'shutdown' && this.#stopReason !== undefined)
       await this.#fail(new TaskError(this.#stopReason))
     else await this.#reach(step)
+  }
+
+  async #noteMemory(): Promise<void> {
+    try {
+      const reading = await this.#host.meter?.measure(measurable([this]))
+      this.#lastMemoryBytes ??= reading?.tasks.get(this.#task.id)?.memoryBytes
+    } catch (error) {
+      this.#env.log.debug({ task: this.#task.id, err: error }, 'cannot measure the task before its stop')
+    }
   }
 
   async #awaitClient(signal: AbortSignal): Promise<void> {

@@ -108,6 +108,10 @@ export class Worker implements TaskManagerHost {
     return this.#helpers.gate
   }
 
+  get meter(): Executor['meter'] {
+    return this.#executor.meter
+  }
+
   get managers(): ReadonlyMap<string, TaskManager> {
     return this.#managers
   }

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { keptHostname } from '../../model/compose-service.js'
 import { withNamedVolumes } from '../../model/local-volumes.js'
 import type { ContainerCreateBody, EngineMount, HostConfig, PortBinding } from '../engine/types.js'
 import { parseContainerOptions } from '../../model/container-options.js'
@@ -65,7 +66,9 @@ export function containerConfig(
   const hasCommand = (spec.Command ?? []).length > 0
   const host = hostConfig(task, spec, ports, files)
   const { NetworkingConfig, ownAddress, ...hostPart } = network
-  const ownHosts = [taskName(task), spec.Hostname].flatMap((name) =>
+  // In the host's network, the engine gives a container the host's name.
+  const Hostname = spec.Hostname || (networkMode(task).NetworkMode === 'host' ? '' : keptHostname(task)) || ''
+  const ownHosts = [taskName(task), Hostname].flatMap((name) =>
     name && ownAddress ? `${name}:${ownAddress}` : [],
   )
   return {
@@ -74,7 +77,7 @@ export function containerConfig(
     Cmd: spec.Args ?? null,
     Env: [...(spec.Env ?? []), ...genericResourceEnv(task.assignedGenericResources ?? [])],
     Labels: { ...spec.Labels, ...systemLabels(task) },
-    Hostname: spec.Hostname ?? '',
+    Hostname,
     User: spec.User ?? '',
     WorkingDir: spec.Dir ?? '',
     Tty: spec.TTY ?? false,

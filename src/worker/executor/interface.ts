@@ -162,6 +162,8 @@ export interface Controller {
    * @param onFault gets the reason why the container is not ready, or undefined if there is none.
    */
   listening?(signal: AbortSignal, onFault: (fault: PortFault | undefined) => void): Promise<void>
+  /** Whether other containers can connect to any port. Unlike `listening`, it takes no health check as proof. */
+  listensNow?(signal: AbortSignal): Promise<boolean>
   /** Present if the task runs a proxy. */
   readonly proxy?: Pick<ProxyLink, 'reload' | 'ask' | 'metrics' | 'schemesAt'> | undefined
   /** See `TaskStatus.exposedPort`. Call it after `listening`. */

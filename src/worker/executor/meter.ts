@@ -1,5 +1,7 @@
 import type { DiskSpace } from '../../env/io.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
+import type { TaskStatus } from '../../model/objects.js'
+import { isDead } from '../../model/task-predicates.js'
 
 /** Measures the resources that a node and its tasks use. */
 export interface Meter {
@@ -8,6 +10,12 @@ export interface Meter {
    * @throws {Error} if this host does not provide usage counters.
    */
   measure(tasks: readonly MeasuredTask[]): Promise<Reading>
+  /**
+   * Returns the bytes of memory that a new container beside `tasks` can get, within the limits of the host and of the
+   * cgroups above theirs.
+   * @throws like `measure`.
+   */
+  availableMemory(tasks: readonly MeasuredTask[]): Promise<number>
   /**
    * Measures the file system that holds the engine's images and volumes.
    * @throws {Error} if the engine is down, or its folder is not on this host.
@@ -18,6 +26,15 @@ export interface Meter {
 export interface MeasuredTask {
   readonly task: Pick<AssignedTask, 'id' | 'spec'>
   readonly containerId: string
+}
+
+/** Returns the tasks that have a container, and have not ended. */
+export function measurable<T>(tasks: Iterable<{ readonly task: T; readonly status: TaskStatus }>) {
+  return [...tasks].flatMap(({ task, status }) =>
+    status.container === undefined || isDead({ status })
+      ? []
+      : { task, containerId: status.container.containerId },
+  )
 }
 
 export interface Reading {

@@ -8,6 +8,7 @@ import { OutOfTime, DeployTimeout } from '../../../src/cli/deploy/timeout.js'
 import { DeployProgress } from '../../../src/cli/deploy/progress.js'
 import { ProgressView } from '../../../src/cli/deploy/progress-view.js'
 import type { Output } from '../../../src/cli/output.js'
+import { sideEffects } from '../../../src/cli/deploy/side-effects.js'
 import { dataFailures, diagnose } from '../../../src/cli/deploy/task-failures.js'
 import { newNotes, planText } from '../../../src/cli/deploy/text.js'
 import type { DeployPlan, SwarmState, TaskResponse } from '../../../src/routes/schema/types.js'
@@ -158,6 +159,37 @@ test('a task whose container never started casts no doubt on its data', async ()
   }
   assert.match((await reportAfter({})).join(), /Check that data/)
   assert.deepEqual(await reportAfter({ Failure: 'start' }), [])
+})
+
+test('each task that dies during a deployment is reported, and a kill for memory fails it', async () => {
+  const at = (minute: number) => `2026-01-01T00:0${minute}:00Z`
+  const task = (ID: string, Status: object, CreatedAt = at(0)) =>
+    replyTo('GET /tasks/{id}', { ID, ServiceID: ID, NodeID: 'n', CreatedAt, Status }) as TaskResponse
+  const running = { State: 'running' }
+  const crashed = { State: 'failed', Err: 'exit 137', Timestamp: at(3) }
+  const killed = { ...crashed, Failure: 'memory' }
+  const effects = (before: TaskResponse[], own: TaskResponse[], others: TaskResponse[] = []) => {
+    const services = replyTo(
+      'GET /services',
+      ['db', 'app'].map((ID) => ({ ID, Spec: { Name: ID } })),
+    )
+    const json = responding<unknown>([...own, task('new', running, at(2))], [...own, ...others], services)
+    return sideEffects({ json }, 'shop', before, [
+      { kind: 'service', name: 'app', action: 'update', changes: [] },
+    ])
+  }
+  const report = { notes: [], warnings: ['! db: a task died during this deployment: exit 137'] }
+  const nothing = { notes: [], warnings: [], hasKilled: false }
+  assert.deepEqual(await effects([task('db', running)], [task('db', killed)]), { ...report, hasKilled: true })
+  assert.deepEqual(await effects([task('db', running)], [task('db', crashed)]), {
+    ...report,
+    hasKilled: false,
+  })
+  assert.equal((await effects([task('app', running)], [task('app', killed)])).hasKilled, false)
+  assert.deepEqual(await effects([task('db', killed)], [task('db', killed)]), nothing)
+  assert.deepEqual(await effects([], [], [task('db', killed)]), { ...report, hasKilled: true })
+  assert.deepEqual(await effects([], [], [task('db', { ...killed, Timestamp: at(1) })]), nothing)
+  assert.deepEqual(await effects([], [], [task('db', crashed)]), nothing)
 })
 
 test('a service that runs again after failures is not shown as failing', () => {

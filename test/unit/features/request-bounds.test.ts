@@ -141,8 +141,9 @@ for (const operation of operations) {
     await assertBound('JSON values', values, (size) => sending(JSON.stringify(Array(size).fill(0))))
     const declared = body === undefined ? [] : membersOf(body as Schema)
     for (const path of new Set([...declared, ...Object.keys(members)])) {
-      const isList = path === 'ConsoleSize' || `${path}.*` in members || !/[A-Z.]/.test(path)
-      const valueOf = (size: number) => (isList ? Array(size).fill(/[A-Z]/.test(path) ? '' : {}) : text(size))
+      const hasObjects = /^[a-z]\w*$/.test(path)
+      const isList = path === 'ConsoleSize' || `${path}.*` in members || hasObjects
+      const valueOf = (size: number) => (isList ? Array(size).fill(hasObjects ? {} : '') : text(size))
       const nest = (inner: unknown, key: string) => (key === '*' ? [inner] : { [key.toUpperCase()]: inner })
       await assertBound(path, members[path], (size) =>
         sending(JSON.stringify(path.split('.').reduceRight(nest, valueOf(size)))),

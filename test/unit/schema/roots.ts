@@ -9,6 +9,7 @@ import type { ArchiveRecord } from '../../../src/worker/transfer/archive/format.
 import type { backupCalls, renewLeasesCall } from '../../../src/features/backups/calls.js'
 import type { csiCalls } from '../../../src/features/csi/calls.js'
 import type { fetchBlobCall, imageCalls, requestImageCall } from '../../../src/features/images/calls.js'
+import type { overlapCall } from '../../../src/wire/calls/overlap-call.js'
 import type { rehearseCall } from '../../../src/wire/calls/rehearse-call.js'
 import type { probeCall, trafficCall, trafficHourCall } from '../../../src/features/https/calls.js'
 import type { usageCall } from '../../../src/features/usage/calls.js'
@@ -53,7 +54,7 @@ export interface Roots {
       calls: NodeCalls<typeof volumeCalls & { removed: typeof volumeRemovedCall }>
       archive: ArchiveRecord
     }
-    successors: NodeCalls<{ rehearse: typeof rehearseCall }>
+    successors: NodeCalls<{ rehearse: typeof rehearseCall; overlap: typeof overlapCall }>
     backups: NodeCalls<typeof backupCalls & { renewLeases: typeof renewLeasesCall }>
     images: NodeCalls<
       typeof imageCalls & { fetchBlob: typeof fetchBlobCall; request: typeof requestImageCall }

@@ -1,4 +1,5 @@
 import type { Dependency } from '../../../model/dependencies.js'
+import type { ComposeService } from '../../../model/objects.js'
 import type { DataHome } from '../../../model/service-data.js'
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stack.js'
@@ -18,6 +19,7 @@ export interface Stack {
   readonly secrets: readonly SecretSpec[]
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
+  readonly composeServices?: readonly ComposeService[]
   readonly homes?: readonly DataHome[]
   /** Compose keys that a swarm ignores, or treats differently. */
   readonly unused: readonly Unused[]

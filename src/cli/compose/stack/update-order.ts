@@ -1,4 +1,5 @@
 import type { Dependency } from '../../../model/dependencies.js'
+import type { ComposeService } from '../../../model/objects.js'
 import { writableMounts } from '../../../model/service-data.js'
 import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
@@ -23,6 +24,15 @@ export function withStartFirst(spec: ServiceSpec, dependencies: readonly Depende
   // Without a config, the swarm replaces one task at a time. With a config that lacks `Parallelism`, it replaces all.
   const startFirst = (config?: UpdateConfig) => ({ Parallelism: 1, Order: 'start-first', ...config })
   return { ...spec, UpdateConfig: startFirst(update), RollbackConfig: startFirst(rollback) }
+}
+
+/** Tells the swarm which orders the file demands. It checks those of `withStartFirst` again for each task. */
+export function toComposeService({ Name = '', UpdateConfig, RollbackConfig }: ServiceSpec): ComposeService {
+  return {
+    serviceName: Name,
+    overlapsUpdates: UpdateConfig?.Order === 'start-first',
+    overlapsRollbacks: RollbackConfig?.Order === 'start-first',
+  }
 }
 
 /** Whether a task may hold something of its host that a second task cannot share, such as a port or a device. */

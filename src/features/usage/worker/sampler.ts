@@ -2,12 +2,11 @@ import type { Env } from '../../../env/env.js'
 import { groupBy } from '../../../env/group-by.js'
 import type { DiskSpace } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { TaskState } from '../../../model/task-state.js'
 import { handle } from '../../../wire/rpc/index.js'
 import type { NewWorkerPart } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 import type { AssignedTask } from '../../../worker/executor/interface.js'
-import type { Counters, Meter, Reading } from '../../../worker/executor/meter.js'
+import { measurable, type Counters, type Meter, type Reading } from '../../../worker/executor/meter.js'
 import { stepsPerMinute, usageCall, usageStepMs, usageSteps, type UsageReport } from '../calls.js'
 import { UsageHistory, type Use } from './history.js'
 
@@ -73,11 +72,7 @@ export class UsageSampler {
       const latest = this.#latest
       if (latest !== undefined && this.#env.monotonicMs() - latest.reading.atMs < minReadingGapMs)
         return latest
-      const running = [...this.#tasks()].flatMap(({ task, status: { state, container } }) =>
-        container === undefined || state > TaskState.Running
-          ? []
-          : { task, containerId: container.containerId },
-      )
+      const running = measurable(this.#tasks())
       const reading = await this.#meter.measure(running)
       this.#beforeLatest = latest?.reading
       this.#latest = { reading, tasks: running.map(({ task }) => task) }

@@ -36,7 +36,11 @@ interface PlannedService {
 export function applyServices(
   context: ControlContext,
   tx: Tx,
-  { name: stack, stack: { dependencies }, registryAuths = {} }: Parameters<Control['deployStack']>[0],
+  {
+    name: stack,
+    stack: { dependencies, composeServices },
+    registryAuths = {},
+  }: Parameters<Control['deployStack']>[0],
   specs: readonly ServiceSpec[],
 ): readonly StackChange[] {
   const planned = specs.map((sent) => naming(sent.Name ?? '', () => planService(tx, stack, sent)))
@@ -48,7 +52,11 @@ export function applyServices(
     const isForced = mustRestart && !replacesAllTasks(tx, service)
     const desired = isForced ? { ...service, spec: forced(service.spec) } : service
     const registryAuth = ownValue(registryAuths, registryOf(service.spec))
-    return naming(service.name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
+    const change = naming(service.name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
+    const compose = composeServices?.find(({ serviceName }) => serviceName === service.name)
+    if (!isDeepStrictEqual(compose, service.existing?.compose))
+      tx.update('services', findService(tx, service.name).id, { compose })
+    return change
   })
   // Check ports and routes only after all services are updated, because they may move from one service to another.
   // Retries come last too, because they depend on which services are awaited.

@@ -1,3 +1,4 @@
+import { keptHostname } from '../../../model/compose-service.js'
 import type {
   DataPathEndpoint,
   DataPathNetwork,
@@ -119,7 +120,7 @@ function endpointNames(task: Task, node: Node | undefined): readonly string[] {
 const maxDnsNameLength = 253
 
 function hostnameOf(task: Task, node: Node | undefined): string {
-  const { Hostname = '' } = task.spec.ContainerSpec ?? {}
+  const Hostname = task.spec.ContainerSpec?.Hostname || keptHostname(task) || ''
   if (!Hostname.includes('{{') || node === undefined) return Hostname
   const { Hostname: hostname = '', Platform: platform = {} } = node.description ?? {}
   try {

@@ -90,7 +90,9 @@ export function planSlot(view: SlotView): SlotPlan {
   const prepared: string[] = []
   for (const task of left) {
     if (task.desiredState !== TaskState.Ready || isDead(task) || superseded.includes(task)) continue
-    const first = left.filter((old) => old !== task && isRunning(old) && stopsFirst(old, task, view))
+    const running = left.filter((old) => old !== task && isRunning(old))
+    if (running.some((old) => orderOf(old, view, task) === undefined)) continue
+    const first = running.filter((old) => orderOf(old, view, task) === 'stop-first')
     const waitsMs = first.length > 0 ? remainingMs(task.notBeforeMs, nowMs) : promotionDelayMs(task, view)
     if (waitsMs > 0) due.push(nowMs + waitsMs)
     else if (first.length === 0 && task.insteadOf === undefined) promoted.push(task.id)
@@ -136,11 +138,6 @@ function isSettled(task: Task, view: SlotView): boolean {
 
 function isStaying(task: Task, { nodeOf }: SlotView): boolean {
   return task.status.waitsToLeave === true && !isDead(task) && !isLeaving(task, nodeOf)
-}
-
-/** Whether `old` must stop before its successor starts. Even with start-first, it must if it is in the way. */
-function stopsFirst(old: Task, successor: Task, view: SlotView): boolean {
-  return successor.insteadOf !== undefined || orderOf(old, view) === 'stop-first'
 }
 
 function isDirtyTask(task: Task, { service, nodeOf }: SlotView): boolean {

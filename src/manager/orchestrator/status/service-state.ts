@@ -12,6 +12,7 @@ import {
   isRollingBack,
   isUpdating,
 } from '../../../model/update-state.js'
+import { isAwaited } from '../../policy/completion.js'
 import { imageWaitText } from '../../policy/local-images.js'
 import { revisionsOf } from '../../policy/revisions.js'
 import type { View } from '../../../store/store.js'
@@ -40,7 +41,7 @@ export type ServiceStateName = (typeof serviceStateNames)[number]
 export interface ServiceState {
   /**
    * - `converged`: every replica runs with the current spec.
-   * - `complete`: a job, or a service that another one waits for, has done all its work.
+   * - `complete`: a job or a set-up service has done all its work.
    * - `scheduled`: a cron job runs or waits for its time, and its last run did not fail.
    * - `stopped`: the service is scaled to zero.
    * - `updating`: an update, a rollback or a job is in progress.
@@ -79,7 +80,8 @@ export function serviceState(view: View, service: Service, nowMs: number): Servi
   const tasks = view.tasks.by('service', service.id)
   const facts = slotFacts(view, service, nowMs)
   const image = view.localImages.get(localDigestOf(service.spec))
-  const cache = cacheOf(tasks, service, view.nodes.list(), image, facts.mustComplete)
+  const awaited = [isAwaited(view, service, 'completed'), isAwaited(view, service, 'healthy')]
+  const cache = cacheOf(tasks, service, view.nodes.list(), image, ...awaited)
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
   if (cache.state === undefined || cache.state.state === 'failing') cache.state = determine(view, facts)
   return cache.state

@@ -14,7 +14,7 @@ import {
 } from '../../../model/task-predicates.js'
 import { TaskState, taskStateName } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
-import { mustComplete } from '../../policy/completion.js'
+import { hasDoneItsWork } from '../completion.js'
 import type { NodeOf } from '../node.js'
 import { isUnstable } from '../restart-policy.js'
 import { fillingTasks, isDrained, type SlotContext } from '../slot.js'
@@ -43,15 +43,20 @@ export interface SlotState {
 export interface SlotFacts {
   readonly service: Service
   readonly nodeOf: NodeOf
-  /** True if the service is meant to end (see `mustComplete`). */
-  readonly mustComplete: boolean
+  /** See `hasDoneItsWork`. */
+  readonly isDone: (task: Task) => boolean
   /** The current cluster time. */
   readonly nowMs: number
 }
 
 /** Reads the facts that the states of a service's slots depend on. @param nowMs cluster time. */
 export function slotFacts(view: View, service: Service, nowMs: number): SlotFacts {
-  return { service, nodeOf: (id) => view.nodes.get(id), mustComplete: mustComplete(view, service), nowMs }
+  return {
+    service,
+    nodeOf: (id) => view.nodes.get(id),
+    isDone: (task) => hasDoneItsWork(view, service, task),
+    nowMs,
+  }
 }
 
 /** Returns a slot's state, or undefined if the slot is about to get a new task or be removed. */
@@ -63,7 +68,7 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
   const isOutdated = mustBeReplaced(task, facts)
   if (task.retry === true) return { state: 'waiting', reason: `${nameOf(task)} starts again`, isOutdated }
   if (hasCompleted(task) && !isLive(task)) {
-    return facts.mustComplete
+    return facts.isDone(task)
       ? { state: 'done', reason: '', isOutdated }
       : { state: 'exited', reason: exitReason(task, facts), ended: task, isOutdated }
   }

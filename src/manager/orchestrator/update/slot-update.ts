@@ -171,7 +171,7 @@ export function planSlotUpdate({ place, tasks }: RolloutSlot, context: SlotConte
   }
   const waits =
     working.length > 0
-      ? working.some((task) => orderOf(task, context) === 'stop-first')
+      ? working.some((task) => orderOf(task, context) !== 'start-first')
       : live.length > 0 || tasks.some((task) => blocksSuccessor(task, nodeOf))
   return {
     place,

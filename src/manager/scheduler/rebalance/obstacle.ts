@@ -1,10 +1,11 @@
+import { mayComplete } from '../../../model/compose-service.js'
 import { localMountsIn, targetOf, type LocalMount } from '../../../model/local-volumes.js'
 import { isDeclaredScratch } from '../../../model/mount-kinds.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { placementOf } from '../../../model/placement.js'
 import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/service-spec.js'
-import { isLive, isRunning } from '../../../model/task-predicates.js'
+import { isLive, isRunning, hasCompleted } from '../../../model/task-predicates.js'
 import { isMidUpdate } from '../../../model/update-state.js'
 import { mustComplete } from '../../policy/completion.js'
 import type { ClusterFacts } from '../cluster-facts.js'
@@ -32,7 +33,8 @@ export function obstacleOf(
   const { Mode } = service.spec
   if (Mode?.Global !== undefined) return never('runs on every node')
   if (isJob(service.spec)) return never('is a job')
-  if (mustComplete(facts.view, service)) return never('ends when its work is done')
+  const isDone = !tasks.some(isLive) && tasks.some((task) => hasCompleted(task) && mayComplete(task))
+  if (isDone || mustComplete(facts.view, service)) return never('ends when its work is done')
   const { strategy = facts.defaultStrategy } = placementOf(service.spec.Labels)
   if (strategy === 'binpack') return never('is packed on purpose (binpack)')
   if (strategy === 'random') return never('is placed at random on purpose')

@@ -93,7 +93,7 @@ export const skepExamples: Examples = {
           setAt: at('09:30:12.01'),
           author: 'alice@laptop',
           changes: [{ kind: 'service', name: 'shop_cache', action: 'create', changes: [] }],
-          stack: { ...shop, configs: [], secrets: [], dependencies: [] },
+          stack: { ...shop, configs: [], secrets: [], dependencies: [], composeServices: [] },
         },
       ],
     },

@@ -18,6 +18,7 @@ export class ContainerEvents {
   readonly #api: EngineApi
   readonly #listeners = new Map<string, Set<ContainerListener>>()
   readonly #onRunning = new Set<(taskId: string) => void>()
+  readonly #signalled = new Set<string>()
   readonly #closed = new AbortController()
   #running = false
   #received = 0
@@ -36,6 +37,11 @@ export class ContainerEvents {
   /** Counts the ends of the stream, and the attempts to open it that failed. A restart of the engine raises it. */
   get breaks(): number {
     return this.#breaks
+  }
+
+  /** Whether the engine has sent a signal to the container since its start, as it does for `docker stop`. */
+  wasSignalled(containerId: string): boolean {
+    return this.#signalled.has(containerId)
   }
 
   /** Calls `listener` after each event of the container, and whenever events may have been missed. */
@@ -103,10 +109,13 @@ export class ContainerEvents {
     this.#received++
     // Ignore exec events: each health check causes three, and none changes the container's state.
     if (this.#api.engine.kind === 'docker' && Action?.startsWith('exec_') === true) return
+    const containerId = Actor?.ID ?? id ?? ''
+    if (Action === 'kill' || Action === 'stop') this.#signalled.add(containerId)
+    if (Action === 'start' || Action === 'destroy' || Action === 'remove') this.#signalled.delete(containerId)
     const exitCode = Number(Actor?.Attributes?.['exitCode'])
     if (Action === 'start') this.#notifyRunning(Actor?.Attributes)
     const diedWith = Action === 'die' && Number.isInteger(exitCode) ? exitCode : undefined
-    for (const listener of this.#listeners.get(Actor?.ID ?? id ?? '') ?? []) listener(diedWith)
+    for (const listener of this.#listeners.get(containerId) ?? []) listener(diedWith)
   }
 
   #notifyRunning(labels: Readonly<Record<string, string>> | null | undefined): void {

@@ -1,4 +1,5 @@
 import { awaitsVolumes } from '../../../model/assigned-task.js'
+import { mayComplete } from '../../../model/compose-service.js'
 import { protectsStart } from '../../../model/protected-start.js'
 import type { ContainerInspect } from '../../../client/responses.js'
 import type { ContainerCreateBody, EngineMount } from '../../engine/types.js'
@@ -52,7 +53,7 @@ import type { HealthRunner } from './health-runner.js'
 import type { ImageCache } from './image-cache.js'
 import type { Images } from './images.js'
 import { ranBeforeBoot, wasInterrupted, type HostLife } from './interruptions.js'
-import { untilListening } from './listening.js'
+import { hasServerSocket, untilListening } from './listening.js'
 import type { LogLimits } from './log-limits.js'
 import { logQuery, readLog } from './log-reader.js'
 import { fileBindTargets } from './mount-points.js'
@@ -349,8 +350,7 @@ export class DockerController implements Controller {
   ): Promise<boolean> {
     const { env, networks } = this.#host
     const endpoints = networks.endpoints(this.#task.id)
-    // Use the namespace path that we recorded, if any. Podman reports no `SandboxKey` if we created the namespace.
-    const sandbox = endpoints[0]?.sandbox ?? container.NetworkSettings.SandboxKey ?? ''
+    const sandbox = this.#sandboxOf(container)
     const isHealthy = hasHealthCheck(container)
     const dialled = dialledPorts(this.#task, endpoints)
     const exposed = dialled.length > 0 || isHealthy ? [] : await this.#exposedPorts(container, signal)
@@ -376,6 +376,15 @@ export class DockerController implements Controller {
 
   exposedPort(): number | undefined {
     return this.#exposedPort
+  }
+
+  async listensNow(signal: AbortSignal): Promise<boolean> {
+    return hasServerSocket(this.#sandboxOf(await this.#mustInspect(signal)))
+  }
+
+  /** Returns the path of the network namespace. Podman reports no `SandboxKey` if we created it. */
+  #sandboxOf({ NetworkSettings }: ContainerInspect): string {
+    return this.#host.networks.endpoints(this.#task.id)[0]?.sandbox ?? NetworkSettings.SandboxKey ?? ''
   }
 
   namesNoPort(): boolean {
@@ -455,6 +464,8 @@ export class DockerController implements Controller {
     if (error !== undefined) throw error
     if (await this.#engineStep(signal, () => wasInterrupted(this.#host, ended, this.#watch.sawEnd, signal)))
       throw new TaskError(interruptedText, { exitCode: 0, failure })
+    if (mayComplete(this.#task) && this.#host.events.wasSignalled(ended.Id))
+      throw new TaskError('the container was stopped from outside the swarm', { exitCode: 0 })
   }
 
   async shutdown(signal: AbortSignal): Promise<void> {

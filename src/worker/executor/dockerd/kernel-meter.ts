@@ -24,6 +24,9 @@ interface Layout {
   readonly memory: Field
   /** The part of `memory` that `docker stats` does not count. Behaviour: docker/cli, calculateMemUsageUnixNoCache. */
   readonly cache: Field
+  /** The rest of the file cache. The kernel drops it too before it kills a process. */
+  readonly activeCache: Field
+  readonly limit: Field
 }
 
 const cgroupV1: Layout = {
@@ -33,6 +36,8 @@ const cgroupV1: Layout = {
   memoryTree: 'memory',
   memory: ['memory.usage_in_bytes'],
   cache: ['memory.stat', 'total_inactive_file'],
+  activeCache: ['memory.stat', 'total_active_file'],
+  limit: ['memory.stat', 'hierarchical_memory_limit'],
 }
 
 const cgroupV2: Layout = {
@@ -42,6 +47,8 @@ const cgroupV2: Layout = {
   memoryTree: '',
   memory: ['memory.current'],
   cache: ['memory.stat', 'inactive_file'],
+  activeCache: ['memory.stat', 'active_file'],
+  limit: ['memory.max'],
 }
 
 /**
@@ -65,8 +72,7 @@ export class KernelMeter implements Meter {
   }
 
   async measure(tasks: readonly MeasuredTask[]): Promise<Reading> {
-    const cgroups = join(this.#root, 'sys/fs/cgroup')
-    const layout = existsSync(join(cgroups, 'cgroup.controllers')) ? cgroupV2 : cgroupV1
+    const { cgroups, layout } = this.#hierarchy()
     const cpuFolders = await this.#find(join(cgroups, layout.cpuTree), tasks)
     const memoryFolders = await this.#find(join(cgroups, layout.memoryTree), tasks)
     const reading = { atMs: this.#env.monotonicMs(), node: this.#node(), tasks: new Map<string, Counters>() }
@@ -77,6 +83,22 @@ export class KernelMeter implements Meter {
       if (!Number.isNaN(cpuSeconds + memoryBytes)) reading.tasks.set(task.id, { cpuSeconds, memoryBytes })
     })
     return reading
+  }
+
+  async availableMemory(tasks: readonly MeasuredTask[]): Promise<number> {
+    const { cgroups, layout } = this.#hierarchy()
+    const tree = join(cgroups, layout.memoryTree)
+    const folders = await this.#find(tree, tasks)
+    const above = new Set(tasks.map(({ containerId }) => dirname(folders.get(containerId) ?? tree)))
+    let bytes = numberIn(readFileSync(join(this.#root, 'proc/meminfo'), 'utf8'), 'MemAvailable:') * 1024
+    for (const folder of above) {
+      if (!folder.startsWith(tree)) continue
+      above.add(dirname(folder))
+      const used = read(folder, layout.memory) - read(folder, layout.cache) - read(folder, layout.activeCache)
+      const left = read(folder, layout.limit) - used
+      if (!Number.isNaN(left)) bytes = Math.min(bytes, left)
+    }
+    return Math.max(0, bytes)
   }
 
   async diskSpace(): Promise<DiskSpace> {
@@ -98,6 +120,11 @@ export class KernelMeter implements Meter {
     }
     this.#folders.set(tree, found)
     return found
+  }
+
+  #hierarchy(): { readonly cgroups: string; readonly layout: Layout } {
+    const cgroups = join(this.#root, 'sys/fs/cgroup')
+    return { cgroups, layout: existsSync(join(cgroups, 'cgroup.controllers')) ? cgroupV2 : cgroupV1 }
   }
 
   #node(): Counters {
@@ -123,7 +150,7 @@ async function search(folder: string, found: Map<string, string>): Promise<void>
   }
 }
 
-/** @returns NaN if the cgroup does not exist, or lacks the controller. */
+/** @returns NaN if the cgroup does not exist, lacks the controller, or has `max` as its limit. */
 function read(folder: string | undefined, [file, key]: Field): number {
   if (folder === undefined) return NaN
   try {

@@ -59,6 +59,12 @@ export function untilListening(
   })
 }
 
+/** Whether other containers can connect to any port in a network namespace. True if that is not visible here. */
+export function hasServerSocket(sandbox: string): boolean {
+  if (!existsSync(sandbox)) return true
+  return checkPorts([], listeningSockets(sandbox, true), { isHealthy: false, isLate: true }).isReady
+}
+
 /** Checks the ports until all are open, or the namespace is gone. */
 async function watchPorts(
   env: Env,

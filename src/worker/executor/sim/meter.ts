@@ -36,6 +36,11 @@ export class SimMeter implements Meter {
     return Promise.resolve(this.#last)
   }
 
+  /** A simulated container takes no memory from another. */
+  availableMemory(): Promise<number> {
+    return Promise.resolve(Number.MAX_SAFE_INTEGER)
+  }
+
   diskSpace(): Promise<DiskSpace> {
     return Promise.resolve(disk)
   }

@@ -40,6 +40,7 @@ function aHost(t: TestContext, version: 1 | 2) {
   return {
     root,
     meter,
+    write,
     add(path: string) {
       for (const [file, text] of Object.entries(filesOf(path))) write(`sys/fs/cgroup/${file}`, text)
     },
@@ -90,3 +91,23 @@ test('the use of the node excludes idle, waiting and stolen time, and available 
   const { node } = await aHost(t, 1).meter.measure([])
   assert.deepEqual(node, { cpuSeconds: 1.6, memoryBytes: 3000 * 1024 })
 })
+
+for (const version of [1, 2] as const) {
+  test(`the tightest cgroup v${version} above the containers bounds the available memory`, async (t) => {
+    const host = aHost(t, version)
+    const available = () => host.meter.availableMemory([{ task: aTask({ id: first }), containerId: first }])
+    const limit = (path: string, bytes: number) => {
+      const stat = `hierarchical_memory_limit ${bytes}\ntotal_inactive_file 300\ntotal_active_file 1\n`
+      if (version === 1) host.write(`sys/fs/cgroup/memory/${path}/memory.stat`, stat)
+      else host.write(`sys/fs/cgroup/${path}/memory.max`, `${bytes}\n`)
+    }
+    for (const path of ['', 'a', 'a/b', `a/b/${first}`]) host.add(path)
+    host.write('sys/fs/cgroup/a/b/memory.max', 'max\n')
+    limit(`a/b/${first}`, 1000)
+    assert.equal(await available(), 5000 * 1024)
+    limit('a', 3000)
+    assert.equal(await available(), 2301)
+    limit('', 2000)
+    assert.equal(await available(), 1301)
+  })
+}

@@ -1,0 +1,70 @@
+// Reports what a deployment has cost besides its services' final states: downtime, and tasks that died.
+import type { DaemonClient } from '../../client/daemon-client.js'
+import { stackLabel } from '../../model/stack.js'
+import type { DeployPlan, TaskResponse } from '../../routes/schema/types.js'
+import { call } from '../api/call.js'
+import { listTasks } from './log-tail.js'
+import { readTimeoutMs } from './timeout.js'
+
+type Api = Pick<DaemonClient, 'json'>
+
+export interface SideEffects {
+  readonly notes: readonly string[]
+  readonly warnings: readonly string[]
+  /** True if the kernel has killed a task for memory, although the deployment did not change its service. */
+  readonly hasKilled: boolean
+}
+
+export function tasksOfStack(api: Api, stack: string): Promise<readonly TaskResponse[]> {
+  return listTasks(api, { label: [`${stackLabel}=${stack}`] })
+}
+
+/** @param before the stack's tasks before the deployment was stored. */
+export async function sideEffects(
+  api: Api,
+  stack: string,
+  before: readonly TaskResponse[],
+  changes: DeployPlan['changes'],
+): Promise<SideEffects> {
+  const stateBefore = new Map(before.map(({ ID, Status }) => [ID, Status.State]))
+  const own = await tasksOfStack(api, stack)
+  const created = own.filter(({ ID }) => !stateBefore.has(ID))
+  const stoppedFirst = created.filter(({ Status }) => Status.StopFirstReason !== undefined)
+  const neighbours = (await killedBeside(api, created)).filter(
+    (task) => !own.some(({ ID }) => ID === task.ID),
+  )
+  const died = [
+    ...own.filter(({ ID, Status }) => Status.State === 'failed' && stateBefore.get(ID) !== 'failed'),
+    ...neighbours,
+  ]
+  if (stoppedFirst.length + died.length === 0) return { notes: [], warnings: [], hasKilled: false }
+
+  const services = await call(api, 'GET /services', { signal: AbortSignal.timeout(readTimeoutMs) })
+  const nameOf = ({ ServiceID }: TaskResponse) =>
+    services.find(({ ID }) => ID === ServiceID)?.Spec.Name ?? ServiceID
+  const note = (task: TaskResponse) =>
+    `* ${nameOf(task)}: the old task stopped first, because ${task.Status.StopFirstReason}`
+  const warning = (task: TaskResponse) =>
+    `! ${nameOf(task)}: a task died during this deployment: ${task.Status.Err}`
+  const isChanged = (task: TaskResponse) =>
+    changes.some(({ kind, name, action }) => kind === 'service' && name === nameOf(task) && action !== 'keep')
+  return {
+    notes: [...new Set(stoppedFirst.map(note))],
+    warnings: [...new Set(died.map(warning))],
+    hasKilled: died.some((task) => task.Status.Failure === 'memory' && !isChanged(task)),
+  }
+}
+
+/** Returns the tasks of any stack that ran before `created`, on the same nodes, and have run out of memory since. */
+async function killedBeside(api: Api, created: readonly TaskResponse[]): Promise<readonly TaskResponse[]> {
+  const nodes = new Set(created.map(({ NodeID }) => NodeID))
+  if (nodes.size === 0) return []
+  const sinceMs = created.reduce((first, { CreatedAt }) => Math.min(first, Date.parse(CreatedAt)), Infinity)
+  return (await listTasks(api, { 'desired-state': ['shutdown'] })).filter(
+    ({ Status, CreatedAt, NodeID }) =>
+      nodes.has(NodeID) &&
+      Status.Failure === 'memory' &&
+      Date.parse(CreatedAt) < sinceMs &&
+      Date.parse(Status.Timestamp) >= sinceMs,
+  )
+}

@@ -1,0 +1,29 @@
+// The defaults that a service gets from `skep deploy`. They stay out of its spec, so that a stack of `docker stack
+// deploy` can be taken over without new tasks.
+import { createHash } from 'node:crypto'
+import { isDockerSocket } from './docker-socket.js'
+import type { Task } from './objects.js'
+import { writableMounts } from './service-data.js'
+import { isSite } from './sites.js'
+
+type ComposeTask = Pick<Task, 'fromCompose' | 'spec' | 'serviceAnnotations' | 'endpoint' | 'slot' | 'nodeId'>
+
+/** Whether the task's program is done if it exits with 0 by itself: it has no port or route, and no policy restarts it. */
+export function mayComplete({ fromCompose, spec, endpoint, serviceAnnotations }: ComposeTask): boolean {
+  if (fromCompose !== true || spec.RestartPolicy?.Condition === 'any') return false
+  return (endpoint?.spec.Ports ?? []).length === 0 && !isSite(serviceAnnotations.labels)
+}
+
+/**
+ * Returns the host name that all tasks of a replica share, such as `shop-broker-1-3fa9c2d1`, if they keep files. Programs
+ * such as RabbitMQ name their data after it. The hash keeps it apart from the names of other services.
+ */
+export function keptHostname(task: ComposeTask): string | undefined {
+  const { fromCompose, spec, serviceAnnotations, slot, nodeId } = task
+  if (fromCompose !== true || writableMounts({ TaskTemplate: spec }).length === 0) return undefined
+  // A client of the engine finds its own container by the default host name, which is the container's ID.
+  if (spec.ContainerSpec?.Mounts?.some(({ Source = '' }) => isDockerSocket(Source))) return undefined
+  const replica = `${serviceAnnotations.name}.${slot || nodeId}`
+  const readable = replica.toLowerCase().replace(/[^a-z0-9]+/g, '-')
+  return `${readable.slice(0, 40)}-${createHash('sha256').update(replica).digest('hex').slice(0, 8)}`
+}
