@@ -18,6 +18,8 @@ export interface DataPathDescription {
   readonly ipv6?: true
   /** The host's IPv4 address in `docker_gwbridge`. Containers see it in place of local and forwarded IPv6 clients. */
   readonly gateway?: string
+  /** The host's own addresses, including `gateway`. A server sees one of them in place of a container's. */
+  readonly hostAddresses?: readonly string[]
   /** Why the node cannot carry overlay networks. Absent if it can. */
   readonly problem?: string
   /** The public keys of the node's two WireGuard devices, in base64. Absent if it cannot carry encrypted networks. */

@@ -50,6 +50,12 @@ export function parseIpSubnet(text: string): IpSubnet | undefined {
   return subnetAround(address, prefixLength)
 }
 
+/** Like `parseIpSubnet`, but reads a plain address as a subnet of one. */
+export function parseIpOrSubnet(text: string): IpSubnet | undefined {
+  const address = parseIp(text)
+  return address ? subnetAround(address, bitsOf(address.family)) : parseIpSubnet(text)
+}
+
 export function formatIpSubnet({ family, base, prefixLength }: IpSubnet): string {
   return `${formatIp({ family, value: base })}/${prefixLength}`
 }
@@ -81,6 +87,20 @@ export function doSubnetsOverlap(a: IpSubnet, b: IpSubnet): boolean {
 export function isSubnetWithin(outer: IpSubnet, inner: IpSubnet): boolean {
   return (
     inner.prefixLength >= outer.prefixLength && isInSubnet(outer, { family: inner.family, value: inner.base })
+  )
+}
+
+/** Returns the fewest subnets that cover all of `subnet` except `addresses`. */
+export function subnetsWithout(subnet: IpSubnet, addresses: readonly IpAddress[]): readonly IpSubnet[] {
+  const last = lastValueOf(subnet)
+  const inside = addresses.filter(
+    ({ family, value }) => family === subnet.family && value >= subnet.base && value <= last,
+  )
+  if (inside.length === 0) return [subnet]
+  if (sizeOf(subnet) === 1n) return []
+  const lower = { ...subnet, prefixLength: subnet.prefixLength + 1 }
+  return [lower, { ...lower, base: lower.base + sizeOf(lower) }].flatMap((half) =>
+    subnetsWithout(half, inside),
   )
 }
 

@@ -250,6 +250,8 @@ export interface TaskStatus {
   readonly portless?: true
   /** Why connections do not reach a `portless` container. Absent if it may simply be no server. Not in the API. */
   readonly portFault?: PortFault
+  /** The `Sites.protections` of a running proxy. Absent until it has loaded its first routes. Not in the API. */
+  readonly protections?: readonly string[]
   /**
    * The container's main port: the first open TCP port among those that are routed or published. Without such ports,
    * it is the first open one of the image's `EXPOSE`. Not in the API.

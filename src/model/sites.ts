@@ -11,6 +11,7 @@ export const proxyNetwork = { id: 'skephttp00000000000000000', name: 'skep-http'
 
 /** The service of `skep http on`. */
 export const proxyName = 'skep-http'
+export const defaultProxyMemoryBytes = 512 * 2 ** 20
 /** Where a proxy finds its routes. */
 export const proxyFolder = '/etc/skep-http'
 /** The port at a proxy's address in the proxy network on which skepd answers ACME challenges. */
@@ -48,9 +49,10 @@ export function sitePlaces(labels: Labels): readonly SitePlace[] {
 }
 
 export const isWildcardHost = (host: string): boolean => host.startsWith('*.')
+export const wildcardFor = (host: string): string => host.replace(/^[^.]+/, '*')
 /** Whether `pattern` is this host name, or a wildcard for it. */
 export const matchesHost = (pattern: string, host: string): boolean =>
-  pattern === host || (isWildcardHost(pattern) && pattern === host.replace(/^[^.]+/, '*'))
+  pattern === host || (isWildcardHost(pattern) && pattern === wildcardFor(host))
 
 /** The labels `skep.http.*` that keep clients out. */
 export const guards = ['allow', 'auth'] as const
@@ -95,7 +97,7 @@ export interface ServedSite {
   readonly name: string
   readonly places: readonly SitePlace[]
   readonly tls: Tls['mode']
-  /** The addresses and subnets that may enter. Absent if all may. */
+  /** The addresses and subnets that may enter, possibly none. Absent if all may. */
   readonly allow?: readonly string[]
   /** Lines of the form `USER:HASH`. Empty if the secret is unusable, and absent if the site needs no password. */
   readonly auth?: readonly string[]
@@ -109,13 +111,16 @@ export interface Traffic {
   readonly errors: number
 }
 
+/** Limits `Sites.protections`. Any further ones count as missing. */
+export const maxProtections = 10_000
+
 /** The routes and certificates for a node with a proxy. The network table has the tasks' addresses and ports. */
 export interface Sites {
   readonly services: readonly ServedSite[]
   /** The addresses and subnets whose `X-Forwarded-For` the proxies believe. */
   readonly trusted: readonly string[]
-  /** The addresses that may stand for any client, and so pass no allow list. See `DataPathDescription.gateway`. */
-  readonly hidden: readonly string[]
+  /** A hash for each guard of each site. A proxy that has loaded these sites reports them in its task's status. */
+  readonly protections: readonly string[]
   readonly certificates: readonly ChainAndKey[]
   /** Identifies the swarm's ACME account in the answer to a challenge. Empty until the first order. */
   readonly thumbprint: string

@@ -35,6 +35,7 @@ export {
 export {
   maxDataPathTextLength,
   maxDataPathWarnings,
+  maxHostAddresses,
   type NetworkChange,
   type NetworkTablesMessage,
 } from './network-messages.js'

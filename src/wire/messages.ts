@@ -7,6 +7,7 @@ import { DigestSchema } from '../model/local-images.js'
 import type { Node, TaskStatus } from '../model/objects.js'
 import { taskFailures } from '../model/task-failure.js'
 import { NodeDescriptionSchema, PortConfigSchema, type NodeDescription } from '../model/spec/index.js'
+import { maxProtections } from '../model/sites.js'
 import { TaskState } from '../model/task-state.js'
 import { bounded, ContainerName, Id, Lines, stampFields, Time, WholeNumber } from './bounds.js'
 import { LogStartsSchema } from './log-frame.js'
@@ -51,6 +52,7 @@ const TaskStatusSchema = Type.Unsafe<TaskStatus>(
     ports: Type.Optional(bounded(Type.Array(PortConfigSchema))),
     serving: Type.Optional(Type.Literal(false)),
     portless: Type.Optional(Type.Literal(true)),
+    protections: Type.Optional(Type.Array(Type.String({ maxLength: 12 }), { maxItems: maxProtections })),
     exposedPort: Type.Optional(Type.Integer({ minimum: 1, maximum: 65535 })),
     portFault: Type.Optional(
       Type.Object({

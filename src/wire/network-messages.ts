@@ -16,6 +16,7 @@ import { Id, Lines, WholeNumber } from './bounds.js'
 /** Size limits for the strings and warnings in a `DataPathDescription`. Agents truncate their reports to fit. */
 export const maxDataPathTextLength = 1024
 export const maxDataPathWarnings = 20
+export const maxHostAddresses = 32
 
 /** Validated strictly, because nodes write addresses into commands and packet filters. */
 const AddressSchema = Type.Union([Type.String({ format: 'ipv4' }), Type.String({ format: 'ipv6' })])
@@ -28,6 +29,7 @@ export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
   Type.Object({
     addr: Type.Union([Type.Literal(''), AddressSchema]),
     gateway: Type.Optional(Type.String({ format: 'ipv4' })),
+    hostAddresses: Type.Optional(Type.Array(AddressSchema, { maxItems: maxHostAddresses })),
     problem: Type.Optional(Lines(maxDataPathTextLength)),
     ipv6: FlagSchema,
     publicKeys: PublicKeysSchema,
@@ -146,7 +148,7 @@ const SitesSchema = Type.Unsafe<Sites>(
       }),
     ),
     trusted: Type.Array(Type.String()),
-    hidden: Type.Array(AddressSchema),
+    protections: Type.Array(Type.String()),
     certificates: Type.Array(Type.Object({ chainPem: Type.String(), keyPem: Type.String() })),
     thumbprint: Type.String(),
   }),

@@ -18,6 +18,7 @@ const shared = [
   /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
   /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|revisions|stop-task)\./,
+  /^src\/manager\/policy\/(password-secret|site-guards)\./,
   /^src\/manager\/data\/(copies|mounts|moves)\./,
   /^src\/features\/backups\/manager\/plans\./,
 ]

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Task, TaskStatus } from '../../model/objects.js'
+import { isProxy } from '../../model/sites.js'
 
 /** Maximum number of ports in a task status, to bound the Raft log. A port may be listed once for each IP family. */
 const mostPorts = ({ endpoint }: Task) => 64 + 2 * (endpoint?.ports.length ?? 0)
@@ -16,7 +17,7 @@ export function reportedStatus(
 ): TaskStatus | undefined {
   if (reported.state < task.status.state) return undefined
   const { state, timestampMs, message, err, container, ports, serving, portless, isolated } = reported
-  const { localMounts, stamps, dataFault, portFault, exposedPort, failure } = reported
+  const { localMounts, stamps, dataFault, portFault, exposedPort, failure, protections } = reported
   const why = err === undefined || err === '' ? task.stopReason : err
   const status: TaskStatus = {
     state,
@@ -33,6 +34,7 @@ export function reportedStatus(
     ...(portless === undefined ? {} : { portless }),
     ...(portFault === undefined ? {} : { portFault }),
     ...(exposedPort === undefined ? {} : { exposedPort }),
+    ...(protections && isProxy(task.serviceAnnotations.labels) && { protections }),
     ...(isolated === undefined ? {} : { isolated }),
   }
   const { appliedAtMs, appliedBy, ...known } = task.status

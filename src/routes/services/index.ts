@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
+import { guardWarnings } from '../../manager/policy/site-guards.js'
 import { second } from '../../model/duration.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import type { ContainerSpec, ServiceSpec, UpdateConfig } from '../../model/spec/index.js'
@@ -59,7 +60,8 @@ export function serviceRoutes(app: FastifyInstance, context: RouteContext): void
       const version = objectVersion(query, 'service')
       const registryAuthFrom = registryAuthSource(query)
       const rollback = rollbackOption(query)
-      const { control } = await request.access.manager()
+      const { control, wholeView } = await request.access.manager()
+      const warnings = guardWarnings(wholeView, spec)
       await control.updateService({
         id: request.params.id,
         version,
@@ -68,7 +70,7 @@ export function serviceRoutes(app: FastifyInstance, context: RouteContext): void
         registryAuthFrom,
         rollback,
       })
-      return sendJson(reply, { Warnings: null })
+      return sendJson(reply, { Warnings: warnings.length > 0 ? warnings : null })
     },
   )
 

@@ -141,6 +141,15 @@ export class TaskManager {
     if (this.#status.state === TaskState.Running && !this.#closed) this.#awaitListening()
   }
 
+  /** Gives a proxy its newest routes, and reports the protections that it then has. */
+  async reloadProxy(signal: AbortSignal): Promise<void> {
+    const proxy = this.resolve()?.proxy
+    await proxy?.reload(signal)
+    const { state, timestampMs, protections } = this.#status
+    const isKnown = isDeepStrictEqual(proxy?.protections ?? protections, protections)
+    if (state === TaskState.Running && !this.#closed && !isKnown) this.#amend({}, timestampMs)
+  }
+
   /** Accepts a newer version of the task. The desired state never moves backwards. */
   update(task: AssignedTask): void {
     const known = this.#task
@@ -493,12 +502,14 @@ export class TaskManager {
   #record(status: Omit<TaskStatus, 'timestampMs'>, timestampMs = this.#env.nowMs()): void {
     if (status.state > TaskState.Running) this.#listening.stop()
     const { localMounts, stamps } = this.#status
+    const protections = this.#controller?.proxy?.protections ?? this.#status.protections
     this.#status = {
       timestampMs,
       ...(this.#status.isolated === true && { isolated: true }),
       ...(localMounts !== undefined && { localMounts }),
       ...(stamps !== undefined && { stamps }),
       ...status,
+      ...(protections && status.state === TaskState.Running && { protections }),
       message: cutText(status.message, maxStatusTextLength),
       ...(status.err === undefined ? {} : { err: cutText(status.err, maxStatusTextLength) }),
     }

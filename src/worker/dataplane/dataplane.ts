@@ -36,6 +36,7 @@ import { memoize } from '../../env/memoize.js'
 import { claimOf, collide, meshAddresses, type HeldPorts, type PublishedPort } from './plan/published.js'
 import { PortHolder } from './ports/holder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
+import { sourceAddresses } from './ports/local-addresses.js'
 import { SavedGateway } from './saved-gateway.js'
 import { usableNodes, type UsableNodes } from './usable-nodes.js'
 import { DriftWatch } from './watch/drift-watch.js'
@@ -99,6 +100,7 @@ export class KernelDataPath implements DataPath {
   /** The update that tells firewalld about the current gateway's interface. Containers wait for it. */
   #zoneJoin: Promise<void> | undefined
   #underlay: Underlay
+  #sources: readonly string[] = []
   #hostIpv6 = false
   /** The arguments of the `findUnderlay` call that produced `#underlay`. */
   #lastQuery: HostQuery | undefined
@@ -176,7 +178,12 @@ export class KernelDataPath implements DataPath {
     const warnings = [...this.#ports.warnings, ...(this.#dns?.warnings ?? [])]
     return {
       addr: this.#addr,
-      ...(this.gateway && { gateway: this.gateway.subnets[0].gateway }),
+      ...(this.gateway && {
+        gateway: this.gateway.subnets[0].gateway,
+        hostAddresses: [
+          ...new Set([...this.gateway.subnets.map(({ gateway }) => gateway), ...this.#sources]),
+        ],
+      }),
       ...(this.#hasIpv6Mesh && { ipv6: true }),
       ...(publicKeys !== undefined && { publicKeys }),
       ...(warnings.length > 0 && { warnings }),
@@ -562,6 +569,7 @@ export class KernelDataPath implements DataPath {
       const query = this.#hostQuery(next ?? this.#tables)
       this.#underlay = await findUnderlay(this.#kernel, query.own, query.peer)
       this.#hostIpv6 = this.#facts.ipv6 && isIpv6Enabled()
+      this.#sources = sourceAddresses()
       this.#lastQuery = query
       this.#reservation = undefined
       this.#tables = next ?? this.#tables

@@ -123,6 +123,8 @@ export interface ProxyContainer {
 
 /** skepd's connection to the container of a proxy. */
 export interface ProxyLink {
+  /** The `Sites.protections` that the proxy has loaded. Undefined until a `reload` has confirmed them. */
+  readonly protections?: readonly string[]
   /** Writes the proxy's configuration, and returns the mount through which the container reads it. */
   mount(): Promise<FileMount>
   /** Gives the proxy its newest configuration. Resolves when the proxy uses it, or does not run. */
@@ -165,7 +167,7 @@ export interface Controller {
   /** Whether other containers can connect to any port. Unlike `listening`, it takes no health check as proof. */
   listensNow?(signal: AbortSignal): Promise<boolean>
   /** Present if the task runs a proxy. */
-  readonly proxy?: Pick<ProxyLink, 'reload' | 'ask' | 'metrics' | 'schemesAt'> | undefined
+  readonly proxy?: Pick<ProxyLink, 'protections' | 'reload' | 'ask' | 'metrics' | 'schemesAt'> | undefined
   /** See `TaskStatus.exposedPort`. Call it after `listening`. */
   exposedPort?(): number | undefined
   /** True if neither the image nor the spec names a port. Call it right after `start`. */

@@ -2,6 +2,7 @@ import type { ManagerPart } from '../../../manager/part.js'
 import { canaryLoop } from './canary-loop.js'
 import { certificateLoop } from './certificate-loop.js'
 import { siteKeyPart } from './keys.js'
+import { missingProtections, trustedNodes } from './open-sites.js'
 import { proxyProblems, siteProblems, siteStates } from './problems.js'
 import { retirementLoop } from './retirement-loop.js'
 import { SiteFeed } from './site-feed.js'
@@ -12,7 +13,9 @@ export const httpsOnManager: ManagerPart = {
   loops: ({ web, calleeOf }) => [certificateLoop(web), retirementLoop(web), canaryLoop(calleeOf)],
   readTraffic,
   siteSource: (view) => new SiteFeed(view),
-  findInSwarm: ({ view }) => ({ problems: proxyProblems(view) }),
+  findInSwarm: (facts) => ({
+    problems: [...proxyProblems(facts.view), ...missingProtections(facts), ...trustedNodes(facts.view)],
+  }),
   findInService(facts, service) {
     const { problems, warnings } = siteProblems(facts, service)
     return { problems, warnings: [...warnings, ...proxyWarnings(facts.view, service)] }

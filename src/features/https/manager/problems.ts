@@ -1,5 +1,6 @@
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
+import { siteUsers } from '../../../manager/policy/site-guards.js'
 import { portAdvice } from '../../../manager/problems/ports.js'
 import {
   problemId,
@@ -25,7 +26,7 @@ import {
 import { runsAsDesired, servesAsDesired } from '../../../model/task-predicates.js'
 import { formatTime } from '../../../model/time.js'
 import type { View } from '../../../store/schema.js'
-import { hasServingProxy, proxyTasks, siteUsers } from './proxy-state.js'
+import { hasServingProxy, proxyTasks } from './proxy-state.js'
 
 /** A renewal is a problem once it has failed for this part of the certificate's lifetime: a day of 90. */
 const failingShare = 1 / 90

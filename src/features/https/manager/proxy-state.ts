@@ -1,12 +1,19 @@
+import { createHash } from 'node:crypto'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
-import { usersInSecret } from '../../../manager/policy/password-secret.js'
+import {
+  nodeAddresses,
+  trustedSubnets,
+  withoutNodes,
+  type NodeAddress,
+} from '../../../manager/policy/site-clients.js'
+import { allowListOf, siteUsers } from '../../../manager/policy/site-guards.js'
 import { clusterOf } from '../../../model/cluster-of.js'
-import { subnets } from '../../../model/labels/http.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import {
-  authSecretOf,
-  guardsOf,
+  guards,
+  maxProtections,
+  routesOf,
   sitePlaces,
   tlsOf,
   type ChainAndKey,
@@ -14,7 +21,7 @@ import {
   type ServedSite,
   type Sites,
 } from '../../../model/sites.js'
-import { isDesired, servesAsDesired } from '../../../model/task-predicates.js'
+import { servesAsDesired } from '../../../model/task-predicates.js'
 import { awaitsVerdict } from '../../../model/update-state.js'
 import type { View } from '../../../store/store.js'
 import { thumbprintOf } from './acme.js'
@@ -44,24 +51,9 @@ export function proxyNodes(view: View): readonly Node[] {
 export const orderedHosts = ({ spec: { Labels } }: Service): readonly string[] =>
   tlsOf(Labels).mode === 'auto' ? sitePlaces(Labels).map(({ host }) => host) : []
 
-/** Returns the labels that set a guard of a site. A guard begins with the spec that adds it, and ends with the last task that has it. */
-function labelsWith(guard: Guard, view: View, { id, spec }: Service) {
-  const ofTasks = view.tasks
-    .by('service', id)
-    .filter(isDesired)
-    .map(({ serviceAnnotations }) => serviceAnnotations.labels)
-  return [spec.Labels, ...ofTasks].find((labels) => guardsOf(labels).includes(guard))
-}
-
-/** Returns a site's users, or the reason why it has none. Undefined if it needs no password. */
-export function siteUsers(view: View, service: Service): readonly string[] | string | undefined {
-  const secret = authSecretOf(labelsWith('auth', view, service))
-  return secret === undefined ? undefined : usersInSecret(view, secret)
-}
-
-function servedSite(view: View, service: Service): ServedSite {
+function servedSite(view: View, service: Service, nodes: readonly NodeAddress[]): ServedSite {
   const { Name: name = '', Labels } = service.spec
-  const allow = readValidLabel(labelsWith('allow', view, service), 'skep.http.allow')
+  const allow = allowListOf(view, service)
   const users = siteUsers(view, service)
   return {
     serviceId: service.id,
@@ -69,24 +61,27 @@ function servedSite(view: View, service: Service): ServedSite {
     places: sitePlaces(Labels),
     tls: tlsOf(Labels).mode,
     balancing: awaitsVerdict(service) ? 'uneven' : readValidLabel(Labels, 'skep.lb'),
-    ...(allow && { allow }),
+    ...(allow && { allow: withoutNodes(allow, nodes) }),
     ...(users !== undefined && { auth: typeof users === 'string' ? [] : users }),
   }
 }
 
-const trustFlag = /^--entrypoints\.web(?:secure)?\.forwardedheaders\.trustedips=(.*)/i
-
-function trustedSubnets(view: View): readonly string[] {
-  const args = view.services
-    .by('http', 'proxy')
-    .flatMap(({ spec }) => spec.TaskTemplate?.ContainerSpec?.Args ?? [])
-  const items = args.flatMap((arg) => trustFlag.exec(arg)?.[1]?.split(',') ?? [])
-  return [...new Set(items.flatMap((item) => subnets.parse(item) ?? []))]
+/** Returns a hash for each guard of a site. It changes with the guard's value and with the site's routes. */
+export function protectionsOf(view: View, service: Service): ReadonlyMap<Guard, string> {
+  const values = { allow: allowListOf(view, service), auth: siteUsers(view, service) }
+  const places = routesOf(service.spec.Labels).map(({ host, path }) => host + path)
+  const hashOf = (guard: Guard) =>
+    createHash('sha256')
+      .update(JSON.stringify([places.sort(), values[guard]]))
+      .digest('base64')
+      .slice(0, 12)
+  return new Map(guards.filter((guard) => values[guard] !== undefined).map((guard) => [guard, hashOf(guard)]))
 }
 
 /** Returns the routes and certificates for the nodes with a proxy. */
 export function sitesOf(view: View): Sites {
-  const pairs = view.services.by('http', 'site').flatMap(({ spec: { Labels } }): readonly ChainAndKey[] => {
+  const [sites, nodes] = [view.services.by('http', 'site'), nodeAddresses(view)]
+  const pairs = sites.flatMap(({ spec: { Labels } }): readonly ChainAndKey[] => {
     const tls = tlsOf(Labels)
     if (tls.mode === 'auto')
       return sitePlaces(Labels).flatMap(({ host }) => view.certificates.get(host)?.issued ?? [])
@@ -95,9 +90,11 @@ export function sitesOf(view: View): Sites {
   })
   const accountKeyPem = clusterOf(view)?.acmeKeyPem
   return {
-    services: view.services.by('http', 'site').map((service) => servedSite(view, service)),
-    trusted: trustedSubnets(view),
-    hidden: [...new Set(view.nodes.unsorted().flatMap(({ dataPath }) => dataPath?.gateway ?? []))].sort(),
+    services: sites.map((service) => servedSite(view, service, nodes)),
+    trusted: withoutNodes(trustedSubnets(view), nodes),
+    protections: sites
+      .flatMap((service) => [...protectionsOf(view, service).values()])
+      .slice(0, maxProtections),
     certificates: [...new Set(pairs)].map(({ chainPem, keyPem }) => ({ chainPem, keyPem })),
     thumbprint: accountKeyPem === undefined ? '' : thumbprintOf(accountKeyPem),
   }

@@ -35,7 +35,12 @@ export class SiteFeed implements SiteSource {
 }
 
 function concernsSites(change: Change): boolean {
-  if (change.table === 'nodes') return change.before?.dataPath?.gateway !== change.after?.dataPath?.gateway
+  if (change.table === 'nodes') {
+    const [before, after] = [change.before?.dataPath, change.after?.dataPath]
+    return (
+      before?.gateway !== after?.gateway || !isDeepStrictEqual(before?.hostAddresses, after?.hostAddresses)
+    )
+  }
   if (change.table === 'tasks') {
     const { before, after } = change
     const hasLeft = before !== undefined && isDesired(before) && (after === undefined || !isDesired(after))

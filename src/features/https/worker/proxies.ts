@@ -168,7 +168,7 @@ export class Proxies implements ProxyRoutes {
     const started = this.#started()
     try {
       await this.#inTime(this.#closing.signal, (until) =>
-        Promise.all(started.map(async (manager) => manager.resolve()?.proxy?.reload(until))),
+        Promise.all(started.map((manager) => manager.reloadProxy(until))),
       )
       onLoaded?.()
     } catch (error) {

@@ -33,6 +33,7 @@ const [SOL_SOCKET, SO_REUSEADDR] = [1, 2]
  * in the container's network namespace, so the host gets no new port.
  */
 export class TraefikLink implements ProxyLink {
+  protections?: readonly string[]
   readonly #env: Env
   readonly #container: ProxyContainer
   readonly config: () => ProxyConfig | undefined
@@ -63,6 +64,7 @@ export class TraefikLink implements ProxyLink {
       // Meanwhile, another call may have written a newer file.
       if (isLoaded && markerPath === this.#written?.markerPath && !this.#isClosed) {
         this.#loadedMarker = markerPath
+        this.protections = this.#written.protections
         this.#server ??= this.#listen(endpoint)
         return
       }

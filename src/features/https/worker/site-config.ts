@@ -15,6 +15,7 @@ import {
 } from '../../../model/sites.js'
 import { targetsOf, type Peers } from '../../../worker/dataplane/plan/balancing.js'
 import { unevenWeights } from '../uneven-weights.js'
+import { loginLimit } from './login-limit.js'
 import { taskServiceName } from './task-counters.js'
 import {
   detoursRule,
@@ -28,7 +29,7 @@ import {
   type Rank,
 } from './traefik-rules.js'
 
-export interface SiteInput extends Pick<Sites, 'trusted' | 'hidden'> {
+export interface SiteInput extends Pick<Sites, 'trusted'> {
   /** The tasks in the proxy network. */
   readonly endpoints: readonly DataPathEndpoint[]
   readonly peers: Peers
@@ -93,13 +94,18 @@ export function* siteEntries(site: ServedSite, input: SiteInput): Generator<Trae
       `auth-${serviceId}`,
       { basicAuth: { users, realm: 'restricted', removeHeader: true } },
     ]
-  if (sourceRange) yield ['middlewares', `direct-${serviceId}`, { ipAllowList: { sourceRange } }]
-  if (sourceRange && input.trusted.length > 0)
-    yield [
-      'middlewares',
-      `forwarded-${serviceId}`,
-      { ipAllowList: { sourceRange, ipStrategy: { excludedIPs: input.trusted } } },
-    ]
+  const limit = loginLimit(users)
+  const sources = {
+    direct: undefined,
+    ...(input.trusted.length > 0 && { forwarded: { excludedIPs: input.trusted } }),
+  }
+  for (const [source, ipStrategy] of Object.entries(sources)) {
+    if (sourceRange?.length)
+      yield ['middlewares', `${source}-${serviceId}`, { ipAllowList: { sourceRange, ipStrategy } }]
+    const sourceCriterion = { ipStrategy: ipStrategy ?? { ipv6Subnet: 64 } }
+    if (limit)
+      yield ['middlewares', `limit-${source}-${serviceId}`, { rateLimit: { ...limit.rate, sourceCriterion } }]
+  }
   for (const place of site.places) {
     const { host, path, redirectTo } = place
     // Without the hash, `a.b` and `a-b` would get the same name.
@@ -148,17 +154,27 @@ function* routeEntries(
   }
   yield ['services', name, balancer(site, shares)]
   const tasks = shares.map((share) => share.name)
+  const limit = loginLimit(site.auth)
   for (const [at, { rank, conditions, ...handler }] of [...entrances(name, site, tasks, input)].entries()) {
-    const router = {
-      rule: [placeRule(place), ...conditions].join(' && '),
-      priority: priorityOf(place, rank),
-      ...handler,
-    }
-    if (site.tls !== 'off')
-      yield ['routers', `${name}-${at}-443`, { ...router, entryPoints: ['websecure'], tls: {} }]
-    // The redirect lets a request pass if a trusted balancer says that it came by HTTPS. So the guards must follow it.
-    const middlewares = [...(site.tls === 'off' ? [] : ['skep-redirect']), ...router.middlewares]
-    yield ['routers', `${name}-${at}-80`, { ...router, entryPoints: ['web'], middlewares }]
+    const [rule, priority] = [[placeRule(place), ...conditions].join(' && '), priorityOf(place, rank)]
+    yield* onSitePorts(`${name}-${at}`, site, { rule, priority, ...handler })
+    if (limit === undefined || rank === 'probe') continue
+    const login = `${name}-${at}-login`
+    // Only a sticky balancer adds a cookie without replacing those of the application.
+    yield [
+      'services',
+      login,
+      { weighted: { services: [{ name: handler.service }], sticky: { cookie: limit.cookie } } },
+    ]
+    yield* onSitePorts(login, site, {
+      rule: `${rule} && ${limit.condition}`,
+      priority: priority + 1,
+      service: login,
+      middlewares: [
+        `limit-${rank === 'direct' ? rank : 'forwarded'}-${site.serviceId}`,
+        ...handler.middlewares,
+      ],
+    })
   }
   if (!isGuarded(site)) return
   // A public route of the same host may lead to the same program, which may read a path otherwise than Traefik.
@@ -168,6 +184,13 @@ function* routeEntries(
     priority: firstPriority,
     ...forbidden,
   })
+}
+
+function* onSitePorts(name: string, { tls }: ServedSite, router: Router): Generator<TraefikEntry> {
+  if (tls !== 'off') yield ['routers', `${name}-443`, { ...router, entryPoints: ['websecure'], tls: {} }]
+  // The redirect lets a request pass if a trusted balancer says that it came by HTTPS. So the guards must follow it.
+  const middlewares = [...(tls === 'off' ? [] : ['skep-redirect']), ...router.middlewares]
+  yield ['routers', `${name}-80`, { ...router, entryPoints: ['web'], middlewares }]
 }
 
 /** Refuses the requests for a place that no route of that place takes. */
@@ -194,24 +217,23 @@ function* entrances(
   service: string,
   site: ServedSite,
   tasks: readonly string[],
-  { trusted, hidden, ownRule }: SiteInput,
+  { trusted, ownRule }: SiteInput,
 ): Generator<Handler & { readonly rank: Rank; readonly conditions: readonly string[] }> {
   const { serviceId, allow, auth, balancing } = site
   const guards = (source: 'direct' | 'forwarded') => [
-    ...(allow ? [`${source}-${serviceId}`] : []),
+    ...(allow ? [allow.length > 0 ? `${source}-${serviceId}` : 'skep-403'] : []),
     ...(auth ? [auth.length > 0 ? `auth-${serviceId}` : 'skep-503'] : []),
     'skep-retry',
   ]
   yield { rank: 'direct', conditions: [], service, middlewares: guards('direct') }
   if (isGuarded(site))
     yield { rank: 'probe', conditions: [ownRule], service, middlewares: ['skep-drop-key', 'skep-retry'] }
-  if (allow && hidden.length > 0) yield { rank: 'hidden', conditions: [fromAny(hidden)], ...forbidden }
   if (trusted.length === 0) return
   const forwardedFor = (pattern: string) => ({
     conditions: [fromAny(trusted), matcher('HeaderRegexp', 'X-Forwarded-For', pattern)],
     middlewares: guards('forwarded'),
   })
-  if (allow) yield { rank: 'forwarded', service, ...forwardedFor('.') }
+  if (isGuarded(site)) yield { rank: 'forwarded', service, ...forwardedFor('.') }
   if (balancing === 'sourcehash' && tasks.length > 1)
     for (const [task, ends] of shareAddresses(tasks))
       yield { rank: 'sticky', service: task, ...forwardedFor(clientEndingIn(ends)) }

@@ -13,13 +13,11 @@ import {
 import { firstPriority, matcher } from './traefik-rules.js'
 
 /** The routes and certificates for a task with the label `skep.http.proxy`. */
-export interface ProxyConfig {
+export interface ProxyConfig extends Pick<Sites, 'thumbprint' | 'protections'> {
   /** The content of Traefik's file. */
   readonly text: string
   /** A path that only this version of the file serves. */
   readonly markerPath: string
-  /** See `Sites.thumbprint`. */
-  readonly thumbprint: string
   /** Marks the requests of skepd, which pass all guards. The address would not do, because the PROXY protocol can claim any. */
   readonly key: string
 }
@@ -75,7 +73,7 @@ const serversTransports = {
  * It lists tasks instead of a virtual IP, because a kept connection would stay with a task that stops.
  */
 export function traefikConfig({ sites, endpoints, peers, key, defaultCertificate }: ProxyInput): ProxyConfig {
-  const { trusted, hidden } = sites
+  const { trusted, thumbprint, protections } = sites
   const tasksOf = groupBy(endpoints, ({ serviceId }) => serviceId)
   const ownRule = `${matcher('ClientIP', '127.0.0.1')} && ${matcher('Header', keyHeader, key)}`
   const ownRouter = (path: string, service: string) => ({
@@ -102,7 +100,7 @@ export function traefikConfig({ sites, endpoints, peers, key, defaultCertificate
     }),
     ...shadowEntries(sites.services),
     ...sites.services.flatMap((site) => [
-      ...siteEntries(site, { endpoints: tasksOf.get(site.serviceId) ?? [], peers, hidden, ownRule, trusted }),
+      ...siteEntries(site, { endpoints: tasksOf.get(site.serviceId) ?? [], peers, ownRule, trusted }),
     ]),
   ]
   for (const [section, name, value] of entries) http[section][name] = value
@@ -113,7 +111,7 @@ export function traefikConfig({ sites, endpoints, peers, key, defaultCertificate
   const config = { http: { ...http, serversTransports }, tls }
   const markerPath = `/skep-${hashOf(JSON.stringify(config))}`
   http.routers['skep-marker'] = ownRouter(markerPath, 'noop@internal')
-  return { text: JSON.stringify(config, undefined, 1), markerPath, thumbprint: sites.thumbprint, key }
+  return { text: JSON.stringify(config, undefined, 1), markerPath, thumbprint, protections, key }
 }
 
 const inline = ({ chainPem, keyPem }: ChainAndKey) => ({ certFile: chainPem, keyFile: keyPem })

@@ -61,14 +61,14 @@ export function detoursRule(host: string): string {
 }
 
 /** The routers of one place, from the last that Traefik tries to the first. */
-const ranks = ['spellings', 'direct', 'forwarded', 'sticky', 'hidden', 'probe'] as const
+const ranks = ['spellings', 'direct', 'forwarded', 'sticky', 'probe'] as const
 export type Rank = (typeof ranks)[number]
 
 /** For Skep's own routers, which come before all places. */
 export const firstPriority = 1_000_000
 const namePriority = 10_000
 
-/** A name comes before a wildcard, and then a longer path before a shorter one. */
+/** A name comes before a wildcard, and then a longer path before a shorter one. The next number stays free for logins. */
 export function priorityOf({ host, path }: SitePlace, rank: Rank): number {
-  return (isWildcardHost(host) ? 1 : namePriority) + path.length * ranks.length + ranks.indexOf(rank)
+  return (isWildcardHost(host) ? 1 : namePriority) + 2 * (path.length * ranks.length + ranks.indexOf(rank))
 }

@@ -1,5 +1,5 @@
-import type { networkInterfaces } from 'node:os'
-import { isSubnetWithin, parseIp, parseIpSubnet, type IpSubnet } from '../../../model/ip.js'
+import { networkInterfaces } from 'node:os'
+import { isSubnetWithin, parseIp, parseIpOrSubnet, parseIpSubnet, type IpSubnet } from '../../../model/ip.js'
 import { reservedSubnetIn } from '../../../model/reserved-ranges.js'
 import { hostPrefix } from '../addresses.js'
 
@@ -26,9 +26,18 @@ export function localAddresses(interfaces: Interfaces, places: readonly string[]
   return [...new Set([...listed, ...places.filter((place) => /^127(\.\d+){3}$/.test(place))])]
 }
 
+/** The engines' bridges come and go with each Compose project, and no packet leaves the host through them. */
+const innerDevice = /^(lo|docker0|br-[\da-f]{12}|(cni-)?podman\d+)$/
+
+/** Returns the addresses that this host may give to a container's connection. */
+export function sourceAddresses(): readonly string[] {
+  const outer = Object.entries(networkInterfaces()).filter(([device]) => !innerDevice.test(device))
+  return localAddresses(Object.fromEntries(outer), [])
+}
+
 /** Parses an address or a subnet. Returns undefined for an interface name. */
 function subnetIn(place: string): IpSubnet | undefined {
   // As in Docker, `0.0.0.0` and `::` stand for all addresses of their family.
   if (parseIp(place)?.value === 0n) return parseIpSubnet(`${place}/0`)
-  return parseIpSubnet(place.includes('/') ? place : hostPrefix(place))
+  return parseIpOrSubnet(place)
 }

@@ -23,7 +23,7 @@ const site: ServedSite = {
 const sites: Sites = {
   services: [site],
   trusted: [],
-  hidden: [],
+  protections: [],
   certificates: [],
   thumbprint: '',
 }
@@ -145,9 +145,10 @@ test('a protected task gets no request before the proxy knows its protection', (
 test("each router to a protected task has both guards, or needs skepd's key", () => {
   const { proxies } = node()
   proxies.setTables(tablesOf(task(1), task(2)), () => undefined)
-  for (const [auth, guard] of [
-    [['ann:hash'], 'auth-web'],
-    [[], 'skep-503'],
+  for (const [auth, guard, routers] of [
+    [['ann:hash'], 'auth-web', 8],
+    [['ann:$2y$12$hash'], 'auth-web', 16],
+    [[], 'skep-503', 8],
   ] as const) {
     proxies.setSites({
       ...sites,
@@ -161,7 +162,7 @@ test("each router to a protected task has both guards, or needs skepd's key", ()
     const open = Object.values(http.routers).filter(
       ({ rule, service }) => !rule.includes(key) && !['noop@internal', 'skep-challenge'].includes(service),
     )
-    assert.equal(open.length, 8)
+    assert.equal(open.length, routers)
     for (const { middlewares } of open)
       assert.match(middlewares.join(), new RegExp(`(direct|forwarded)-web,${guard}`))
   }

@@ -1,0 +1,57 @@
+// Finds the ways around the sites' passwords and allow lists.
+import { nodeArgument } from '../../../manager/policy/node-argument.js'
+import { trustAdvice, trustFaults } from '../../../manager/policy/site-clients.js'
+import { loadedProxies } from '../../../manager/policy/site-guards.js'
+import { problemId, type Advice, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
+import { hostnameOf, type Node } from '../../../model/objects.js'
+import { guardsOf } from '../../../model/sites.js'
+import type { View } from '../../../store/schema.js'
+import { protectionsOf } from './proxy-state.js'
+
+const guardNames = { allow: 'allow list', auth: 'passwords' }
+
+/** Finds the nodes whose proxy may still serve a site without its current protection. */
+export function missingProtections({
+  view: own,
+  wholeView: view = own,
+}: Pick<ProblemFacts, 'view' | 'wholeView'>): readonly Problem[] {
+  const proxies = loadedProxies(view)
+  return own.services.by('http', 'site').flatMap((service) => {
+    const { Name: name = '', Labels } = service.spec
+    const wanted = [...protectionsOf(view, service)].filter(([guard]) => guardsOf(Labels).includes(guard))
+    return wanted.flatMap(([guard, hash]) => {
+      const nodes = new Set(proxies.flatMap(({ node, loaded }) => (loaded.has(hash) ? [] : node)))
+      return [...nodes].map((node): Problem => ({
+        id: problemId('protection', service.id, node.id, hash),
+        // A deployment waits for the second kind.
+        kind: node.status.state === 'down' ? 'site' : 'not-listening',
+        text: `the proxy on ${hostnameOf(node)} may still serve ${name} without its current ${guardNames[guard]}`,
+        advice: adviceFor(view, node),
+        services: [name],
+      }))
+    })
+  })
+}
+
+function adviceFor(view: View, node: Node): readonly Advice[] {
+  if (node.status.state === 'ready')
+    return [{ text: 'Wait until the proxy has loaded its routes, or has stopped.' }]
+  const host = nodeArgument(view, node)
+  return [
+    { text: `Start skepd on ${host}, and let it reach the managers.` },
+    { text: `Or make sure that ${host} is off, and accept this problem.` },
+  ]
+}
+
+/** Finds the nodes that have got an address in a subnet that a proxy already trusted. */
+export function trustedNodes(view: View): readonly Problem[] {
+  return view.services.by('http', 'proxy').flatMap(({ id, spec }) =>
+    trustFaults(view, spec).map((fault) => ({
+      id: problemId('trust', id, fault),
+      kind: 'site',
+      text: `${spec.Name}: ${fault}`,
+      advice: [{ text: `${trustAdvice}.` }],
+      services: [spec.Name ?? ''],
+    })),
+  )
+}

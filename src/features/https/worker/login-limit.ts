@@ -1,0 +1,27 @@
+// Limits how much of a proxy's time one client can spend on bcrypt. Pure.
+import { createHash } from 'node:crypto'
+import { matcher } from './traefik-rules.js'
+
+/** About half a core. A client that waits for each answer is then delayed, but not refused. */
+const roundsPerSecond = 2 ** 13
+const burstSeconds = 4
+
+/**
+ * Traefik cannot count only wrong passwords. So it counts all, except those of a client that has got `cookie` for a
+ * right one. The cookie replaces no password.
+ * @param users lines of the form `USER:HASH`.
+ * @returns undefined if no hash is bcrypt, because the others cost less than the request itself.
+ */
+export function loginLimit(users: readonly string[] = []) {
+  const costs = users.flatMap((line) => /:\$2.\$(\d+)/.exec(line)?.[1] ?? []).map(Number)
+  if (costs.length === 0) return undefined
+  const average = roundsPerSecond / 2 ** Math.max(...costs)
+  // The salts keep this name secret, and all proxies agree on it.
+  const name = `skep-${createHash('sha256').update(users.join()).digest('hex').slice(0, 24)}`
+  return {
+    rate: { average, burst: burstSeconds * average },
+    cookie: { name, httpOnly: true },
+    /** Matches the requests that count. */
+    condition: `${matcher('HeaderRegexp', 'Authorization', '.')} && !${matcher('HeaderRegexp', 'Cookie', name)}`,
+  }
+}

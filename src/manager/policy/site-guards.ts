@@ -1,0 +1,64 @@
+import { memoize } from '../../env/memoize.js'
+import { readValidLabel } from '../../model/labels/index.js'
+import { hostnameOf, type Node, type Service, type Task } from '../../model/objects.js'
+import { authSecretOf, guardsOf, type Guard } from '../../model/sites.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { isDesired, isRunning } from '../../model/task-predicates.js'
+import { TaskState } from '../../model/task-state.js'
+import type { View } from '../../store/schema.js'
+import { usersInSecret } from './password-secret.js'
+
+/** Returns the labels that set a guard of a site. A guard begins with the spec that adds it, and ends with the last task that has it. */
+function labelsWith(guard: Guard, view: View, { id, spec }: Service) {
+  const ofTasks = view.tasks
+    .by('service', id)
+    .filter(isDesired)
+    .map(({ serviceAnnotations }) => serviceAnnotations.labels)
+  return [spec.Labels, ...ofTasks].find((labels) => guardsOf(labels).includes(guard))
+}
+
+/** Returns a site's users, or the reason why it has none. Undefined if it needs no password. */
+export function siteUsers(view: View, service: Service): readonly string[] | string | undefined {
+  const secret = authSecretOf(labelsWith('auth', view, service))
+  return secret === undefined ? undefined : usersInSecret(view, secret)
+}
+
+export const allowListOf = (view: View, service: Service): readonly string[] | undefined =>
+  allowListIn(labelsWith('allow', view, service) ?? {})
+
+/** A deployment reads the lists of all sites for each of its own. */
+const allowListIn = memoize((labels: Readonly<Record<string, string>>) =>
+  readValidLabel(labels, 'skep.http.allow'),
+)
+
+/** Lists the proxies that may still serve, each with the `Sites.protections` that it has loaded. */
+export function loadedProxies(view: View): readonly { node: Node; loaded: ReadonlySet<string> }[] {
+  const tasks = view.services.by('http', 'proxy').flatMap(({ id }) => view.tasks.by('service', id))
+  // The proxies of a removed service are among the stopping tasks.
+  return [...tasks, ...view.tasks.by('phase', 'stopping')].flatMap((task) => {
+    const node = view.nodes.get(task.nodeId)
+    const { protections } = task.status
+    return protections && node && mayServe(task, node) ? { node, loaded: new Set(protections) } : []
+  })
+}
+
+/** A proxy needs no skepd. So it may serve until its node says otherwise, also after the managers have given it up. */
+function mayServe(task: Task, { status: { state, sinceMs = 0, wasAnnounced } }: Node): boolean {
+  const isGivenUp =
+    task.status.state === TaskState.Orphaned && state === 'down' && task.status.timestampMs >= sinceMs
+  return !wasAnnounced && (isRunning(task) || isGivenUp)
+}
+
+/** Names the nodes that an update's protection cannot reach now. This is for Docker's clients, which do not read the status. */
+export function guardWarnings(view: View, { Name = '', Labels }: ServiceSpec): readonly string[] {
+  const [current] = view.services.by('name', Name.toLowerCase())
+  const isNew = (label: string) => Labels?.[label] !== current?.spec.Labels?.[label]
+  if (!guardsOf(Labels).some((guard) => isNew(`skep.http.${guard}`) || isNew('skep.http'))) return []
+  const away = loadedProxies(view).flatMap(({ node }) =>
+    node.status.state === 'ready' ? [] : hostnameOf(node),
+  )
+  return [...new Set(away)].map(
+    (host) =>
+      `the proxy on ${host} may serve ${Name} without its new protection until that node is ready again`,
+  )
+}
