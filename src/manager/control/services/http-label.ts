@@ -24,6 +24,8 @@ import { certificateInSecret } from '../../policy/certificate-secret.js'
 import { findService } from '../lookup.js'
 import { normaliseNetworkSpec } from '../network-spec.js'
 import { usersInSecret } from '../../policy/password-secret.js'
+import { trustAdvice, trustFaults } from '../../policy/site-clients.js'
+import { checkProxyMemory } from './site-memory.js'
 import { checkProtectedWildcards, checkSeesClients, checkSiteSettings } from './site-settings.js'
 
 /** All sites share the proxy network, so its prefix is shorter than that of other networks by this many bits. */
@@ -32,9 +34,10 @@ const extraAddressBits = 2
 /**
  * Checks the `skep.http` labels of a service that the transaction has written, and creates the proxy network at its first
  * use. A deployment calls it after it has written all services, because a route may move from one to another.
+ * @param before its spec before the transaction.
  * @throws {SwarmError} InvalidArgument.
  */
-export function admitSite(tx: Tx, id: string): void {
+export function admitSite(tx: Tx, id: string, before: ServiceSpec = {}): void {
   const service = findService(tx, id)
   const targets = joinedNetworks(service.spec).map(({ Target = '' }) => Target)
   if (targets.includes(proxyNetwork.id))
@@ -46,6 +49,8 @@ export function admitSite(tx: Tx, id: string): void {
   checkNetworks(targets.flatMap((target) => tx.networks.get(target)?.spec ?? []))
   checkCertificate(tx, service)
   checkUsers(tx, service)
+  checkProxyMemory(tx, service, before, (other) => siteSpecs(tx, other))
+  if (isProxy(service.spec.Labels)) checkTrust(tx, service.spec, before)
   for (const site of isProxy(service.spec.Labels) ? tx.services.by('http', 'site') : [service])
     for (const proxy of tx.services.by('http', 'proxy')) checkSeesClients(proxy.spec, site.spec)
   for (const other of tx.services.list()) if (other.id !== service.id) checkClaims(tx, service, other)
@@ -104,6 +109,13 @@ function checkNetworks(networks: readonly NetworkSpec[]): void {
     throw badRequest(
       'the service is only in internal networks, but the proxy network would let it reach the outside: add a network that is not internal',
     )
+}
+
+/** A node that has joined a trusted subnet is a problem in the status. It must not block an update of the image. */
+function checkTrust(view: View, proxy: ServiceSpec, before: ServiceSpec): void {
+  const known = trustFaults(view, before)
+  const fault = trustFaults(view, proxy).find((one) => !known.includes(one))
+  if (fault !== undefined) throw badRequest(`${fault}. ${trustAdvice}`)
 }
 
 function checkUsers(view: View, { spec: { Labels } }: Service): void {

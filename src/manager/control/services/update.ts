@@ -41,8 +41,9 @@ export async function updateService(context: ControlContext, args: Args): Promis
   registryAuthOf(findService(store.view, id), args)
   validateServiceSpec(spec)
   await store.update((tx) => {
+    const before = tx.services.get(id)?.spec
     changeService(tx, { ...args, id, spec })
-    admitSite(tx, id)
+    admitSite(tx, id, before)
   })
 }
 
@@ -103,7 +104,7 @@ export async function rollbackService({ store }: ControlContext, args: RollbackA
     checkDataIsKept({ before, after: [spec], created: [], prune: false, leaveData: args.leaveData ?? [] })
     const message = `manually requested rollback to revision ${args.revision}`
     replace(tx, service, { ...rolledBack(tx, service, message), spec, specVersion }, 'rollback')
-    admitSite(tx, service.id)
+    admitSite(tx, service.id, service.spec)
     leaveDroppedData(tx, args.leaveData ?? [])
   })
 }

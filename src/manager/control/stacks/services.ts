@@ -64,7 +64,9 @@ export function applyServices(
     const service = findService(tx, change.name)
     if (!isDeepStrictEqual(change.after?.EndpointSpec, change.before?.EndpointSpec))
       naming(change.name, () => checkPortConflicts(tx, service.spec, service.id))
-    naming(change.name, () => admitSite(tx, service.id))
+    naming(change.name, () =>
+      admitSite(tx, service.id, change.action === 'keep' ? service.spec : change.before),
+    )
     return { ...change, ...retrySlots(tx, service), revision: currentRevision(tx, service).number }
   })
 }

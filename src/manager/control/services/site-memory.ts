@@ -1,0 +1,137 @@
+// Each proxy loads the routes of all stacks, and a short label can expand to megabytes there.
+import { groupBy } from '../../../env/group-by.js'
+import { badRequest } from '../../../model/errors.js'
+import { readValidLabel } from '../../../model/labels/index.js'
+import type { Service } from '../../../model/objects.js'
+import { isGlobal } from '../../../model/service-mode.js'
+import {
+  defaultProxyMemoryBytes,
+  isSamePlace,
+  sitePlaces,
+  tlsSecretOf,
+  wildcardFor,
+  type SitePlace,
+} from '../../../model/sites.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+import { stackOf } from '../../../model/stack.js'
+import { byteText } from '../../../model/units.js'
+import type { View } from '../../../store/store.js'
+import { certificateInSecret } from '../../policy/certificate-secret.js'
+import { nodeAddresses, trustedSubnets, withoutNodes } from '../../policy/site-clients.js'
+import { allowListOf, siteUsers } from '../../policy/site-guards.js'
+
+/** The fractions of a proxy's memory for routes. The rest is for requests. */
+const fractions = { stack: 1 / 4, swarm: 3 / 4 }
+
+/** Traefik's memory for each of these while it reloads, measured with 3.7.1. It repeats most of them for each router. */
+const bytesPer = {
+  router: 30_000,
+  task: 2000,
+  listItem: 250,
+  trustedSubnet: 1200,
+  character: 30,
+  protectedCharacter: 22_000,
+}
+
+interface Footprint {
+  readonly bytes: number
+  readonly places: readonly SitePlace[]
+  readonly isGuarded: boolean
+}
+
+const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
+/** The routers that refuse other spellings of a protected path. */
+const spellingBytes = ({ path }: SitePlace) => 4 * bytesPer.router + path.length * bytesPer.protectedCharacter
+
+/** Returns a function that estimates what `features/https/worker/site-config.ts` makes of a site. */
+export function footprintsIn(view: View): (site: Service) => Footprint {
+  const nodes = nodeAddresses(view)
+  const nodeCount = view.nodes.unsorted().length
+  const trusted = withoutNodes(trustedSubnets(view), nodes).length
+  return (site) => {
+    const { Labels, Mode: mode } = site.spec
+    const [allow, users, places] = [allowListOf(view, site), siteUsers(view, site), sitePlaces(Labels)]
+    const isGuarded = (allow ?? users) !== undefined
+    const tasks = isGlobal(site.spec)
+      ? nodeCount
+      : (mode?.Replicated?.Replicas ?? mode?.ReplicatedJob?.MaxConcurrent ?? 1)
+    const listItems =
+      (allow ? withoutNodes(allow, nodes).length : 0) + (typeof users === 'object' ? users.length : 0)
+    const isSticky = trusted > 0 && readValidLabel(Labels, 'skep.lb') === 'sourcehash'
+    // Each kind of client has a router on both ports, and a second pair for logins.
+    const pairs = users === undefined ? 1 : 2
+    const toAllTasks = 2 * (pairs + (isGuarded ? 1 + (trusted > 0 ? pairs : 0) : 0))
+    const toOneTask = isSticky ? 2 * pairs * tasks : 0
+    const ofLists =
+      listItems * bytesPer.listItem + (isGuarded || isSticky ? trusted * bytesPer.trustedSubnet : 0)
+    const ofPlace = (place: SitePlace) => {
+      const name = (place.host + place.path).length * bytesPer.character
+      const router = bytesPer.router + name
+      const challenge = 2 * router
+      if (place.redirectTo !== undefined) return challenge + 2 * router
+      return (
+        challenge +
+        toAllTasks * (router + ofLists + tasks * (bytesPer.task + name)) +
+        // Its pattern for addresses takes as much as a router.
+        toOneTask * (2 * router + ofLists) +
+        (isGuarded ? spellingBytes(place) : 0)
+      )
+    }
+    const secret = tlsSecretOf(Labels)
+    const certificate = secret && certificateInSecret(view, secret)
+    const ofChain = typeof certificate === 'object' ? certificate.chainPem.length * bytesPer.character : 0
+    return { bytes: sum(places.map(ofPlace)) + ofChain, places, isGuarded }
+  }
+}
+
+/** Adds that each plain name refuses the protected paths of its wildcard. */
+export function totalBytes(sites: readonly Footprint[]): number {
+  const names = groupBy(new Set(sites.flatMap(({ places }) => places.map(({ host }) => host))), wildcardFor)
+  const guarded = sites.flatMap(({ isGuarded, places }) => (isGuarded ? places : []))
+  const repeats = ({ host, path }: SitePlace) => (path === '' ? 0 : (names.get(host)?.length ?? 1) - 1)
+  return (
+    sum(sites.map(({ bytes }) => bytes)) + sum(guarded.map((place) => repeats(place) * spellingBytes(place)))
+  )
+}
+
+/**
+ * Checks that the proxies have room for a site. One that does not grow always passes.
+ * @param specsOf lists the specs that another service has, or may roll back to.
+ * @throws {SwarmError} InvalidArgument.
+ */
+export function checkProxyMemory(
+  view: View,
+  site: Service,
+  before: ServiceSpec,
+  specsOf: (other: Service) => readonly ServiceSpec[],
+): void {
+  const footprintOf = footprintsIn(view)
+  const own = footprintOf(site)
+  if (isWithin(own, footprintOf({ ...site, spec: before }))) return
+  const largestOf = (other: Service) =>
+    specsOf(other)
+      .map((spec) => footprintOf({ ...other, spec }))
+      .sort((a, b) => b.bytes - a.bytes)
+      .slice(0, 1)
+  const limits = view.services
+    .by('http', 'proxy')
+    .flatMap(({ spec }) => spec.TaskTemplate?.Resources?.Limits?.MemoryBytes || [])
+  const memory = limits.length === 0 ? defaultProxyMemoryBytes : Math.min(...limits)
+  const check = (whose: string, others: readonly Service[], fraction: number) => {
+    const bytes = totalBytes([own, ...others.flatMap(largestOf)])
+    if (bytes > fraction * memory)
+      throw badRequest(
+        `the sites ${whose} would take ${byteText(bytes)} of each proxy's memory, and may take ${byteText(fraction * memory)}: use fewer routes or replicas, or shorter protected paths. An administrator can make room with 'skep http on --memory SIZE'`,
+      )
+  }
+  const stack = stackOf(site)
+  const others = view.services.unsorted().filter(({ id }) => id !== site.id)
+  const ofStack = others.filter((other) => stackOf(other) === stack)
+  check(stack === undefined ? 'without a stack' : `of stack ${stack}`, ofStack, fractions.stack)
+  check('of all stacks', others, fractions.swarm)
+}
+
+const isWithin = (next: Footprint, last: Footprint) =>
+  next.bytes <= last.bytes &&
+  (last.isGuarded || !next.isGuarded) &&
+  next.places.every((place) => last.places.some((one) => isSamePlace(one, place)))
