@@ -34,8 +34,46 @@ jobs:
           path: build/release
           if-no-files-found: error
 
+  # All other runs use stand-ins for the images of Traefik and restic.
+  shipped-images:
+    strategy:
+      fail-fast: false
+      matrix:
+        test:
+          - https
+          - https-faults
+          - real-sites
+          - site-guards
+          - canary
+          - backups
+          - backup-cases
+          - backup-faults
+          - backup-limits
+          - backup-rebuild
+          - backup-restores
+          - backup-routine
+          - backup-targets
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container:
+      image: buildpack-deps:bookworm
+      # The tests start engines, which need privileges, cgroups, and a /tmp that is not an overlay.
+      options: --privileged --cgroupns host --volume /tmp --volume /lib/modules:/lib/modules:ro
+    env:
+      SKEP_TEST_IMAGES: shipped
+      SKEP_TEST_REQUIRE: all
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/test-tools
+      - run: .ci/install --soak
+      - run: apt-get install -y -q --no-install-recommends skopeo
+      - run: npm ci
+      - run: node scripts/test.mjs --soak e2e/${{ matrix.test }}.soak
+
   draft:
-    needs: build
+    needs: [build, shipped-images]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

@@ -148,7 +148,7 @@ describe('HTTPS under faults', { skip: needs(...siteNeeds, 'wireguard') }, () =>
       '-l traefik.http.routers.old.rule=Host(`old.test`) -l traefik.http.services.old.loadbalancer.server.port=8080'
     await bed.docker(`service create -d --name old --network proxy -e NAME=old ${labels} site`)
     const Source = '/var/run/docker.sock'
-    const { Args = [] } = proxySpec({}).TaskTemplate?.ContainerSpec ?? {}
+    const { Args = [] } = proxySpec({ image: 'site' }).TaskTemplate?.ContainerSpec ?? {}
     await bed.createProxy(
       {
         Name: 'mine',

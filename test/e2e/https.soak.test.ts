@@ -9,6 +9,7 @@ import type { TaskResponse } from '../../src/routes/schema/types.js'
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { needs } from '../lib/needs.js'
+import { usesShippedImages } from '../lib/shipped-images.js'
 import { orderAsThief, stealAccountKey, takeOverAccount } from '../lib/thief.js'
 import { serveOnOwnName } from './own-name.js'
 import { holdHeaders, holdStreams, smuggle } from './site-attacks.js'
@@ -212,7 +213,7 @@ describe('HTTPS with one label, on three hosts', { skip: needs(...siteNeeds) }, 
         'service create -d --name plain -l skep.http=plain.test:8080 -l skep.http.tls=off site',
       )
       await bed.serves('http://plain.test')
-      const { Args = [] } = proxySpec({}).TaskTemplate?.ContainerSpec ?? {}
+      const { Args = [] } = proxySpec({ image: 'site' }).TaskTemplate?.ContainerSpec ?? {}
       const flags = Args.filter((arg) => !/max|directory/.test(arg)).join(' ')
       const unfix = `sed 's/ && !Method(.CONNECT.)//' ${proxyFolder}/routes.yml >/dev/shm/new && mv /dev/shm/new /dev/shm/routes.yml`
       await bed.createProxy(
@@ -240,7 +241,11 @@ describe('HTTPS with one label, on three hosts', { skip: needs(...siteNeeds) }, 
 
     test('the status warns of the version that runs, which the tag does not tell', async () => {
       const { stdout } = await bed.skep('status')
-      assert.match(stdout, /skep-http runs Traefik 3\.7\.\d+, which lacks the security fixes/)
+      assert.equal(
+        /skep-http runs Traefik [\d.]+, which lacks the security fixes/.test(stdout),
+        !usesShippedImages,
+        stdout,
+      )
     })
 
     test("no visitor gets the page of a stranger's CONNECT, with or without TLS", async (t) => {

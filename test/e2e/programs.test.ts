@@ -51,6 +51,7 @@ test('skep host upgrade gives an old proxy the pinned series and the limits, whi
       `${webFlag}address=:80`,
       `${webFlag}http.maxheaderbytes=32768`,
       `${webFlag}http2.maxconcurrentstreams=100`,
+      `${webFlag}http.aliasheadersstrategy=delete`,
     ],
   )
   assert.equal(Resources?.Limits?.MemoryBytes, 512 * 2 ** 20)

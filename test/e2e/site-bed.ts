@@ -21,6 +21,7 @@ import { ImageRoot, type ImageConfig } from '../lib/image.js'
 import type { Need } from '../lib/needs.js'
 import { condaProgram, goProgram } from '../lib/packages.js'
 import { Pebble } from '../lib/pebble.js'
+import { usesShippedImages } from '../lib/shipped-images.js'
 import { NetworkBed } from './network-bed.js'
 
 export const siteNeeds: readonly Need[] = [
@@ -81,11 +82,17 @@ export class SiteBed {
   async turnOn(...options: readonly string[]): Promise<CliResult> {
     this.#traefikImported ??= Promise.all(this.hosts.map((one) => importAppImage(one.socketPath, 'traefik')))
     await this.#traefikImported
-    return this.#httpOn('--image', 'traefik', '--read-timeout', '5m', ...options)
+    return this.#httpOn(
+      ...(usesShippedImages ? [] : ['--image', 'traefik']),
+      '--read-timeout',
+      '5m',
+      ...options,
+    )
   }
 
   /** Like `turnOn`, but saves the import: `skep http on` finds a proxy that mounts the program. */
   async turnOnWithMount(): Promise<CliResult> {
+    if (usesShippedImages) return this.turnOn()
     await this.createProxy()
     return this.#httpOn()
   }

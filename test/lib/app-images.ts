@@ -2,11 +2,13 @@
 import { execFileSync } from 'node:child_process'
 import { appendFileSync, chownSync, cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { programs as shipped } from '../../src/model/programs.js'
 import { cachedFile, toolCaches } from './cache.js'
 import { request } from './http-client.js'
 import { ImageRoot, type ImageConfig } from './image.js'
 import { findProgram } from './needs.js'
 import { condaProgram, unpackDebs } from './packages.js'
+import { shippedImage, usesShippedImages } from './shipped-images.js'
 
 const sources = join(process.cwd(), 'test/lib/app-images')
 
@@ -19,9 +21,10 @@ interface Recipe {
 
 const recipes = {
   traefik: {
-    config: { Entrypoint: ['traefik'] },
+    config: { Entrypoint: ['sh', '/bin/entrypoint'] },
     fill(root) {
       root.add(condaProgram('traefik', '3.7'), '/bin/traefik')
+      root.add(join(sources, 'traefik.sh'), '/bin/entrypoint')
       // This program has no libraries, so `ldd` does not list the loader that it needs.
       root.add('/lib64/ld-linux-x86-64.so.2')
     },
@@ -171,11 +174,14 @@ export async function importAppImage(socketPath: string, name: AppImage): Promis
   const { config, fill }: Recipe = recipes[name]
   const files = [...readdirSync(sources), '../app-images.ts', '../image.ts']
   const inputs = files.map((file) => readFileSync(join(sources, file), 'utf8'))
-  const archive = cachedFile(`${name}.tar`, inputs, (scratch) => {
-    const root = new ImageRoot()
-    fill(root, scratch)
-    return root.save(`${name}:latest`, config, scratch)
-  })
+  const archive =
+    name === 'traefik' && usesShippedImages
+      ? shippedImage(shipped.traefik)
+      : cachedFile(`${name}.tar`, inputs, (scratch) => {
+          const root = new ImageRoot()
+          fill(root, scratch)
+          return root.save(`${name}:latest`, config, scratch)
+        })
   const reply = await request({ socketPath }, 'POST', '/v1.41/images/load', {
     body: readFileSync(archive),
     headers: { 'Content-Type': 'application/x-tar' },

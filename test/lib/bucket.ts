@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { defaultResticImage } from '../../src/model/backups.js'
+import { programs } from '../../src/model/programs.js'
 import { cachedFile } from './cache.js'
 import type { DaemonProcess } from './daemon-process.js'
 import { eventually } from './eventually.js'
@@ -11,6 +12,7 @@ import type { Machine } from './machine.js'
 import { findProgram } from './needs.js'
 import { condaProgram } from './packages.js'
 import { removeFolder } from './remove-folder.js'
+import { shippedImage, usesShippedImages } from './shipped-images.js'
 
 const resticVersion = '0.18.1'
 export const resticPath = (): string => condaProgram('restic', resticVersion)
@@ -19,14 +21,16 @@ export const rclonePath = (): string => condaProgram('rclone', '1.73')
 /** Gives an engine a stand-in for restic's image: conda-forge's restic with BusyBox, and this machine's ssh. Needs `conda`. */
 export async function importRestic(socketPath: string): Promise<void> {
   const ssh = findProgram('ssh')
-  const archive = cachedFile('restic.tar', [resticVersion, String(ssh)], (scratch) => {
-    const root = new ImageRoot()
-    root.add(resticPath(), '/bin/restic')
-    // This program has no libraries, so `ldd` does not list the loader that it needs.
-    root.add('/lib64/ld-linux-x86-64.so.2')
-    if (ssh !== undefined) root.add(ssh, '/bin/ssh')
-    return root.save(defaultResticImage, { Entrypoint: ['restic'] }, scratch)
-  })
+  const archive = usesShippedImages
+    ? shippedImage(programs.restic)
+    : cachedFile('restic.tar', [resticVersion, String(ssh)], (scratch) => {
+        const root = new ImageRoot()
+        root.add(resticPath(), '/bin/restic')
+        // This program has no libraries, so `ldd` does not list the loader that it needs.
+        root.add('/lib64/ld-linux-x86-64.so.2')
+        if (ssh !== undefined) root.add(ssh, '/bin/ssh')
+        return root.save(defaultResticImage, { Entrypoint: ['restic'] }, scratch)
+      })
   const headers = { 'Content-Type': 'application/x-tar' }
   const reply = await request({ socketPath }, 'POST', '/v1.41/images/load', {
     body: readFileSync(archive),

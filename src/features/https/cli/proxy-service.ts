@@ -1,7 +1,8 @@
 import { formatDuration, second } from '../../../model/duration.js'
-import { followedImage, programs } from '../../../model/programs.js'
-import { proxyFolder, proxyName } from '../../../model/sites.js'
+import { followedImage, programs, versionInTag } from '../../../model/programs.js'
+import { defaultProxyMemoryBytes, proxyFolder, proxyName } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
+import { aliasFlag, isAliasFlag, knowsAliasFlag } from '../alias-headers.js'
 
 export const proxyPorts: readonly number[] = [80, 443]
 
@@ -27,7 +28,6 @@ const countingArgs = ['manualrouting=true', 'addentrypointslabels=false', 'bucke
 /** Defaults of earlier builds, which an update removes. `--read-timeout 1h` is written as `1h0m0s`. */
 const formerArgs = onEntryPoints(`${readTimeoutFlag}=1h`)
 
-const defaultMemoryBytes = 512 * 2 ** 20
 /** Go collects garbage harder at this share of the limit. The rest is for the program's code and the kernel's buffers. */
 const heapShare = 0.8
 const replicaRange = { least: 2, most: 5 }
@@ -93,7 +93,9 @@ export function proxyTemplate(
   { TaskTemplate: task = {} }: ServiceSpec,
 ): NonNullable<ServiceSpec['TaskTemplate']> {
   const { Args: present = [], Env = [], ...container } = task.ContainerSpec ?? {}
-  const kept = present.filter((arg) => !formerArgs.includes(arg))
+  const version = versionInTag(programs.traefik, image ?? container.Image ?? '')
+  const isTooOld = version !== undefined && !knowsAliasFlag(version)
+  const kept = present.filter((arg) => !formerArgs.includes(arg) && !(isTooOld && isAliasFlag(arg)))
   // A user's own flags for Prometheus make Traefik count too, and ours would change their metrics.
   const isCounting = kept.some((arg) => /^--metrics\.prometheus/i.test(arg))
   const Args = withValues(
@@ -101,6 +103,7 @@ export function proxyTemplate(
       ...kept,
       ...defaultArgs.filter((arg) => !kept.some(hasNameOf(arg))),
       ...(isCounting ? [] : countingArgs),
+      ...(knowsAliasFlag(version) && !kept.some(isAliasFlag) ? onEntryPoints(`${aliasFlag}=delete`) : []),
     ],
     [
       ...(trust === undefined ? [] : onEntryPoints(`forwardedheaders.trustedips=${trust}`)),
@@ -110,7 +113,7 @@ export function proxyTemplate(
         : onEntryPoints(`${readTimeoutFlag}=${formatDuration(readTimeout)}`)),
     ],
   )
-  const MemoryBytes = memory ?? (task.Resources?.Limits?.MemoryBytes || defaultMemoryBytes)
+  const MemoryBytes = memory ?? (task.Resources?.Limits?.MemoryBytes || defaultProxyMemoryBytes)
   return {
     ...task,
     ContainerSpec: {

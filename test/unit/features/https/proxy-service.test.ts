@@ -34,3 +34,14 @@ test('a new proxy gets a replica for each node of a small swarm, and an existing
   assert.deepEqual([replicas(1), replicas(3), replicas(100)], [2, 3, 5])
   assert.deepEqual([replicas(3, proxySpec({ replicas: 1 })), replicas(3, proxySpec({ replicas: 0 }))], [1, 3])
 })
+
+test('the proxy drops aliases of headers if its tag knows the flag, unless its owner has chosen otherwise', () => {
+  const flags = (image: string, spec?: ServiceSpec) => argsOf(proxySpec({ image }, spec), /alias/i)
+  assert.deepEqual(
+    argsOf(proxySpec({}), /alias/),
+    ['web', 'websecure'].map((name) => `--entrypoints.${name}.http.aliasheadersstrategy=delete`),
+  )
+  assert.deepEqual([flags('edge'), flags('traefik:v3.7.11', proxySpec({}))], [[], []])
+  const Args = ['--global.aliasHeadersStrategy=keep']
+  assert.deepEqual(flags('traefik:v3.8', { TaskTemplate: { ContainerSpec: { Args } } }), Args)
+})
