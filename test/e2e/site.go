@@ -65,6 +65,10 @@ func main() {
 	}
 	http.HandleFunc("/", describe)
 	http.HandleFunc("/health", func(http.ResponseWriter, *http.Request) {})
+	http.HandleFunc("/headers", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Set-Cookie", "session=1")
+		r.Header.Write(w)
+	})
 	http.HandleFunc("/echo", echo)
 	ended, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	server := &http.Server{Addr: ":8080"}
