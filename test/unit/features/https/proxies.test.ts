@@ -61,6 +61,7 @@ function node(httpStatus = 200, schemes: readonly string[] = []) {
   }
   const controller = Object.assign(new FakeExecutor(env).controller(proxy, dependencies), {
     proxy: {
+      protections: ['loaded'],
       metrics: () => Promise.resolve(''),
       schemesAt: () => Promise.resolve(schemes),
       ask: () => Promise.resolve(httpStatus),
@@ -68,8 +69,9 @@ function node(httpStatus = 200, schemes: readonly string[] = []) {
     },
   })
   const host = { controller: () => controller, onStatus: () => undefined, whenReady: () => Promise.resolve() }
-  const proxies = new Proxies(env, () => [new TaskManager(env, host, proxy, status)])
-  return { env, proxies, loads, targets: () => proxies.config?.text.match(/10\.0\.4\.\d+:\d+/g) }
+  const manager = new TaskManager(env, host, proxy, status)
+  const proxies = new Proxies(env, () => [manager])
+  return { env, manager, proxies, loads, targets: () => proxies.config?.text.match(/10\.0\.4\.\d+:\d+/g) }
 }
 
 test("a route leads to its service's serving tasks on responsive nodes, each at its own port", () => {
@@ -100,6 +102,17 @@ test('tables count as applied only when the proxy has loaded them', async () => 
   proxies.setTables(tablesOf(task(2)), () => applied.push('second'))
   await runFor(env, 12_000)
   assert.deepEqual([applied, loads.length], [['first'], 2], 'a proxy that hangs is asked again')
+})
+
+test("a proxy's task reports its protections once it has loaded them, and keeps its start time", async () => {
+  const { env, manager, proxies, loads } = node()
+  const before = manager.status
+  proxies.setSites(sites)
+  await runFor(env, 1000)
+  assert.equal(manager.status, before)
+  for (const load of loads) load()
+  await runFor(env, 1)
+  assert.deepEqual(manager.status, { ...before, protections: ['loaded'] })
 })
 
 test('a probe succeeds only if a task that it names has answered', async () => {
