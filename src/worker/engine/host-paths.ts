@@ -25,10 +25,12 @@ export interface FollowedPath {
 
 /** Returns the folders of this host in which deployers may have put links. */
 export function deployerFolders(files: DeployerFiles, volumes: readonly EngineVolume[]): readonly string[] {
-  const own = volumes.filter(
-    ({ Name }) => files.volumes.includes(Name) || files.stacks.some((stack) => isNamedAfter(stack, Name)),
-  )
-  return [...files.paths, ...own.map((volume) => boundPath(volume) ?? volume.Mountpoint)].filter(isAbsolute)
+  const own = volumes.flatMap((volume) => {
+    if (files.volumes.includes(volume.Name)) return boundPath(volume) ?? volume.Mountpoint
+    // Without a grant, a deployer gets no volume that has options.
+    return files.stacks.some((stack) => isNamedAfter(stack, volume.Name)) ? volume.Mountpoint : []
+  })
+  return [...files.paths, ...own].filter(isAbsolute)
 }
 
 /** Returns the host path of a volume with the option `bind`. */

@@ -36,7 +36,7 @@ test('a planted link neither claims its target for the deployer, nor causes much
 test('volumes count as the folders that they lead to', () => {
   const plain = (Name: string) => ({ Name, Driver: 'local', Mountpoint: `/volumes/${Name}` })
   const volumes = [
-    plain('shop_db'),
+    { ...plain('shop_db'), Options: { o: 'bind', device: '/etc' } },
     plain('other'),
     { ...plain('media'), Options: { o: 'ro,bind', device: '/srv' } },
   ]
