@@ -5,13 +5,13 @@ import { isGlobal, isJob, modeOf } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isActiveTask, isDead, isDesired, isLive, isRunning } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { isMidUpdate, isPaused, isRolledBack } from '../../model/update-state.js'
+import { isPaused, isRolledBack } from '../../model/update-state.js'
 import type { View } from '../../store/schema.js'
 import { hasDoneItsWork } from './completion.js'
 import { planReplicated } from './replicated/plan.js'
 import { replicatedView } from './replicated/view.js'
 import { fillingTasks, groupBySlot, placeOf } from './slot.js'
-import { restartRules, statusTimeMs } from './spec.js'
+import { statusTimeMs } from './spec.js'
 import { slotsOf } from './status/service-state.js'
 import { isPausedNode, needOf, type RolloutSlot } from './update/slot-update.js'
 import { mustComplete } from '../policy/completion.js'
@@ -77,21 +77,6 @@ export function planRetry(view: View, service: Service, nowMs: number): RetryPla
     .flatMap(({ filling }) => filling)
     .filter((task) => task.retry !== true && (isDown(task) || (retriesUpdate && awaitsRestart(task))))
   return { tasks, clearsFailure }
-}
-
-/**
- * Returns the tasks that wait longer than their restart delay, because their slot has failed often. A deployment may
- * have brought the cure, such as a new login, so it must try them before it reports a failure.
- * @param nowMs cluster time.
- */
-export function backedOffTasks(view: View, service: Service, nowMs: number): readonly Task[] {
-  if (service.cron !== undefined || isMidUpdate(service)) return []
-  const isBackedOff = ({ notBeforeMs = 0, spec }: Task) =>
-    notBeforeMs - nowMs > restartRules(spec.RestartPolicy).delayMs
-  return slotsToKeep(view, service)
-    .filter((slot) => slot.filling.length === 1 && !needsUpdate(view, service, slot))
-    .flatMap(({ filling }) => filling)
-    .filter((task) => awaitsRestart(task) && isBackedOff(task))
 }
 
 /** Whether the task has been running for its service's monitor period. @param nowMs cluster time. */

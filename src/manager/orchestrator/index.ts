@@ -20,7 +20,7 @@ export function createOrchestratorLoops(fitsInsteadOf: PlacementCheck): readonly
   ]
 }
 
-export { backedOffTasks, effectOfSpec, planRetry } from './deployment.js'
+export { effectOfSpec, planRetry } from './deployment.js'
 export { isTaskDirty } from './dirty.js'
 export {
   isSettled,

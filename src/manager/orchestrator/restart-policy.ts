@@ -2,7 +2,6 @@ import { mayComplete } from '../../model/compose-service.js'
 import { cronLabel } from '../../model/cron.js'
 import { madeAtMs, type Service, type Task, type TaskRestart } from '../../model/objects.js'
 import { endedByItself, hasCompleted, isDead } from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
 import { restartRules, statusTimeMs } from './spec.js'
 
 /**
@@ -31,15 +30,6 @@ function withinWindow(timesMs: readonly number[], endMs: number, windowMs: numbe
 
 /** A task counts as stable after running this long, or for its restart delay if that is longer. */
 const stableMs = 60_000
-/** The restart backoff limit is low, so that an app that crashes until its database is up recovers soon. */
-const maxBackOffMs = 20_000
-/**
- * Upper limit of the restart backoff for REJECTED tasks. It is higher because the usual cause is a failed image pull,
- * and registries rate-limit pulls.
- */
-const maxRejectedBackOffMs = 300_000
-/** How many quick failures in a row are restarted with the policy's configured delay before backoff begins. */
-const failuresBeforeBackOff = 3
 
 export interface NextRestart {
   readonly restart: TaskRestart
@@ -49,9 +39,8 @@ export interface NextRestart {
 /**
  * Returns the restart counters and the delay for the task that replaces `task`.
  *
- * The delay starts at the restart policy's value. Docker keeps it constant, but Skep backs off: from the fourth quick
- * failure in a row, the delay doubles each time up to a limit, and jitter shortens it by up to 10%. A delay of 0 stays
- * 0. If the spec has changed, there is no delay, so a rollback repairs the service immediately.
+ * The delay is that of the restart policy. If the spec has changed, there is none, so a rollback repairs the service
+ * immediately.
  * @param ranMs how long the task was RUNNING; undefined if unknown.
  */
 export function nextRestart(
@@ -68,10 +57,7 @@ export function nextRestart(
   // An exit with 0 counts too: only a server is restarted after that, and a server is not meant to end.
   const quick = isDead(task) && ran < Math.max(stableMs, rules.delayMs)
   const quickFailures = quick ? (before?.quickFailures ?? 0) + 1 : 0
-  const factor = 2 ** Math.min(Math.max(0, quickFailures - failuresBeforeBackOff), 30)
-  const limitMs = task.status.state === TaskState.Rejected ? maxRejectedBackOffMs : maxBackOffMs
-  const backOffMs = Math.min(rules.delayMs * factor, limitMs) * (1 - jitter(task.id))
-  const delayMs = sameSpec ? Math.max(rules.delayMs, Math.round(backOffMs)) : 0
+  const delayMs = sameSpec ? rules.delayMs : 0
   const { windowMs, maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)
   const counted = windowMs > 0 && maxAttempts > 0
   const timesMs = counted ? [...(before?.timesMs ?? []).filter((ms) => ms > nowMs - windowMs), nowMs] : []
@@ -103,13 +89,6 @@ export function isUnstable(task: Task, nowMs: number): boolean {
   const { delayMs } = restartRules(task.spec.RestartPolicy)
   const ranMs = nowMs - statusTimeMs(task)
   return (task.restart?.quickFailures ?? 0) > 0 && ranMs < Math.max(stableMs, delayMs)
-}
-
-/** Derives a fraction from 0 to 0.1 from a task ID, so that tasks that fail together do not restart together. */
-function jitter(id: string): number {
-  let sum = 0
-  for (const char of id) sum = (sum * 31 + char.charCodeAt(0)) % 101
-  return sum / 1000
 }
 
 /**

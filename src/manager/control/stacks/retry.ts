@@ -2,7 +2,7 @@ import { waitingText } from '../../../model/dependencies.js'
 import type { Service } from '../../../model/objects.js'
 import { isPaused } from '../../../model/update-state.js'
 import type { Tx } from '../../../store/store.js'
-import { backedOffTasks, planRetry } from '../../orchestrator/index.js'
+import { planRetry } from '../../orchestrator/index.js'
 import type { StackChange } from '../interface.js'
 
 /**
@@ -13,8 +13,6 @@ import type { StackChange } from '../interface.js'
 export function retrySlots(tx: Tx, service: Service): Partial<StackChange> {
   const { tasks, clearsFailure } = planRetry(tx, service, tx.clusterMs)
   if (clearsFailure) tx.update('services', service.id, { updateStatus: undefined })
-  // The plan does not list these, because they come and go between a plan and its deployment.
-  for (const { id } of backedOffTasks(tx, service, tx.clusterMs)) tx.update('tasks', id, { retry: true })
   if (tasks.length === 0)
     return clearsFailure && isPaused(service) ? { action: 'update', note: 'continues its paused update' } : {}
   for (const { id } of tasks) tx.update('tasks', id, { retry: true })
