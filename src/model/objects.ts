@@ -166,8 +166,8 @@ export interface Task extends Meta {
    */
   readonly mustListen?: { readonly port?: number }
   /**
-   * Set by a deployment on a task that does not run. The orchestrator then replaces it without a delay, whatever its
-   * restart policy says. Not in the API.
+   * Set by a deployment on a task that does not run, and by `interruptTask`. The orchestrator then replaces it without
+   * a delay, whatever its restart policy says. Not in the API.
    */
   readonly retry?: true
   /** The creation time in cluster time (see `ClusterClock`). Absent for standalone containers. Not in the API. */

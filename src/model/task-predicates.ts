@@ -120,3 +120,8 @@ function isNewer(a: Task, b: Task): boolean {
   if (madeAtMs(a) !== madeAtMs(b)) return madeAtMs(a) > madeAtMs(b)
   return (a.restart?.attempts ?? 0) > (b.restart?.attempts ?? 0)
 }
+
+/** Whether the task's restart condition is `none`. Its program then must not run again, also not on another node. */
+export function runsOnlyOnce({ spec }: Pick<Task, 'spec'>): boolean {
+  return spec.RestartPolicy?.Condition === 'none'
+}

@@ -17,7 +17,7 @@ import { isDeclaredScratch } from '../model/mount-kinds.js'
 import { acceptsTasks } from '../model/node-absence.js'
 import { hostnameOf, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
 import { argv, inline } from '../model/shell.js'
-import { isActiveTask, isAssigned, isLive, runsAsDesired } from '../model/task-predicates.js'
+import { isActiveTask, isAssigned, isLive, runsAsDesired, runsOnlyOnce } from '../model/task-predicates.js'
 import { TaskState } from '../model/task-state.js'
 import { copyOn, hostnameOfCopy, serviceOfReplica, tasksUsing } from '../manager/data/copies.js'
 import { slotKey, type View } from '../store/schema.js'
@@ -195,6 +195,8 @@ export class DrainPlanner {
       .map((mount) => `${volumeKey(mount)} is on ${hostnameOf(this.#node)}`)
     if (task.slot === 0 && this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob === undefined)
       return forecast('stop', ['its service is global', ...reported].join(', '))
+    if (runsOnlyOnce(task))
+      return forecast('stop', 'its restart condition is none, so it does not start again')
     const successor = this.#successorOf(task)
     const isHeld = runsAsDesired(task) && !isTiedToNode(this.#view, task)
     if (isHeld && successor.obstacle !== undefined)

@@ -26,7 +26,7 @@ import {
 } from '../../model/objects.js'
 import { isDesired, mayRun } from '../../model/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
-import { stopTask } from '../policy/stop-task.js'
+import { interruptTask } from '../policy/stop-task.js'
 
 /** The patches that end a copy's time as an old or found one, and the doubt after a restore of the swarm. */
 export const inUse = {
@@ -190,7 +190,7 @@ export function replaceTasks(
     )
   for (const task of tx.tasks.by('node', copy.nodeId).filter(mayRun).filter(usesCopy)) {
     if (!concerns(task) || !localMountsOf(task).some((mount) => shows(mount, copy))) continue
-    if (isDesired(task)) stopTask(tx, task.id, 'volume enforcer', reason)
+    if (isDesired(task)) interruptTask(tx, task, reason)
     // A late report of this task must not bring the record back.
     tx.update('tasks', task.id, { volumesRecorded: true })
   }

@@ -9,7 +9,7 @@ import { isActiveTask, isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, ensureCopy, handOver, replaceTasks, tasksUsing, firstHold } from './copies.js'
-import { stopTask } from '../policy/stop-task.js'
+import { interruptTask } from '../policy/stop-task.js'
 
 /** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
 
@@ -91,7 +91,7 @@ export function completeMove(
     tx.update('localVolumes', target.id, { users, oldSinceMs })
   }
   for (const { task, path } of readersOf(tx, to.nodeId, volumes))
-    stopTask(tx, task.id, 'volume enforcer', `path ${path} was ${restore ? 'restored' : 'replaced'}`)
+    interruptTask(tx, task, `path ${path} was ${restore ? 'restored' : 'replaced'}`)
   tx.update('volumeMoves', id, { state: 'done', backups, error: undefined })
 }
 

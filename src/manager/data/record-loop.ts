@@ -8,7 +8,7 @@ import { copyOn, holdOn, tasksUsing } from './copies.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
 import type { Change, Store, Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
-import { stopTask } from '../policy/stop-task.js'
+import { interruptTask } from '../policy/stop-task.js'
 import { isUnused, recordTask, redeclare, releaseScratch, surplusRecords } from './record-task.js'
 
 /** Batches are small, because recording a task rewrites the potentially long `users` list of each of its volumes. */
@@ -128,8 +128,7 @@ class LocalDataLoop implements Loop {
 function stopIfHeld(tx: Tx, task: Task): void {
   if (!mayRun(task) || !isDesired(task) || task.nodeId === undefined) return
   const held = holdOn(tx, task, task.nodeId)
-  if (held !== undefined)
-    stopTask(tx, task.id, 'volume enforcer', holdText(volumeKey(held.volume), held.hold))
+  if (held !== undefined) interruptTask(tx, task, holdText(volumeKey(held.volume), held.hold))
 }
 
 export const localDataLoop: LoopFactory = (context) => new LocalDataLoop(context)

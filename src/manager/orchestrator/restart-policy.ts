@@ -1,7 +1,7 @@
 import { mayComplete } from '../../model/compose-service.js'
 import { cronLabel } from '../../model/cron.js'
 import { madeAtMs, type Service, type Task, type TaskRestart } from '../../model/objects.js'
-import { endedByItself, hasCompleted, isDead } from '../../model/task-predicates.js'
+import { endedByItself, hasCompleted, isAssigned, isDead, runsOnlyOnce } from '../../model/task-predicates.js'
 import { restartRules, statusTimeMs } from './spec.js'
 
 /**
@@ -22,6 +22,14 @@ export function shouldRestart(task: Task): boolean {
   if (rules.windowMs === 0) return task.restart.attempts < rules.maxAttempts
   const endMs = statusTimeMs(task)
   return withinWindow(task.restart.timesMs ?? [], endMs, rules.windowMs).length < rules.maxAttempts
+}
+
+/**
+ * Whether no task follows this one, which has ended or must stop. A drain or a lost node is no failure, so unlike in
+ * Docker it needs no attempt that is left.
+ */
+export function isFinal(task: Task): boolean {
+  return endedByItself(task) ? !shouldRestart(task) : runsOnlyOnce(task) && isAssigned(task)
 }
 
 function withinWindow(timesMs: readonly number[], endMs: number, windowMs: number): readonly number[] {

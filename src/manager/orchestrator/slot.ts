@@ -2,16 +2,16 @@ import { groupBy } from '../../env/group-by.js'
 import { isLostNode } from '../../model/node-absence.js'
 import { type Service, type Task } from '../../model/objects.js'
 import {
-  endedByItself,
   isDesired,
   isMarkedForRemoval,
   isStopping,
   newestTask,
   runsAsDesired,
+  runsOnlyOnce,
 } from '../../model/task-predicates.js'
 import { isRollback, isUpdating } from '../../model/update-state.js'
 import { canConnect, isDraining, type NodeOf } from './node.js'
-import { shouldRestart } from './restart-policy.js'
+import { isFinal } from './restart-policy.js'
 import { checksOverlap, updateRules, type UpdateRules } from './spec.js'
 import { isTaskDirty } from './dirty.js'
 import type { Place } from './task.js'
@@ -57,15 +57,12 @@ export function fillingTasks(service: Service, tasks: readonly Task[]): readonly
   return last !== undefined && isHeld(service, last) ? [last] : []
 }
 
-/**
- * Whether the slot's last task has ended and must not be replaced. Unlike in Docker, a task that the cluster stopped
- * (drain, lost node) is replaced even if the restart condition is `none`.
- */
+/** Whether the slot's last task must not be replaced. */
 function isHeld(service: Service, last: Task): boolean {
   if (isMarkedForRemoval(last)) return false
   const rollsBack = isRollback(service) && isUpdating(service)
   if (rollsBack && last.specVersion !== service.specVersion) return false
-  return endedByItself(last) && !shouldRestart(last)
+  return isFinal(last)
 }
 
 /** Whether the next task in the slot must wait for this one: it is stopping, and its node can still report its end. */
@@ -112,10 +109,14 @@ export function orderOf(
  * set up overlay networks, and the node now can.
  */
 export function isReconnecting(task: Task, nodeOf: NodeOf): boolean {
-  return task.status.isolated === true && runsAsDesired(task) && canConnect(nodeOf(task.nodeId))
+  return task.status.isolated === true && isMovable(task) && canConnect(nodeOf(task.nodeId))
 }
 
-/** Whether the task is running on a node that is being drained. */
+/** Whether the task is running on a node that is being drained, and gets a successor elsewhere. */
 export function isDrained(task: Task, nodeOf: NodeOf): boolean {
-  return runsAsDesired(task) && task.nodeId !== undefined && isDraining(nodeOf(task.nodeId))
+  return isMovable(task) && task.nodeId !== undefined && isDraining(nodeOf(task.nodeId))
+}
+
+function isMovable(task: Task): boolean {
+  return runsAsDesired(task) && !runsOnlyOnce(task)
 }

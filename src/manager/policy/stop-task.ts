@@ -1,3 +1,6 @@
+import type { Task } from '../../model/objects.js'
+import { oneOffLabel } from '../../model/one-off.js'
+import { runsOnlyOnce } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Tx } from '../../store/transaction.js'
 
@@ -13,4 +16,11 @@ export function stopTask(tx: Tx, taskId: string, enforcer: string, reason: strin
     stopReason: reason,
     status: { ...task.status, message: `task rejected by ${enforcer}`, err: reason },
   })
+}
+
+/** Stops a task while Skep works on its data. The slot gets a new task, whatever its restart policy says. */
+export function interruptTask(tx: Tx, task: Task, reason: string): void {
+  stopTask(tx, task.id, 'volume enforcer', reason)
+  if (runsOnlyOnce(task) && !(oneOffLabel in task.serviceAnnotations.labels) && tx.tasks.get(task.id))
+    tx.update('tasks', task.id, { retry: true })
 }

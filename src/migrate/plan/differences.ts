@@ -74,11 +74,6 @@ const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts)
       (Spec.EndpointSpec?.Ports ?? []).some((port) => port.PublishMode === 'host' && !port.PublishedPort),
   ],
   [
-    'Tasks of a lost or drained node are replaced, although the restart condition is "none"',
-    ({ Spec }) =>
-      Spec.Mode?.Replicated !== undefined && Spec.TaskTemplate?.RestartPolicy?.Condition === 'none',
-  ],
-  [
     'A global job also runs on matching nodes that joined after its last run',
     ({ Spec, skipsNodes }) => Spec.Mode?.GlobalJob !== undefined && skipsNodes,
   ],

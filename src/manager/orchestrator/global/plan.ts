@@ -17,8 +17,7 @@ export interface GlobalPlan extends SlotPlan {
  * Plans the tasks of a global service on one node. Writes nothing.
  *
  * Behaviour: moby/swarmkit manager/orchestrator/global. Unlike in swarmkit, a node change never bypasses the update
- * settings, constraints are checked on every node change, and a node that returns from DRAIN gets a task regardless of
- * the restart policy.
+ * settings, and constraints are checked on every node change.
  */
 export function planGlobalSlot(view: SlotView, node: Node | undefined): GlobalPlan {
   const { service, tasks, nodeOf } = view

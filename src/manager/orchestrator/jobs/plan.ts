@@ -18,7 +18,7 @@ import { TaskState } from '../../../model/task-state.js'
 import { isTaskDirty } from '../dirty.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
 import { isDue, promotionDelayMs } from '../restart/plan-slot.js'
-import { movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
+import { isFinal, movedRestart, nextRestart } from '../restart-policy.js'
 import { groupByNode, groupBySlot, blocksSuccessor } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import type { NewTaskOptions, Place } from '../task.js'
@@ -176,8 +176,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   const runsOnce = isOneOff(service.spec)
   if (task === undefined) {
     const last = newestTask(tasks)
-    const isOver =
-      last !== undefined && (runsOnce || (endedByItself(last) && !shouldRestart(last) && last.retry !== true))
+    const isOver = last !== undefined && (runsOnce || (isFinal(last) && last.retry !== true))
     return { state: isOver ? 'given up' : 'empty', shutdown: [] }
   }
   if (needsNewSpec(task, service)) return { state: 'empty', shutdown: desired }
@@ -186,12 +185,12 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   if (isDead(task) && !isDue(task, nowMs)) {
     return { state: 'running', shutdown: [], ...recheck(task, nowMs) }
   }
+  if (runsOnce || isFinal(task)) return { state: 'given up', shutdown: desired }
   const desiredState = TaskState.Ready
-  if (!endedByItself(task) && !runsOnce) {
+  if (!endedByItself(task)) {
     const options = { desiredState, jobIteration, ...movedRestart(service, task) }
     return { state: 'running', shutdown: desired, replacement: options }
   }
-  if (!shouldRestart(task)) return { state: 'given up', shutdown: desired }
   const { restart, delayMs } = nextRestart(service, task, undefined, nowMs, false)
   const options = { desiredState, jobIteration, restart, notBeforeMs: nowMs + delayMs }
   return { state: 'running', shutdown: desired, replacement: options }

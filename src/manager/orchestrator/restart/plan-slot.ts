@@ -16,7 +16,7 @@ import { isInvalidNode, type NodeOf } from '../node.js'
 import { fillingTasks, isDrained, isLeaving, blocksSuccessor, orderOf } from '../slot.js'
 import type { NewTaskOptions } from '../task.js'
 import { isTaskDirty } from '../dirty.js'
-import { movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
+import { isFinal, movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
 
 export interface SlotView {
   readonly service: Service
@@ -58,8 +58,8 @@ const stopMarginMs = 10_000
  * task once the new one is prepared (stop-first) or runs (start-first).
  *
  * Behaviour: moby/swarmkit manager/orchestrator/restart/restart.go. Unlike in swarmkit, a slot never gets two
- * replacements, a task on a lost node is replaced regardless of the restart policy, a new task waits at least for the
- * old task's grace period, and a serving task on a draining node stays until its slot is moved (see `Rollout`).
+ * replacements, a new task waits at least for the old task's grace period, and a serving task on a draining node stays
+ * until its slot is moved (see `Rollout`).
  */
 export function planSlot(view: SlotView): SlotPlan {
   const { tasks, nowMs } = view
@@ -162,6 +162,8 @@ function replacementFor(
   const isNeeded = left.some((task) => isLeaving(task, view.nodeOf))
   if (left.length > 0 && isPaused(service) && !isNeeded) return undefined
   const inherited: NewTaskOptions = { desiredState, ...(last.mustListen && { mustListen: last.mustListen }) }
+  // A task that has only stood by has not had its run.
+  if (!endedByItself(last) && isFinal(last) && last.desiredState !== TaskState.Ready) return undefined
   if (!endedByItself(last)) return { ...inherited, ...movedRestart(service, last) }
   if (!shouldRestart(last) && !isNeeded) return undefined
   const next = nextRestart(service, last, view.ranMs(last), nowMs, view.failedUpdate.has(last.id))

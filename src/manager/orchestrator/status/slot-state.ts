@@ -27,7 +27,7 @@ export interface SlotState {
    * `failing`: the replica's last task failed or ended early, and no replacement runs.
    * `recovering`: a replacement runs, but several tasks before it have ended early, and it has not outlasted them yet.
    * `done`: its task completed, as it was meant to.
-   * `exited`: the task of a server exited with code 0, and will not be restarted.
+   * `exited`: the task of a server exited with code 0, or any task lost its node. It will not be restarted.
    */
   readonly state: 'running' | 'done' | 'exited' | 'waiting' | 'failing' | 'recovering'
   /** Why the slot is neither running nor done. */
@@ -71,6 +71,10 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
     return facts.isDone(task)
       ? { state: 'done', reason: '', isOutdated }
       : { state: 'exited', reason: exitReason(task, facts), ended: task, isOutdated }
+  }
+  if (!isDesired(task) && !endedByItself(task)) {
+    const reason = `${nameOf(task)} had to leave its node, and its restart policy does not start it again`
+    return { state: 'exited', reason, ended: task, isOutdated }
   }
   // A running task has an error while its container is paused.
   if (running !== undefined && isActiveTask(task) && (task.status.err ?? '') !== '')

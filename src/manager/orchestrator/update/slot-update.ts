@@ -135,7 +135,7 @@ export function progressOf(
   if (failedAtMs !== undefined) return { kind: 'settling', untilMs: failedAtMs + delayMs }
   if (filling.length === 0) return { kind: 'done' }
   if (updated === undefined) return { kind: 'dirty' }
-  if (isDead(updated) && !isLive(updated)) return { kind: 'done' }
+  if (!isLive(updated)) return { kind: 'done' }
   if (!isServing(updated)) return { kind: 'busy' }
   return { kind: 'settling', untilMs: statusTimeMs(updated) + delayMs }
 }

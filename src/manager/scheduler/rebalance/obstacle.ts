@@ -5,7 +5,7 @@ import type { Service, Task } from '../../../model/objects.js'
 import { placementOf } from '../../../model/placement.js'
 import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/service-spec.js'
-import { isLive, isRunning, hasCompleted } from '../../../model/task-predicates.js'
+import { hasCompleted, isLive, isRunning, runsOnlyOnce } from '../../../model/task-predicates.js'
 import { isMidUpdate } from '../../../model/update-state.js'
 import { mustComplete } from '../../policy/completion.js'
 import type { ClusterFacts } from '../cluster-facts.js'
@@ -42,6 +42,7 @@ export function obstacleOf(
   if (volume !== undefined) return never(`keeps data on its nodes (${volume})`)
   if (isMidUpdate(service)) return notNow(`is not up to date (${service.updateStatus?.state})`)
   const live = tasks.filter(isLive)
+  if (live.some(runsOnlyOnce)) return never('has the restart condition none')
   const running = live.filter(isRunning).length
   const replicas = Mode?.Replicated?.Replicas ?? 1
   if (running < replicas) return notNow(`has ${running} of ${replicas} replicas running`)
