@@ -1,4 +1,5 @@
 import { memoize } from '../../env/memoize.js'
+import { byText } from '../../env/order.js'
 import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { labelsReplaceTasks } from '../../model/labels/index.js'
 import type { Node, Service, Task } from '../../model/objects.js'
@@ -59,10 +60,53 @@ function authDiffers(service: DirtyService, task: DirtyTask): boolean {
   return !(isLive(task) && hasImage)
 }
 
+/** Whether two templates describe the same tasks. */
+export function sameTemplate(a: TaskSpec = {}, b: TaskSpec = {}): boolean {
+  return sameButPlacement(a, b) && sameValue(a.Placement, b.Placement)
+}
+
 /** Caches comparisons, because every task of a service compares the same two spec objects. */
 const sameButPlacement = memoize((old: TaskSpec, current: TaskSpec) =>
-  sameValue({ ...old, Placement: undefined }, { ...current, Placement: undefined }),
+  sameValue(comparable(old), comparable(current)),
 )
+
+/**
+ * Leaves out the placement, and sorts the lists whose order means nothing, because `docker service update` reorders
+ * them. The order of name servers, search domains, hosts and networks decides what a name resolves to.
+ */
+function comparable({ ContainerSpec: container = {}, Resources: resources, ...rest }: TaskSpec): object {
+  const { Mounts, Env, Ulimits, Secrets, Configs, Groups, CapabilityAdd, CapabilityDrop, DNSConfig } =
+    container
+  return {
+    ...rest,
+    Placement: undefined,
+    Resources: {
+      ...resources,
+      Limits: { ...resources?.Limits },
+      Reservations: {
+        ...resources?.Reservations,
+        GenericResources: sortedBy(resources?.Reservations?.GenericResources),
+      },
+    },
+    ContainerSpec: {
+      ...container,
+      Mounts: sortedBy(Mounts, ({ Target }) => Target),
+      Env: sortedBy(Env, (entry) => entry.split('=')[0]),
+      Ulimits: sortedBy(Ulimits, ({ Name }) => Name),
+      Secrets: sortedBy(Secrets, ({ File }) => File?.Name),
+      Configs: sortedBy(Configs, ({ File }) => File?.Name),
+      Groups: sortedBy(Groups),
+      CapabilityAdd: sortedBy(CapabilityAdd),
+      CapabilityDrop: sortedBy(CapabilityDrop),
+      DNSConfig: { ...DNSConfig, Options: sortedBy(DNSConfig?.Options, (option) => option.split(':')[0]) },
+    },
+  }
+}
+
+/** Items with the same key keep their order, because the last one wins. */
+function sortedBy<T>(items: readonly T[] = [], keyOf: (item: T) => string | undefined = JSON.stringify): T[] {
+  return items.toSorted(byText(keyOf))
+}
 
 /** Whether the node meets the new placement of a task that it has. */
 function mayStay(before: TaskSpec, { Placement: placement }: TaskSpec, node: Node | undefined): boolean {
@@ -81,12 +125,14 @@ function sameEndpoint(desired: EndpointSpec | undefined, actual: EndpointSpec): 
 function withDefaults({ Mode, Ports }: EndpointSpec): EndpointSpec {
   return {
     Mode: Mode ? Mode : 'vip',
-    Ports: (Ports ?? []).map((port) => ({
-      Name: port.Name ?? '',
-      Protocol: port.Protocol ? port.Protocol : 'tcp',
-      TargetPort: port.TargetPort ?? 0,
-      PublishedPort: port.PublishedPort ?? 0,
-      PublishMode: port.PublishMode ? port.PublishMode : 'ingress',
-    })),
+    Ports: sortedBy(
+      (Ports ?? []).map((port) => ({
+        Name: port.Name ?? '',
+        Protocol: port.Protocol ? port.Protocol : 'tcp',
+        TargetPort: port.TargetPort ?? 0,
+        PublishedPort: port.PublishedPort ?? 0,
+        PublishMode: port.PublishMode ? port.PublishMode : 'ingress',
+      })),
+    ),
   }
 }

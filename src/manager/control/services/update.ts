@@ -7,7 +7,7 @@ import { isJob } from '../../../model/service-mode.js'
 import { isMidUpdate, isPaused, lacksVerdict } from '../../../model/update-state.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
-import { hasUnfinishedUpdate } from '../../orchestrator/dirty.js'
+import { hasUnfinishedUpdate, sameTemplate } from '../../orchestrator/dirty.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, revisionsOf } from '../../policy/revisions.js'
 import { dataOf, leaveDroppedData } from '../../data/services.js'
@@ -140,7 +140,7 @@ function replacement(tx: Tx, service: Service, spec: ServiceSpec, args: Args): P
   }
   // A release that has not passed its trial must not become the target of a rollback, which nothing judges.
   if (lacksVerdict(service) && service.previousSpec !== undefined && hasUnfinishedUpdate(tx, service)) {
-    if (!isDeepStrictEqual(spec.TaskTemplate, service.spec.TaskTemplate))
+    if (!sameTemplate(spec.TaskTemplate, service.spec.TaskTemplate))
       return { ...next, updateStatus: undefined }
     // The release keeps its canary. A new update would replace another old task first.
     if (!isPaused(service)) return next
@@ -168,12 +168,12 @@ function forceOf({ TaskTemplate: task }: ServiceSpec): number {
 /** Whether `next` merely retries an unfinished update: it equals the current spec, ignoring `ForceUpdate`. */
 function isTriedAgain(service: Service, next: ServiceSpec): boolean {
   const { spec: current, previousSpec } = service
-  const unforced = (spec: ServiceSpec) => ({
-    ...spec,
-    TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 0 },
-  })
+  const { TaskTemplate = {} } = current
   return (
-    previousSpec !== undefined && isMidUpdate(service) && isDeepStrictEqual(unforced(next), unforced(current))
+    previousSpec !== undefined &&
+    isMidUpdate(service) &&
+    isDeepStrictEqual({ ...next, TaskTemplate }, current) &&
+    sameTemplate({ ...next.TaskTemplate, ForceUpdate: 0 }, { ...TaskTemplate, ForceUpdate: 0 })
   )
 }
 
