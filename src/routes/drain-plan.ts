@@ -1,7 +1,6 @@
 import type { Env } from '../env/env.js'
 import { checkMove } from '../manager/control/volume-moves.js'
 import { declaringSpec, isTiedToNode, mayMount } from '../manager/data/mounts.js'
-import { holdupOf } from '../manager/orchestrator/index.js'
 import { nodeArgument } from '../manager/policy/node-argument.js'
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
 import { SwarmError, wrongState } from '../model/errors.js'
@@ -197,20 +196,17 @@ export class DrainPlanner {
       return forecast('stop', ['its service is global', ...reported].join(', '))
     if (runsOnlyOnce(task))
       return forecast('stop', 'its restart condition is none, so it does not start again')
-    const successor = this.#successorOf(task)
-    const isHeld = runsAsDesired(task) && !isTiedToNode(this.#view, task)
-    if (isHeld && successor.obstacle !== undefined)
-      return forecast('stay', successor.obstacle, successor.hostnames)
-    if (successor.hostnames.length > 0 && reported.length === 0)
-      return forecast('move', '', successor.hostnames)
+    const successors = this.#nodesOfSuccessors(task)
+    if (successors.length > 0 && reported.length === 0) return forecast('move', '', successors)
+    const isMovable = runsAsDesired(task) && !isTiedToNode(this.#view, task)
     const { nodes, localData } = await explainTask(this.#env, this.#view, task, this.#signal, this.#assumed)
     const data = (localData.length > 0 ? localData : reported).join(', ')
     const others = nodes.filter(({ fits, nodeId }) => fits && nodeId !== this.#node.id)
     const [emptiest] = others.toSorted((a, b) => a.activeTasks - b.activeTasks)
     // Another node may fit once the task has released its cluster volume.
-    const outcome = isHeld && task.volumes === undefined ? 'stay' : 'wait'
+    const outcome = isMovable && task.volumes === undefined ? 'be stranded' : 'wait'
     if (emptiest === undefined)
-      return isHeld || data === ''
+      return isMovable || data === ''
         ? forecast(outcome, 'no other node can run it')
         : { ...forecast(outcome, data), leavesData: true }
     this.#assumed.push(placedOn(task, emptiest.nodeId))
@@ -220,17 +216,13 @@ export class DrainPlanner {
       : { ...forecast('move without its data', data, hostnames), leavesData: true }
   }
 
-  /** Describes the task's successor, if the drain has begun: what keeps it from running, and which node has it. */
-  #successorOf(task: Task): { readonly obstacle: string | undefined; readonly hostnames: readonly string[] } {
-    const view = this.#view
-    const service = view.services.get(task.serviceId)
-    const tasks = view.tasks.by('slot', slotKey(task))
-    const holdup = service && holdupOf(task, tasks, { service, nodeOf: (id) => view.nodes.get(id) })
-    const placed = tasks.filter((other) => isLive(other) && isAssigned(other) && other.nodeId !== task.nodeId)
-    return {
-      obstacle: holdup?.blocksDrain === true ? holdup.text : undefined,
-      hostnames: placed.flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []).map(hostnameOf),
-    }
+  /** Returns the host names of the nodes that have a successor of the task, once the drain has begun. */
+  #nodesOfSuccessors(task: Task): readonly string[] {
+    return this.#view.tasks
+      .by('slot', slotKey(task))
+      .filter((other) => isLive(other) && isAssigned(other) && other.nodeId !== task.nodeId)
+      .flatMap(({ nodeId }) => this.#view.nodes.get(nodeId) ?? [])
+      .map(hostnameOf)
   }
 }
 

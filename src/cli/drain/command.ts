@@ -8,8 +8,9 @@ import { Drain } from './drain.js'
 export const drainCommand = new Command('drain')
   .summary('Drain a node, with or without its volumes')
   .description(
-    `Drains a node, like 'docker node update --availability drain'. Names the tasks that will wait, stay, or
-move without their data. With --move-data, it drains the node only after all data of its services has moved.`,
+    `Drains a node, like 'docker node update --availability drain'. Names the tasks that will wait, stop, or
+move without their data. Refuses if no other node can run a task that has no data on this one.
+With --move-data, it drains the node only after all data of its services has moved.`,
   )
   .argument('<NODE>')
   .option('--move-data', 'First move the volumes and folders of services to other nodes', false)

@@ -18,10 +18,6 @@ export interface DrainOptions {
 }
 
 const pollMs = 200
-/** How often `--wait` asks what holds up a drain. */
-const planEveryMs = 2000
-/** How long `--wait` waits for a successor that cannot run. The swarm tries other nodes meanwhile. */
-const patienceMs = 90_000
 /** The states in which a task may have a running container. */
 const liveStates = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running']
 
@@ -50,12 +46,15 @@ export class Drain {
 
   /** Like `run`, but returns the plan and its results, and prints no JSON. */
   async perform() {
-    const { ID } = await this.#node(this.#name)
+    const { ID, Spec } = await this.#node(this.#name)
     const plan = await this.#plan(ID)
     for (const move of plan.moves) this.#say(moveText(move, this.#options.short))
     if (this.#options.dryRun) {
       this.#report(plan)
       this.#say('Nothing was changed.')
+    } else if (Spec.Availability !== 'drain' && plan.tasks.some(isStranded)) {
+      this.#report(plan)
+      this.#fail(strandedText(this.#name, plan))
     } else {
       await this.#drain(ID, await this.#moveData(ID, plan))
     }
@@ -115,10 +114,7 @@ export class Drain {
       json,
     })
     this.#say(`${name} is being drained.`)
-    if (!this.#options.wait) {
-      if (stayingIn(plan).length > 0) this.#fail(stayText(name, plan))
-      return
-    }
+    if (!this.#options.wait) return
     const obstacle = await this.#awaitEmpty(nodeId).finally(() => this.#show(''))
     if (obstacle !== undefined) return this.#fail(obstacle)
     // A new task may have started on the node between the last plan and the drain.
@@ -130,7 +126,6 @@ export class Drain {
   /** Waits until the node has reported the end of all its tasks. Returns the reason if that cannot happen. */
   async #awaitEmpty(nodeId: string): Promise<string | undefined> {
     const query = { filters: { node: [nodeId] } }
-    let progress = { running: Infinity, atMs: 0, plannedAtMs: 0, obstacle: '' }
     for (; ; await sleep(pollMs)) {
       const tasks = await readPatiently(() => call(this.#client, 'GET /tasks', { query }), this.#show)
       const { Spec, Status } = await readPatiently(() => this.#node(nodeId), this.#show)
@@ -139,19 +134,7 @@ export class Drain {
       if (running === 0) return undefined
       if (Status.State === 'down')
         return `${this.#name} is down, so nobody knows whether its tasks have stopped.`
-      const nowMs = performance.now()
-      if (running < progress.running) progress = { running, atMs: nowMs, plannedAtMs: nowMs, obstacle: '' }
-      if (nowMs - progress.plannedAtMs >= planEveryMs) {
-        const plan = await this.#plan(nodeId)
-        const staying = stayingIn(plan)
-        const isHopeless = staying.filter(({ hostnames }) => hostnames.length === 0).length === running
-        if (isHopeless || (staying.length > 0 && nowMs - progress.atMs >= patienceMs))
-          return stayText(this.#name, plan)
-        progress = { ...progress, plannedAtMs: nowMs, obstacle: staying[0]?.reason ?? '' }
-      }
-      this.#show(
-        `Waiting for tasks to stop: ${running} left${progress.obstacle && ` (${progress.obstacle})`}`,
-      )
+      this.#show(`Waiting for tasks to stop: ${running} left`)
     }
   }
 
@@ -186,11 +169,11 @@ export class Drain {
 
 const hasData = ({ moves, obstacles }: DrainPlan) => moves.length + obstacles.length > 0
 
-const stayingIn = ({ tasks }: DrainPlan) => tasks.filter(({ outcome }) => outcome === 'stay')
+const isStranded = ({ outcome }: DrainPlan['tasks'][number]) => outcome === 'be stranded'
 
-function stayText(name: string, plan: DrainPlan): string {
-  const lines = stayingIn(plan).map(({ taskName, reason }) => `${taskName} still runs on ${name}: ${reason}`)
-  return `${lines.join('\n')}\nThe drain continues when a successor can run. To stop a task anyway, scale its service to 0.`
+function strandedText(name: string, { tasks }: DrainPlan): string {
+  const names = tasks.filter(isStranded).map(({ taskName }) => taskName)
+  return `No other node can run ${names.join(', ')}, so this command did not drain ${name}. To drain it anyway, run ${inline(argv('docker node update --availability drain', name))}.`
 }
 
 const replicasText = ({ moves, obstacles }: DrainPlan) =>

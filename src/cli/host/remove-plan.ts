@@ -101,7 +101,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
       ({ name, users, reason }) => `cannot move ${short(name)} of ${users.join(', ')}: ${reason}`,
     ),
     drain.tasks
-      .filter(({ outcome, hostnames }) => outcome === 'stay' && hostnames.length === 0)
+      .filter(({ outcome }) => outcome === 'be stranded')
       .map(
         ({ taskName, reason }) =>
           `${taskName} can run nowhere else: ${reason}. Change its service, or scale it to 0`,

@@ -143,7 +143,7 @@ export class DirtySet {
    */
   #isKeptOut(before: Task | undefined, { status }: Task, serviceId: string): boolean {
     const hasNewError = before?.status.err !== status.err
-    return status.state === TaskState.Pending && hasNewError && this.#underWay.has(serviceId)
+    return status.state <= TaskState.Pending && hasNewError && this.#underWay.has(serviceId)
   }
 
   #noteNode(id: string, before: Node | undefined, after: Node | undefined): void {

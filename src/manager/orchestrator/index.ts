@@ -29,5 +29,5 @@ export {
   unknownState,
   type ServiceState,
 } from './status/service-state.js'
-export { holdupOf, slotFacts, waitingReason, type SlotState } from './status/slot-state.js'
+export { slotFacts, waitingReason, type SlotState } from './status/slot-state.js'
 export { stabilityOf } from './status/stability.js'

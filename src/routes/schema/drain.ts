@@ -12,13 +12,10 @@ const DrainedTaskSchema = responseStruct(
   {
     taskName: text('Name of the task.'),
     outcome: oneOf(
-      ['move', 'move with its data', 'move without its data', 'wait', 'stay', 'stop'] as const,
-      'What happens to the task. `wait`: it stops, and its successor waits. `stay`: it runs on, because no successor can run.',
+      ['move', 'move with its data', 'move without its data', 'wait', 'be stranded', 'stop'] as const,
+      'What happens to the task. `wait`: it stops, and its successor waits. `be stranded`: the same, but only because no other node suits it.',
     ),
-    reason: example(
-      'volume db_data is on node-2',
-      text('Why it waits, stays or stops, or which data it leaves.'),
-    ),
+    reason: example('volume db_data is on node-2', text('Why it waits or stops, or which data it leaves.')),
     leavesData: optional(
       flag('Present if the task waits or moves while its data stays. `reason` names that data.'),
     ),

@@ -45,7 +45,7 @@ export interface ServiceState {
    * - `scheduled`: a cron job runs or waits for its time, and its last run did not fail.
    * - `stopped`: the service is scaled to zero.
    * - `updating`: an update, a rollback or a job is in progress.
-   * - `pending`: tasks are missing, but none has failed, or a task cannot leave a drained node.
+   * - `pending`: tasks are missing, but none has failed.
    * - `failing`: a task has failed and no replacement runs, or tasks keep ending soon after they start.
    * - `exited`: a server exited with code 0 or was stopped, and is not restarted.
    * - `paused`: an update failed and waits for an operator.
@@ -155,7 +155,7 @@ function judge(
   const holdups = slots.flatMap(({ holdup }) => holdup ?? [])
   if (isPaused(service)) {
     const { message = '', stalledBy } = service.updateStatus ?? {}
-    const now = (failing ?? exited)?.reason ?? holdups[0]?.text
+    const now = (failing ?? exited)?.reason ?? holdups[0]
     return { state: 'paused', reason: withTrouble(message, now === stalledBy ? undefined : now) }
   }
   const trouble =
@@ -163,7 +163,7 @@ function judge(
     imageWaitText(view, service) ??
     slots.find(({ state }) => state === 'waiting')?.reason ??
     portFaultText(view, service) ??
-    holdups[0]?.text ??
+    holdups[0] ??
     service.waitsFor
   if (awaitsVerdict(service)) return underWay('the update tries a canary first', trouble)
   const outdated = slots.filter(({ isOutdated }) => isOutdated).length
@@ -178,12 +178,6 @@ function judge(
   if (desired === 0 && isGlobal(service.spec))
     return { state: 'pending', reason: 'no active node meets its constraints' }
   if (desired === 0) return { state: 'stopped', reason: '' }
-  const blocked = holdups.find(({ blocksDrain }) => blocksDrain)
-  if (running === desired && blocked !== undefined)
-    return {
-      state: 'pending',
-      reason: `a task stays on a drained node until its successor can run; ${blocked.text}`,
-    }
   if (running === desired && recovering === undefined) return settled(view, service, slots)
   if (failing !== undefined) return { state: 'failing', reason: failing.reason }
   if (exited !== undefined) return { state: 'exited', reason: exited.reason }

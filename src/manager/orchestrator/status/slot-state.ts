@@ -17,7 +17,7 @@ import type { View } from '../../../store/schema.js'
 import { hasDoneItsWork } from '../completion.js'
 import type { NodeOf } from '../node.js'
 import { isUnstable } from '../restart-policy.js'
-import { fillingTasks, isDrained, type SlotContext } from '../slot.js'
+import { fillingTasks, type SlotContext } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { isTaskDirty } from '../dirty.js'
 
@@ -35,7 +35,7 @@ export interface SlotState {
   /** The task whose end `reason` describes. */
   readonly ended?: Task
   /** Set if the slot's task runs on because its successor is not ready: says what the successor waits for, or how it failed. */
-  readonly holdup?: { readonly text: string; readonly blocksDrain: boolean }
+  readonly holdup?: string
   /** True if the slot's task must still be replaced by one with the current spec. */
   readonly isOutdated: boolean
 }
@@ -111,19 +111,15 @@ export function lifetimeMs(ended: Task): number {
 }
 
 /** Says why a running task has not been replaced yet. @param tasks all tasks of its slot. */
-export function holdupOf(old: Task, tasks: readonly Task[], facts: SlotContext): SlotState['holdup'] {
-  const isLeaving = isDrained(old, facts.nodeOf)
-  if (!isLeaving && !mustBeReplaced(old, facts)) return undefined
+function holdupOf(old: Task, tasks: readonly Task[], facts: SlotContext): SlotState['holdup'] {
+  if (!mustBeReplaced(old, facts)) return undefined
   const successors = tasks.filter(
     (task) => madeAtMs(task) > madeAtMs(old) && task.specVersion === facts.service.specVersion,
   )
   const waiting = successors.find(isActiveTask)
   const hasError = (waiting?.status.err ?? '') !== ''
   const failed = hasError ? undefined : newestTask(successors.filter(hasFailed))
-  const text = failed === undefined ? waiting && waitingReason(waiting, facts) : endText(failed, facts)
-  return text === undefined
-    ? undefined
-    : { text, blocksDrain: isLeaving && (hasError || failed !== undefined) }
+  return failed === undefined ? waiting && waitingReason(waiting, facts) : endText(failed, facts)
 }
 
 /** Whether the task is known to be running. The last status from a node that is down does not count. */

@@ -9,8 +9,10 @@ import { isInTheWay, isRefused, type FitsInsteadOf } from '../in-the-way.js'
 import {
   isPausedNode,
   firstFailureMs,
+  hasNoSuccessor,
   leavingTasks,
   needOf,
+  planEviction,
   planSlotUpdate,
   progressOf,
   wasBegun,
@@ -69,6 +71,9 @@ const nothingFound = (): Found => ({
 /** Maximum number of slot updates that one `advance` call starts. Each takes at least two store writes. */
 const maxUpdates = 80
 
+/** How long a drain may make no progress, for example during a slow pull. It covers a first health check. */
+const drainPatienceMs = 60_000
+
 /**
  * Replaces a service's tasks a few slots at a time, after a spec change or during a drain. It tracks which slots are
  * queued and which are in progress. That state is only a cache: a new leader rebuilds it from the tasks and continues.
@@ -97,6 +102,8 @@ export class Rollout {
   readonly #failedAtMs = new Map<string, number>()
   /** Slots on nodes that are being drained. */
   readonly #leaving = new Map<string, Place>()
+  /** When those slots lose their tasks, unless one of them moves first. */
+  #evictAtMs = Infinity
   /** IDs of the tasks on draining nodes that already have the status message "waits to be moved". */
   readonly #notified = new Set<string>()
   /** When the latest new task began to serve. */
@@ -123,7 +130,7 @@ export class Rollout {
 
   /** Records that a slot has changed. @returns whether the change affects this rollout. */
   touch(key: string): boolean {
-    if (!this.#active.has(key)) return this.#idleInQueue.has(key)
+    if (!this.#active.has(key)) return this.#idleInQueue.has(key) || this.#leaving.has(key)
     this.#touched.add(key)
     return true
   }
@@ -153,12 +160,10 @@ export class Rollout {
       if (need === undefined) continue
       this.#found.isReconnecting ||= slot.tasks.some((task) => isReconnecting(task, view.nodeOf))
       this.#found.needs++
-      const leaves = leavingTasks(slot, view).length > 0
-      if (leaves) this.#leaving.set(key, slot.place)
+      if (leavingTasks(slot, view).length > 0) this.#leaving.set(key, slot.place)
       if (need === 'update') this.#found.updates++
-      // `planSlot` keeps retrying a failed slot. Only one that must leave and has no successor needs another turn.
-      const isRetried = slot.tasks.some((task) => isLive(task) && task.restart?.failedUpdate === true)
-      if (this.#active.has(key) || (this.#failedAtMs.has(key) && (!leaves || isRetried))) continue
+      // `planSlot` keeps retrying a failed slot.
+      if (this.#active.has(key) || this.#failedAtMs.has(key)) continue
       const { idle, running } = this.#found
       if (slot.tasks.some(servesAsDesired)) running.push(slot)
       else idle.push(slot)
@@ -182,7 +187,8 @@ export class Rollout {
       this.#total = updates
       this.#idle = idle.length
     }
-    this.#queue = [...idle, ...running]
+    const stays = ({ place }: RolloutSlot) => Number(!this.#leaving.has(placeKey(service.id, place)))
+    this.#queue = [...idle, ...running.sort((a, b) => stays(a) - stays(b))]
     this.#idleInQueue = new Set(idle.map(({ place }) => placeKey(service.id, place)))
   }
 
@@ -211,11 +217,20 @@ export class Rollout {
   advance(view: RolloutView, room: number): RolloutStep {
     const { service, nowMs } = view
     const { parallelism, monitorMs } = updateRules(service)
-    const dueMs = this.#settle(view)
     const updateStatus = this.#begun(view)
+    const most = Math.min(room, maxUpdates)
+    const evictions = this.#evict(view, most)
+    if (evictions.length > 0)
+      return {
+        updates: evictions,
+        waitingTaskIds: [],
+        done: false,
+        more: true,
+        ...(updateStatus && { updateStatus }),
+      }
+    const dueMs = Math.min(this.#settle(view), this.#evictAtMs)
     const isOnTrial = awaitsVerdict({ ...service, ...(updateStatus && { updateStatus }) })
     const limit = view.hasCanary ? 0 : Math.min(isOnTrial ? 1 : parallelism || Infinity, this.#mostActive)
-    const most = Math.min(room, maxUpdates)
     const updates: SlotUpdate[] = []
     while (updates.length < most) {
       const slot = this.#takeNext(view, limit)
@@ -233,7 +248,7 @@ export class Rollout {
     const tidied = updates.some(({ create }) => create === undefined)
     const more = tidied || isFull
     const waitingTaskIds = this.#newlyWaiting(view, most - updates.length)
-    if (this.#active.size > 0 || more || view.hasCanary) {
+    if (this.#active.size + this.#leaving.size > 0 || more || view.hasCanary) {
       return {
         updates,
         waitingTaskIds,
@@ -250,6 +265,31 @@ export class Rollout {
     if (nowMs < stableAtMs) return { ...nothing, done: false, recheckAtMs: stableAtMs }
     this.#total = 0
     return { ...nothing, done: true, updateStatus: completed(service, view.wallMs) }
+  }
+
+  /**
+   * A drain is an order, and the update settings only set its pace. So the remaining tasks stop together once a
+   * successor cannot run, because theirs would fare alike, or once none of them has moved for `drainPatienceMs`.
+   */
+  #evict(view: RolloutView, most: number): readonly SlotUpdate[] {
+    const { nowMs, tasksOf } = view
+    for (const [key, place] of this.#leaving) {
+      if (leavingTasks({ place, tasks: tasksOf(key) }, view).length > 0) continue
+      this.#leaving.delete(key)
+      this.#evictAtMs = Infinity
+    }
+    if (this.#leaving.size === 0) {
+      this.#evictAtMs = Infinity
+      return []
+    }
+    const isStuck = [...this.#active].some(([key, { begunAtMs }]) => hasNoSuccessor(tasksOf(key), begunAtMs))
+    this.#evictAtMs = Math.min(this.#evictAtMs, nowMs + (isStuck ? 0 : drainPatienceMs))
+    const due = [...this.#leaving].filter(([key]) => nowMs >= this.#evictAtMs || this.#failedAtMs.has(key))
+    return due.slice(0, most).map(([key, place]) => {
+      this.#leaving.delete(key)
+      this.#activate(key, place, nowMs)
+      return planEviction({ place, tasks: tasksOf(key) }, view)
+    })
   }
 
   /**

@@ -1,5 +1,12 @@
 import { madeAtMs, type Task } from '../../../model/objects.js'
-import { isDead, isLive, isRunning, isServing } from '../../../model/task-predicates.js'
+import {
+  endedByItself,
+  hasPlacementError,
+  isDead,
+  isLive,
+  isRunning,
+  isServing,
+} from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { movedRestart } from '../restart-policy.js'
 import {
@@ -177,5 +184,30 @@ export function planSlotUpdate({ place, tasks }: RolloutSlot, context: SlotConte
     place,
     shutdownTaskIds: allBut(...working),
     create: { ...past, desiredState: waits ? TaskState.Ready : TaskState.Running },
+  }
+}
+
+/**
+ * Whether a slot's new task has found no node, or has ended before it served.
+ * @param begunAtMs when the rollout took the slot up, in cluster time. Older tasks are history.
+ */
+export function hasNoSuccessor(tasks: readonly Task[], begunAtMs: number): boolean {
+  const attempts = tasks.filter((task) => madeAtMs(task) >= begunAtMs)
+  return (
+    !attempts.some(isServing) &&
+    attempts.some((task) => endedByItself(task) || (isLive(task) && hasPlacementError(task)))
+  )
+}
+
+/** Like `planSlotUpdate`, but stops the slot's task on a drained node without waiting for its successor. */
+export function planEviction(slot: RolloutSlot, context: SlotContext): SlotUpdate {
+  const { place, shutdownTaskIds, create } = planSlotUpdate(slot, context)
+  const evicted = leavingTasks(slot, context).map(({ id }) => id)
+  // `planSlot` must count and replace an attempt that has just failed.
+  if (slot.tasks.some((task) => isLive(task) && isDead(task))) return { place, shutdownTaskIds: evicted }
+  return {
+    place,
+    shutdownTaskIds: [...shutdownTaskIds, ...evicted],
+    ...(create && { create: { ...create, desiredState: TaskState.Ready } }),
   }
 }
