@@ -162,7 +162,7 @@ export interface Task extends Meta {
   readonly replacesPortless?: true
   /**
    * Set if the task that this one replaces accepted connections. It then serves only without a `portFault`. `port` is
-   * the `exposedPort` of that task. Not in the API.
+   * the `mainPort` of that task. Not in the API.
    */
   readonly mustListen?: { readonly port?: number }
   /**
@@ -252,11 +252,8 @@ export interface TaskStatus {
   readonly portFault?: PortFault
   /** The `Sites.protections` of a running proxy. Absent until it has loaded its first routes. Not in the API. */
   readonly protections?: readonly string[]
-  /**
-   * The container's main port: the first open TCP port among those that are routed or published. Without such ports,
-   * it is the first open one of the image's `EXPOSE`. Not in the API.
-   */
-  readonly exposedPort?: number
+  /** The first open TCP port among those that are routed or published. Not in the API. */
+  readonly mainPort?: number
   /** The indexes of the `Mounts` that keep data on the node's disks. Set from STARTING on. Not in the API. */
   readonly localMounts?: readonly number[]
   /** The newest stamps of the task's data, by index. Not in the API. */

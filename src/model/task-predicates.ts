@@ -46,6 +46,14 @@ export function isServing(task: Pick<Task, 'status' | 'replacesPortless' | 'must
   return isRunning(task) && (task.status.serving !== false || task.replacesPortless === true)
 }
 
+/**
+ * Whether the task runs, but an update may still reject it for its ports. Clients see it as STARTING, like a task
+ * before its first health check. Otherwise Docker's CLI would report success too early.
+ */
+export function awaitsPorts(task: Desired & Parameters<typeof isServing>[0]): boolean {
+  return task.mustListen !== undefined && runsAsDesired(task) && !isServing(task)
+}
+
 /** Whether a proxy or a published port sends connections to the task. */
 export function hasDialledPorts({
   endpoint,

@@ -53,7 +53,7 @@ const TaskStatusSchema = Type.Unsafe<TaskStatus>(
     serving: Type.Optional(Type.Literal(false)),
     portless: Type.Optional(Type.Literal(true)),
     protections: Type.Optional(Type.Array(Type.String({ maxLength: 12 }), { maxItems: maxProtections })),
-    exposedPort: Type.Optional(Type.Integer({ minimum: 1, maximum: 65535 })),
+    mainPort: Type.Optional(Type.Integer({ minimum: 1, maximum: 65535 })),
     portFault: Type.Optional(
       Type.Object({
         text: Type.String({ maxLength: maxStatusTextLength }),

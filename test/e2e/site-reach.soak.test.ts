@@ -85,19 +85,19 @@ describe('reaching tasks, on three hosts', { skip: needs(...siteNeeds) }, () => 
     await bed.docker('stack rm a b c')
   })
 
-  test('a server for peers must keep the port that its image exposes', async (t) => {
+  test('a server for peers may leave the port that its image exposes', async (t) => {
     const id = (await bed.via.docker.ok('create site')).trim()
     succeeded(await bed.via.docker.run(['commit', '--change', 'EXPOSE 5432', id, 'exposing']))
-    const failures = bed.hosts.map(async ({ number }) => {
+    const codes = bed.hosts.map(async ({ number }) => {
       const placement = { constraints: [`node.hostname==node-${number}`] }
       const listeningOn = (port: number) =>
         deploy(`db${number}`, `exec httpd -f -p ${port}`, { image: 'exposing', deploy: { placement } })
       succeeded(await listeningOn(5432))
       const { code, stderr } = await listeningOn(5433)
       t.diagnostic(`${stderr}exit ${code}`)
-      return code !== 0 && stderr.includes('listens on 5433, not on 5432')
+      return code
     })
-    assert.deepEqual(await Promise.all(failures), [true, true, true])
+    assert.deepEqual(await Promise.all(codes), [0, 0, 0])
     await bed.docker('stack rm db1 db2 db3')
   })
 

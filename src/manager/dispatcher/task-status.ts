@@ -17,7 +17,7 @@ export function reportedStatus(
 ): TaskStatus | undefined {
   if (reported.state < task.status.state) return undefined
   const { state, timestampMs, message, err, container, ports, serving, portless, isolated } = reported
-  const { localMounts, stamps, dataFault, portFault, exposedPort, failure, protections } = reported
+  const { localMounts, stamps, dataFault, portFault, mainPort, failure, protections } = reported
   const why = err === undefined || err === '' ? task.stopReason : err
   const status: TaskStatus = {
     state,
@@ -33,7 +33,7 @@ export function reportedStatus(
     ...(serving === undefined ? {} : { serving }),
     ...(portless === undefined ? {} : { portless }),
     ...(portFault === undefined ? {} : { portFault }),
-    ...(exposedPort === undefined ? {} : { exposedPort }),
+    ...(mainPort === undefined ? {} : { mainPort }),
     ...(protections && isProxy(task.serviceAnnotations.labels) && { protections }),
     ...(isolated === undefined ? {} : { isolated }),
   }

@@ -1,6 +1,7 @@
 import { memoize } from '../../env/memoize.js'
 import type { ContainerStatus, Network, Task, TaskNetwork } from '../../model/objects.js'
 import type { TaskSpec } from '../../model/spec/index.js'
+import { awaitsPorts } from '../../model/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/task-state.js'
 import { formatTime } from '../../model/time.js'
 import { toPorts } from './endpoint.js'
@@ -62,7 +63,14 @@ const encodeTaskSpec = memoize((spec: TaskSpec) => {
  */
 const noContainer: ContainerStatus = { containerId: '', pid: 0, exitCode: 0 }
 
-function toTaskStatus({ status, nodeId, overlap }: Task): object {
+function shownStatus(task: Task): Task['status'] {
+  if (!awaitsPorts(task)) return task.status
+  return { ...task.status, state: TaskState.Starting, message: task.status.portFault?.text ?? 'starting' }
+}
+
+function toTaskStatus(task: Task): object {
+  const { nodeId, overlap } = task
+  const status = shownStatus(task)
   const endedOnNode = nodeId !== undefined && status.state > TaskState.Running
   const container = status.container ?? (endedOnNode ? noContainer : undefined)
   return {

@@ -5,7 +5,7 @@ import type { NodeOf } from '../../manager/orchestrator/node.js'
 import { isOlderThan } from '../../model/api-version.js'
 import type { Node, Service, Task } from '../../model/objects.js'
 import { isGlobal, modeOf } from '../../model/service-mode.js'
-import { hasCompleted } from '../../model/task-predicates.js'
+import { awaitsPorts, hasCompleted } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { isSeenRunning } from '../../manager/orchestrator/status/slot-state.js'
 import type { View } from '../../store/store.js'
@@ -73,7 +73,7 @@ function statusOf(service: Service, tasks: readonly Task[], view: View): Service
   for (const task of tasks) {
     const { jobIteration, desiredState } = task
     if (iteration !== undefined && jobIteration !== iteration) continue
-    if (isSeenRunning(task, nodeOf)) running++
+    if (isSeenRunning(task, nodeOf) && !awaitsPorts(task)) running++
     if (hasCompleted(task)) completed++
     if (desiredState === TaskState.Running) desiredGlobal++
     if (desiredState === TaskState.Complete && !hasCompleted(task)) desiredGlobal++

@@ -367,7 +367,7 @@ export class TaskManager {
       ...data,
       ...(container === undefined ? {} : { container }),
       ...(ports === undefined ? {} : { ports }),
-      ...(isWaiting ? { serving: false } : isRunning && this.#exposedPort()),
+      ...(isWaiting ? { serving: false } : isRunning && this.#mainPort()),
       ...(isWaiting && this.#controller?.namesNoPort?.() === true && { portless: true }),
     })
   }
@@ -429,7 +429,7 @@ export class TaskManager {
     const isKnown =
       serving === undefined && portless === result.portless && isDeepStrictEqual(portFault, result.portFault)
     if (status.state === TaskState.Running && !isKnown)
-      this.#record({ ...status, ...result, ...this.#exposedPort() }, timestampMs)
+      this.#record({ ...status, ...result, ...this.#mainPort() }, timestampMs)
   }
 
   /** A paused container keeps its task RUNNING, as in Docker, because a replacement would undo what the user meant. */
@@ -440,9 +440,9 @@ export class TaskManager {
       this.#record({ ...status, ...(isPaused && { err: pausedText }) }, timestampMs)
   }
 
-  #exposedPort(): Pick<TaskStatus, 'exposedPort'> {
-    const exposedPort = this.#controller?.exposedPort?.()
-    return exposedPort === undefined ? {} : { exposedPort }
+  #mainPort(): Pick<TaskStatus, 'mainPort'> {
+    const mainPort = this.#controller?.mainPort?.()
+    return mainPort === undefined ? {} : { mainPort }
   }
 
   async #fail(error: unknown): Promise<void> {

@@ -168,8 +168,8 @@ export interface Controller {
   listensNow?(signal: AbortSignal): Promise<boolean>
   /** Present if the task runs a proxy. */
   readonly proxy?: Pick<ProxyLink, 'protections' | 'reload' | 'ask' | 'metrics' | 'schemesAt'> | undefined
-  /** See `TaskStatus.exposedPort`. Call it after `listening`. */
-  exposedPort?(): number | undefined
+  /** See `TaskStatus.mainPort`. Call it after `listening`. */
+  mainPort?(): number | undefined
   /** True if neither the image nor the spec names a port. Call it right after `start`. */
   namesNoPort?(): boolean
   /**

@@ -116,7 +116,7 @@ export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext)
 
 /** Returns what a successor owes to the clients of a task that accepts connections, or was meant to. */
 function listeningOf(task: Task): Task['mustListen'] {
-  const { portless, exposedPort: port } = task.status
+  const { portless, mainPort: port } = task.status
   if (!isServing(task)) return task.mustListen
   if (portless === true) return undefined
   return port === undefined ? {} : { port }

@@ -64,7 +64,7 @@ import { ownerLabel, type Owner } from './owner.js'
 import { hasPins, PinnedMounts, unpin } from './pinned-mounts.js'
 import { checkPlatform } from './platform.js'
 import { forPodman } from './podman.js'
-import { awaitedPorts, dialledPorts, isTcp, numberOf, tcpPorts, type DialledPort } from './port-check.js'
+import { awaitedPorts, dialledPorts, isTcp, numberOf } from './port-check.js'
 import { checkConfinedVolumes } from './confined-volumes.js'
 
 /** The services that all controllers of one executor share. */
@@ -97,7 +97,7 @@ export class DockerController implements Controller {
   readonly #pins: PinnedMounts
   readonly proxy: ProxyLink | undefined
   #proxyVersion: string | undefined
-  #exposedPort: number | undefined
+  #mainPort: number | undefined
   #task: AssignedTask
   /** The container's state after the last life cycle step. Cached to save an inspect call for each status report. */
   #outcome: ContainerInspect | undefined
@@ -353,29 +353,18 @@ export class DockerController implements Controller {
     const sandbox = this.#sandboxOf(container)
     const isHealthy = hasHealthCheck(container)
     const dialled = dialledPorts(this.#task, endpoints)
-    const exposed = dialled.length > 0 || isHealthy ? [] : await this.#exposedPorts(container, signal)
-    const ports = awaitedPorts(dialled, exposed, isHealthy ? undefined : this.#task.mustListen?.port)
+    const ports = awaitedPorts(dialled, isHealthy ? undefined : this.#task.mustListen?.port)
     const needsCheck = sandbox !== '' && !(isHealthy && ports.length === 0)
     const [open] = await Promise.all([
       needsCheck ? untilListening(env, { sandbox, ports, isHealthy }, signal, onFault) : new Set<string>(),
       networks.afterStart?.(this.#task),
     ])
-    this.#exposedPort = [...dialled, ...exposed]
-      .filter(isTcp)
-      .flatMap(({ port }) => (open?.has(port) ? numberOf(port) : []))[0]
+    this.#mainPort = dialled.filter(isTcp).flatMap(({ port }) => (open?.has(port) ? numberOf(port) : []))[0]
     return open !== undefined
   }
 
-  async #exposedPorts({ Config }: ContainerInspect, signal: AbortSignal): Promise<readonly DialledPort[]> {
-    const { api } = this.#host
-    // Podman does not list the image's ports in the container.
-    const own =
-      api.engine.kind === 'podman' ? (await api.findImage(engineImageOf(this.#task), signal))?.Config : Config
-    return tcpPorts(Object.keys(own?.ExposedPorts ?? {}))
-  }
-
-  exposedPort(): number | undefined {
-    return this.#exposedPort
+  mainPort(): number | undefined {
+    return this.#mainPort
   }
 
   async listensNow(signal: AbortSignal): Promise<boolean> {

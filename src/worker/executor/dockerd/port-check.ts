@@ -7,7 +7,7 @@ import { gatewayNetworkId, type LocalEndpoint } from '../../dataplane/local-endp
 import { isOnLoopback, type ListeningSocket } from '../../dataplane/ports/listening-sockets.js'
 import type { AssignedTask } from '../interface.js'
 
-/** A port of a container that a proxy, the routing mesh or a peer dials. */
+/** A port of a container that a proxy or the routing mesh dials. */
 export interface DialledPort {
   /** Protocol and port number, such as `tcp/80`. */
   readonly port: string
@@ -61,28 +61,17 @@ export function dialledPorts(
   ]
 }
 
-/** @param exposed the keys of `ExposedPorts`, such as `80/tcp`. */
-export const tcpPorts = (exposed: readonly string[]): readonly DialledPort[] =>
-  exposed.flatMap((key) => {
-    const [, number] = /^([1-9]\d*)\/tcp$/.exec(key) ?? []
-    return number === undefined ? [] : { port: `tcp/${number}` }
-  })
-
 /**
  * Returns the ports to check. Clients still dial the predecessor's main port, unless the task no longer declares it. So
  * another open port, such as one for metrics, does not make up for that one.
- * @param mainPort the `exposedPort` of the predecessor.
+ * @param mainPort the `mainPort` of the predecessor.
  */
 export function awaitedPorts(
   dialled: readonly DialledPort[],
-  exposed: readonly DialledPort[],
   mainPort: number | undefined,
 ): readonly DialledPort[] {
   const isMain = (one: DialledPort) => isTcp(one) && numberOf(one.port) === mainPort
-  return [
-    ...dialled.map((one) => (isMain(one) ? { ...one, isRequired: true } : one)),
-    ...exposed.filter(isMain),
-  ]
+  return dialled.map((one) => (isMain(one) ? { ...one, isRequired: true } : one))
 }
 
 /**

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { encodeTask } from '../../../../src/routes/convert/task.js'
+import type { TaskResponse } from '../../../../src/routes/schema/types.js'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
 import type { PortFault } from '../../../../src/model/objects.js'
 import type { UpdateConfig } from '../../../../src/model/spec/index.js'
@@ -145,6 +147,11 @@ test('an update keeps the old task, and fails by itself, if connections do not r
     await h.run((minutes - 0.2) * minuteMs)
     assert.deepEqual(new Set(images()), new Set(['app:1', 'app:2']))
     assert.equal(state().reason.split('; ')[1], `web.1 on node001 ${portFault.text}`)
+    const shown = h.store.view.tasks.list().map((task) => {
+      const { Spec, Status } = JSON.parse(encodeTask(task, () => undefined).toString()) as TaskResponse
+      return `${Spec.ContainerSpec?.Image} ${Status.State}`
+    })
+    assert.deepEqual(shown.sort(), ['app:1 running', 'app:2 starting'])
     await h.run(0.5 * minuteMs)
     assert.deepEqual(images(), ['app:1'])
     assert.equal(
@@ -155,15 +162,15 @@ test('an update keeps the old task, and fails by itself, if connections do not r
   }
 })
 
-test('a server for peers that changes its port is told the cause once, and the way out', async () => {
+test('a server for peers that retreats to localhost is told the cause once, and the way out', async () => {
   const { h, state } = await updatedToDeaf(
-    { text: 'listens on 8080, not on 80', listensElsewhere: true },
+    { text: 'listens on 127.0.0.1:80 only', listensElsewhere: true },
     { FailureAction: 'pause', Ports: [] },
   )
   await h.run(2 * minuteMs)
   assert.equal(
     state().reason,
-    'update paused after 1m without progress: web.1 on node001 listens on 8080, not on 80. If that is intended, give the service a health check',
+    'update paused after 1m without progress: web.1 on node001 listens on 127.0.0.1:80 only. If that is intended, give the service a health check',
   )
   await h.stop()
 })
