@@ -13,6 +13,8 @@ export interface DataFacts {
   /** False for network file systems, memory, sockets and devices. */
   readonly isLocal: boolean
   readonly exists: boolean
+  /** Set for a volume without driver options, if skepd can see its folder. */
+  readonly isPlain?: boolean
   /** Absent for a single file, and if skepd cannot see the folder. */
   readonly hasFiles?: boolean
   /** The stamp on the folder. */

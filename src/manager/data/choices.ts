@@ -36,7 +36,7 @@ import {
   tasksUsing,
 } from './copies.js'
 import { copiesToRead, wantsOneCopy } from './homes.js'
-import { isNonLocal } from './mounts.js'
+import { hasStarted, isNonLocal } from './mounts.js'
 import { mustNotBeMoving } from './moves.js'
 import { droppedMounts, leaveMounts } from './services.js'
 
@@ -163,6 +163,12 @@ export function noteRemoval(tx: Tx, nodeId: string, { name, atMs }: VolumeRemova
     tx.update('localVolumes', ensureCopy(tx, copy, nodeId).id, { isFound: true, formerUsers, stamp })
   }
   startAfresh(tx, copy, `${volumeKey(copy)} was removed`, isHeldBack)
+}
+
+/** Deletes the record of a copy that is gone, and whose services were removed. */
+export function releaseCopy(tx: Tx, copy: LocalVolume): void {
+  tx.remove('localVolumes', copy.id)
+  startAfresh(tx, copy, `${volumeKey(copy)} was removed`, (task) => !hasStarted(task))
 }
 
 /** The user expects an empty start, so the replicas must not take the files that a search once found. */

@@ -26,6 +26,7 @@ export type NodeVolume = Spec<typeof NodeVolumeSchema>
 const DataFactsSchema = Type.Object({
   isLocal: Type.Boolean(),
   exists: Type.Boolean(),
+  isPlain: Type.Optional(Type.Boolean()),
   hasFiles: Type.Optional(Type.Boolean()),
   stamp: Type.Optional(Type.Object({ id: Id, ...stampFields })),
   writer: Type.Optional(ContainerName),

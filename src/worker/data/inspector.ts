@@ -177,7 +177,12 @@ async function inspectVolume(
   if (device !== undefined) return { ...(await inspectPath(device, mountInfo)), exists: true }
   // A volume on a device of its own is mounted only while a container uses it.
   const files = isPlainVolume(volume) && mountInfo !== undefined && (await inspectFolder(volume.Mountpoint))
-  return { isLocal: true, exists: true, ...files }
+  return {
+    isLocal: true,
+    exists: true,
+    ...files,
+    ...(files && files.hasFiles !== undefined && { isPlain: true }),
+  }
 }
 
 /** @param mountInfo undefined for the simulated engine, whose containers mount no real paths. */

@@ -4,6 +4,7 @@ import { createControl, type Control } from '../../../src/manager/control/index.
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import { dataLocateLoop } from '../../../src/manager/data/locate-loop.js'
 import { dataMarkLoop } from '../../../src/manager/data/mark-loop.js'
+import { dataReleaseLoop } from '../../../src/manager/data/release-loop.js'
 import { dataSearchLoop } from '../../../src/manager/data/search-loop.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
@@ -50,7 +51,7 @@ export class World extends Harness {
       if (facts?.stamp)
         world.disks.set(`${id} ${source}`, { ...facts, stamp: { ...facts.stamp, retiredAtMs } })
     })
-    const dataLoops = [dataSearchLoop(inspect), dataLocateLoop(inspect), mark]
+    const dataLoops = [dataSearchLoop(inspect), dataLocateLoop(inspect), dataReleaseLoop(inspect), mark]
     const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, ...dataLoops]
     const world: World = new World({ seed, placement: false, loops })
     await world.cluster()
