@@ -85,6 +85,8 @@ const startingMs = 6000
 const engineRetryMs = 1000
 /** How long a graceful stop waits for the managers to acknowledge the last statuses. */
 const lastReportMs = 1000
+/** How long a stopping agent waits for the engine, which `docker.socket` may be starting again. */
+const lastQuestionMs = 5000
 /** How long a leaving node tries to reach a manager to notify it. */
 const lastSessionMs = 3000
 /** How long tasks have to stop when the node leaves; then their containers are removed by force. */
@@ -224,12 +226,27 @@ export class Agent {
     this.#stopped ??= this.#end(
       async ({ worker, session }) => {
         if (scope === undefined || (!session.isOpen && worker.managers.size === 0)) return
-        this.#stopNotice = new StopNotice(session, scope)
+        const hasTasks = [...worker.managers.values()].some(
+          ({ task }) => task.serviceId !== undefined && isLive(task),
+        )
+        const actual = scope === 'daemon' && hasTasks ? await this.#checkedScope(session) : scope
+        this.#stopNotice = new StopNotice(session, actual)
         await this.#stopNotice.deliver(this.#env)
       },
       ({ worker }) => worker.close(),
     )
     return this.#stopped
+  }
+
+  /** The managers wait minutes for a daemon whose containers run. So this checks that the engine has not ended them. */
+  async #checkedScope(session: SessionClient): Promise<StopScope> {
+    const mayRun = this.#options.executor.mayRunTasks?.()
+    try {
+      return mayRun && (await inTime(this.#env, lastQuestionMs, mayRun)) === false ? 'engine' : 'daemon'
+    } catch (error) {
+      session.send({ type: 'leave', reason: errorText(error) })
+      return 'engine'
+    }
   }
 
   /** Leaves the swarm: notifies the managers, stops all tasks and removes their containers. */

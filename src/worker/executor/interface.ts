@@ -49,6 +49,11 @@ export interface Executor {
   /** Rejects if the engine does not respond. Absent for the simulated engine, which cannot go down on its own. */
   ping?(signal: AbortSignal): Promise<void>
   /**
+   * Whether the container of any task may still run.
+   * @throws {SwarmError} if the engine is down, and has taken its containers with it.
+   */
+  mayRunTasks?(): Promise<boolean>
+  /**
    * Explains to users why this engine's containers cannot reach other nodes, or returns undefined if they can. The
    * simulated engine omits this method.
    */

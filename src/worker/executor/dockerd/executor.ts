@@ -56,6 +56,8 @@ export class DockerExecutor implements Executor {
   readonly #options: DockerExecutorOptions
   readonly #host: ControllerHost
   readonly #tmpfs: PrivateTmpfs
+  /** Remembered, because an engine that is down cannot be asked. */
+  #keepsContainers = true
   #swept = false
 
   constructor(env: Env, engine: DockerEngine, options: DockerExecutorOptions) {
@@ -95,6 +97,7 @@ export class DockerExecutor implements Executor {
   async describe(): Promise<NodeDescription> {
     const { hostname, labels, genericResources } = this.#options
     const info = await this.#host.api.info()
+    this.#keepsContainers = this.#host.api.engine.kind === 'podman' || info.LiveRestoreEnabled === true
     this.disk.folders = engineFolders(systemFiles, info)
     return {
       Hostname: hostname,
@@ -197,6 +200,12 @@ export class DockerExecutor implements Executor {
 
   ping(signal: AbortSignal): Promise<void> {
     return this.#host.api.ping(signal)
+  }
+
+  async mayRunTasks(): Promise<boolean> {
+    if (this.#keepsContainers) return true
+    const containers = await this.#host.api.listContainers(taskIdLabel)
+    return containers.some(({ State }) => State === 'running' || State === 'paused')
   }
 
   removeNetworks(): Promise<void> {
