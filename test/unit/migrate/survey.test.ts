@@ -159,13 +159,13 @@ Moves from Docker to Skep:
   - 5 running tasks.
 
 Will be different:
+  - A copy of /var/lib/docker/swarm no longer saves the swarm
   - idle: Containers see the client's address. Published ports also answer over IPv6
   - idle: A published port no longer
   - idle: Encrypted networks use WireGuard
   - dual: A network with the IPv6 flag
   - db, idle: If the node with its data is down or drained, a task waits
   - db: Anonymous volumes are kept
-  - paused: Tasks of a lost or drained node
   - sweep: A global job also runs
   - host-m1: a warning
 
