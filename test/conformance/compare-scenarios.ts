@@ -7,7 +7,6 @@ import { DocumentedProxy } from '../lib/documented-proxy.js'
 import { needs } from '../lib/needs.js'
 import { Skepd } from '../lib/skepd.js'
 import type { ScenarioTarget } from './scenarios/actor.js'
-import { acceptedScenarios } from './scenarios/accepted.js'
 import { play, type ScenarioResult } from './scenarios/play.js'
 import { wrongStep } from './scenarios/steps.js'
 import { nodeScenarios, scenarios } from './scenarios/scenarios.js'
@@ -80,10 +79,8 @@ function compareWith(version: DockerVersion): void {
     test(name, () => {
       const [expected, actual] = [docker.get(name), skep.get(name)]
       assert.ok(expected !== undefined && actual !== undefined)
-      const accepted = acceptedScenarios.get(name)
       assert.deepEqual(actual.commands, expected.commands)
-      assert.deepEqual(expected.slots, accepted?.docker ?? expected.slots)
-      assert.deepEqual(actual.slots, accepted?.skep ?? expected.slots)
+      assert.deepEqual(actual.slots, expected.slots)
       for (const [side, { steps }] of [
         ['dockerd', expected],
         ['skepd', actual],

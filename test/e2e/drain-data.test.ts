@@ -40,13 +40,16 @@ test('skep drain on simulated engines', { skip: needs('cli') }, async (t) => {
     assert.deepEqual(await running(2), [])
   })
 
-  await t.test('a task that no other node can take keeps running, and the command says so', async () => {
+  await t.test('it refuses to strand a task, and its advice drains the node anyway', async () => {
     await docker.ok(`${create} --name stuck --constraint node.hostname==node-3 redis`)
     assert.match(
       await drain('--wait node-3', 1),
-      /^stuck\S+ still runs on node-3: stuck.1: no suitable node/m,
+      /^No other node can run stuck.* did not drain node-3.*docker node update --availability drain node-3/m,
     )
     assert.deepEqual(await running(3), ['nginx', 'redis'])
+    await docker.ok('node update --availability drain node-3')
+    await drain('--wait node-3')
+    assert.deepEqual(await running(3), [])
     await docker.ok('service rm stuck')
     await activate('node-3')
   })

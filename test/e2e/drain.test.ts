@@ -140,5 +140,37 @@ test(
       'service ps web --format {{.Node}}_{{.DesiredState}} --filter desired-state=shutdown',
     )
     assert.deepEqual(states.trim().split('\n'), ['node-1_Shutdown', 'node-1_Shutdown'])
+
+    const containersOf = async (docker: DockerCli, name: string) =>
+      (await docker.ok(`ps -q -f name=${name}`)).split('\n').filter(Boolean)
+    const createDb = async () => {
+      await manager.ok(
+        'service create -d --name db --no-resolve-image --stop-signal KILL --mount src=z,dst=/z --mount src=a,dst=/a busybox:latest sleep 1000',
+      )
+      return eventually('the database', async () => (await containersOf(worker, 'db'))[0] ?? false)
+    }
+
+    await t.test('a new label keeps a task, although the CLI sorts its mounts', async () => {
+      const container = await createDb()
+      await manager.ok('service update -q --update-monitor 100ms --label-add a=b db')
+      assert.deepEqual(await containersOf(worker, 'db'), [container])
+    })
+
+    await t.test('a service starts empty after it was removed and its volumes were pruned', async () => {
+      await worker.ok(`exec ${(await containersOf(worker, 'db')).join()} touch /a/old`)
+      await manager.ok('service rm db')
+      await eventually('no container', async () => (await worker.ok('ps -aq -f name=db')) === '')
+      await worker.ok('volume prune -af')
+      await worker.ok('volume create z')
+      assert.equal(await worker.ok(`exec ${await createDb()} ls /a`), '')
+    })
+
+    await t.test('tasks move at once if Docker stops before skepd', async () => {
+      await manager.ok('node update --availability active node-1')
+      await engines[1].kill('dockerd', 'SIGTERM')
+      await nodes[1]?.terminate()
+      assert.equal(await manager.ok('node inspect -f {{.Status.State}} node-2'), 'down\n')
+      await eventually('both replicas', async () => (await containersOf(manager, 'web')).length === 2)
+    })
   },
 )

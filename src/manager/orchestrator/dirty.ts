@@ -104,8 +104,11 @@ function comparable({ ContainerSpec: container = {}, Resources: resources, ...re
 }
 
 /** Items with the same key keep their order, because the last one wins. */
-function sortedBy<T>(items: readonly T[] = [], keyOf: (item: T) => string | undefined = JSON.stringify): T[] {
-  return items.toSorted(byText(keyOf))
+function sortedBy<T>(
+  items: readonly T[] | undefined,
+  keyOf: (item: T) => string | undefined = JSON.stringify,
+): T[] {
+  return (items ?? []).toSorted(byText(keyOf))
 }
 
 /** Whether the node meets the new placement of a task that it has. */

@@ -11,6 +11,7 @@ import { errorText, isTransient, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/node-absence.js'
 import type { NodeFacts } from '../../model/node-facts.js'
 import type { NodeDescription } from '../../model/spec/index.js'
+import { isLive } from '../../model/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/task-state.js'
 import type {
   AssignmentsMessage,

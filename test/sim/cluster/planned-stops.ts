@@ -3,6 +3,7 @@ import { SwarmError } from '../../../src/model/errors.js'
 import { taskName, type Task } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { slotKey, type View } from '../../../src/store/schema.js'
+import { cannotMove } from '../orchestrator/disruptions.js'
 import type { Cluster } from './cluster.js'
 import type { Machine } from './machine.js'
 import { pause } from './world.js'
@@ -61,11 +62,9 @@ export class PlannedStops {
     if (desiredState !== TaskState.Shutdown || !isStopped) return false
     // A volume move starts the successor only after the copy.
     if (node === undefined || this.#down.has(nodeId) || stopReason !== undefined) return false
-    // A drain stops the tasks that no other node could ever take.
     const hasData = spec.ContainerSpec?.Mounts?.some(({ Type }) => Type === 'volume') === true
-    const isAlone = view.nodes.list().filter(({ witness }) => witness !== true).length === 1
     const isGlobal = task.slot === 0
-    return !(node.spec.Availability === 'drain' && (hasData || isAlone || isGlobal))
+    return !(node.spec.Availability === 'drain' && (hasData || isGlobal || cannotMove(view, task)))
   }
 
   /** A container needs its cluster volume, which the old task still has. So the image must do for such a task. */

@@ -501,3 +501,44 @@ for (const [change, before, after, ...dropped] of [
     assert.deepEqual([world.dropped(), world.running(db)], [[], tasks])
   })
 }
+
+test('a record goes once both its service and its node are removed, in either order', async () => {
+  for (const isNodeFirst of [true, false]) {
+    const { world, db, home } = await database()
+    const steps = [
+      () => world.removeService(db),
+      () => world.command((control) => control.removeNode({ id: home, force: true })),
+    ]
+    for (const step of isNodeFirst ? steps.toReversed() : steps) {
+      assert.ok(copyOn(world.store.view, data, home))
+      await world.settled(step())
+    }
+    assert.equal(world.running(await world.deploy('db')).length, 1)
+  }
+})
+
+test('a record goes once both its service and its volume are removed', async () => {
+  const pruned = { isLocal: true, exists: false }
+  for (const [what, facts, isRemoved, running] of [
+    ['pruned', pruned, true, 1],
+    ['created again', { ...emptyFolder, isPlain: true }, true, 1],
+    ['pruned under its service', pruned, false, 0],
+    ['on a disk that is not mounted', emptyFolder, true, 0],
+    ['intact', { ...files, isPlain: true, stamp }, true, 0],
+  ] as const) {
+    const { world, db, home } = await database()
+    await world.write((tx) => tx.update('localVolumes', ensureCopy(tx, data, home).id, { stamp }))
+    if (isRemoved) await world.settled(world.removeService(db))
+    world.disks.set(`${home} data`, facts)
+    await world.settled(world.setAvailability(home, 'drain'))
+    const id = isRemoved ? await world.deploy('db', { task: on(othersThan(home)[0] ?? '') }) : db
+    assert.equal(world.running(id).length, running, what)
+  }
+})
+
+test('a task with the restart condition none returns after Skep has stopped it for its data', async () => {
+  const { world, db, home } = await database({ task: { RestartPolicy: { Condition: 'none' } } })
+  const [target = ''] = othersThan(home)
+  await use(world, 'data', target)
+  assert.equal(world.where(db), target)
+})

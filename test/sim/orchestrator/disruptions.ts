@@ -1,5 +1,6 @@
 import { isTiedToNode } from '../../../src/manager/data/mounts.js'
 import type { Service, Task } from '../../../src/model/objects.js'
+import { endedByItself, hasPlacementError, isLive, runsOnlyOnce } from '../../../src/model/task-predicates.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { updateRules } from '../../../src/manager/orchestrator/spec.js'
 import type { Change } from '../../../src/store/apply.js'
@@ -7,8 +8,8 @@ import { slotKey, type View } from '../../../src/store/schema.js'
 
 /**
  * Checks that an update or a drain never takes down more slots of a service than its parallelism allows. Three cases do
- * not count: slots whose new task failed, slots whose room went to a slot that was down before, and tasks that are tied
- * to a drained node.
+ * not count: slots whose new task failed, slots whose room went to a slot that was down before, and tasks on a drained
+ * node that cannot move.
  */
 export class Disruptions {
   /** By service: the slots whose task was stopped on purpose, and that have had no running task since. */
@@ -43,7 +44,7 @@ export class Disruptions {
     if (service?.spec.Mode?.Replicated === undefined || !isStoppedOnPurpose(view, before, after))
       return undefined
     if (view.tasks.by('slot', key).some((task) => isServing(task))) return undefined
-    if (view.nodes.get(after.nodeId)?.spec.Availability === 'drain' && isTiedToNode(view, after))
+    if (view.nodes.get(after.nodeId)?.spec.Availability === 'drain' && cannotMove(view, after))
       return undefined
     if (
       view.tasks
@@ -56,6 +57,16 @@ export class Disruptions {
     if (parallelism === 0 || down.size <= parallelism) return undefined
     return `${service.spec.Name}: ${down.size} slots are down at a time, ${parallelism} may be: ${[...down].join()}`
   }
+}
+
+/** Whether a drain may stop the task without a successor: it can have none, or its service has a task in trouble. */
+export function cannotMove(view: View, task: Task): boolean {
+  const all = view.tasks.by('service', task.serviceId ?? '')
+  const isInTrouble = (other: Task) =>
+    endedByItself(other) ||
+    hasPlacementError(other) ||
+    (isLive(other) && !isServing(other) && task.updatedAtMs - other.createdAtMs > 30_000)
+  return runsOnlyOnce(task) || isTiedToNode(view, task) || all.some(isInTrouble)
 }
 
 function isServing(task: Task): boolean {

@@ -308,7 +308,7 @@ describe('the plan of skep host rm', () => {
 
   test('it does not begin unless it can finish', () => {
     const obstacles = [{ name: 'data', users: ['db.1'], reason: 'no room' }]
-    const tasks = [{ taskName: 'web.1', outcome: 'stay', reason: 'pinned', hostnames: [] }] as const
+    const tasks = [{ taskName: 'web.1', outcome: 'be stranded', reason: 'pinned', hostnames: [] }] as const
     const cases = [
       [plan(leader, []), /only node/],
       [plan(leader, [node(2, 'worker', { promotion: 'never' })]), /only manager/],

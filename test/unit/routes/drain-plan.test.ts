@@ -89,7 +89,7 @@ test('a plain drain names each task that waits, stops or leaves its data', async
       'site: move without its data: path /srv/site is on a, which stays',
       'web1: move: ',
       'web2: move: ',
-      'web3: stay: no other node can run it',
+      'web3: be stranded: no other node can run it',
     ],
     moves: [],
     obstacles: '',

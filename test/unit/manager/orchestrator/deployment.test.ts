@@ -42,14 +42,13 @@ for (const [how, behaviour] of Object.entries({
   crashed: fails,
   'been rejected': { refuses: 'rejected' },
 } as const)) {
-  test(`a deployment tries a replica at once that has ${how} so often that it must wait`, async () => {
+  test(`a replica that has ${how} for minutes runs within its restart delay of a cure`, async () => {
     const shop = await Shop.open({ 'db:1': behaviour })
     await shop.deploy('1', '1')
-    const waitMs = () => (shop.h.live(shop.id('db'))[0]?.notBeforeMs ?? 0) - shop.h.store.clock.nowMs()
-    while (waitMs() < 15_000) await shop.h.run(1000)
+    await shop.h.run(180_000)
     shop.h.behaviours.delete('db:1')
     assert.deepEqual(await shop.deploy('1', '1'), [])
-    await shop.h.run(3000)
+    await shop.h.run(6000)
     assert.deepEqual(shop.running('db'), ['db:1'])
     await shop.h.stop()
   })

@@ -124,3 +124,29 @@ test('6.5 new ports replace a task even if its node satisfies the new placement'
   const EndpointSpec = { Ports: [{ TargetPort: 80 }] }
   assert.equal(isDirtyAfter({ TaskTemplate, EndpointSpec }), true)
 })
+
+test('6.3 the order of a list counts only where it has an effect', () => {
+  const isDirtyIfReversed = (field: string, items: readonly unknown[]) => {
+    const spec = (list: typeof items) => ({ TaskTemplate: { ContainerSpec: { [field]: list } } })
+    assert.ok(isDirtyAfter(spec(items.slice(1)), spec(items)), field)
+    return isDirtyAfter(spec(items.toReversed()), spec(items))
+  }
+  const files = [{ File: { Name: 'b' } }, { File: { Name: 'a' } }]
+  for (const [field, items] of Object.entries({
+    Mounts: [{ Target: '/b' }, { Target: '/a' }],
+    Env: ['B=1', 'A=1'],
+    Ulimits: [{ Name: 'nproc' }, { Name: 'nofile' }],
+    Secrets: files,
+    Configs: files,
+    Groups: ['b', 'a'],
+    CapabilityAdd: ['CAP_KILL', 'CAP_CHOWN'],
+    CapabilityDrop: ['CAP_KILL', 'CAP_CHOWN'],
+  }))
+    assert.equal(isDirtyIfReversed(field, items), false, field)
+  for (const field of ['Env', 'Args', 'Hosts']) assert.ok(isDirtyIfReversed(field, ['A=1', 'A=2']), field)
+  const Ports = [{ TargetPort: 80 }, { TargetPort: 443 }]
+  assert.equal(
+    isDirtyAfter({ EndpointSpec: { Ports: Ports.toReversed() } }, { EndpointSpec: { Ports } }),
+    false,
+  )
+})

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec/index.js'
+import type { ServiceSpec, TaskSpec, UpdateConfig } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
@@ -17,7 +17,10 @@ async function drainable(replicas: number, UpdateConfig: UpdateConfig, more: Ser
   h.behaviours.set('app:1', { startMs: 1000, stopMs: 200 })
   await h.setAvailability(b, 'pause')
   const id = await h.createService(replicated('web', replicas, { UpdateConfig, ...more }))
-  await h.until('all running', () => h.running(id).length === replicas)
+  await h.until(
+    'all running',
+    () => h.tasks(id).filter(({ status }) => status.state === Running).length === replicas,
+  )
   await h.setAvailability(b, 'active')
   const on = (node: string) => h.running(id).filter((task) => task.nodeId === node)
   return { h, id, a, b, on }
@@ -76,44 +79,97 @@ test('3.8 a task that waits to be moved reports that until the drain is cancelle
   await h.stop()
 })
 
-test('3.8 a drain leaves a task running while no other node can take it, and the status says so', async () => {
-  const Placement = { Constraints: ['node.labels.zone==here'] }
-  const h = new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false })
-  const [a = ''] = await h.addNodes(1, { Labels: { zone: 'here' } })
-  const [b = ''] = await h.addNodes(1)
-  const TaskTemplate = { ContainerSpec: { Image: 'app:1' }, Placement }
-  const id = await h.createService(replicated('web', 3, { TaskTemplate }))
-  await h.until('all running', () => h.running(id).length === 3)
+const placed = (Placement: NonNullable<TaskSpec['Placement']>) => ({
+  TaskTemplate: { ContainerSpec: { Image: 'app:1' }, Placement },
+})
+
+for (const [obstacle, spec] of Object.entries<ServiceSpec>({
+  'a constraint': placed({ Constraints: ['node.id==node001'] }),
+  'a limit per node': placed({ MaxReplicas: 1 }),
+  'a host port': {
+    EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] },
+  },
+})) {
+  test(`3.8 a drain empties its node although ${obstacle} leaves no other, and the status says so`, async () => {
+    for (const Order of ['stop-first', 'start-first']) {
+      const h = new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false })
+      await h.addNodes(3)
+      const id = await h.createService(
+        replicated('web', 3, { ...spec, UpdateConfig: { Parallelism: 1, Order } }),
+      )
+      await h.until('all running', () => h.running(id).length === 3)
+      const others = h.running(id).filter(({ nodeId }) => nodeId !== 'node001')
+      await h.setAvailability('node001', 'drain')
+      await h.run(2000)
+      assert.deepEqual(h.running(id), others)
+      const { state, reason } = serviceState(h.store.view, h.service(id), h.store.clock.nowMs())
+      assert.match(`${state}: ${reason}`, /^pending: web.\d: no suitable node/)
+      await h.setAvailability('node001', 'active')
+      await h.until('back', () => h.running(id).length === 3 && h.live(id).length === 3)
+      assert.deepEqual(h.violations, [])
+      await h.stop()
+    }
+  })
+}
+
+test('3.8 a drain empties its node if successors fail, and they start when the fault ends', async () => {
+  for (const Order of ['stop-first', 'start-first']) {
+    for (const refuses of ['rejected', 'failed'] as const) {
+      const { h, id, a, b, on } = await drainable(3, { Parallelism: 1, Order })
+      h.behaviours.set('app:1', { refuses })
+      await h.setAvailability(a, 'drain')
+      await h.until('drained', () => on(a).length === 0, 2000)
+      h.behaviours.set('app:1', {})
+      await h.until('moved', () => on(b).length === 3 && h.live(id).length === 3, 15_000)
+      await h.stop()
+    }
+  }
+})
+
+test('3.8 a drain keeps its pace while tasks move, and waits a minute for a pull that hangs', async () => {
+  const { h, id, a, b, on } = await drainable(5, { Parallelism: 1 })
+  h.behaviours.set('app:1', { pullMs: 30_000 })
   await h.setAvailability(a, 'drain')
-  await h.run(3600_000)
-  assert.equal(h.running(id).length, 3)
-  const { state, reason } = serviceState(h.store.view, h.service(id), h.store.clock.nowMs())
-  assert.equal(state, 'pending')
-  assert.match(
-    reason,
-    /^a task stays on a drained node until its successor can run; web.\d: no suitable node/,
+  await h.watch(
+    'three have left',
+    () => on(a).length === 2,
+    () => assert.ok(h.running(id).length >= 4, h.describe()),
   )
-  await h.updateNode(b, { spec: { Availability: 'active', Labels: { zone: 'here' } } })
-  await h.until('moved', () => h.running(id).filter(({ nodeId }) => nodeId === b).length === 3)
+  h.silent.add(b)
+  await h.run(55_000)
+  assert.equal(on(a).length, 2)
+  await h.run(10_000)
+  assert.equal(on(a).length, 0)
   await h.stop()
 })
 
-test('3.8 a drain retries a successor that its node rejects, whatever the restart policy says', async () => {
-  const TaskTemplate = { ContainerSpec: { Image: 'app:1' }, RestartPolicy: { Condition: 'none' } }
-  const { h, id, a, b, on } = await drainable(1, {}, { TaskTemplate })
-  h.behaviours.set('app:1', { refuses: 'rejected' })
-  await h.setAvailability(a, 'drain')
-  const { entries } = h
-  await h.run(600_000)
-  assert.equal(on(a).length, 1)
-  assert.ok(h.entries - entries < 200, 'the attempts slow down')
-  assert.match(
-    serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason,
-    /web.1 rejected on node002/,
-  )
-  h.behaviours.set('app:1', {})
-  await h.until('moved', () => on(b).length === 1, 700_000)
-  await h.stop()
+test('3.10 a task with the restart condition none does not run again after it has lost its node', async () => {
+  const TaskTemplate = {
+    ...placed({ Constraints: ['node.labels.off!=1'] }).TaskTemplate,
+    RestartPolicy: { Condition: 'none' },
+  }
+  for (const Mode of [{ Replicated: { Replicas: 1 } }, { ReplicatedJob: {} }]) {
+    for (const event of ['drain', 'down', 'label'] as const) {
+      const { h, id, a } = await drainable(1, {}, { TaskTemplate, Mode })
+      if (event === 'drain') await h.setAvailability(a, event)
+      else if (event === 'down') await h.setNodeState(a, event)
+      else await h.updateNode(a, { spec: { Labels: { off: '1' } } })
+      await h.run(2000)
+      await h.setAvailability(a, 'active')
+      await h.changeLeader()
+      await h.run(20_000)
+      assert.deepEqual(
+        h.tasks(id).map(({ desiredState }) => desiredState),
+        [Shutdown],
+        event,
+      )
+      assert.match(
+        serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason,
+        /had to leave its node/,
+      )
+      await h.stop()
+    }
+  }
 })
 
 test('3.8 a drain of the only node stops all its tasks at once', async () => {
@@ -257,13 +313,12 @@ test('3.8 a drain ends even if an update fails meanwhile', async () => {
       await h.rollbackService(id)
     }
     await h.until(ended, () => h.service(id).updateStatus?.state === ended)
-    assert.equal(on(a).length, 2)
     const { entries } = h
     await h.run(20_000)
-    assert.equal(on(a).length, 2)
+    assert.equal(on(a).length, 0)
     assert.ok(h.entries - entries < 200, 'the update does not begin again and again')
     for (const image of ['app:1', 'bad:1']) h.behaviours.set(image, {})
-    await h.until('drained', () => on(a).length === 0)
+    await h.until('running', () => h.running(id).length === 2)
     assert.equal(h.service(id).updateStatus?.state, ended)
     await h.stop()
   }

@@ -112,7 +112,6 @@ test('8.9 an evicted task is stopped, and its slot is filled once it has stopped
   const [a = '', b = ''] = await h.addNodes(2, { Labels: { zone: 'a' } })
   const TaskTemplate = {
     ContainerSpec: { Image: 'app:1' },
-    RestartPolicy: { Condition: 'none' },
     Placement: { Constraints: ['node.labels.zone==a'] },
   }
   h.behaviours.set('app:1', { stopMs: 3000 })

@@ -92,14 +92,16 @@ test('4.3 a drained or down node loses its task, which is not replaced', async (
   await h.stop()
 })
 
-test('4.9 a node that is active again gets its task whatever the restart policy', async () => {
-  const { h, nodes, on } = await deployed({ RestartPolicy: { Condition: 'none' } })
-  await h.setAvailability(nodes[0] ?? '', 'drain')
-  await h.run(1000)
-  await h.setAvailability(nodes[0] ?? '', 'active')
-  await h.run(1000)
-  assert.deepEqual(on(), nodes)
-  await h.stop()
+test('4.9 a node that is active again gets its task, unless the restart condition is none', async () => {
+  for (const Condition of ['on-failure', 'none']) {
+    const { h, nodes, on } = await deployed({ RestartPolicy: { Condition } })
+    await h.setAvailability(nodes[0] ?? '', 'drain')
+    await h.run(1000)
+    await h.setAvailability(nodes[0] ?? '', 'active')
+    await h.run(1000)
+    assert.deepEqual(on(), Condition === 'none' ? nodes.slice(1) : nodes)
+    await h.stop()
+  }
 })
 
 test('4.9 a node that is active again gets no task if its last one had completed', async () => {

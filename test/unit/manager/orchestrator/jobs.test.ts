@@ -121,7 +121,7 @@ test('5.5 a failed task is stopped in the same step as it is replaced, so that n
 test('5.6 a task on a drained or lost node is moved', async () => {
   const { h, id, inState, active } = await started(
     { ReplicatedJob: { MaxConcurrent: 2 } },
-    { Condition: 'none' },
+    { Condition: 'on-failure' },
     20_000,
   )
   const [first, second] = active()

@@ -104,7 +104,7 @@ test('a service has converged when a killed task is replaced, and soon after a s
   await h.stop()
 })
 
-test('a server that keeps exiting with 0 is failing, and restarts ever more slowly', async () => {
+test('a server that keeps exiting with 0 is failing, and keeps its restart delay', async () => {
   const TaskTemplate = { ...restartsSoon, ContainerSpec: { Image: 'app:ends' } }
   const { h, id, now } = await withService(replicated('once', 1, { TaskTemplate }))
   await h.until('two exits', () => now().reason.includes('in a row'))
@@ -116,7 +116,7 @@ test('a server that keeps exiting with 0 is failing, and restarts ever more slow
     await h.run(200)
     assert.equal(now().state, 'failing')
   }
-  assert.ok((h.live(id)[0]?.restart?.attempts ?? Infinity) < 20)
+  assert.ok((h.live(id)[0]?.restart?.attempts ?? 0) > 20)
   await h.stop()
 })
 

@@ -32,3 +32,19 @@ test('an agent stops after 2 s if no leader acknowledges it', async () => {
   assert.notEqual(manager.near.closed, undefined)
   await stopped
 })
+
+test('a stopping agent gives up its tasks only if their containers have ended', async () => {
+  for (const [mayRunTasks, scope, leaves] of [
+    [() => Promise.resolve(true), 'daemon', 0],
+    [() => new Promise(() => undefined), 'daemon', 0],
+    [() => Promise.resolve(false), 'engine', 0],
+    [() => Promise.reject(new Error('the engine is down')), 'engine', 1],
+  ] as const) {
+    const node = new Fixture()
+    const manager = await node.open([assignment('t1')])
+    Object.assign(node.engine, { mayRunTasks })
+    await Promise.all([node.agent.stop('daemon'), node.run(8000)])
+    assert.deepEqual(manager.of('stopping'), [{ type: 'stopping', scope }])
+    assert.equal(manager.of('leave').length, leaves)
+  }
+})
