@@ -145,7 +145,7 @@ test(
       (await docker.ok(`ps -q -f name=${name}`)).split('\n').filter(Boolean)
     const createDb = async () => {
       await manager.ok(
-        'service create -d --name db --no-resolve-image --stop-signal KILL --mount src=z,dst=/z --mount src=a,dst=/a busybox:latest sleep 1000',
+        'service create -d --name db --no-resolve-image --stop-signal KILL --mount src=wal,dst=/z --mount src=base,dst=/a busybox:latest sleep 1000',
       )
       return eventually('the database', async () => (await containersOf(worker, 'db'))[0] ?? false)
     }
@@ -161,7 +161,7 @@ test(
       await manager.ok('service rm db')
       await eventually('no container', async () => (await worker.ok('ps -aq -f name=db')) === '')
       await worker.ok('volume prune -af')
-      await worker.ok('volume create z')
+      await worker.ok('volume create wal')
       assert.equal(await worker.ok(`exec ${await createDb()} ls /a`), '')
     })
 

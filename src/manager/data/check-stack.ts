@@ -18,7 +18,15 @@ import {
 import { hostnameOf, type Node } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isDesired, isRunning } from '../../model/task-predicates.js'
-import { copiesOf, copyOn, isUnknown, serviceOfReplica, tasksUsing } from './copies.js'
+import {
+  copiesOf,
+  copyOn,
+  isAbandoned,
+  isUnknown,
+  serviceOfReplica,
+  tasksUsing,
+  wasPruned,
+} from './copies.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 
@@ -90,7 +98,9 @@ function judgeKnown(
   answers: readonly Answer[],
 ): Verdict {
   const mismatches = answers.flatMap(({ node, facts }) => {
-    const { stamp, hold } = copyOn(view, volume, node.id) ?? {}
+    const copy = copyOn(view, volume, node.id)
+    if (copy && facts && isAbandoned(view, copy) && wasPruned(copy, facts)) return []
+    const { stamp, hold } = copy ?? {}
     // The record of a running task may be newer than the answer.
     const isInUse = tasksUsing(view, volume, node.id).some(isRunning)
     if (facts === undefined || stamp === undefined || hold !== undefined || isInUse) return []

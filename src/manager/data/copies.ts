@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { isLeftOut } from '../../model/backups.js'
+import type { DataFacts } from '../../model/data-check.js'
 import {
   isChosen,
   localMountsOf,
@@ -243,4 +244,19 @@ export function hasBackup(view: View, volume: VolumeName): boolean {
 /** Whether a copy's node is down or removed, or has not shown the files since the swarm was restored. */
 export function isMissing(view: View, { nodeId, isUnconfirmed }: LocalVolume): boolean {
   return isUnconfirmed === true || (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down'
+}
+
+/** Whether all services that have used the copy were removed. A new one of the same name has another ID. */
+export function isAbandoned(view: View, { users, mountedBy, hold }: LocalVolume): boolean {
+  const isUsed = users.length > 0 && mountedBy.length > 0
+  return isUsed && hold === undefined && mountedBy.every(({ serviceId }) => !view.services.get(serviceId))
+}
+
+/**
+ * Whether the node's answer shows that somebody has deleted the volume, and perhaps created it again. A missing path
+ * proves nothing, because its disk may not be mounted. Nor does a restored swarm, which may have new hosts.
+ */
+export function wasPruned({ type, stamp, isUnconfirmed }: LocalVolume, facts: DataFacts): boolean {
+  if (type !== 'volume' || isUnconfirmed) return false
+  return !facts.exists || (facts.isPlain === true && stamp?.id !== undefined && facts.stamp === undefined)
 }

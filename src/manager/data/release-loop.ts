@@ -1,12 +1,11 @@
-import type { DataFacts } from '../../model/data-check.js'
+import { SwarmError } from '../../model/errors.js'
 import { localMountsOf, volumeKey } from '../../model/local-volumes.js'
 import type { LocalVolume, Task } from '../../model/objects.js'
 import { isActiveTask } from '../../model/task-predicates.js'
-import type { View } from '../../store/store.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { LoopFactory } from '../loop/loop.js'
 import { releaseCopy } from './choices.js'
-import { copiesOf } from './copies.js'
+import { copiesOf, isAbandoned, wasPruned } from './copies.js'
 
 const backoff = { firstMs: 500, maxMs: 10_000 }
 
@@ -24,12 +23,11 @@ export function dataReleaseLoop(inspect: InspectData): LoopFactory {
     async function isGone(copy: LocalVolume): Promise<boolean> {
       const node = view.nodes.get(copy.nodeId)
       if (node === undefined) return true
-      // A path may be on a disk that is not mounted, and a restored swarm may have new hosts.
-      if (copy.type !== 'volume' || copy.isUnconfirmed || node.status.state !== 'ready') return false
+      if (node.status.state !== 'ready') return false
       if (!view.tasks.by('localVolume', volumeKey(copy)).some(isWaiting)) return false
       const [facts] = (await inspect(node, [copy])) ?? []
-      if (facts === undefined) throw new Error('the node has not answered')
-      return wasRemoved(copy, facts)
+      if (facts === undefined) throw new SwarmError('Unavailable', 'the node has not answered')
+      return wasPruned(copy, facts)
     }
 
     async function check(id: string): Promise<void> {
@@ -37,7 +35,7 @@ export function dataReleaseLoop(inspect: InspectData): LoopFactory {
       if (asked === undefined || !isAbandoned(view, asked) || !(await isGone(asked))) return
       await store.update((tx) => {
         const copy = tx.localVolumes.get(id)
-        if (copy?.stamp?.atMs === asked.stamp?.atMs && copy && isAbandoned(tx, copy)) releaseCopy(tx, copy)
+        if (copy && copy.stamp?.atMs === asked.stamp?.atMs && isAbandoned(tx, copy)) releaseCopy(tx, copy)
       })
     }
 
@@ -62,15 +60,4 @@ export function dataReleaseLoop(inspect: InspectData): LoopFactory {
 /** Whether the scheduler or a node holds the task back for its data. */
 function isWaiting(task: Task): boolean {
   return isActiveTask(task) && (task.status.dataWait ?? task.status.dataFault) !== undefined
-}
-
-/** Whether all services that have used the copy were removed. A new one of the same name has another ID. */
-function isAbandoned(view: View, { users, mountedBy, hold }: LocalVolume): boolean {
-  const isUsed = users.length > 0 && mountedBy.length > 0
-  return isUsed && hold === undefined && mountedBy.every(({ serviceId }) => !view.services.get(serviceId))
-}
-
-/** A volume in the engine's own storage that has lost its stamp was removed, and then created again. */
-function wasRemoved({ stamp }: LocalVolume, facts: DataFacts): boolean {
-  return !facts.exists || (facts.isPlain === true && stamp?.id !== undefined && facts.stamp === undefined)
 }

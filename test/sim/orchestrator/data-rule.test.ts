@@ -4,6 +4,7 @@ import type { Mount } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { isRunning } from '../../../src/model/task-predicates.js'
 import { TaskState } from '../../../src/model/task-state.js'
+import { checkStackData } from '../../../src/manager/data/check-stack.js'
 import { copyOn, ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
 import { composed, data, database, on, required, specOf, World } from './data-world.js'
 import { withImage } from './harness.js'
@@ -530,6 +531,10 @@ test('a record goes once both its service and its volume are removed', async () 
     await world.write((tx) => tx.update('localVolumes', ensureCopy(tx, data, home).id, { stamp }))
     if (isRemoved) await world.settled(world.removeService(db))
     world.disks.set(`${home} data`, facts)
+    if (running > 0)
+      await assert.doesNotReject(
+        checkStackData(world.store.view, [specOf('db', {})], [], async () => [facts]),
+      )
     await world.settled(world.setAvailability(home, 'drain'))
     const id = isRemoved ? await world.deploy('db', { task: on(othersThan(home)[0] ?? '') }) : db
     assert.equal(world.running(id).length, running, what)

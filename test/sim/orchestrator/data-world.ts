@@ -51,7 +51,11 @@ export class World extends Harness {
       if (facts?.stamp)
         world.disks.set(`${id} ${source}`, { ...facts, stamp: { ...facts.stamp, retiredAtMs } })
     })
-    const dataLoops = [dataSearchLoop(inspect), dataLocateLoop(inspect), dataReleaseLoop(inspect), mark]
+    // This loop asks only about volumes that tasks have written.
+    const release = dataReleaseLoop(async ({ id }, names) =>
+      names.map(({ source }) => world.disks.get(`${id} ${source}`) ?? { isLocal: true, exists: true }),
+    )
+    const dataLoops = [dataSearchLoop(inspect), dataLocateLoop(inspect), release, mark]
     const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, ...dataLoops]
     const world: World = new World({ seed, placement: false, loops })
     await world.cluster()
