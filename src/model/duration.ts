@@ -14,10 +14,12 @@ export const nanosPerMs = 1e6
 
 /**
  * Parses a Go duration such as `1h15m`, `1.5s`, `-200ms` or `0`.
+ * @param moreUnits the nanoseconds of units that Go lacks.
  * @returns whole nanoseconds.
  * @throws {Error} with Go's message: `time: invalid duration "x"`.
  */
-export function parseDuration(text: string): number {
+export function parseDuration(text: string, moreUnits?: Readonly<Record<string, number>>): number {
+  const units = { ...nanosPerUnit, ...moreUnits }
   const quoted = JSON.stringify(text)
   const match = /^([+-]?)(.*)$/s.exec(text)
   const [, sign = '', body = ''] = match ?? []
@@ -30,11 +32,14 @@ export function parseDuration(text: string): number {
     if (part === null) throw new Error(`time: invalid duration ${quoted}`)
     const [whole, amount = '', unit = ''] = part
     if (unit === '') throw new Error(`time: missing unit in duration ${quoted}`)
-    const perUnit = Object.hasOwn(nanosPerUnit, unit) ? nanosPerUnit[unit] : undefined
+    const perUnit = Object.hasOwn(units, unit) ? units[unit] : undefined
     if (perUnit === undefined) {
       throw new Error(`time: unknown unit ${JSON.stringify(unit)} in duration ${quoted}`)
     }
-    nanos += Number(amount) * perUnit
+    // Scale the digits of the fraction as an integer, because 0.57 * 100 is less than 57.
+    const [integer = '', fraction = ''] = amount.split('.')
+    const digits = fraction.slice(0, 18)
+    nanos += Number(integer) * perUnit + Number(digits) * (perUnit / 10 ** digits.length)
     rest = rest.slice(whole.length)
   }
   if (nanos >= 2 ** 63) throw new Error(`time: invalid duration ${quoted}`)

@@ -16,7 +16,8 @@ export function byteText(bytes: number): string {
  * Behaviour: docker/go-units, RAMInBytes.
  */
 export function parseBytes(text: string): number | undefined {
-  const [, digits, unit = ''] = /^(-?\d+(?:\.\d+)?)\s*([kmgtp]?)(?:i?b)?$/i.exec(text.trim()) ?? []
+  const [, digits, unit = ''] =
+    /^([-+]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[-+]?\d+)?)\s*([kmgtp]?)(?:i?b)?$/i.exec(text.trim()) ?? []
   const bytes = Math.trunc(Number(digits) * 1024 ** ['', 'k', 'm', 'g', 't', 'p'].indexOf(unit.toLowerCase()))
   return Number.isSafeInteger(bytes) ? bytes : undefined
 }

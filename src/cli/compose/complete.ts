@@ -25,14 +25,23 @@ function completeService({ network_mode: mode = '', ...others }: Mapping): Mappi
   // Treat an empty `network_mode` as unset. It typically comes from `${MODE:-}` when the variable is not set.
   const service: Mapping = mode === '' ? others : { ...others, network_mode: mode }
   const networks = mappingAt(service, 'networks')
-  const dependencies = { ...impliedDependencies(service), ...mappingAt(service, 'depends_on') }
-  const { build } = service
+  const written = mapValues(mappingAt(service, 'depends_on'), (one) => ({
+    required: true,
+    ...asMapping(one),
+  }))
+  const dependencies = { ...impliedDependencies(service), ...written }
+  const { build, logging } = service
   return {
     ...service,
     ...(mode === '' && Object.keys(networks).length === 0 ? { networks: { default: null } } : {}),
     ...(Object.keys(dependencies).length === 0 ? {} : { depends_on: dependencies }),
+    ...(isMapping(logging) ? { logging: completeLogging(logging) } : {}),
     ...(isMapping(build) ? { build: completeBuild(build) } : {}),
   }
+}
+
+function completeLogging({ options, ...others }: Mapping): Mapping {
+  return isMapping(options) ? { ...others, options: mapValues(options, (value) => value ?? '') } : others
 }
 
 function completeBuild(build: Mapping): Mapping {

@@ -5,10 +5,14 @@ import {
   isSeq,
   LineCounter,
   parseAllDocuments,
+  visit,
+  type Alias,
   type Document,
   type Node,
+  type Scalar,
   type YAMLMap,
 } from 'yaml'
+import { readPlainScalar } from './plain-scalars.js'
 import { ComposeError, Positions, type Position } from './positions.js'
 import { isMapping, type Mapping, type Path, type Value } from './tree.js'
 
@@ -20,20 +24,17 @@ export interface Layer {
   readonly resets: readonly Path[]
 }
 
-/** Compose reads `0440` as octal, as YAML 1.1 did. */
-const octal = {
-  tag: 'tag:yaml.org,2002:int',
-  default: true,
-  test: /^0[0-7]+$/,
-  resolve: (text: string) => Number.parseInt(text, 8),
-}
+/** Limits a document with its aliases expanded, because ten lines of them can stand for a billion values. */
+const limits = { values: 200_000, characters: 2 ** 26 }
+
+type Warn = (text: string) => void
 
 /** Parses a Compose file's YAML documents. @throws {ComposeError} for invalid YAML, or a non-mapping. */
-export function parseDocuments(file: string, text: string): readonly Layer[] {
+export function parseDocuments(file: string, text: string, warn?: Warn): readonly Layer[] {
   const lines = new LineCounter()
-  const documents = parseAllDocuments(text, { lineCounter: lines, customTags: (tags) => [octal, ...tags] })
+  const documents = parseAllDocuments(text, { lineCounter: lines, schema: 'failsafe' })
   if (!Array.isArray(documents)) return []
-  return documents.map((document) => new DocumentReader(file, lines, document).read())
+  return documents.map((document) => new DocumentReader(file, lines, document, warn).read())
 }
 
 class DocumentReader {
@@ -44,11 +45,16 @@ class DocumentReader {
   readonly #resets: Path[] = []
   /** The ancestors of the node being read. An alias to one of them would recurse forever. */
   readonly #open = new Set<Node>()
+  readonly #targets: ReadonlyMap<Alias, Node | undefined>
+  readonly #left = { ...limits }
+  readonly #warn: Warn | undefined
 
-  constructor(file: string, lines: LineCounter, document: Document.Parsed) {
+  constructor(file: string, lines: LineCounter, document: Document.Parsed, warn: Warn | undefined) {
     this.#file = file
     this.#lines = lines
     this.#document = document
+    this.#targets = aliasTargets(document)
+    this.#warn = warn
   }
 
   read(): Layer {
@@ -67,20 +73,42 @@ class DocumentReader {
     return { file: this.#file, line: this.#lines.linePos(offset).line }
   }
 
+  #error(text: string, node: Node, path: Path): ComposeError {
+    return new ComposeError(text, path, this.#position(node.range?.[0] ?? 0))
+  }
+
+  /** Returns the node that an alias stands for, with that node's tag, and any other node itself. */
+  #resolve(node: unknown, path: Path): unknown {
+    if (!isAlias(node)) return node
+    const target = this.#targets.get(node)
+    if (target === undefined || this.#open.has(target))
+      throw this.#error(
+        `alias *${node.source} refers to an anchor that does not exist, or to itself`,
+        node,
+        path,
+      )
+    if (this.#left.values < 0 || this.#left.characters < 0)
+      throw this.#error('aliases make this file too large; nest fewer of them', node, path.slice(0, 1))
+    return target
+  }
+
+  #scalar(node: Scalar, path: Path): Value {
+    const { source = '', tag, type } = node
+    this.#left.characters -= source.length
+    if (tag === 'tag:yaml.org,2002:binary') return Buffer.from(source, 'base64').toString()
+    if (tag === undefined ? type !== 'PLAIN' : !/:(int|float|bool|null)$/.test(tag)) return source
+    const value = readPlainScalar(source)
+    if (value !== undefined) return value
+    const text =
+      'Skep keeps this value as written, unlike Compose, which reads a date or a number. Put it in quotes'
+    if (path[0]?.startsWith('x-') !== true) this.#warn?.(this.#error(text, node, path).message)
+    return source
+  }
+
   #value(node: unknown, path: Path): Value {
-    if (isAlias(node)) {
-      const target = node.resolve(this.#document)
-      if (target === undefined || this.#open.has(target)) {
-        throw new ComposeError(
-          `alias *${node.source} refers to an anchor that does not exist, or to itself`,
-          path,
-          this.#position(node.range?.[0] ?? 0),
-        )
-      }
-      return this.#value(target, path)
-    }
-    if (isScalar(node)) return scalar(node.value)
+    if (isScalar(node)) return this.#scalar(node, path)
     if (!isMap(node) && !isSeq(node)) return null
+    this.#left.values -= node.items.length
     this.#open.add(node)
     const value = isMap(node) ? this.#mapping(node, path) : this.#list(node.items, path)
     this.#open.delete(node)
@@ -89,19 +117,18 @@ class DocumentReader {
 
   #list(items: readonly unknown[], path: Path): Value {
     return items
-      .filter((item) => tagOf(item) !== '!reset')
+      .filter((item) => tagOf(this.#resolve(item, path)) !== '!reset')
       .map((item, index) => {
         this.#note(item, [...path, String(index)])
-        return this.#value(item, [...path, String(index)])
+        return this.#value(this.#resolve(item, path), [...path, String(index)])
       })
   }
 
   #mapping({ items }: YAMLMap, path: Path): Mapping {
-    const named = items.map(({ key, value }) => ({
-      key,
-      value,
-      name: isScalar(key) ? String(key.value) : '',
-    }))
+    const named = items.map(({ key, value }) => {
+      const name = this.#resolve(key, path)
+      return { key, value, name: isScalar(name) ? String(name.value) : '' }
+    })
     // With `<<`, the mapping's own keys take precedence, and earlier merged mappings override later ones.
     const merged = named.filter(({ name }) => name === '<<').flatMap(({ value }) => this.#merged(value, path))
     const entries = new Map<string, Value>(merged.reverse().flatMap((mapping) => Object.entries(mapping)))
@@ -109,18 +136,27 @@ class DocumentReader {
       if (name === '<<') continue
       const inner = [...path, name]
       this.#note(key, inner)
-      const tag = tagOf(value)
+      const node = this.#resolve(value, inner)
+      const tag = tagOf(node)
       if (tag === '!reset' || tag === '!override') this.#resets.push(inner)
       if (tag === '!reset') entries.delete(name)
-      else entries.set(name, this.#value(value, inner))
+      else entries.set(name, this.#value(node, inner))
     }
     return Object.fromEntries(entries)
   }
 
   #merged(value: unknown, path: Path): readonly Mapping[] {
-    const node = isAlias(value) ? value.resolve(this.#document) : value
-    if (isSeq(node)) return node.items.flatMap((item) => this.#merged(item, path))
-    return [this.#value(value, path)].filter(isMapping)
+    const node = this.#resolve(value, path)
+    this.#left.values -= isSeq(node) ? node.items.length : 0
+    return (isSeq(node) ? node.items : [node]).map((item) => {
+      const merged = this.#value(this.#resolve(item, path), path)
+      if (isMapping(merged)) return merged
+      throw new ComposeError(
+        '<< needs a mapping, or a list of mappings',
+        path,
+        new Positions(this.#positions).at(path),
+      )
+    })
   }
 
   #note(node: unknown, path: Path): void {
@@ -133,7 +169,15 @@ function tagOf(node: unknown): string | undefined {
   return (node as Node | null)?.tag
 }
 
-function scalar(value: unknown): Value {
-  if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean') return value
-  return null
+/** Finds the anchors of all aliases in one pass. The library would search the document for each alias. */
+function aliasTargets(document: Document): ReadonlyMap<Alias, Node | undefined> {
+  const anchors = new Map<string, Node>()
+  const targets = new Map<Alias, Node | undefined>()
+  visit(document, {
+    Node(_, node) {
+      if (isAlias(node)) targets.set(node, anchors.get(node.source))
+      else if (node.anchor !== undefined) anchors.set(node.anchor, node)
+    },
+  })
+  return targets
 }

@@ -1,10 +1,11 @@
 import { interpolate, type Lookup } from './interpolate.js'
+import { ownValue } from './tree.js'
 
 export type Environment = Readonly<Record<string, string>>
 
-/** Returns a lookup for the variables in `environment`. It ignores inherited properties such as `constructor`. */
+/** Returns a lookup for the variables in `environment`. */
 export function lookupIn(environment: Readonly<Record<string, string | null>>): Lookup {
-  return (name) => (Object.hasOwn(environment, name) ? (environment[name] ?? undefined) : undefined)
+  return (name) => ownValue(environment, name) ?? undefined
 }
 
 const escapes: Readonly<Record<string, string>> = {
@@ -28,23 +29,22 @@ const quotedPattern = /^(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)')/s
  * @throws {Error} for a line that is not an assignment.
  */
 export function parseEnvFile(text: string, lookup: Lookup, earlier: Environment = {}): Environment {
-  const environment: Record<string, string> = { ...earlier }
-  const earlierOrOwn = lookupIn(environment)
-  const variable: Lookup = (name) => lookup(name) ?? earlierOrOwn(name)
+  const environment = new Map(Object.entries(earlier))
+  const variable: Lookup = (name) => lookup(name) ?? environment.get(name)
   let rest = text.replaceAll('\r\n', '\n')
   for (;;) {
     rest = rest.replace(/^(?:\s+|#.*)+/, '')
-    if (rest === '') return environment
+    if (rest === '') return Object.fromEntries(environment)
     const [matched, key = '', assign] = keyPattern.exec(rest) ?? []
     if (matched === undefined) throw new Error(`cannot read ${JSON.stringify(rest.split('\n', 1)[0])}`)
     rest = rest.slice(matched.length)
     if (assign === undefined) {
       const value = lookup(key)
-      if (value !== undefined) environment[key] = value
+      if (value !== undefined) environment.set(key, value)
       continue
     }
     const { value, length } = readValue(rest, variable)
-    environment[key] = value
+    environment.set(key, value)
     rest = rest.slice(length)
   }
 }

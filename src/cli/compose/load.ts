@@ -2,11 +2,11 @@ import { posix } from 'node:path'
 import { parseDocuments, type Layer } from './document.js'
 import { lookupIn, parseEnvFile, type Environment } from './env-file.js'
 import { interpolate } from './interpolate.js'
-import { longForms } from './long-forms.js'
+import { extendedDefaults, longForms } from './long-forms.js'
 import { merge, uniqueItems } from './merge.js'
-import { absolutePaths } from './paths.js'
+import { absolutePaths, defaultPaths } from './paths.js'
 import { ComposeError, located, Positions } from './positions.js'
-import { checkSchema } from './schema.js'
+import { checkFile, checkProject } from './schema.js'
 import { shellWords } from './shell-words.js'
 import {
   asMapping,
@@ -15,6 +15,7 @@ import {
   mappingAt,
   mapValues,
   textsOf,
+  valueAt,
   without,
   type PathRules,
   type Rewrite,
@@ -62,23 +63,26 @@ const empty: Layer = { tree: {}, positions: new Positions(), resets: [] }
 export function loadFiles(files: readonly string[], context: LoadContext): Layer {
   const layers = files.flatMap((file) => documents(file, context).map((layer) => ({ file, layer })))
   const merged = layers.reduce((below, { file, layer }) => {
-    const complete = includeFiles(extendServices(layer, file, context), file, context)
-    return mergeLayers(below, complete)
+    const complete = extendServices(includeFiles(layer, file, context), file, context)
+    const result = mergeLayers(below, complete, context)
+    checkProject(result)
+    return result
   }, empty)
-  return { ...merged, tree: resolveVariables(merged.tree, context.environment) }
+  const { tree } = changedByRules(merged, defaultPaths(context.directory))
+  return { ...merged, tree: resolveVariables(tree, context.environment) }
 }
 
 function documents(file: string, { readFile, environment, directory, warn }: LoadContext): readonly Layer[] {
   const content = readFile(file)
   if (content === undefined) throw new ComposeError(`cannot find ${file}`)
-  return parseDocuments(file, content.toString('utf8')).map((written) => {
+  return parseDocuments(file, content.toString('utf8'), warn).map((written) => {
     const lookup = lookupIn(environment)
     const missing = (name: string) =>
       warn(`variable ${name} is not set: ${file} gets an empty text in its place`)
     const layer = changed(written, (value) =>
       typeof value === 'string' ? interpolate(value, lookup, missing) : value,
     )
-    checkSchema(layer)
+    checkFile(layer)
     const long = changedByRules(layer, longForms)
     warnOfCutCommands(layer, warn)
     return changedByRules(long, absolutePaths(directory, environment['HOME']))
@@ -113,17 +117,35 @@ function changed(layer: Layer, change: Rewrite): Layer {
 }
 
 function changedByRules(layer: Layer, rules: PathRules<Rewrite>): Layer {
-  return changed(layer, (value, path) => rules.at(path)?.(value, path) ?? value)
+  return changed(layer, (value, path) => (value === null ? null : (rules.at(path)?.(value, path) ?? value)))
 }
 
-function mergeLayers(below: Layer, above: Layer): Layer {
+/** The keys that stay lists in Compose. It turns `networks` and `depends_on` into mappings once it has read their file. */
+const lastingLists = ['environment', 'labels', 'args', 'sysctls']
+
+/** Warns about a `!reset` that Compose ignores, because the earlier value is a list. */
+function warnOfResetsInLists(below: Layer, above: Layer, warn: LoadContext['warn']): void {
+  for (const path of above.resets) {
+    const list = below.positions.exactlyAt(path.with(-1, '0'))
+    const position = above.positions.at(path)
+    const isRemoved = valueAt(below.tree, path) !== undefined && valueAt(above.tree, path) === undefined
+    if (list === undefined || !isRemoved) continue
+    if (list.file !== position?.file && !lastingLists.includes(path.at(-2) ?? '')) continue
+    const text =
+      'Skep removes this entry, unlike Compose, which cannot reset one in a list. Write that list as a mapping'
+    warn(new ComposeError(text, path, position).message)
+  }
+}
+
+function mergeLayers(below: Layer, above: Layer, { warn }: LoadContext): Layer {
+  warnOfResetsInLists(below, above, warn)
   const kept = above.resets.reduce(without, below.tree)
   const positions = below.positions.with(above.positions)
   const tree = located([], positions, () => merge(kept, above.tree))
   return {
     tree: mapValues(asMapping(tree), (value, key) => uniqueItems(value, [key])),
     positions,
-    resets: below.resets,
+    resets: above.resets,
   }
 }
 
@@ -170,14 +192,18 @@ function extendService(
     resets: [],
   }
   const { extends: _, ...own } = service
-  const merged = mergeLayers(base, { ...layer, tree: { services: { [name]: own } } })
+  const merged = mergeLayers(base, { ...layer, tree: { services: { [name]: own } } }, context)
   const services = { ...mappingAt(layer.tree, 'services'), ...mappingAt(merged.tree, 'services') }
   return { ...layer, tree: { ...layer.tree, services }, positions: merged.positions }
 }
 
 /** Loads a file that `extends` refers to. Its relative paths are resolved against its own folder. */
 function extendedFile(file: string, context: LoadContext): Layer {
-  return documents(file, { ...context, directory: posix.dirname(file) }).reduce(mergeLayers, empty)
+  const layer = documents(file, { ...context, directory: posix.dirname(file) }).reduce(
+    (below, above) => mergeLayers(below, above, context),
+    empty,
+  )
+  return changedByRules(layer, extendedDefaults)
 }
 
 /** Resolves `include`. The file's own definitions override the included ones. */
@@ -188,7 +214,7 @@ function includeFiles(layer: Layer, file: string, context: LoadContext): Layer {
     const path = ['include', String(index)]
     return located(path, layer.positions, () => includedProject(item, file, context))
   })
-  return [...included, own].reduce((below, above) => ({ ...mergeLayers(below, above), resets: layer.resets }))
+  return [...included, own].reduce((below, above) => mergeLayers(below, above, context))
 }
 
 function includedProject(item: Value, file: string, context: LoadContext): Layer {

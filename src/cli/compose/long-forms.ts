@@ -1,10 +1,12 @@
 import { parsePort } from './ports.js'
-import { toBoolean, toBytes, toDuration, toFileMode, toNumber, toText } from './scalars.js'
+import { toBoolean, toBytes, toDuration, toFileMode, toInteger, toNumber, toText } from './scalars.js'
 import { shellWords } from './shell-words.js'
 import {
+  asMapping,
   isList,
   isMapping,
   mapValues,
+  textOf,
   textsOf,
   PathRules,
   type Mapping,
@@ -90,12 +92,12 @@ function toGpus(value: Value): Value {
 }
 
 function toCount(value: Value): Value {
-  return value === 'all' ? -1 : toNumber(value)
+  return value === 'all' ? -1 : toInteger(value)
 }
 
 /** Converts the version 3 syntax `external: {name: x}` to `external: true` and `name: x`. */
 function toResource(value: Value): Value {
-  if (!isMapping(value) || !isMapping(value['external'])) return value ?? {}
+  if (!isMapping(value) || !isMapping(value['external'])) return value
   return { ...value, ...value['external'], external: true }
 }
 
@@ -103,6 +105,7 @@ function group(rule: Rewrite, prefix: string, keys: string): Readonly<Record<str
   return Object.fromEntries(keys.split(' ').map((key) => [`${prefix}${key}`, rule]))
 }
 
+const started = { condition: 'service_started', required: true }
 const service = 'services.*.'
 const resources = `${service}deploy.resources.*.`
 
@@ -113,33 +116,30 @@ export const longForms = new PathRules<Rewrite>({
   ...group(toBoolean, '', 'networks.*.external volumes.*.external secrets.*.external configs.*.external'),
   ...group(toBoolean, 'networks.*.', 'internal attachable enable_ipv4 enable_ipv6'),
 
-  ...group(toVariables, service, 'environment build.args post_start.*.environment pre_stop.*.environment'),
+  ...group(
+    toVariables,
+    service,
+    'environment logging.options build.args post_start.*.environment pre_stop.*.environment',
+  ),
   ...group(
     toLabels,
     service,
     'labels annotations sysctls deploy.labels build.labels build.additional_contexts',
   ),
-  ...group(
-    toLabels,
-    service,
-    'logging.options storage_opt volumes.*.volume.labels gpus.*.options networks.*.driver_opts',
-  ),
-  ...group(toList, service, 'dns dns_search tmpfs label_file env_file build.cache_from'),
+  ...group(toLabels, service, 'storage_opt volumes.*.volume.labels gpus.*.options networks.*.driver_opts'),
+  ...group(toList, service, 'dns_search tmpfs label_file env_file build.cache_from'),
+  // An empty server typically comes from `${DNS:-}`.
+  [`${service}dns`]: (value) => textsOf(value).filter((server) => server !== ''),
   ...group(command, service, 'command entrypoint post_start.*.command pre_stop.*.command'),
   ...group(keyed(null), service, 'networks models'),
-  [`${service}depends_on`]: keyed({}),
-  [`${service}depends_on.*`]: (value) => ({
-    condition: 'service_started',
-    required: true,
-    ...(isMapping(value) ? value : {}),
-  }),
+  [`${service}depends_on`]: keyed(started),
   [`${service}env_file.*`]: named('path', { required: true }),
   [`${service}build`]: named('context'),
   [`${service}build.extra_hosts`]: toHosts,
   [`${service}build.no_cache_filter`]: toList,
   [`${service}build.shm_size`]: toBytes,
   ...group(toBoolean, `${service}build.`, 'no_cache privileged pull'),
-  ...group(toNumber, `${service}build.`, 'ulimits.* ulimits.*.soft ulimits.*.hard'),
+  ...group(toInteger, `${service}build.`, 'ulimits.* ulimits.*.soft ulimits.*.hard'),
   [`${service}extends`]: named('service'),
   ...group(named('source'), service, 'secrets.* configs.* build.secrets.*'),
   [`${service}devices.*`]: toDevice,
@@ -162,21 +162,23 @@ export const longForms = new PathRules<Rewrite>({
     'depends_on.*.required depends_on.*.restart volumes.*.read_only volumes.*.volume.nocopy',
   ),
   ...group(toBoolean, service, 'env_file.*.required volumes.*.bind.create_host_path'),
+  ...group(toInteger, service, 'cpu_count cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares'),
+  ...group(toInteger, service, 'oom_score_adj pids_limit scale healthcheck.retries ports.*.target'),
+  ...group(toInteger, service, 'ulimits.* ulimits.*.soft ulimits.*.hard'),
+  [`${service}volumes.*.tmpfs.mode`]: (value) => Number(`0o${textOf(toFileMode(value))}`),
   ...group(
-    toNumber,
-    service,
-    'cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpus',
-  ),
-  ...group(toNumber, service, 'oom_score_adj pids_limit scale healthcheck.retries ports.*.target'),
-  ...group(toNumber, service, 'ulimits.* ulimits.*.soft ulimits.*.hard volumes.*.tmpfs.mode'),
-  ...group(
-    toNumber,
+    toInteger,
     `${service}deploy.`,
     'replicas restart_policy.max_attempts placement.max_replicas_per_node',
   ),
-  ...group(toNumber, `${service}deploy.`, 'update_config.parallelism update_config.max_failure_ratio'),
-  ...group(toNumber, `${service}deploy.`, 'rollback_config.parallelism rollback_config.max_failure_ratio'),
-  ...group(toNumber, resources, 'cpus pids generic_resources.*.discrete_resource_spec.value'),
+  ...group(toInteger, `${service}deploy.`, 'update_config.parallelism rollback_config.parallelism'),
+  ...group(
+    toNumber,
+    `${service}deploy.`,
+    'update_config.max_failure_ratio rollback_config.max_failure_ratio',
+  ),
+  ...group(toNumber, service, 'cpus cpu_percent deploy.resources.*.cpus'),
+  ...group(toInteger, resources, 'pids generic_resources.*.discrete_resource_spec.value'),
   ...group(toCount, '', `${resources}devices.*.count ${service}gpus.*.count`),
   ...group(toBytes, service, 'mem_limit mem_reservation memswap_limit mem_swappiness shm_size'),
   ...group(toBytes, '', `${service}volumes.*.tmpfs.size ${resources}memory`),
@@ -184,4 +186,9 @@ export const longForms = new PathRules<Rewrite>({
   ...group(toDuration, `${service}deploy.`, 'rollback_config.delay rollback_config.monitor'),
   ...group(toDuration, `${service}deploy.`, 'restart_policy.delay restart_policy.window'),
   ...group(toDuration, `${service}healthcheck.`, 'interval timeout start_period start_interval'),
+})
+
+/** Compose completes a file that `extends` names before it merges or checks its services. */
+export const extendedDefaults = new PathRules<Rewrite>({
+  [`${service}depends_on.*`]: (value) => ({ ...started, ...asMapping(value) }),
 })

@@ -1,7 +1,9 @@
 import {
+  asMapping,
   isList,
   isMapping,
   mapValues,
+  ownValue,
   textOf,
   PathRules,
   type Mapping,
@@ -10,22 +12,21 @@ import {
   type Value,
 } from './tree.js'
 
-/** Keys whose values a later file replaces instead of merging. */
+/** Keys whose values a later file replaces instead of merging, even with null. */
 const replaced = new PathRules<true>({
   'services.*.command': true,
   'services.*.entrypoint': true,
   'services.*.healthcheck.test': true,
-  'services.*.post_start.*.command': true,
-  'services.*.pre_stop.*.command': true,
-  'services.*.ulimits.*': true,
+  'services.*.environment.*': true,
+  'services.*.build.args.*': true,
 })
 
 /**
  * For each list, a function that returns an item's key, such as a volume's target path. If two items have the same key,
  * the later one takes the place of the earlier one.
  */
-const itemKeys = new PathRules<(item: Mapping) => Value | undefined>({
-  'services.*.ports': ({ host_ip = '', published = '', target = 0, protocol = 'tcp' }) => [
+const itemKeys = new PathRules<(item: Mapping, text?: string) => Value | undefined>({
+  'services.*.ports': ({ host_ip = '0.0.0.0', published = '', target = 0, protocol = 'tcp' }) => [
     host_ip,
     published,
     target,
@@ -36,6 +37,7 @@ const itemKeys = new PathRules<(item: Mapping) => Value | undefined>({
   'services.*.configs': ({ source, target }) => target ?? `/${textOf(source)}`,
   'services.*.secrets': ({ source, target }) => target ?? `/run/secrets/${textOf(source)}`,
   'services.*.env_file': ({ path }) => path,
+  'services.*.tmpfs': (_, text) => text?.split('=', 1),
   'networks.*.ipam.config': ({ subnet }) => subnet,
 })
 
@@ -49,13 +51,14 @@ export function merge(earlier: Value, later: Value, path: Path = []): Value {
   if (earlier === null || replaced.at(path) || !sameDriver(earlier, later, path)) return later
   if (isMapping(earlier) && isMapping(later)) {
     const merged = mapValues(later, (value, key) => {
-      const before = earlier[key]
+      const before = ownValue(earlier, key)
       return before === undefined ? value : merge(before, value, [...path, key])
     })
     return { ...earlier, ...merged }
   }
   if (isList(earlier) && isList(later)) return [...earlier, ...later]
-  if (typeof earlier === 'object' || typeof later === 'object') {
+  const isUlimit = path.at(-2) === 'ulimits'
+  if (!isUlimit && (typeof earlier === 'object' || typeof later === 'object')) {
     throw new Error(`cannot be merged with an earlier value of another kind`)
   }
   return later
@@ -76,7 +79,7 @@ export const uniqueItems: Rewrite = (value, path) => {
   const keyOf = itemKeys.at(path)
   const items = new Map<string, Value>()
   for (const item of value) {
-    const key = isMapping(item) && keyOf !== undefined ? keyOf(item) : item
+    const key = keyOf === undefined ? item : keyOf(asMapping(item), textOf(item))
     items.set(JSON.stringify(key), item)
   }
   return [...items.values()]

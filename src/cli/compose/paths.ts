@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import { isWithin } from '../../model/local-volumes.js'
-import { isMapping, PathRules, type Mapping, type Rewrite, type Value } from './tree.js'
+import { asMapping, isMapping, PathRules, type Mapping, type Rewrite, type Value } from './tree.js'
 
 /** Returns rules that resolve relative paths against `directory`, and `~` against `home`. */
 export function absolutePaths(directory: string, home: string | undefined): PathRules<Rewrite> {
@@ -39,5 +39,12 @@ export function absolutePaths(directory: string, home: string | undefined): Path
       isMapping(options) && options['o'] === 'bind' && options['device'] !== undefined
         ? { ...options, device: absolute(options['device']) }
         : options,
+  })
+}
+
+/** Returns the rules for paths that none of a project's files has set. */
+export function defaultPaths(directory: string): PathRules<Rewrite> {
+  return new PathRules<Rewrite>({
+    'services.*.build': (build) => ({ context: directory, ...asMapping(build) }),
   })
 }

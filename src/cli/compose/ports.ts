@@ -1,7 +1,8 @@
+import { isIP } from 'node:net'
 import type { Mapping } from './tree.js'
 
 const pattern =
-  /^(?:(?<ip>\[[^\]]+\]|[^:]*):(?=[^:]*:))?(?:(?<published>[\d-]*):)?(?<target>\d+(?:-\d+)?)(?:\/(?<protocol>\w+))?$/
+  /^(?:(?<ip>.*):(?=[^:]*:))?(?:(?<published>[\d-]*):)?(?<target>\d+(?:-\d+)?)(?:\/(?<protocol>tcp|udp|sctp))?$/i
 
 interface Range {
   readonly first: number
@@ -18,11 +19,14 @@ export function parsePort(text: string): readonly Mapping[] {
   const targets = range(target)
   const sources = published === '' ? undefined : range(published)
   const invalid = new Error(`invalid port ${JSON.stringify(text)}`)
+  const address = ip.replace(/^\[|\]$/g, '')
+  if (address !== '' && isIP(address) === 0)
+    throw new Error(`${address} is not an IP address; write one such as 127.0.0.1`)
   if (targets === undefined || (published !== '' && sources === undefined)) throw invalid
   if (sources !== undefined && sources.count !== targets.count && targets.count !== 1) throw invalid
   return Array.from({ length: targets.count }, (_, index) => ({
     mode: 'ingress',
-    ...(ip === '' ? {} : { host_ip: ip.replace(/^\[|\]$/g, '') }),
+    ...(ip === '' ? {} : { host_ip: address }),
     target: targets.first + index,
     ...(sources === undefined
       ? {}

@@ -17,10 +17,14 @@ export class Positions {
     return path.join('\0')
   }
 
+  exactlyAt(path: Path): Position | undefined {
+    return this.#positions.get(Positions.key(path))
+  }
+
   /** Returns the position of the value, or else of its nearest ancestor that has one. */
   at(path: Path): Position | undefined {
     for (let length = path.length; length > 0; length--) {
-      const position = this.#positions.get(Positions.key(path.slice(0, length)))
+      const position = this.exactlyAt(path.slice(0, length))
       if (position !== undefined) return position
     }
     return undefined

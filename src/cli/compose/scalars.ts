@@ -1,6 +1,6 @@
-import { formatDuration, parseDuration } from '../../model/duration.js'
+import { formatDuration, parseDuration, second } from '../../model/duration.js'
 import { parseBytes } from '../../model/units.js'
-import type { Value } from './tree.js'
+import { textOf, type Value } from './tree.js'
 
 /**
  * Interpolated or quoted values in a Compose file are always strings. These functions convert them to the type that the
@@ -19,9 +19,19 @@ export function toBoolean(value: Value): Value {
 /** @throws {Error} for a string that is not a number. */
 export function toNumber(value: Value): Value {
   if (typeof value !== 'string') return value
-  const number = Number(value)
-  if (value.trim() === '' || Number.isNaN(number)) throw new Error(`invalid number ${JSON.stringify(value)}`)
+  const number = Number(value.replaceAll('_', ''))
+  if (!/^[-+\d._e]+$/i.test(value) || Number.isNaN(number))
+    throw new Error(`invalid number ${JSON.stringify(value)}`)
   return number
+}
+
+/** @throws {Error} for a fraction, and for a string that is not a decimal integer. */
+export function toInteger(value: Value): Value {
+  const text = textOf(value)
+  if (text === undefined) return value
+  if (!/^[-+]?\d+$/.test(text))
+    throw new Error(`invalid number ${JSON.stringify(value)}: write a whole number`)
+  return Number(text)
 }
 
 export function toText(value: Value): Value {
@@ -33,18 +43,22 @@ export function toText(value: Value): Value {
  * @throws {Error} for an invalid size.
  */
 export function toBytes(value: Value): Value {
-  if (typeof value !== 'string') return toText(value)
+  if (typeof value !== 'string') return toText(toInteger(value))
   const bytes = parseBytes(value)
-  if (bytes === undefined) throw new Error(`invalid size ${JSON.stringify(value)}: write it as 512m or 2g`)
+  if (bytes === undefined || (bytes < 0 && String(bytes) !== value))
+    throw new Error(`invalid size ${JSON.stringify(value)}: write it as 512m or 2g`)
   return String(bytes)
 }
 
-/** Normalizes a duration: `90s` becomes `1m30s`. @throws {Error} for an invalid duration. */
+/** Normalizes a duration: `90s` becomes `1m30s`, and `1d` becomes `24h0m0s`. @throws {Error} for an invalid duration. */
 export function toDuration(value: Value): Value {
-  return typeof value === 'string' ? formatDuration(parseDuration(value)) : value
+  const day = 24 * 3600 * second
+  return typeof value === 'string' ? formatDuration(parseDuration(value, { d: day, w: 7 * day })) : value
 }
 
-/** Converts a numeric file mode to an octal string such as `0440`. */
+/** Converts a file mode to an octal string such as `0440`. @throws {Error} for an invalid mode. */
 export function toFileMode(value: Value): Value {
-  return typeof value === 'number' ? `0${value.toString(8)}` : value
+  const digits = typeof value === 'number' ? value.toString(8) : (textOf(value) ?? '')
+  if (!/^\+?[0-7]+$/.test(digits)) throw new Error(`invalid mode ${JSON.stringify(value)}: write it as 0440`)
+  return `0${Number.parseInt(digits, 8).toString(8)}`
 }

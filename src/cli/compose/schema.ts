@@ -2,18 +2,45 @@ import { Errors } from 'typebox/schema'
 import schema from './compose-spec.json' with { type: 'json' }
 import type { Layer } from './document.js'
 import { ComposeError } from './positions.js'
+import { isMapping, type Mapping } from './tree.js'
 
-/** The schema without `uniqueItems`, because Compose accepts duplicate list items and merges them. */
-const lenientSchema = JSON.parse(
-  JSON.stringify(schema, (key, value: unknown) => (key === 'uniqueItems' ? undefined : value)),
-) as typeof schema
+function schemaWithout(isDropped: (key: string, value: unknown) => boolean): typeof schema {
+  // Compose accepts duplicate list items, and merges them.
+  const text = JSON.stringify(schema, (key, value: unknown) =>
+    key === 'uniqueItems' || isDropped(key, value) ? undefined : value,
+  )
+  return JSON.parse(text) as typeof schema
+}
+
+const projectSchema = schemaWithout(() => false)
+/** Another file may have the `condition` of a dependency, or one half of a ulimit. */
+const fileSchema = schemaWithout(
+  (key, value) =>
+    key === 'required' && Array.isArray(value) && ['condition', 'soft'].some((one) => value.includes(one)),
+)
+
+/** Validates one file, which may leave keys out or empty because another file has them. Throws like `checkProject`. */
+export function checkFile(layer: Layer): void {
+  check(fileSchema, { ...layer, tree: withoutNulls(layer.tree) })
+}
 
 /**
- * Validates a file against the schema of the Compose specification, from compose-go 2.10.2.
+ * Validates the merged files against the schema of the Compose specification.
  * @throws {ComposeError} for the most deeply nested invalid value.
  */
-export function checkSchema({ tree, positions }: Layer): void {
-  const [, errors] = Errors(lenientSchema, tree)
+export function checkProject(layer: Layer): void {
+  check(projectSchema, layer)
+}
+
+function withoutNulls(tree: Mapping): Mapping {
+  const entries = Object.entries(tree).filter(([, value]) => value !== null)
+  return Object.fromEntries(
+    entries.map(([key, value]) => [key, isMapping(value) ? withoutNulls(value) : value]),
+  )
+}
+
+function check(rules: typeof schema, { tree, positions }: Layer): void {
+  const [, errors] = Errors(rules, tree)
   const located = errors.map((error) => ({ ...error, path: pointer(error.instancePath) }))
   const depth = Math.max(...located.map(({ path }) => path.length))
   const innermost = located.filter(({ path }) => path.length === depth)

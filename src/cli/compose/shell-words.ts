@@ -4,6 +4,8 @@ export interface ShellWords {
   readonly operator?: string
 }
 
+const unescaped = (escape: string) => ({ '\\n': '\n', '\\t': '\t' })[escape] ?? escape.slice(1)
+
 /**
  * Splits a command into words as Compose does: at unquoted, unescaped spaces, up to the first shell operator. Nothing
  * is expanded.
@@ -13,7 +15,7 @@ export function shellWords(command: string): ShellWords {
   const words: string[] = []
   let word: string | undefined
   const pieces = command.matchAll(
-    /\s+|'([^']*)'|"((?:[^"\\]|\\.)*)"|\\(.)|`[^`]*`|\$\([^)]*\)|(['"\\])|([;&|<>])|./gs,
+    /\s+|'([^']*)'|"((?:[^"\\]|\\.)*)"|(\\.)|`[^`]*`|\$\([^)]*\)|(['"\\])|([;&|<>])|./gs,
   )
   for (const [piece, single, double, escaped, open, operator] of pieces) {
     if (open !== undefined) throw new Error(`quote without an end in ${JSON.stringify(command)}`)
@@ -27,7 +29,7 @@ export function shellWords(command: string): ShellWords {
       word = undefined
       continue
     }
-    word = (word ?? '') + (single ?? double?.replace(/\\(.)/gs, '$1') ?? escaped ?? piece)
+    word = (word ?? '') + (single ?? (double ?? escaped)?.replace(/\\./gs, unescaped) ?? piece)
   }
   return { words: word === undefined ? words : [...words, word] }
 }

@@ -16,10 +16,20 @@ export function isList(value: Value | undefined): value is readonly Value[] {
   return Array.isArray(value)
 }
 
+/** Looks up a key that a user chose. Plain indexing would also find inherited members, such as `constructor`. */
+export function ownValue<T>(record: Readonly<Record<string, T>>, key: string): T | undefined {
+  return Object.hasOwn(record, key) ? record[key] : undefined
+}
+
 /** Returns the mapping at `key`, or an empty mapping if there is none. */
 export function mappingAt(mapping: Mapping, key: string): Mapping {
-  const value = mapping[key]
+  const value = ownValue(mapping, key)
   return isMapping(value) ? value : {}
+}
+
+export function valueAt(tree: Value | undefined, [key, ...rest]: Path): Value | undefined {
+  if (key === undefined) return tree
+  return isMapping(tree) ? valueAt(ownValue(tree, key), rest) : undefined
 }
 
 export function mapValues(mapping: Mapping, change: (value: Value, key: string) => Value): Mapping {

@@ -15,6 +15,7 @@ export function parseVolume(text: string): Mapping {
   const [source = '', target = source, options = ''] = parts
   const isPath = parts.length > 1 && /^([./~\\]|[a-z]:)/i.test(source)
   const flags = options.split(',')
+  const access = flags.findLast((flag) => flag === 'ro' || flag === 'rw')
   const bind = {
     ...one('selinux', flags, ['z', 'Z']),
     ...one('propagation', flags, propagations),
@@ -24,8 +25,7 @@ export function parseVolume(text: string): Mapping {
     type: isPath ? 'bind' : 'volume',
     ...(parts.length > 1 ? { source } : {}),
     target: posix.normalize(target).replace(/(.)\/$/, '$1'),
-    ...(flags.includes('rw') ? { read_only: false } : {}),
-    ...(flags.includes('ro') ? { read_only: true } : {}),
+    ...(access === undefined ? {} : { read_only: access === 'ro' }),
     ...(Object.keys(bind).length === 0 ? {} : { bind }),
     ...(flags.includes('nocopy') ? { volume: { nocopy: true } } : {}),
   }

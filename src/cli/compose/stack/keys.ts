@@ -181,6 +181,9 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     service,
     'provider models',
   ),
+  [`${service}pre_start`]: refused(
+    'a swarm has no init containers; make each step a service, and list it under `depends_on` with `condition: service_completed_successfully`',
+  ),
   [`${service}use_api_socket`]: refused(
     'a swarm gives containers no registry logins; mount /var/run/docker.sock under `volumes`',
     /^true$/,

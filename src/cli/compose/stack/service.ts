@@ -17,6 +17,7 @@ import type {
   ServiceModel,
   UpdateModel,
 } from '../model.js'
+import { ownValue } from '../tree.js'
 import { nanos, toContainerSpec } from './container.js'
 import { mustComplete } from './dependencies.js'
 import { containerOptionLabels } from './labels.js'
@@ -96,7 +97,7 @@ function toRestartPolicy({ restart = '', deploy }: ServiceModel): RestartPolicy 
   if (policy !== undefined) {
     return present<RestartPolicy>({
       // Compose also allows `condition` to use the values of the `restart` key, such as `always`.
-      Condition: conditions[policy.condition ?? ''] ?? policy.condition,
+      Condition: ownValue(conditions, policy.condition ?? '') ?? policy.condition,
       Delay: nanos(policy.delay),
       MaxAttempts: policy.max_attempts,
       Window: nanos(policy.window),

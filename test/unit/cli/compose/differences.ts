@@ -1,3 +1,5 @@
+import { ownValue } from '../../../../src/cli/compose/tree.js'
+
 type Json = Readonly<Record<string, unknown>>
 
 /**
@@ -14,6 +16,12 @@ const accepted: Readonly<Record<string, (path: string, ours: unknown, theirs: un
     ours === undefined &&
     /\.(command|entrypoint|ipam|resources|placement|volume)$/.test(path) &&
     (theirs === null || isEmpty(theirs)),
+  /** Compose 5 prints `create_host_path` only if it is false. */
+  'create-host-path': (path, ours, theirs) =>
+    path.endsWith('.create_host_path') && ours === true && theirs === undefined,
+  /** Compose still names the files whose labels it has read. */
+  'label-files': (path, ours) => ours === undefined && path.endsWith('.label_file'),
+  'zero-ulimit': (path, ours, theirs) => path.includes('.ulimits.') && ours === 0 && isEmpty(theirs),
   /** Compose fills in the default target of a secret. */
   'target-of-secrets': (path, ours, theirs) =>
     ours === undefined && path.endsWith('.target') && String(theirs).startsWith('/run/secrets/'),
@@ -44,7 +52,9 @@ export function differences(ours: unknown, theirs: unknown, path = ''): readonly
   if (Object.values(accepted).some((explains) => explains(path, ours, theirs))) return []
   if (isObject(ours) && isObject(theirs) && Array.isArray(ours) === Array.isArray(theirs)) {
     const keys = new Set([...Object.keys(ours), ...Object.keys(theirs)])
-    return [...keys].flatMap((key) => differences(ours[key], theirs[key], `${path}.${key}`))
+    return [...keys].flatMap((key) =>
+      differences(ownValue(ours, key), ownValue(theirs, key), `${path}.${key}`),
+    )
   }
   if (ours === theirs) return []
   return [`${path}: ours ${JSON.stringify(ours)}, theirs ${JSON.stringify(theirs)}`]

@@ -13,7 +13,7 @@ interface Schema {
   readonly items?: Schema
   readonly properties?: Readonly<Record<string, Schema>>
   readonly patternProperties?: Readonly<Record<string, Schema>>
-  readonly definitions?: Readonly<Record<string, Schema>>
+  readonly $defs?: Readonly<Record<string, Schema>>
 }
 
 const untyped: unknown = schema
@@ -24,7 +24,7 @@ function keysIn(
   { $ref, oneOf = [], items, properties = {}, patternProperties = {} }: Schema,
   prefix: string,
 ): string[] {
-  const referred = root.definitions?.[$ref?.split('/').at(-1) ?? '']
+  const referred = root.$defs?.[$ref?.split('/').at(-1) ?? '']
   const members = Object.entries(patternProperties).flatMap(([pattern, one]) =>
     pattern === '^x-' ? [] : [one],
   )

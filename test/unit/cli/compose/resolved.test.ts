@@ -15,7 +15,7 @@ import {
 } from './cases.js'
 import { differences } from './differences.js'
 import { readProjectFile } from './project-files.js'
-import { projectOfFiles as load, projectOfText, type Files } from './stack-of.js'
+import { projectOfFiles as load, projectOfText, stackOf, stackOfText, type Files } from './stack-of.js'
 
 for (const one of cases) {
   test(`${one.name} is resolved as Docker Compose does`, () => {
@@ -148,4 +148,93 @@ secrets: { key: { driver: vault, driver_opts: { version: 2 } } }`,
 test('a service with an empty network_mode joins the default network', () => {
   const { network_mode: mode, networks } = webWith('network_mode: "${MODE:-}"')
   assert.deepEqual([mode, networks], [undefined, { default: null }])
+})
+
+const overridden = (base: string, override: string, anchors = '') =>
+  webWith(base, `---\n${anchors}\nservices: { web: { ${override} } }`, { '/app/.env': 'PASSWORD=prod' })
+
+test('long numbers keep their digits, with a warning where Compose changes them', () => {
+  const { model, warnings } = projectOfText(
+    `${service}    environment: { A: 1234567890123456789, B: 123456789012345678901234, C: 2024-01-02 }`,
+  )
+  assert.deepEqual(model.services['web']?.environment, {
+    A: '1234567890123456789',
+    B: '123456789012345678901234',
+    C: '2024-01-02',
+  })
+  assert.deepEqual(
+    warnings.map((text) => /:4: .*\.(\w): Skep keeps/.exec(text)?.[1]),
+    ['B', 'C'],
+  )
+})
+
+test("an override's variable without a value comes from the environment", () => {
+  assert.deepEqual(overridden('environment: { PASSWORD: dev }', 'environment: [PASSWORD]').environment, {
+    PASSWORD: 'prod',
+  })
+})
+
+test('an alias of !reset closes a port', () => {
+  assert.equal(overridden('ports: [80]', 'ports: *closed', 'x-a: &closed !reset []').ports, undefined)
+})
+
+test('an override may be partial, but the merged project may not', () => {
+  const soft = 'ulimits: { nofile: { soft: 2 } }'
+  assert.deepEqual(overridden('ulimits: { nofile: { soft: 1, hard: 9 } }', soft).ulimits, {
+    nofile: { soft: 2, hard: 9 },
+  })
+  assert.throws(() => overridden('', soft), /compose.yaml:5: services.web.ulimits.nofile: /)
+})
+
+test('durations have days, and sizes need no leading zero', () => {
+  const { healthcheck, mem_limit: limit } = webWith('healthcheck: { interval: 1d }, mem_limit: .5g')
+  assert.deepEqual([healthcheck?.interval, limit], ['24h0m0s', String(2 ** 29)])
+})
+
+test('alias bombs are refused', () => {
+  const bomb = (first: string, wrap: (list: string) => string, levels = 12) =>
+    Array.from(
+      { length: levels },
+      (_, at) => `x-${at}: &a${at} ${at === 0 ? first : wrap(`[${`*a${at - 1}, `.repeat(9)}]`)}\n`,
+    ).join('')
+  for (const text of [
+    bomb('a', String),
+    bomb('{}', (list) => `{ <<: ${list} }`),
+    bomb('a'.repeat(1e5), String, 5),
+  ])
+    assert.throws(() => projectOfText(text + service), /aliases make this file too large/)
+})
+
+test('pre_start is refused by name, with the way out', () => {
+  assert.throws(
+    () => stackOfText(`${service}    pre_start: [{ command: migrate }]`),
+    /compose.yaml:4: services.web.pre_start: .*service_completed_successfully/,
+  )
+})
+
+test('names that every object inherits are like any other', () => {
+  const file = `services:
+  NAME:
+    image: a
+    environment: { NAME: $NAME }
+    env_file: .env
+    labels: [NAME=a]
+    sysctls: { NAME: 1 }
+    extra_hosts: { NAME: 10.0.0.1 }
+    logging: { driver: a, options: { NAME: a } }
+    deploy: { labels: { NAME: a }, restart_policy: { condition: NAME } }
+    networks: { NAME: { aliases: [b], driver_opts: { NAME: a } } }
+    volumes: ['NAME:/a']
+    secrets: [NAME]
+  web: { extends: NAME, depends_on: [NAME], links: ['NAME:c'], volumes_from: [NAME] }
+networks: { NAME: { driver_opts: { com.docker.network.bridge.NAME: 'false' } } }
+volumes: { NAME: { labels: { NAME: a } } }
+secrets: { NAME: { environment: NAME } }`
+  const stackWith = (name: string) => {
+    const text = (path: string) => (path.endsWith('.env') ? 'NAME=set' : `${service}---\n${file}`)
+    const stack = stackOf((path) => Buffer.from(text(path).replaceAll('NAME', name)))
+    return JSON.stringify(stack)
+  }
+  for (const name of ['constructor', '__proto__', 'toString'])
+    assert.equal(stackWith(name), stackWith(name.replace('r', 'rq')).replaceAll('rq', 'r'))
 })

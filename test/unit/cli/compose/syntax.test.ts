@@ -169,10 +169,8 @@ test('a later item replaces an earlier one only if both mean the same thing', ()
   assert.deepEqual(uniqueItems(pools, ['networks', 'a', 'ipam', 'config']), [pools[2], pools[1]])
 })
 
-test('commands and ulimits are replaced whole, and a command may repeat a word', () => {
-  for (const key of 'command entrypoint healthcheck.test post_start.0.command pre_stop.0.command'.split(
-    ' ',
-  )) {
+test('a command is replaced whole and may repeat a word, and a number replaces a ulimit', () => {
+  for (const key of 'command entrypoint healthcheck.test'.split(' ')) {
     const path = ['services', 'a', ...key.split('.')]
     assert.deepEqual(uniqueItems(merge(['a'], ['b', 'b'], path), path), ['b', 'b'], key)
   }

@@ -1,4 +1,5 @@
 import type { NetworkModel } from '../../model.js'
+import { ownValue } from '../../tree.js'
 import { mapServices, type Adaptation, type KeyReport } from '../report.js'
 
 export const bridgeOptionPrefix = 'com.docker.network.bridge.'
@@ -45,7 +46,7 @@ function toOverlay(
     if (!name.startsWith(bridgeOptionPrefix)) return true
     const option = name.slice(bridgeOptionPrefix.length)
     const path = ['networks', key, 'driver_opts', name]
-    const remedy = isolatingOptions[option]
+    const remedy = ownValue(isolatingOptions, option)
     if (remedy !== undefined && /^(0|f|false)$/i.test(value))
       report.refuse(path, `a network between nodes lacks this option; remove it, and ${remedy}`)
     // Tell the user that the option is ignored. `host_binding_ipv4` is an exception: `adaptPorts` applies it.
