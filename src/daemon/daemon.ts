@@ -281,6 +281,10 @@ async function createNode(
       findLocalNetwork: (nameOrId) => findLocalNetwork(engine, nameOrId),
       network: hostNetwork(env, network, examiner),
       examine: () => doctor.examine(),
+      ...(network && {
+        findHarms: () => doctor.findHarms(),
+        findTakenPorts: (ports) => network.findTakenPorts(ports),
+      }),
     },
     parts: {
       worker: await loadAll(features.map(({ worker }) => worker)),

@@ -4,7 +4,7 @@ import { HostPrograms } from '../worker/dataplane/apply/programs.js'
 import { gatewayNetworkName } from '../worker/dataplane/gateway.js'
 import type { NodeNetwork } from '../worker/dataplane/node-network.js'
 import type { Facts } from '../worker/doctor/facts.js'
-import { Doctor, type NetworkExaminer } from '../worker/doctor/index.js'
+import { Doctor, type Gauges, type NetworkExaminer } from '../worker/doctor/index.js'
 import { freeSpace, syncTime } from '../worker/doctor/measure/disk.js'
 import { engineState, leftovers } from '../worker/doctor/measure/engine.js'
 import { managerLink } from '../worker/doctor/measure/managers.js'
@@ -38,10 +38,11 @@ export interface DoctorTarget {
 export function createDoctor(env: Env, { config, engine, network, examiner, node }: DoctorTarget): Doctor {
   const programs = new HostPrograms()
   const url = engine instanceof DockerEngine ? `unix://${engine.known.socketPath}` : ''
-  return new Doctor(env, {
+  const gauges: Gauges = {
     engine: () => engineState(engine, url),
     leftovers: () => leftovers(engine, node.status().nodeId),
     network: async () => network && networkState(programs, network, node),
+    dataPathHarms: () => Promise.resolve(network?.dataPath.harms ?? []),
     async clusterPort() {
       const listenAddr = node.membership?.state.listenAddr ?? ''
       const isManager = node.membership?.identity.role === 'manager'
@@ -101,7 +102,8 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
         ...(gateway ? [{ ...gateway, name: gatewayNetworkName }] : []),
       ])
     },
-  })
+  }
+  return new Doctor(env, gauges, () => network?.dataPath.networks().map(({ id }) => id) ?? [])
 }
 
 async function holderOf(programs: HostPrograms, protocol: 'tcp' | 'udp', address: HostPort) {
@@ -114,13 +116,12 @@ async function networkState(
   network: NodeNetwork,
   node: Node,
 ): Promise<Facts['network']> {
-  const { problem = node.dataPathProblem, warnings = [] } = network.description
+  const { problem = node.dataPathProblem } = network.description
   const missing = await missingPrograms(programs)
   return {
     missingPackages: [...new Set(missing.values())],
     ...(problem !== undefined && { problem }),
     failures: network.dataPath.failures.map(({ what }) => what),
-    portWarnings: warnings,
   }
 }
 

@@ -28,8 +28,6 @@ export interface DataPathDescription {
   readonly simulated?: true
   /** Warnings for operators, one sentence each, such as a published port that another program uses. */
   readonly warnings?: readonly string[]
-  /** The published ports that another program has on some or all addresses, such as `80/tcp`. */
-  readonly takenPorts?: readonly string[]
   /** The parts of the node's data plane that are broken now. Absent if there are none. */
   readonly faults?: readonly DataPathFault[]
 }
@@ -104,6 +102,10 @@ export interface DataPathService {
   readonly id: string
   /** The service's name and its aliases in this network. */
   readonly names: readonly string[]
+  /** The service's stack. Its tasks prefer the names of that stack. Absent in the ingress network. */
+  readonly stack?: string
+  /** Counts `service update --force`, which takes a port that a program has left. Only in the ingress network, unless 0. */
+  readonly forcedUpdates?: number
   /** Set if the service stands for one container of Compose. Inside its tasks, `names` resolve to the task itself. */
   readonly isOneContainer?: true
   /** Empty in endpoint mode `dnsrr`, where names resolve directly to the containers. */

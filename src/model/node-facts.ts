@@ -1,5 +1,6 @@
 import type { DataPathDescription } from './data-path.js'
 import type { DiskPressure } from './disk.js'
+import type { Harm } from './harm.js'
 import type { LoopError } from './loop-errors.js'
 import type { NodeDescription } from './spec/index.js'
 
@@ -10,4 +11,5 @@ export interface NodeFacts {
   /** Absent if the node does not participate in overlay networks. */
   readonly dataPath?: DataPathDescription
   readonly diskPressure?: DiskPressure
+  readonly harms?: readonly Harm[]
 }

@@ -25,6 +25,7 @@ import type { ChainAndKey, orderFailures } from './sites.js'
 import type { TaskState } from './task-state.js'
 import type { MoveState } from './volume-move.js'
 import type { DiskPressure } from './disk.js'
+import type { Harm } from './harm.js'
 import type { Hold } from './hold.js'
 import type { TaskFailure } from './task-failure.js'
 import type { UpdateState } from './update-state.js'
@@ -387,6 +388,8 @@ export interface Node extends Meta {
   readonly dataPath?: DataPathDescription
   /** Set while the node reports that one of its disks is short of room. Not in the API. */
   readonly diskPressure?: DiskPressure
+  /** Absent if the node knows nothing that harms a service. */
+  readonly harms?: readonly Harm[]
   /** The errors of the agent's loops. Not in Docker's API. */
   readonly loopErrors?: readonly LoopError[]
   /**

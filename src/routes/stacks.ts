@@ -29,6 +29,7 @@ import { isNetworkPlugin } from './networks/plugins.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { streamLogs } from './services/logs.js'
 import { specChanges } from './services/spec-changes.js'
+import { checkPortsAreFree } from './taken-ports.js'
 import { reachWarning } from './networks/reach.js'
 import { printable } from '../model/printable.js'
 import { argv, inline } from '../model/shell.js'
@@ -189,7 +190,7 @@ function toDependency({
 async function deploymentOf(
   context: RouteContext,
   { access, params, query, body }: FastifyRequest<StackRequest>,
-  { control, view }: CallerManager,
+  { control, view, wholeView }: CallerManager,
 ) {
   const prune = strictBoolean(query, 'prune')
   const args = { name: params.id, stack: completed(body), prune, leaveData: lines(query, 'leaveData') }
@@ -197,6 +198,7 @@ async function deploymentOf(
     checkServices(args.stack.services)
     await control.deployStack({ ...args, dryRun: true })
   }
+  await checkPortsAreFree(context.env, access, wholeView, args.name, args.stack.services)
   return { ...args, networkPlugins: await checkNewNetworks(context, view, body.networks ?? []) }
 }
 

@@ -1,6 +1,7 @@
 import { Type, type Static, type TSchema } from 'typebox'
 import type { AssignedTask } from '../model/assigned-task.js'
 import type { DiskPressure } from '../model/disk.js'
+import { harmLimits, type Harm } from '../model/harm.js'
 import { loopErrorLimits, type LoopError } from '../model/loop-errors.js'
 import type { StopScope } from '../model/node-absence.js'
 import { DigestSchema } from '../model/local-images.js'
@@ -246,6 +247,19 @@ const DescriptionSchema = Type.Unsafe<NodeDescription>(
   bounded(NodeDescriptionSchema, { Hostname: Type.String({ maxLength: 255 }), TrustRoot: TrustRootSchema }),
 )
 
+const HarmsSchema = Type.Unsafe<readonly Harm[]>(
+  Type.Array(
+    Type.Object({
+      text: Lines(harmLimits.textLength),
+      isFault: Type.Boolean(),
+      port: Type.Optional(Type.String({ maxLength: 16 })),
+      network: Type.Optional(Type.String({ maxLength: harmLimits.textLength })),
+      limits: Type.Optional(Type.Array(Type.Enum(['MemoryBytes', 'NanoCPUs']), { maxItems: 2 })),
+    }),
+    { maxItems: harmLimits.count },
+  ),
+)
+
 const DiskPressureSchema = Type.Unsafe<DiskPressure>(
   Type.Object({
     level: Type.Unsafe({ enum: ['almost full', 'full'] }),
@@ -276,6 +290,7 @@ export const agentMessageSchemas = {
     /** Absent if the node takes no part in overlay networks. */
     dataPath: Type.Optional(DataPathDescriptionSchema),
     diskPressure: Type.Optional(DiskPressureSchema),
+    harms: Type.Optional(HarmsSchema),
     loopErrors: Type.Optional(LoopErrorsSchema),
   }),
   heartbeat: Type.Object({ type: Type.Literal('heartbeat') }),
@@ -285,6 +300,7 @@ export const agentMessageSchemas = {
     /** Absent if the node takes no part in overlay networks. */
     dataPath: Type.Optional(DataPathDescriptionSchema),
     diskPressure: Type.Optional(DiskPressureSchema),
+    harms: Type.Optional(HarmsSchema),
     loopErrors: Type.Optional(LoopErrorsSchema),
   }),
   /** The agent has missed an incremental assignment set. The manager responds with a complete one. */

@@ -35,7 +35,6 @@ export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
     publicKeys: PublicKeysSchema,
     simulated: FlagSchema,
     warnings: Type.Optional(Type.Array(Lines(maxDataPathTextLength), { maxItems: maxDataPathWarnings })),
-    takenPorts: Type.Optional(Type.Array(Type.String({ maxLength: 16 }), { maxItems: maxDataPathWarnings })),
     faults: Type.Optional(
       Type.Array(Type.Object({ text: Lines(maxDataPathTextLength), peerId: Type.Optional(Id) }), {
         maxItems: maxDataPathWarnings,
@@ -91,6 +90,8 @@ const ServiceSchema = Type.Unsafe<DataPathService>(
   Type.Object({
     id: Type.String(),
     names: Type.Array(Type.String()),
+    stack: Type.Optional(Type.String()),
+    forcedUpdates: Type.Optional(Type.Number()),
     isOneContainer: Type.Optional(Type.Literal(true)),
     virtualIps: Type.Array(AddressSchema),
     ports: Type.Array(PortConfigSchema),

@@ -132,7 +132,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
     }
   })
 
-  test('a program on the host keeps its port until it exits', async () => {
+  test('a program on the host keeps its port while it restarts, until the service is forced to take it', async () => {
     const program = bed.traffic(2, 'sshd')
     await program.call('listen', 22)
     bed.services.set('ssh', service('ssh', 22))
@@ -147,6 +147,13 @@ describe('published ports', { skip: needs('nftables') }, () => {
     ])
 
     await program.kill()
+    await bed.apply()
+    const restarted = bed.traffic(2, 'again')
+    await restarted.call('listen', 22)
+    assert.deepEqual((await ask('outside', 'tcp', address4(2), 22, 2)).map(nameIn), ['again', 'again'])
+
+    await restarted.kill()
+    bed.services.set('ssh', { ...service('ssh', 22), forcedUpdates: 1 })
     await bed.apply()
     assert.deepEqual((await ask('outside', 'tcp', address4(2), 22, 2)).map(nameIn), ['gitea', 'gitea'])
     assert.equal(await warnings(), undefined)

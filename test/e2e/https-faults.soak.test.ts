@@ -44,7 +44,7 @@ describe('HTTPS under faults', { skip: needs(...siteNeeds, 'wireguard') }, () =>
     const server = await host(2).serve(80)
     const { code, stderr } = await bed.turnOn()
     assert.equal(code, 1)
-    assert.match(stderr, /node node-2 does not serve the sites: .*80\/tcp[^]*the proxy was removed again/)
+    assert.match(stderr, /on node-2: Port 80\/tcp[^]*the proxy was removed again/)
     assert.equal(await bed.docker('service ls -q'), '')
     server.signal('SIGKILL')
     await server.exit()

@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { nodeAddress } from '../../src/worker/dataplane/addresses.js'
 import { eventually } from '../lib/eventually.js'
@@ -265,9 +268,68 @@ suite(
       }
     })
 
-    test('a program of a host keeps its port, and the node warns', async () => {
+    /** Runs `skep deploy` on a Compose file. */
+    const deploy = async (stack: string, text: string, ...flags: readonly string[]) => {
+      const folder = mkdtempSync(join(tmpdir(), 'skep-network-'))
+      const file = join(folder, 'compose.yaml')
+      writeFileSync(file, text)
+      const result = await bed.skep(bed.hosts.host(1), 'deploy', '-c', file, ...flags, stack)
+      rmSync(folder, { recursive: true })
+      return result
+    }
+    const onFirst = 'image: whoami, deploy: { placement: { constraints: [node.hostname==node-1] } }'
+
+    test("a name prefers the task's own stack, and the status knows the doctor's findings", async () => {
+      const one = bed.hosts.host(1)
+      one.run('ip route add 10.77.0.0/16 dev lo')
+      await bed.manager.ok('network create -d overlay --subnet 10.77.1.0/24 common')
+      const stack = (name: string, network: string) => `networks: { common: { external: true } }
+services:
+  app: { ${onFirst}, networks: [default, common] }
+  db: { ${onFirst}, hostname: ${name}-db, networks: [${network}] }`
+      const results = await Promise.all([
+        deploy('live', stack('live', 'common')),
+        deploy('trial', stack('trial', 'default')),
+      ])
+      for (const { code, stderr } of results) {
+        assert.equal(code, 0, stderr)
+        assert.match(stderr, /on node-1: network common \(10.77.1.0\/24\) overlaps with 10.77.0.0\/16/)
+      }
+      const [live, trial] = [await bed.taskOf('live_app', one), await bed.taskOf('trial_app', one)]
+      await bed.finds(live, one, { db: 'live-db' })
+      await bed.finds(trial, one, { db: 'trial-db', 'tasks.db': 'trial-db', live_db: 'live-db' })
+      await bed.manager.ok('service scale -d trial_db=0')
+      await bed.finds(trial, one, { db: '', live_db: 'live-db' })
+      await bed.manager.ok('service rm live_app live_db trial_app trial_db')
+      one.run('ip route del 10.77.0.0/16 dev lo')
+    })
+
+    test('skep deploy refuses a port that a program or a container of any host has', async () => {
       const two = bed.hosts.host(2)
-      await two.serve(22)
+      await two.serve(23)
+      await two.docker.ok('run -d --name forgotten -p 127.0.0.1:24:80 whoami')
+      const publish = (port: string, ...flags: readonly string[]) =>
+        deploy('git', `services:\n  ssh: { ${onFirst}, ports: [${port}] }`, ...flags)
+      for (const [port, reason] of [
+        ['23:80', /compose.yaml:2: services.ssh.ports: port 23\/tcp is already in use by \w+ on node-2/],
+        ['24:80', /port 24\/tcp is already in use by a container on node-2, at 127.0.0.1/],
+      ] as const) {
+        const { code, stderr } = await publish(port)
+        assert.match(stderr, reason)
+        assert.equal(code, 1)
+      }
+      assert.equal(await bed.manager.ok('service ls -q --filter name=git_'), '')
+      const free = await publish(
+        '127.0.0.2:24:80, 24:80/udp, { published: 23, target: 80, mode: host }',
+        '--dry-run',
+      )
+      assert.equal(free.code, 10, free.stderr)
+      await two.docker.ok('rm -f forgotten')
+    })
+
+    test('a program of a host keeps its port while it restarts, and the status fails', async () => {
+      const two = bed.hosts.host(2)
+      const program = await two.serve(22)
       await create('--name ssh --hostname ssh --constraint node.hostname==node-2 -p 22:80')
       await eventually('the other nodes to publish the port', async () => {
         const seen = (name: string) => [
@@ -279,6 +341,28 @@ suite(
       })
       const { stdout } = await bed.skep(two, 'net', 'diff')
       assert.match(stdout, /Port 22\/tcp is not published on this node: another program has it/)
+      const status = () => bed.skep(bed.hosts.host(1), 'status', 'ssh')
+      await eventually('the status to fail', async () => {
+        const shown = await status()
+        return shown.code !== 0 && shown.stdout.includes('on node-2: Port 22/tcp is not published')
+      })
+
+      program.signal('SIGKILL')
+      await program.exit()
+      // With each new port, the node tries to reserve the others again.
+      await bed.manager.ok('service update -d --publish-add 2222:80 ssh')
+      await eventually('the new port', () => bed.outside.ask(two.address, 2222))
+      const restarted = await two.serve(22)
+      assert.equal(await bed.outside.ask(two.address, 22), `host-2 ${outside4}`)
+
+      restarted.signal('SIGKILL')
+      await restarted.exit()
+      await bed.manager.ok('service update --detach --force ssh')
+      await eventually(
+        'the service to get the port',
+        async () => (await bed.outside.ask(two.address, 22)) === `ssh ${outside4}`,
+      )
+      await eventually('the status to pass', async () => (await status()).code === 0)
     })
 
     test('docker shows ports and peers', async () => {

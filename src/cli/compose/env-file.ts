@@ -1,5 +1,5 @@
+import { ownValue } from '../../env/own.js'
 import { interpolate, type Lookup } from './interpolate.js'
-import { ownValue } from './tree.js'
 
 export type Environment = Readonly<Record<string, string>>
 

@@ -126,7 +126,7 @@ const lastingLists = ['environment', 'labels', 'args', 'sysctls']
 /** Warns about a `!reset` that Compose ignores, because the earlier value is a list. */
 function warnOfResetsInLists(below: Layer, above: Layer, warn: LoadContext['warn']): void {
   for (const path of above.resets) {
-    const list = below.positions.exactlyAt(path.with(-1, '0'))
+    const list = below.positions.exactlyAt([...path.slice(0, -1), '0'])
     const position = above.positions.at(path)
     const isRemoved = valueAt(below.tree, path) !== undefined && valueAt(above.tree, path) === undefined
     if (list === undefined || !isRemoved) continue

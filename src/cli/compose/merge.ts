@@ -1,9 +1,9 @@
+import { ownValue } from '../../env/own.js'
 import {
   asMapping,
   isList,
   isMapping,
   mapValues,
-  ownValue,
   textOf,
   PathRules,
   type Mapping,

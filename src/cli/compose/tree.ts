@@ -1,3 +1,5 @@
+import { ownValue } from '../../env/own.js'
+
 /** The content of a YAML file, after aliases and merge keys are resolved. */
 export type Value = string | number | boolean | null | readonly Value[] | Mapping
 
@@ -14,11 +16,6 @@ export function isMapping(value: Value | undefined): value is Mapping {
 
 export function isList(value: Value | undefined): value is readonly Value[] {
   return Array.isArray(value)
-}
-
-/** Looks up a key that a user chose. Plain indexing would also find inherited members, such as `constructor`. */
-export function ownValue<T>(record: Readonly<Record<string, T>>, key: string): T | undefined {
-  return Object.hasOwn(record, key) ? record[key] : undefined
 }
 
 /** Returns the mapping at `key`, or an empty mapping if there is none. */

@@ -238,7 +238,7 @@ export class NodeLiveness {
   }
 
   /** Builds the store update for what a node reported about itself. An undefined `dataPath` clears the stored one. */
-  #patchOf(node: Node, { description, dataPath, diskPressure, loopErrors }: NodeFacts) {
+  #patchOf(node: Node, { description, dataPath, diskPressure, harms, loopErrors }: NodeFacts) {
     const addr = dataPathAddress({ ...node, ...(dataPath !== undefined && { dataPath }) })
     const claims = dataPath === undefined || addr === undefined ? [] : claimsOf({ ...dataPath, addr })
     // Records the log index at which the node first reported each data path address or WireGuard key. If two nodes
@@ -247,7 +247,7 @@ export class NodeLiveness {
       (claim) => [claim, node.claimedSince?.[claim] ?? this.#store.appliedIndex] as const,
     )
     const claimedSince = since.length > 0 ? Object.fromEntries(since) : undefined
-    return { description, dataPath, diskPressure, loopErrors, claimedSince }
+    return { description, dataPath, diskPressure, harms, loopErrors, claimedSince }
   }
 
   /**
@@ -383,9 +383,9 @@ export class NodeLiveness {
   }
 }
 
-function isKnown(node: Node, { description, dataPath, diskPressure, loopErrors }: NodeFacts): boolean {
+function isKnown(node: Node, { description, dataPath, diskPressure, harms, loopErrors }: NodeFacts): boolean {
   return isDeepStrictEqual(
-    [node.description, node.dataPath, node.diskPressure, node.loopErrors],
-    [description, dataPath, diskPressure, loopErrors],
+    [node.description, node.dataPath, node.diskPressure, node.harms, node.loopErrors],
+    [description, dataPath, diskPressure, harms, loopErrors],
   )
 }

@@ -2,6 +2,7 @@ import { clusterOf } from '../../model/cluster-of.js'
 import { errorText } from '../../model/errors.js'
 import { wholeCluster } from '../loop/loop.js'
 import { droppedDataProblems, keptDataWarnings, moveProblems } from './data.js'
+import { harmFindings } from './harms.js'
 import { keyProblems } from './keys.js'
 import { loopProblem, loopProblems } from './loop-errors.js'
 import { networkProblems, nodeProblems, noLeader, simulatedNodeProblems } from './nodes.js'
@@ -43,6 +44,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     }
   }
   const findings: readonly Findings[] = [
+    ...[check(wholeCluster, () => harmFindings(view))].flat(),
     ...services.flatMap((service) => check(service.id, () => listeningProblems(view, service))),
     ...parts.flatMap((part) => check(wholeCluster, () => part.findInSwarm?.(facts))),
     ...parts.flatMap((part) =>

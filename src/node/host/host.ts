@@ -1,3 +1,5 @@
+import type { Harm } from '../../model/harm.js'
+import type { TakenPort, WantedPort } from '../../model/host-ports.js'
 import type { NetworkConsumer } from '../../worker/agent/index.js'
 import type { Finding } from '../../worker/doctor/index.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
@@ -12,6 +14,9 @@ export interface Host {
   readonly isEngineQueued?: () => Promise<boolean>
   /** Checks this host for faults, when a manager asks. */
   readonly examine: () => Promise<readonly Finding[]>
+  /** See `Doctor.findHarms`. Absent on a simulated host, like `findTakenPorts`. */
+  readonly findHarms?: () => Promise<readonly Harm[]>
+  readonly findTakenPorts?: (ports: readonly WantedPort[]) => Promise<readonly TakenPort[]>
   /** Looks up a node-local network in the engine by name or ID. Returns its name, or undefined if there is none. */
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   readonly network: HostNetwork

@@ -5,6 +5,7 @@ import type { IoEnv } from '../../env/io.js'
 import { pressureText } from '../../model/disk.js'
 import { SwarmError } from '../../model/errors.js'
 import { doctorCall } from '../../wire/calls/doctor-call.js'
+import { portsCall } from '../../wire/calls/ports-call.js'
 import type { TunnelMessage } from '../../wire/index.js'
 import { CallServer, handle, type Handler } from '../../wire/rpc/index.js'
 import { Agent, EngineProxy, type AgentOptions } from '../../worker/agent/index.js'
@@ -15,7 +16,7 @@ import { defaultClusterPort, parseHostPort } from '../cluster-port/addresses.js'
 import type { Host } from '../host/host.js'
 import type { Membership } from '../membership/membership.js'
 
-type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine'> &
+type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine' | 'findTakenPorts'> &
   Pick<PartHost, 'swarmFolder' | 'archiveState'> &
   Pick<AgentOptions, 'network' | 'openStorage' | 'onRemoved'> &
   Partial<Pick<AgentOptions, 'dial' | 'ownDisk'>> & {
@@ -112,12 +113,13 @@ export class WorkerRole {
 
   /** Returns the server of all calls that managers may make to this node. */
   #callServer(): CallServer {
-    const { engine, examine, managerHandlers = [] } = this.#options
+    const { engine, examine, findTakenPorts, managerHandlers = [] } = this.#options
     const volumes = new NodeVolumes(this.#env, engine, this.agent.deployerFiles)
     return new CallServer(this.#env, [
       ...new EngineProxy(this.#env, engine, (containerId) => this.agent.taskOfContainer(containerId))
         .handlers,
       handle(doctorCall, () => examine()),
+      handle(portsCall, async (ports) => (await findTakenPorts?.(ports)) ?? []),
       ...managerHandlers,
       ...volumes.handlers,
       ...this.#inspector.handlers,

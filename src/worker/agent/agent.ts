@@ -7,6 +7,7 @@ import { LoopErrors } from '../../model/loop-errors.js'
 import type { Executor } from '../executor/interface.js'
 import type { AskDeployerFiles, DeployerFiles } from '../../model/access.js'
 import type { DataPathDescription } from '../../model/data-path.js'
+import type { Harm } from '../../model/harm.js'
 import { errorText, isTransient, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/node-absence.js'
 import type { NodeFacts } from '../../model/node-facts.js'
@@ -50,6 +51,8 @@ export interface AgentOptions {
   readonly openStorage: () => Promise<TaskStorage>
   /** Sets up overlay networking from the state that the managers send. Absent if this node has no overlay support. */
   readonly network?: NetworkConsumer
+  /** See `Doctor.findHarms`. */
+  readonly findHarms?: () => Promise<readonly Harm[]>
   /** Opens a new connection to any manager within the timeout. */
   readonly dial: (timeoutMs: number) => Promise<Connection>
   /** Adds labels, generic resources and `TLSInfo` to the executor's description of this node. */
@@ -321,6 +324,7 @@ export class Agent {
           else proxies.setTables(applied, acknowledge)
           // Reports changes at once, for example that a program on the host is using a published port.
           if (!isDeepStrictEqual(network.description, this.#networkFacts)) this.redescribe()
+          else void this.#reportNewHarms()
         },
       })
     network?.watchSilentPeers?.((nodeIds) => proxies?.setSilent(nodeIds))
@@ -529,8 +533,13 @@ export class Agent {
     })
   }
 
+  async #reportNewHarms(): Promise<void> {
+    if (!isDeepStrictEqual((await this.#options.findHarms?.()) ?? [], this.#facts.harms ?? []))
+      this.redescribe()
+  }
+
   async #describe(): Promise<NodeFacts> {
-    const { executor, hostname, describe, network } = this.#options
+    const { executor, hostname, describe, network, findHarms } = this.#options
     const own = {
       ...(await executor.describe()),
       ...this.#helpers.clusterVolumes?.description,
@@ -540,8 +549,14 @@ export class Agent {
     // The first description must have the pressure too, or a restart would let new tasks onto a full disk.
     if (this.#running === undefined) this.disk?.check()
     const diskPressure = this.disk?.pressure
+    const harms = findHarms === undefined ? [] : await findHarms()
     const loopErrors = this.#errors.list
-    const facts = { description, ...(diskPressure && { diskPressure }), ...(loopErrors && { loopErrors }) }
+    const facts = {
+      description,
+      ...(diskPressure && { diskPressure }),
+      ...(harms.length > 0 && { harms }),
+      ...(loopErrors && { loopErrors }),
+    }
     if (network === undefined) return facts
     this.#driverProblem = await withDeadline(this.#env, engineTimeoutMs, async (signal) => {
       try {

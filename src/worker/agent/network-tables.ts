@@ -209,12 +209,11 @@ function changedRows<T extends { readonly id: string }>(
 
 /** Truncates the texts and lists in this node's data path description to the sizes that managers accept. */
 export function boundedDescription(description: DataPathDescription): DataPathDescription {
-  const { problem, warnings, takenPorts, faults, hostAddresses } = description
+  const { problem, warnings, faults, hostAddresses } = description
   return {
     ...description,
     ...(problem !== undefined && { problem: problem.slice(0, maxDataPathTextLength) }),
     ...(hostAddresses !== undefined && { hostAddresses: hostAddresses.slice(0, maxHostAddresses) }),
-    ...(takenPorts !== undefined && { takenPorts: takenPorts.slice(0, maxDataPathWarnings) }),
     ...(faults !== undefined && {
       faults: faults
         .slice(0, maxDataPathWarnings)

@@ -84,3 +84,9 @@ export function macOf(address: string): string {
   const bytes = address.split('.').map((byte) => Number(byte).toString(16).padStart(2, '0'))
   return ['02', '42', ...bytes].join(':')
 }
+
+/** Whether two sockets at these addresses cannot have the same port. `*` means both families. */
+export function addressesOverlap(a: string, b: string): boolean {
+  if (a === '*' || b === '*' || a === b) return true
+  return isIpv6(a) === isIpv6(b) && (isWildcard(a) || isWildcard(b))
+}

@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
+import { systemFiles } from '../../env/system-files.js'
 import type {
   DataPathDescription,
   DataPathEndpoint,
@@ -9,6 +10,7 @@ import type {
   NetworkTables,
 } from '../../model/data-path.js'
 import { errorText, wrongState } from '../../model/errors.js'
+import type { Harm } from '../../model/harm.js'
 import { forgetConnections, forgetUnaccepted } from './apply/connections.js'
 import { Firewalld } from './apply/firewalld.js'
 import { findUnderlay, isIpv6Enabled } from './apply/host-addresses.js'
@@ -36,6 +38,8 @@ import { memoize } from '../../env/memoize.js'
 import { claimOf, collide, meshAddresses, type HeldPorts, type PublishedPort } from './plan/published.js'
 import { PortHolder } from './ports/holder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
+import { hostListeners } from './ports/host-listeners.js'
+import { KeptPorts } from './ports/kept-ports.js'
 import { sourceAddresses } from './ports/local-addresses.js'
 import { SavedGateway } from './saved-gateway.js'
 import { usableNodes, type UsableNodes } from './usable-nodes.js'
@@ -157,6 +161,12 @@ export class KernelDataPath implements DataPath {
       env,
       proxy: this.#proxy,
       file: new BootFile(join(stateDir, 'ports.json')),
+      kept: new KeptPorts({
+        env,
+        listeners: () => hostListeners(kernel),
+        files: systemFiles,
+        path: join(stateDir, 'kept-ports.json'),
+      }),
     })
     this.#underlay = { address: addr, mtu: 1500 }
   }
@@ -174,8 +184,7 @@ export class KernelDataPath implements DataPath {
 
   get description(): DataPathDescription {
     const { publicKeys } = this.#tunnel
-    const { takenPorts } = this.#ports
-    const warnings = [...this.#ports.warnings, ...(this.#dns?.warnings ?? [])]
+    const warnings = this.harms.map(({ text }) => text)
     return {
       addr: this.#addr,
       ...(this.gateway && {
@@ -187,8 +196,11 @@ export class KernelDataPath implements DataPath {
       ...(this.#hasIpv6Mesh && { ipv6: true }),
       ...(publicKeys !== undefined && { publicKeys }),
       ...(warnings.length > 0 && { warnings }),
-      ...(takenPorts.length > 0 && { takenPorts }),
     }
+  }
+
+  get harms(): readonly Harm[] {
+    return [...this.#ports.harms, ...(this.#dns?.warnings ?? []).map((text) => ({ text, isFault: false }))]
   }
 
   get #hasIpv6Mesh(): boolean {
@@ -611,7 +623,7 @@ export class KernelDataPath implements DataPath {
     const isStale = !isDeepStrictEqual(this.#lastQuery, this.#hostQuery(this.#tables))
     if (isStale || this.#firewalld.problem !== undefined) this.#watch.doubtHost()
     const lacksUplink = this.#parts.lacks(hostPart, this.gateway?.device ?? '')
-    const isDue = (await this.#proxy.hasDied()) || this.#tunnel.isNeeded || this.#ports.warnings.length > 0
+    const isDue = (await this.#proxy.hasDied()) || this.#tunnel.isNeeded || this.#ports.harms.length > 0
     if (isDue) this.#reservation = undefined
     if (isDue || lacksUplink) await this.#apply(sharedParts)
   }
@@ -664,6 +676,7 @@ export class KernelDataPath implements DataPath {
     if (hadTunnel !== this.#tunnel.isNeeded) await this.#updateZones()
     const reservation = this.#reserve(input, !isIncomplete || this.#isUnused)
     const held = await reservation.held
+    if (input?.tables !== undefined) await this.#ports.keepRefused()
     if (this.#isUnused) return undefined
     const host = planHost({ ...reservation, tables, underlay, held })
     return { ...this.#tunnel.plan(host), isIncomplete }
@@ -673,7 +686,7 @@ export class KernelDataPath implements DataPath {
   #reserve(input: MeshInput | undefined, isComplete: boolean): Reservation {
     const [last, gateway] = [this.#reservation, input?.gateway]
     const ports = input === undefined ? [] : portsOf(input)
-    const mustRetry = this.#hasSharedFailure || this.#ports.takenPorts.length > 0
+    const mustRetry = this.#hasSharedFailure || this.#ports.harms.length > 0
     if (!mustRetry && gateway && last?.gateway === gateway && areSameForHost(last.ports, ports, gateway))
       return last
     const reservation = { gateway, ports, held: this.#ports.hold(ports, isComplete) }

@@ -1,4 +1,5 @@
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
+import type { Harm } from '../../model/harm.js'
 import type { Gateway, GatewaySettings } from './gateway.js'
 import type { LocalEndpoint } from './local-endpoint.js'
 
@@ -17,6 +18,8 @@ export interface Drift {
 export interface DataPath {
   /** This node's network capabilities, as probed at startup. `warnings` can change later. */
   readonly description: DataPathDescription
+  /** The published ports that this host cannot serve, and failures of its DNS server. */
+  readonly harms: readonly Harm[]
 
   /** Replaces the desired overlay state (nodes, networks, endpoints). Resolves once the kernel matches it. */
   setTables(tables: NetworkTables): Promise<void>

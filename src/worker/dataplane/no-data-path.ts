@@ -7,6 +7,7 @@ import type { LocalEndpoint } from './local-endpoint.js'
 /** A stand-in for hosts that cannot carry traffic between nodes. Networks on such a host stay local to it. */
 export class NoDataPath implements DataPath {
   readonly description: DataPathDescription
+  readonly harms = []
   readonly failures = []
   readonly repaired = 0
   readonly gateway = undefined

@@ -1,8 +1,10 @@
 import { mkdir } from 'node:fs/promises'
+import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import type { Env } from '../../env/env.js'
 import type { DataPathDescription, NetworkTables } from '../../model/data-path.js'
 import { SwarmError } from '../../model/errors.js'
+import type { TakenPort, WantedPort } from '../../model/host-ports.js'
 import { hostKernel } from './apply/host-kernel.js'
 import { NetworkPlugin } from './attach/index.js'
 import { DnsSupervisor } from './dns/supervisor.js'
@@ -12,6 +14,7 @@ import { openDataPath } from './open.js'
 import { ProbeResponder } from './peers/host-probe.js'
 import { PeerProbes } from './peers/peer-probes.js'
 import { probePeer } from './peers/probe.js'
+import { hostListeners, listenersInTheWay } from './ports/host-listeners.js'
 
 /** Combines a daemon's data path, DNS server, network plugin for the engine, and probes of other nodes. */
 export class NodeNetwork {
@@ -73,6 +76,22 @@ export class NodeNetwork {
   /** The UDP port of the data path. Undefined until the managers have sent the network state. */
   get port(): number | undefined {
     return this.#tables?.port
+  }
+
+  /** Returns the programs and containers of this host that have one of the ports. @throws if `ss` fails. */
+  async findTakenPorts(wanted: readonly WantedPort[]): Promise<readonly TakenPort[]> {
+    // skepd itself holds the ports of containers in overlay networks.
+    const held = this.dataPath
+      .endpoints()
+      .flatMap(({ hostPorts = [] }) => hostPorts)
+      .map(({ protocol, hostPort: port, hostAddr: address = '*' }) => ({
+        protocol,
+        port,
+        address,
+        program: 'skepd',
+        isContainer: true,
+      }))
+    return listenersInTheWay(wanted, [...(await hostListeners(hostKernel)), ...held], networkInterfaces())
   }
 
   /** Applies the network state that the managers sent. Resolves when it is in effect. */

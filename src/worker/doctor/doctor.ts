@@ -1,5 +1,7 @@
 import { inTime } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
+import { harmLimits, type Harm } from '../../model/harm.js'
+import { printable } from '../../model/printable.js'
 import type { Measurements } from './checks/check.js'
 import { checks } from './checks/index.js'
 import type { Facts } from './facts.js'
@@ -10,14 +12,20 @@ export type Gauges = { readonly [K in keyof Facts]: () => Promise<Facts[K]> }
 
 /** Timeout for each measurement that the checks use. A timeout is itself reported as a problem. */
 const measureMs = 12_000
+/** How long `findHarms` reuses the measurements that cost a program or a call to the engine. */
+const reuseMs = 60_000
 
-/** Runs all health checks on this node, for `skep doctor`. */
+/** Runs all health checks on this node, for `skep doctor`, and the cheap ones for the status. */
 export class Doctor {
   readonly #env: Env
   readonly #gauges: Gauges
   #running: Promise<readonly Finding[]> | undefined
+  readonly #networkIds: () => readonly string[]
+  #recent: { readonly key: string; readonly measurements: Partial<Measurements> } | undefined
 
-  constructor(env: Env, gauges: Gauges) {
+  /** @param networkIds lists the node's networks. A new one is examined at once. */
+  constructor(env: Env, gauges: Gauges, networkIds: () => readonly string[]) {
+    this.#networkIds = networkIds
     this.#env = env
     this.#gauges = gauges
   }
@@ -28,9 +36,30 @@ export class Doctor {
     return this.#running
   }
 
+  /** Returns the findings that harm services, faults first. Cheap enough for each change of a network. Never rejects. */
+  async findHarms(): Promise<readonly Harm[]> {
+    const { engine, clashes, dataPathHarms } = this.#gauges
+    const key = [Math.floor(this.#env.monotonicMs() / reuseMs), ...this.#networkIds()].join()
+    if (this.#recent?.key !== key)
+      this.#recent = { key, measurements: { engine: this.#inTime(engine), clashes: this.#inTime(clashes) } }
+    const findings = await runChecks({ ...this.#recent.measurements, dataPathHarms: dataPathHarms() })
+    return findings
+      .flatMap(({ harms, result, measured }) =>
+        harms
+          ? {
+              ...harms,
+              text: printable(measured).slice(0, harmLimits.textLength),
+              isFault: result === 'fail',
+            }
+          : [],
+      )
+      .sort((a, b) => Number(b.isFault) - Number(a.isFault))
+      .slice(0, harmLimits.count)
+  }
+
   async #examine(): Promise<readonly Finding[]> {
-    const measurements = this.#measure()
-    return (await Promise.all(checks.map(({ examine }) => examine(measurements)))).flat()
+    this.#recent = undefined
+    return (await runChecks(this.#measure())).map(({ harms: _scope, ...finding }) => finding)
   }
 
   #measure(): Measurements {
@@ -39,6 +68,7 @@ export class Doctor {
       engine: this.#inTime(gauges.engine),
       leftovers: this.#inTime(gauges.leftovers),
       network: this.#inTime(gauges.network),
+      dataPathHarms: this.#inTime(gauges.dataPathHarms),
       clusterPort: this.#inTime(gauges.clusterPort),
       dataPort: this.#inTime(gauges.dataPort),
       packets: this.#inTime(gauges.packets),
@@ -65,4 +95,8 @@ export class Doctor {
     if (measured === undefined) throw new Error(`it took longer than ${measureMs} ms`)
     return measured.value
   }
+}
+
+async function runChecks(measurements: Partial<Measurements>) {
+  return (await Promise.all(checks.map(({ examine }) => examine(measurements)))).flat()
 }

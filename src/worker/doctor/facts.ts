@@ -1,4 +1,5 @@
 import type { MeasuredDisk } from '../../model/disk.js'
+import type { Harm } from '../../model/harm.js'
 import type { EngineInfo } from '../../client/responses.js'
 import type { PathProbeResult } from './packets/probe.js'
 import type { HostEngine } from '../engine/interface.js'
@@ -10,6 +11,7 @@ export interface Facts {
   readonly leftovers: ReadonlyMap<string, number>
   /** The state of overlay networking. Undefined if the node only simulates its containers. */
   readonly network: NetworkState | undefined
+  readonly dataPathHarms: readonly Harm[]
   readonly clusterPort: PortState
   /** The state of the UDP port for overlay traffic. Undefined if the node only simulates its containers. */
   readonly dataPort: PortState | undefined
@@ -54,8 +56,6 @@ export interface NetworkState {
   readonly problem?: string
   /** One line for each failure to set up networking on this host. */
   readonly failures: readonly string[]
-  /** One message for each published port that this host cannot serve. */
-  readonly portWarnings: readonly string[]
 }
 
 export interface PortState {

@@ -1,3 +1,3 @@
-export { Doctor } from './doctor.js'
+export { Doctor, type Gauges } from './doctor.js'
 export { NetworkExaminer } from './packets/network-examiner.js'
 export type { Finding } from './finding.js'

@@ -55,7 +55,11 @@ function writeTroubles(tx: Tx, name: string): void {
   }
 
   const up = addNode('up', {
-    dataPath: { addr: '10.0.0.1', faults: [{ text: name }], takenPorts: ['80/tcp'] },
+    dataPath: { addr: '10.0.0.1', faults: [{ text: name }] },
+    harms: [
+      { text: name, isFault: true, port: '80/tcp' },
+      { text: name, isFault: true },
+    ],
   })
   const down = addNode('down', { status: { state: 'down', message: name, addr: '' } })
   addNode('manager', { role: 'manager' })

@@ -20,6 +20,7 @@ import type { attachmentCalls } from '../../../src/node/attachments/calls.js'
 import type { discoverCall } from '../../../src/features/discovery/calls.js'
 import type { dataKeyCall } from '../../../src/wire/calls/data-key-call.js'
 import type { doctorCall } from '../../../src/wire/calls/doctor-call.js'
+import type { portsCall } from '../../../src/wire/calls/ports-call.js'
 import type { engineCalls } from '../../../src/wire/calls/engine-call.js'
 import type * as managerCalls from '../../../src/wire/calls/manager-calls.js'
 
@@ -49,7 +50,11 @@ export interface Roots {
     managers: NodeCalls<typeof managerCalls>
     discovery: NodeCalls<{ discover: typeof discoverCall }>
     attachments: NodeCalls<typeof attachmentCalls>
-    nodes: NodeCalls<{ doctor: typeof doctorCall; engine: typeof engineCalls.request }>
+    nodes: NodeCalls<{
+      doctor: typeof doctorCall
+      ports: typeof portsCall
+      engine: typeof engineCalls.request
+    }>
     volumes: {
       calls: NodeCalls<typeof volumeCalls & { removed: typeof volumeRemovedCall }>
       archive: ArchiveRecord

@@ -1,3 +1,4 @@
+import { ownValue } from '../../../env/own.js'
 import type {
   EndpointSpec,
   Placement,
@@ -17,7 +18,6 @@ import type {
   ServiceModel,
   UpdateModel,
 } from '../model.js'
-import { ownValue } from '../tree.js'
 import { nanos, toContainerSpec } from './container.js'
 import { mustComplete } from './dependencies.js'
 import { containerOptionLabels } from './labels.js'

@@ -78,7 +78,11 @@ Ordering a certificate agrees to the terms of the certificate authority.`,
     )
     process.exitCode = await deployProxy(api, spec, existing, format)
     const { problems } = await call(api, 'GET /skep/v1/status')
-    if (existing === undefined && !force && problems.some(({ kind }) => kind === 'proxy-port')) {
+    if (
+      existing === undefined &&
+      !force &&
+      problems.some((one) => one.kind === 'port-taken' && one.services.includes(proxyName))
+    ) {
       await call(api, 'DELETE /services/{id}', { id: proxyName })
       throw new Error('the proxy was removed again, because its ports are taken. Free them, or add --force')
     }

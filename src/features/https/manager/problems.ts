@@ -1,5 +1,4 @@
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
-import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { siteUsers } from '../../../manager/policy/site-guards.js'
 import { portAdvice } from '../../../manager/problems/ports.js'
 import {
@@ -174,7 +173,7 @@ function adviceFor(cause: (typeof siteFailures)[number], host: string, service: 
 
 /** Finds the proxies that do not work, and the nodes that do not lead to them. */
 export function proxyProblems(view: View): readonly Problem[] {
-  const deaf = proxyTasks(view)
+  return proxyTasks(view)
     .filter((task) => servesAsDesired(task) && task.status.portless === true)
     .map(({ id, nodeId = '', serviceAnnotations: { name } }): Problem => ({
       id: problemId('not-listening', id),
@@ -189,25 +188,4 @@ export function proxyProblems(view: View): readonly Problem[] {
       ],
       services: [name],
     }))
-  return [...portProblems(view), ...deaf]
-}
-
-/** Finds the nodes on which another program has a port of a proxy, so that their clients reach no site. */
-function portProblems(view: View): readonly Problem[] {
-  return view.services.by('http', 'proxy').flatMap(({ id, spec, endpoint }) => {
-    const ports = (endpoint?.ports ?? []).map(
-      ({ PublishedPort, Protocol = 'tcp' }) => `${PublishedPort}/${Protocol}`,
-    )
-    return view.nodes.unsorted().flatMap((node): Problem | readonly [] => {
-      const taken = ports.filter((port) => node.dataPath?.takenPorts?.includes(port))
-      if (taken.length === 0 || node.status.state !== 'ready') return []
-      return {
-        id: problemId('proxy-port', id, node.id),
-        kind: 'proxy-port',
-        text: `node ${hostnameOf(node)} does not serve the sites: another program has the port ${taken.join(' and ')}`,
-        advice: [{ text: `Stop the program or container that has the port on ${nodeArgument(view, node)}.` }],
-        services: [spec.Name ?? ''],
-      }
-    })
-  })
 }

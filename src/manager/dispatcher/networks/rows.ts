@@ -22,6 +22,7 @@ import {
 import { statusAddress } from '../../../model/node-address.js'
 import { hostAddress } from '../../../model/peer-checks.js'
 import { guardsOf, isProxy, proxyNetwork, routesOf } from '../../../model/sites.js'
+import { stackOf } from '../../../model/stack.js'
 import { isDesired, isRunning, mayRun } from '../../../model/task-predicates.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
 
@@ -159,10 +160,15 @@ export function serviceRow(
   )
   const { drainDelayMs: _forManagers, containerName, ...options } = networkLabelsOf(spec.Labels)
   const ownName = ingress ? undefined : containerName
+  // The label is a user's text, and every node of the network gets it.
+  const stack = ingress ? undefined : stackOf({ spec })?.slice(0, maxDnsNameLength)
+  const forcedUpdates = ingress ? (spec.TaskTemplate?.ForceUpdate ?? 0) : 0
   const isOneContainer = ownName !== undefined && (spec.Mode?.Replicated?.Replicas ?? 1) <= 1
   return {
     id,
     names: [...new Set([spec.Name ?? '', ...aliases, ownName ?? ''])].filter((name) => name !== ''),
+    ...(stack !== undefined && { stack }),
+    ...(forcedUpdates > 0 && { forcedUpdates }),
     ...(isOneContainer && { isOneContainer }),
     virtualIps: endpoint.virtualIPs.flatMap((virtualIp) =>
       virtualIp.networkId === networkId && virtualIp.addr !== '' ? [withoutPrefix(virtualIp.addr)] : [],

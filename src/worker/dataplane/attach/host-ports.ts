@@ -2,8 +2,8 @@ import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { Programs } from '../apply/programs.js'
 import type { PortMapping } from '../local-endpoint.js'
-import { proxyTitle } from '../ports/sockets.js'
-import { collide, protocolOf, type HostSocket } from '../plan/published.js'
+import { hostListeners } from '../ports/host-listeners.js'
+import { collide, protocolOf } from '../plan/published.js'
 
 /** A container port to publish on one host port in the range `from` to `to`. If both are 0, any free port will do. */
 export interface DesiredHostPort extends Omit<PortMapping, 'hostPort'> {
@@ -29,7 +29,11 @@ export async function chooseHostPorts(
   bindAddress?: string,
 ): Promise<readonly PortMapping[]> {
   if (desired.length === 0) return []
-  const listeners = await listListeners(programs)
+  const listeners = (await hostListeners(programs)).map(({ protocol, port, address }) => ({
+    protocol: protocolOf(protocol),
+    hostPort: port,
+    hostAddr: address,
+  }))
   const chosen: PortMapping[] = []
   for (const { from, to, ...given } of desired) {
     const port = { ...(bindAddress !== undefined && { hostAddr: bindAddress }), ...given }
@@ -56,25 +60,4 @@ function anyPort(env: Env): readonly number[] {
   const all = range(firstFreePort, lastFreePort)
   const start = env.randomInt(all.length)
   return [...all.slice(start), ...all.slice(0, start)]
-}
-
-/**
- * Lists the listening sockets of other programs. Parses `ss` lines such as `tcp LISTEN 0 511 127.0.0.1:80 0.0.0.0:*
- * users:(("node",pid=12,fd=20))`.
- */
-async function listListeners(programs: Programs): Promise<readonly HostSocket[]> {
-  const text = await programs.run('ss', ['-Hlnp', '--tcp', '--udp', '--sctp'])
-  return text.split('\n').flatMap((line) => {
-    const [protocol = '', , , , local = ''] = line.split(/\s+/)
-    const [, address = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(local) ?? []
-    if (port === undefined || line.includes(`pid=${process.pid},`) || line.includes(`"${proxyTitle}"`))
-      return []
-    return [
-      {
-        protocol: protocolOf(protocol),
-        hostPort: Number(port),
-        ...(address !== '*' && { hostAddr: address }),
-      },
-    ]
-  })
 }

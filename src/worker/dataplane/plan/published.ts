@@ -1,4 +1,4 @@
-import { isIpv6, isWildcard, taskAddress, taskAddress6 } from '../addresses.js'
+import { addressesOverlap, isIpv6, taskAddress, taskAddress6 } from '../addresses.js'
 import type { PortMapping } from '../local-endpoint.js'
 import type {
   DataPathEndpoint,
@@ -22,6 +22,8 @@ export interface HostPortClaim {
   readonly at: readonly string[]
   /** True if the port belongs to one container. `at` then has addresses only, as in `--publish 127.0.0.1:80:80`. */
   readonly isHostMode: boolean
+  /** See `DataPathService.forcedUpdates`. */
+  readonly forcedUpdates?: number
   /** The IPv4 address and the port to which the IPv6 proxy forwards its clients. */
   readonly to: { readonly host: string; readonly port: number }
 }
@@ -74,16 +76,15 @@ export const claimOf = ({ protocol, hostPort, hostAddr }: PortMapping): ClaimedP
 })
 
 /** The host's side of a port mapping. */
-export type HostSocket = Omit<PortMapping, 'containerPort'>
+type HostSocket = Omit<PortMapping, 'containerPort'>
 
 /** Whether two host port bindings conflict: same protocol and port, and overlapping addresses. */
 export function collide(a: HostSocket, b: HostSocket): boolean {
-  return a.protocol === b.protocol && a.hostPort === b.hostPort && overlap(a.hostAddr, b.hostAddr)
-}
-
-function overlap(a: string | undefined, b: string | undefined): boolean {
-  if (a === undefined || b === undefined || a === b) return true
-  return isIpv6(a) === isIpv6(b) && (isWildcard(a) || isWildcard(b))
+  return (
+    a.protocol === b.protocol &&
+    a.hostPort === b.hostPort &&
+    addressesOverlap(a.hostAddr ?? '*', b.hostAddr ?? '*')
+  )
 }
 
 export const hostModePorts = memoize(({ addresses, hostPorts }: GatewayEndpoint): readonly PublishedPort[] =>
@@ -130,6 +131,7 @@ const servicePorts = memoize(
           port: PublishedPort,
           at: placesOf(PublishedPort, TargetPort, protocolOf(Protocol)),
           isHostMode: false,
+          ...(service.forcedUpdates !== undefined && { forcedUpdates: service.forcedUpdates }),
           to: { host: router, port: PublishedPort },
           targetPort: TargetPort,
           targets,

@@ -4,6 +4,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { sleep, type Env } from '../../../env/env.js'
 import { groupBy } from '../../../env/group-by.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
+import type { Harm } from '../../../model/harm.js'
+import { portText } from '../../../model/host-ports.js'
 import { isIpv6 } from '../addresses.js'
 import type { BootFile } from '../boot-file.js'
 import {
@@ -15,7 +17,9 @@ import {
 } from '../plan/published.js'
 import { localAddresses, type Interfaces } from './local-addresses.js'
 import type { Ipv6Proxy } from './ipv6-proxy.js'
-import { bindProblem, reserve } from './sockets.js'
+import type { KeptPorts } from './kept-ports.js'
+import { isOnLoopback } from './listening-sockets.js'
+import { bindProblem, reserve, takenProblem } from './sockets.js'
 
 export interface PortHolderOptions {
   readonly env: Env
@@ -23,6 +27,7 @@ export interface PortHolderOptions {
   readonly proxy: Pick<Ipv6Proxy, 'update'>
   /** Tells the next skepd which addresses this one held, by `claimKey`. */
   readonly file?: Pick<BootFile<HeldRecord>, 'read' | 'write' | 'remove'>
+  readonly kept?: KeptPorts
   /** Lists the host's network interfaces. Tests replace it. */
   readonly interfaces?: () => Interfaces
 }
@@ -48,8 +53,6 @@ interface Holding {
  */
 const release = { waitMs: 1000, pauseMs: 5 }
 
-const portOf = ({ protocol, port }: HostPortClaim) => `${port}/${protocol}`
-
 /**
  * Reserves published ports by binding sockets to them, so that no other program can take them. Also detects ports that
  * another program already uses: `--publish 22:22` must not cut off ssh.
@@ -58,23 +61,25 @@ export class PortHolder {
   readonly #env: Env
   readonly #proxy: PortHolderOptions['proxy']
   readonly #file: PortHolderOptions['file']
+  readonly #kept: KeptPorts | undefined
   /** The content of `#file`. Undefined until it has been read. */
   #saved: HeldRecord | undefined
   readonly #interfaces: () => Interfaces
   readonly #holdings = new Map<string, Holding>()
   readonly #calls = new SerialQueue()
-  /** The monotonic time until which each just-released port may still appear to be in use, keyed by `portOf`. */
+  /** The monotonic time until which each just-released port may still appear to be in use, keyed by `portText`. */
   readonly #releasedUntilMs = new Map<string, number>()
 
-  constructor({ env, proxy, file, interfaces = networkInterfaces }: PortHolderOptions) {
+  constructor({ env, proxy, file, kept, interfaces = networkInterfaces }: PortHolderOptions) {
     this.#env = env
     this.#proxy = proxy
     this.#file = file
+    this.#kept = kept
     this.#interfaces = interfaces
   }
 
   /**
-   * Reserves exactly these ports and releases all others. Retries ports that were in use before.
+   * Reserves exactly these ports and releases all others. Retries ports that were in use before, unless they are kept.
    * @param isComplete false if claims may be missing, as just after a restart. The IPv6 proxy then stays as it is.
    * @returns the addresses on which each port is reserved.
    */
@@ -96,7 +101,8 @@ export class PortHolder {
     for (const [key, { claim, sockets }] of this.#holdings) {
       if (desired.has(key)) continue
       for (const socket of sockets.values()) socket.close()
-      if (sockets.size > 0) this.#releasedUntilMs.set(portOf(claim), this.#env.monotonicMs() + release.waitMs)
+      if (sockets.size > 0)
+        this.#releasedUntilMs.set(portText(claim), this.#env.monotonicMs() + release.waitMs)
       this.#holdings.delete(key)
     }
     // List the interfaces at most once, because listing takes many milliseconds with hundreds of containers.
@@ -140,29 +146,46 @@ export class PortHolder {
     return held
   }
 
+  /**
+   * Keeps the ports that the last `hold` found taken for their programs. Call it only if that call had all ports of the
+   * routing mesh. Never rejects, because the other ports must work on a full disk too.
+   */
+  async keepRefused(): Promise<void> {
+    const refused = [...this.#holdings.values()].flatMap(({ claim, usurped, problems }) =>
+      problems.size > 0 && usurped.length === 0 && !claim.isHostMode ? claim : [],
+    )
+    await this.#kept?.update(refused).catch((error: unknown) => {
+      this.#env.log.warn({ err: error }, 'ports: cannot record which programs have published ports; retrying')
+    })
+  }
+
   async #save(held: HeldRecord): Promise<void> {
     if (isDeepStrictEqual(held, this.#saved)) return
     this.#saved = held
     await (Object.keys(held).length === 0 ? this.#file?.remove() : this.#file?.write(held))
   }
 
-  /** One message for each port that could not be published on some or all of this node's addresses. */
-  get warnings(): readonly string[] {
-    return [...this.#holdings.values()].flatMap(({ claim: { protocol, port }, held, usurped, problems }) => {
+  /** One entry for each port that could not be reserved on some or all of this node's addresses. */
+  get harms(): readonly Harm[] {
+    return [...this.#holdings.values()].flatMap(({ claim, held, usurped, problems }) => {
+      const port = portText(claim)
       if (usurped.length > 0)
-        return [`Another program listens on the published port ${port}/${protocol}. It gets no clients.`]
-      const reasons = [...new Set(problems.values())]
-      if (reasons.length === 0) return []
-      const where = held.length === 0 ? 'on this node' : `at ${[...problems.keys()].join(', ')}`
-      return [`Port ${port}/${protocol} is not published ${where}: ${reasons.join(', ')}.`]
+        return {
+          port,
+          isFault: false,
+          text: `Another program listens on the published port ${port}. It gets no clients.`,
+        }
+      if (problems.size === 0) return []
+      const addresses = [...problems.keys()]
+      const where = held.length === 0 ? 'on this node' : `at ${addresses.join(', ')}`
+      // A program on a loopback address, such as a DNS stub, takes no clients from other hosts.
+      const isFault = held.length === 0 || !addresses.every((address) => isOnLoopback({ address }))
+      return {
+        port,
+        isFault,
+        text: `Port ${port} is not published ${where}: ${[...new Set(problems.values())].join(', ')}.`,
+      }
     })
-  }
-
-  /** The ports that `warnings` is about, such as `80/tcp`. */
-  get takenPorts(): readonly string[] {
-    return [...this.#holdings.values()]
-      .filter(({ usurped, problems }) => usurped.length + problems.size > 0)
-      .map(({ claim }) => portOf(claim))
   }
 
   close(): void {
@@ -199,7 +222,11 @@ export class PortHolder {
       // A UDP socket on the wildcard could reply from another address than the one that its client used.
       const everywhere = protocol === 'udp' ? all : [any6]
       const addresses = at.length === 0 ? everywhere : addressesOf(holding.claim, interfaces).filter(isIpv6)
-      return addresses.map((address) => ({ holding, protocol, address, port, to }))
+      for (const address of addresses)
+        if (this.#kept?.has(holding.claim, address)) holding.problems.set(address, takenProblem)
+      return addresses
+        .filter((address) => !holding.problems.has(address))
+        .map((address) => ({ holding, protocol, address, port, to }))
     })
     const problems = await this.#proxy.update(sockets)
     for (const [at, { holding, address }] of sockets.entries())
@@ -213,12 +240,13 @@ export class PortHolder {
   /** Reserves a port on one IPv4 address. @returns the reason if the port cannot be bound. */
   async #open(holding: Holding, address: string): Promise<string | undefined> {
     const { claim, sockets } = holding
+    if (this.#kept?.has(claim, address)) return takenProblem
     try {
       const protocol = claim.protocol === 'udp' ? 'udp' : 'tcp'
       sockets.set(address, await reserve(this.#env, { protocol, address, port: claim.port }))
       return undefined
     } catch (error) {
-      if (this.#env.monotonicMs() >= (this.#releasedUntilMs.get(portOf(claim)) ?? -Infinity))
+      if (this.#env.monotonicMs() >= (this.#releasedUntilMs.get(portText(claim)) ?? -Infinity))
         return bindProblem(error)
       await sleep(this.#env, release.pauseMs)
       return this.#open(holding, address)

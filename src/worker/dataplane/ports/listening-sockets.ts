@@ -12,7 +12,8 @@ export interface ListeningSocket {
 }
 
 /** Whether the socket is reachable only from inside its namespace, like that of the engine's DNS server. */
-export const isOnLoopback = ({ address }: ListeningSocket): boolean => /^(127\.|::1$)/.test(address)
+export const isOnLoopback = ({ address }: Pick<ListeningSocket, 'address'>): boolean =>
+  /^(127\.|::1$)/.test(address)
 
 /** IP protocol numbers, and the socket state to list: `TCP_LISTEN` (10), or `TCP_CLOSE` (7) for unconnected UDP. */
 const tcp = { name: 'tcp', number: 6, state: 10 }

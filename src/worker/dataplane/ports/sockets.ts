@@ -29,9 +29,11 @@ const maxClients = 8192
 const idleMs = 60_000
 const tcpOptions = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: idleMs }
 
+export const takenProblem = 'another program has it'
+
 /** Returns the reason, for users, why a socket cannot listen. */
 export const bindProblem = (error: unknown): string =>
-  (error as NodeJS.ErrnoException).code === 'EADDRINUSE' ? 'another program has it' : errorText(error)
+  (error as NodeJS.ErrnoException).code === 'EADDRINUSE' ? takenProblem : errorText(error)
 
 /**
  * Reserves a port on an IPv4 address. nftables translates connections before they reach the socket. If the rules are

@@ -7,8 +7,8 @@ export type Measurements = { readonly [K in keyof Facts]: Promise<Facts[K]> }
 
 export interface Check {
   readonly name: string
-  /** Runs the check. Returns an empty list if it does not apply to this node. Never rejects. */
-  readonly examine: (measurements: Measurements) => Promise<readonly Finding[]>
+  /** Runs the check. Returns an empty list if it does not apply to this node, or lacks its measurement. Never rejects. */
+  readonly examine: (measurements: Partial<Measurements>) => Promise<readonly (Finding & Verdict)[]>
 }
 
 /**
@@ -23,7 +23,7 @@ export function check<K extends keyof Facts>(
   return {
     name,
     async examine(measurements) {
-      const verdicts = await measurements[fact].then(judge).catch(notMeasured)
+      const verdicts = (await measurements[fact]?.then(judge).catch(notMeasured)) ?? []
       return [verdicts].flat().map((verdict) => ({ check: name, ...verdict }))
     },
   }

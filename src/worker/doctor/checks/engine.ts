@@ -1,6 +1,6 @@
 import type { EngineInfo } from '../../../client/responses.js'
 import type { EngineState } from '../facts.js'
-import { fail, ok, warn, type Verdict } from '../finding.js'
+import { fail, harming, ok, warn, type Verdict } from '../finding.js'
 import { check } from './check.js'
 
 /** Wraps a check so that it is skipped if the engine does not respond. */
@@ -22,9 +22,12 @@ export const engineChecks = [
     if ('problem' in response && response.isInSwarmMode !== true) return []
     return !('problem' in response) && (response.Swarm?.LocalNodeState || 'inactive') === 'inactive'
       ? ok('off')
-      : fail(
-          'the engine itself is in a swarm, whose networks and ports conflict with those of Skep',
-          `To take that swarm over, run "skep migrate --check" on its manager. To give it up: \`docker --host ${url} swarm leave --force\``,
+      : harming(
+          {},
+          fail(
+            'the engine itself is in a swarm, whose networks and ports conflict with those of Skep',
+            `To take that swarm over, run "skep migrate --check" on its manager. To give it up: \`docker --host ${url} swarm leave --force\``,
+          ),
         )
   }),
   check(
@@ -36,11 +39,15 @@ export const engineChecks = [
         ...(MemoryLimit === false ? ['memory'] : []),
         ...(CpuCfsQuota === false ? ['CPU'] : []),
       ]
+      const limits = missing.map((name) => (name === 'CPU' ? 'NanoCPUs' : 'MemoryBytes'))
       return missing.length === 0
         ? ok(measured)
-        : warn(
-            `${measured}: the engine cannot limit ${missing.join(' and ')}`,
-            'Add `cgroup_enable=memory` to the kernel’s command line, or use a kernel with these controllers, then reboot',
+        : harming(
+            { limits },
+            warn(
+              `${measured}: the engine cannot limit ${missing.join(' and ')}`,
+              'Add `cgroup_enable=memory` to the kernel’s command line, or use a kernel with these controllers, then reboot',
+            ),
           )
     }),
   ),

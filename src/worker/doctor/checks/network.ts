@@ -1,11 +1,13 @@
+import { portKeptMinutes } from '../../../model/host-ports.js'
 import { argv, inline } from '../../../model/shell.js'
 import { gatewayNetworkName } from '../../dataplane/gateway.js'
 import type { PortState } from '../facts.js'
-import { fail, ok, warn, type Verdict } from '../finding.js'
+import { fail, harming, ok, warn, type Verdict } from '../finding.js'
 import { goalChecks } from '../packets/verdicts.js'
 import { check } from './check.js'
 
 const restart = 'systemctl restart skepd'
+const portFix = `Publish another port, or end that program. Skep takes the port after ${portKeptMinutes} minutes, or at once with \`docker service update --force SERVICE\``
 
 export const networkChecks = [
   check('kernel and programs', 'network', (network) => {
@@ -35,20 +37,28 @@ export const networkChecks = [
   ...goalChecks.map(({ name, judge }) =>
     check(name, 'packets', (results) => (results ? judge(results) : [])),
   ),
-  check('published ports', 'network', (network) =>
-    (network?.portWarnings ?? []).map((text) =>
-      warn(text, 'End that program, or publish another port: `docker service update --publish-add …`'),
+  check('published ports', 'dataPathHarms', (harms) =>
+    harms.flatMap(({ port, text, isFault }) =>
+      port === undefined ? [] : harming({ port }, (isFault ? fail : warn)(text, portFix)),
+    ),
+  ),
+  check('DNS', 'dataPathHarms', (harms) =>
+    harms.flatMap(({ port, text }) =>
+      port === undefined ? harming({}, warn(text, 'See the log: `journalctl -u skepd`')) : [],
     ),
   ),
   check('subnets', 'clashes', (clashes) =>
     clashes.length === 0
       ? ok('no network has addresses that this host uses')
       : clashes.map(({ network, subnet, route, device }) =>
-          warn(
-            `network ${network} (${subnet}) overlaps with ${route} on ${device}, so its containers cannot reach addresses there`,
-            network === gatewayNetworkName
-              ? 'Give it a free subnet, as docs/networks.md describes'
-              : `Create the network again with a free subnet: ${inline(argv('docker network create --driver overlay --subnet SUBNET', network))}`,
+          harming(
+            network === gatewayNetworkName ? {} : { network },
+            warn(
+              `network ${network} (${subnet}) overlaps with ${route} on ${device}, so its containers cannot reach addresses there`,
+              network === gatewayNetworkName
+                ? 'Give it a free subnet, as docs/networks.md describes'
+                : `Create the network again with a free subnet: ${inline(argv('docker network create --driver overlay --subnet SUBNET', network))}`,
+            ),
           ),
         ),
   ),

@@ -1,9 +1,9 @@
 import type { Programs } from '../../dataplane/apply/programs.js'
+import { addressesOverlap } from '../../dataplane/addresses.js'
+import { hostListeners } from '../../dataplane/ports/host-listeners.js'
 import { doSubnetsOverlap, parseIpSubnet } from '../../../model/ip.js'
 import type { Clash, PortState } from '../facts.js'
 import type { Address } from './managers.js'
-
-const wildcards = ['0.0.0.0', '*', '[::]']
 
 /**
  * Returns the program that is using a port on this host, unless that is skepd itself or the kernel.
@@ -14,13 +14,13 @@ export async function portHolder(
   protocol: 'tcp' | 'udp',
   { host, port }: Address,
 ): Promise<PortState['holder']> {
-  const sockets = await programs.run('ss', ['-Hlnp', `--${protocol}`, `sport = :${port}`])
-  for (const line of sockets.split('\n')) {
-    const [, local = '', program = '', pid = ''] = / (\S+):\d+ .*\("([^"]*)",pid=(\d+)/.exec(line) ?? []
-    const isInTheWay = [local, host].some((address) => wildcards.includes(address)) || local === host
-    if (program !== '' && isInTheWay && Number(pid) !== process.pid) return { program, pid: Number(pid) }
-  }
-  return undefined
+  return (await hostListeners(programs)).find(
+    (one) =>
+      one.protocol === protocol &&
+      one.port === port &&
+      one.pid !== 0 &&
+      addressesOverlap(one.address, host === '::' ? '*' : host),
+  )
 }
 
 interface Route {

@@ -7,7 +7,7 @@ import { namespaceOf } from '../../dataplane/interface.js'
 import { gatewayNetworkId } from '../../dataplane/local-endpoint.js'
 import type { NodeNetwork } from '../../dataplane/node-network.js'
 import { nodeProbes, portProbes, virtualIpProbes, type ProbeScene } from './plan.js'
-import type { PathProbeResult } from './probe.js'
+import type { PathProbe, PathProbeResult, ProbeGoal } from './probe.js'
 import { Prober } from './prober.js'
 import { verdictOf } from './verdicts.js'
 import { FaultWatch } from './watch.js'
@@ -20,6 +20,8 @@ export class NetworkExaminer {
   readonly #network: NodeNetwork
   readonly #probers: Readonly<Record<'doctor' | 'watch', Prober>>
   readonly #watch: FaultWatch
+  /** The goals that failed in the last run. The regular search tries even services for as long as they fail. */
+  #failedGoals: readonly ProbeGoal[] = []
 
   constructor(env: Env, network: NodeNetwork) {
     const programs = new HostPrograms()
@@ -40,11 +42,9 @@ export class NetworkExaminer {
     this.#watch.hurry()
     const prober = this.#probers.doctor
     const outward = this.#outwardProbes(prober, scene)
-    const own = scene.tables.nodes.get(scene.tables.nodeId)?.addr
-    const address =
-      own === undefined || isIpv6(own) ? outward.find(({ goal }) => goal === 'host')?.target : own
-    const ports = address === undefined ? [] : portProbes(scene, address)
-    return prober.run([...outward, ...virtualIpProbes(scene), ...ports, ...nodeProbes(scene)])
+    const results = await prober.run([...outward, ...serviceProbes(scene, outward), ...nodeProbes(scene)])
+    this.#failedGoals = failedGoals(results)
+    return results
   }
 
   async close(): Promise<void> {
@@ -58,12 +58,17 @@ export class NetworkExaminer {
     const scene = this.#scene()
     if (scene === undefined) return []
     const prober = this.#probers.watch
-    const outward = this.#outwardProbes(prober, scene).filter(({ goal }) => goal !== 'host')
+    const outward = this.#outwardProbes(prober, scene)
+    const failed = this.#failedGoals
+    const probes = [...outward, ...serviceProbes(scene, outward)].filter(
+      ({ goal }) => goal === 'gateway' || goal === 'outside' || failed.includes(goal),
+    )
     // A router that does not even answer the host would cause a trace in every round.
     const results = await prober.run(
-      [...outward, ...nodeProbes(scene, watchedNodes)],
+      [...probes, ...nodeProbes(scene, watchedNodes)],
       ({ isAnsweredForHost }) => isAnsweredForHost !== false,
     )
+    if (this.#failedGoals === failed) this.#failedGoals = failedGoals(results)
     return results.flatMap((one) => {
       const { result, measured } = verdictOf(one)
       const { nodeId } = one.probe
@@ -82,4 +87,16 @@ export class NetworkExaminer {
     const path = `/run/netns/${namespaceOf(gatewayNetworkId)}`
     return { tables, endpoints: dataPath.endpoints(), gatewayNamespace: existsSync(path) ? path : undefined }
   }
+}
+
+/** Returns no goal while another node is unreachable: that explains why its services fail, and is not this node's fault. */
+function failedGoals(results: readonly PathProbeResult[]): readonly ProbeGoal[] {
+  const goals = results.filter((one) => verdictOf(one).result === 'fail').map(({ probe }) => probe.goal)
+  return goals.includes('node') ? [] : goals
+}
+
+function serviceProbes(scene: ProbeScene, outward: readonly PathProbe[]): readonly PathProbe[] {
+  const own = scene.tables.nodes.get(scene.tables.nodeId)?.addr
+  const address = own === undefined || isIpv6(own) ? outward.find(({ goal }) => goal === 'host')?.target : own
+  return [...virtualIpProbes(scene), ...(address === undefined ? [] : portProbes(scene, address))]
 }

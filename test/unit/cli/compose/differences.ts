@@ -1,4 +1,4 @@
-import { ownValue } from '../../../../src/cli/compose/tree.js'
+import { ownValue } from '../../../../src/env/own.js'
 
 type Json = Readonly<Record<string, unknown>>
 

@@ -75,6 +75,8 @@ function aHolder(t: TestContext, ...addresses: string[]) {
   }
 }
 
+const warningsOf = ({ harms }: PortHolder) => harms.map(({ text }) => text)
+
 const http: HostPortClaim = {
   protocol: 'tcp',
   port: 80,
@@ -89,7 +91,7 @@ test('one socket reserves a port on all IPv4 addresses, until it is released', a
   assert.deepEqual(first, { 'tcp/80': ['0.0.0.0'] })
   assert.equal((await hold(http))['tcp/80'], first['tcp/80'], 'rules are cached by identity')
   assert.deepEqual(
-    [bound(), proxied, holder.warnings, holder.problem(http)],
+    [bound(), proxied, warningsOf(holder), holder.problem(http)],
     [['0.0.0.0 80'], [], [], undefined],
   )
   await hold({ ...http, port: 81 })
@@ -106,20 +108,23 @@ test('the proxy holds the IPv6 addresses, follows the port’s container, and st
   assert.deepEqual(proxied, [':: 172.18.0.9'])
   taken.set('::', 'another program has it')
   assert.deepEqual(await hold(http), { 'tcp/80': ['0.0.0.0'] })
-  assert.deepEqual(holder.warnings, ['Port 80/tcp is not published at ::: another program has it.'])
+  assert.deepEqual(warningsOf(holder), ['Port 80/tcp is not published at ::: another program has it.'])
 })
 
 test('a port that another program has on one address is reserved on the others, and retried', async (t) => {
   const { taken, addresses, holder, hold, bound } = aHolder(t, '10.0.0.1', '10.0.0.2', '10.0.0.3')
   for (const address of ['0.0.0.0', '10.0.0.2']) taken.set(address, 'EADDRINUSE')
   assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.1', '10.0.0.3'] })
-  assert.deepEqual(holder.warnings, ['Port 80/tcp is not published at 10.0.0.2: another program has it.'])
-  assert.deepEqual(holder.takenPorts, ['80/tcp'])
+  assert.deepEqual(warningsOf(holder), ['Port 80/tcp is not published at 10.0.0.2: another program has it.'])
+  assert.deepEqual(
+    holder.harms.map(({ port, isFault }) => [port, isFault]),
+    [['80/tcp', true]],
+  )
   assert.equal(holder.problem(http), undefined)
   taken.clear()
   addresses.shift()
   assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.3', '10.0.0.2'] })
-  assert.deepEqual([bound(), holder.warnings, holder.takenPorts], [['10.0.0.3 80', '10.0.0.2 80'], [], []])
+  assert.deepEqual([bound(), warningsOf(holder)], [['10.0.0.3 80', '10.0.0.2 80'], []])
 })
 
 test('a program that binds a published port while skepd restarts does not get its clients', async (t) => {
@@ -128,11 +133,11 @@ test('a program that binds a published port while skepd restarts does not get it
   for (const address of ['0.0.0.0', '10.0.0.1']) taken.set(address, 'EADDRINUSE')
   await holder.hold([], false)
   for (let round = 0; round < 2; round++) assert.deepEqual(await hold(http), { 'tcp/80': ['0.0.0.0'] })
-  assert.match(holder.warnings.join(), /^Another program listens on the published port 80\/tcp/)
+  assert.match(warningsOf(holder).join(), /^Another program listens on the published port 80\/tcp/)
   await hold()
   assert.deepEqual([saved.held, await hold(http)], [undefined, {}])
   taken.clear()
-  assert.deepEqual([await hold(http), holder.warnings], [saved.held, []])
+  assert.deepEqual([await hold(http), warningsOf(holder)], [saved.held, []])
 })
 
 test('a port that cannot be reserved anywhere is reported until it can', async (t) => {
@@ -140,11 +145,11 @@ test('a port that cannot be reserved anywhere is reported until it can', async (
   for (const address of ['0.0.0.0', '10.0.0.1']) taken.set(address, 'EACCES')
   assert.deepEqual(await hold(http), {})
   assert.deepEqual(
-    [holder.problem(http), holder.warnings],
+    [holder.problem(http), warningsOf(holder)],
     ['listen EACCES', ['Port 80/tcp is not published on this node: listen EACCES.']],
   )
   taken.clear()
-  assert.deepEqual([await hold(http), holder.warnings], [{ 'tcp/80': ['0.0.0.0'] }, []])
+  assert.deepEqual([await hold(http), warningsOf(holder)], [{ 'tcp/80': ['0.0.0.0'] }, []])
 })
 
 test("a claim binds only its own addresses, and a container's address need not be listed", async (t) => {

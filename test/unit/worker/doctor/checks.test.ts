@@ -34,13 +34,14 @@ const engine = {
   description: 'Docker 28.2.2 at unix:///run/docker.sock',
   url: 'unix:///run/docker.sock',
 } as const
-const network = { missingPackages: [], failures: [], portWarnings: [] }
+const network = { missingPackages: [], failures: [] }
 const certificate = { nowMs: 10 * day, issuedMs: 0, expiresMs: 90 * day }
 
 const healthy: Facts = {
   engine: { ...engine, response: { CgroupVersion: '2', CgroupDriver: 'systemd', MemoryLimit: true } },
   leftovers: new Map(),
   network,
+  dataPathHarms: [],
   clusterPort: { port: 2377, isNeeded: true },
   dataPort: { port: 4789, isNeeded: true },
   packets: [
@@ -218,8 +219,8 @@ const faults: Readonly<
   ],
   'a published port that is taken': [
     [
-      { network: { ...network, portWarnings: ['port 22/tcp is taken'] } },
-      [/^warn published ports: port 22\/tcp is taken -> /],
+      { dataPathHarms: [{ port: '22/tcp', text: 'port 22/tcp is taken', isFault: true }] },
+      [/^fail published ports: port 22\/tcp is taken -> /],
     ],
   ],
   'a network that overlaps with a route of the host': [

@@ -1,5 +1,5 @@
+import { ownValue } from '../../../../env/own.js'
 import type { NetworkModel } from '../../model.js'
-import { ownValue } from '../../tree.js'
 import { mapServices, type Adaptation, type KeyReport } from '../report.js'
 
 export const bridgeOptionPrefix = 'com.docker.network.bridge.'

@@ -3,6 +3,7 @@ import type { Env } from '../../../../env/env.js'
 import type { Zone } from '../config.js'
 import { directoryOf } from './directory.js'
 import type { DnsQuery } from './messages.js'
+import { ownStackIn } from './own-stack.js'
 
 /** The container that sends a query. */
 export interface DnsClient {
@@ -57,7 +58,13 @@ function pointer(zones: readonly Zone[], name: string): Resolution {
   return 'unknown'
 }
 
+/** A name of the client's own stack wins even while it has no containers, or `db` would lead to another stack's data. */
 function lookUp({ zones, taskId = '' }: DnsClient, name: string): Resolution {
+  const own = search(ownStackIn(zones, taskId), taskId, name)
+  return own === 'unknown' ? search(zones, taskId, name) : own
+}
+
+function search(zones: readonly Zone[], taskId: string, name: string): Resolution {
   let result: Resolution = 'unknown'
   for (const [host, networkName] of readings(name)) {
     for (const zone of zones) {

@@ -200,3 +200,17 @@ test('three addresses appear in all six orders', () => {
   const table = networkTable({ id: 'n' }, [endpoint('db', ['10.0.1.3', '10.0.1.4', '10.0.1.5'])])
   assert.equal(new Set(Array.from({ length: 100 }, () => String(ask([table], 'db')))).size, 6)
 })
+
+test("a name prefers the task's own stack, in one network too", () => {
+  const ids = ['a', 'b']
+  const shared = networkTable(
+    { id: 'shared', name: 'shared' },
+    ids.map((id, at) => endpoint(`${id}.1`, [`10.0.2.${at + 3}`], { serviceId: id })),
+    ids.map((id, at) => service(id, [`10.0.2.${at + 1}`], { names: [`${id}_db`, 'db'], stack: id })),
+  )
+  const from = (taskId: string, name = 'db') => askSorted([shared], name, 'A', { taskId })
+  assert.deepEqual(
+    [from('a.1'), from('b.1'), from('b.1', 'tasks.db'), from('b.1', 'a_db'), from('stranger')],
+    [['10.0.2.1'], ['10.0.2.2'], ['10.0.2.4'], ['10.0.2.1'], ['10.0.2.1', '10.0.2.2']],
+  )
+})

@@ -1,0 +1,79 @@
+import { groupBy } from '../../env/group-by.js'
+import type { Harm } from '../../model/harm.js'
+import { portKeptMinutes, publishedText } from '../../model/host-ports.js'
+import { hostnameOf, type Node, type Task } from '../../model/objects.js'
+import { argv } from '../../model/shell.js'
+import { isActiveTask } from '../../model/task-predicates.js'
+import type { View } from '../../store/schema.js'
+import { nodeArgument } from '../policy/node-argument.js'
+import { problemId, type Advice, type Findings } from './problem.js'
+
+/** Shows what the nodes' doctors have found, if it harms a service. */
+export function harmFindings(view: View): Findings {
+  const found = view.nodes
+    .unsorted()
+    .filter(({ status }) => status.state === 'ready')
+    .flatMap((node) =>
+      (node.harms ?? []).map((harm) => ({ node, harm, services: harmedBy(view, node, harm) })),
+    )
+    .filter(({ services }) => services.length > 0)
+  const faults = found.filter(({ harm }) => harm.isFault)
+  const risks = groupBy(
+    found.filter(({ harm }) => !harm.isFault),
+    ({ harm }) => harm.text,
+  )
+  return {
+    problems: faults.map(({ node, harm, services }) => ({
+      id: problemId('harm', node.id, harm.port ?? harm.text),
+      text: placed(harm.text, [node]),
+      services,
+      ...(harm.port === undefined
+        ? { kind: 'node-fault', advice: [examine] }
+        : { kind: 'port-taken', advice: portAdvice(nodeArgument(view, node), services[0] ?? '') }),
+    })),
+    warnings: [...risks].map(([text, same]) => ({
+      text: `${placed(
+        text,
+        same.map(({ node }) => node),
+      )}; see 'skep doctor --all'`,
+      services: [...new Set(same.flatMap(({ services }) => services))].sort(),
+    })),
+  }
+}
+
+const placed = (text: string, nodes: readonly Node[]) =>
+  `on ${nodes.map(hostnameOf).sort().join(', ')}: ${text.replaceAll('\n', ' ').replace(/\.$/, '')}`
+
+const examine: Advice = {
+  text: 'Examine the nodes, and do what the result says.',
+  command: argv('skep doctor --all'),
+}
+
+const portAdvice = (host: string, service: string): readonly Advice[] => [
+  { text: `Publish another port, or stop the program or container that has this one on ${host}.` },
+  {
+    text: `A program that has stopped keeps its port for ${portKeptMinutes} minutes, unless you restart the service.`,
+    command: argv('docker service update --detach --force', service),
+  },
+]
+
+/** Returns the sorted names of the services in a harm's scope. */
+function harmedBy(view: View, { id }: Node, { port, network, limits }: Harm): readonly string[] {
+  const isHarmed = ({ networks, spec }: Task) =>
+    (network === undefined ||
+      networks.some(({ networkId }) => view.networks.get(networkId)?.spec.Name === network)) &&
+    (limits === undefined || limits.some((limit) => (spec.Resources?.Limits?.[limit] ?? 0) > 0))
+  const tasks = view.tasks.by('node', id).filter((task) => isActiveTask(task) && isHarmed(task))
+  const local = new Set(tasks.flatMap(({ serviceId }) => view.services.get(serviceId) ?? []))
+  const services =
+    port === undefined
+      ? [...local]
+      : view.services
+          .unsorted()
+          .filter((service) =>
+            service.endpoint?.ports.some(
+              (one) => publishedText(one) === port && (one.PublishMode !== 'host' || local.has(service)),
+            ),
+          )
+  return services.map(({ spec }) => spec.Name ?? '').sort()
+}

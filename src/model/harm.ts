@@ -1,0 +1,19 @@
+/** Selects the services that something on a node harms. Without a member, these are all with a task there. */
+export interface HarmScope {
+  /** The services that publish this port, such as `80/tcp`. */
+  readonly port?: string
+  /** The name of a network that their tasks have joined. */
+  readonly network?: string
+  /** The services that set one of these limits. */
+  readonly limits?: readonly ('MemoryBytes' | 'NanoCPUs')[]
+}
+
+/** A finding of `skep doctor` that harms services. Each node reports its own, so the status and deployments show them. */
+export interface Harm extends HarmScope {
+  readonly text: string
+  /** True if a person must act. Otherwise the harm is a warning. */
+  readonly isFault: boolean
+}
+
+/** A node truncates its report to these sizes. */
+export const harmLimits = { count: 20, textLength: 512 }

@@ -1,0 +1,91 @@
+import type { Env } from '../env/env.js'
+import { groupBy } from '../env/group-by.js'
+import { inTurns } from '../env/in-turns.js'
+import { SwarmError } from '../model/errors.js'
+import { portText, publishedText, type TakenPort, type WantedPort } from '../model/host-ports.js'
+import { readValidLabel } from '../model/labels/index.js'
+import { publishAddrsOfPorts } from '../model/labels/publish-addr.js'
+import { hostnameOf, type Node } from '../model/objects.js'
+import { printable } from '../model/printable.js'
+import { isRealNode } from '../model/simulated-nodes.js'
+import type { ServiceSpec } from '../model/spec/index.js'
+import { stackLabel } from '../model/stack.js'
+import { mayRun } from '../model/task-predicates.js'
+import type { View } from '../store/store.js'
+import { portsCall } from '../wire/calls/ports-call.js'
+import type { RequestAccess } from './access/request-access.js'
+
+const nodesAtOnce = 100
+
+/**
+ * Asks the nodes whether the ports that a stack newly publishes are free. A node that does not answer refuses nothing,
+ * because it reports a taken port by itself later.
+ * @throws {SwarmError} InvalidArgument if a port is taken on any node, or in host mode on every node.
+ */
+export async function checkPortsAreFree(
+  env: Env,
+  access: Pick<RequestAccess, 'calleeOf' | 'restriction'>,
+  view: View,
+  stack: string,
+  specs: readonly ServiceSpec[],
+): Promise<void> {
+  const published = new Set(
+    view.services.by('stack', stack).flatMap(({ endpoint }) => endpoint?.ports.map(publishedText) ?? []),
+  )
+  const wanted = specs.flatMap(portsOf).filter(({ port }) => port.port > 0 && !published.has(portText(port)))
+  if (wanted.length === 0) return
+  const request = wanted.map(({ port }) => port)
+  const nodes = view.nodes.list().filter((node) => node.status.state === 'ready' && isRealNode(node))
+  const asked = inTurns(nodes, nodesAtOnce, async (node) => {
+    try {
+      const taken = await access.calleeOf(node.id).call(portsCall, request)
+      return taken.filter((port) => !mayBelongToTask(view, node, stack, port)).map((port) => ({ node, port }))
+    } catch (error) {
+      env.log.warn({ node: node.id, err: error }, 'cannot ask a node which ports are taken')
+      return []
+    }
+  })
+  const conflicts = groupBy((await Promise.all(asked)).flat(), ({ port }) => portText(port))
+  for (const { name, port, isHostMode } of wanted) {
+    const all = conflicts.get(portText(port)) ?? []
+    const [first] = all
+    if (first === undefined || (isHostMode && new Set(all.map(({ node }) => node)).size < nodes.length))
+      continue
+    const { program, address, isContainer } = first.port
+    // Only administrators may learn what runs on a host.
+    const owner = isContainer
+      ? 'a container'
+      : (access.restriction === undefined && printable(program)) || 'a program'
+    const text = `port ${portText(port)} is already in use by ${owner} on ${hostnameOf(first.node)}, at ${address}; stop it, or publish another port or address`
+    throw new SwarmError('InvalidArgument', `service ${name}: ${text}`, {
+      details: { kind: 'service', name, field: 'EndpointSpec.Ports', text },
+    })
+  }
+}
+
+function portsOf({ Name: name = '', Labels, EndpointSpec }: ServiceSpec) {
+  const placesOf = publishAddrsOfPorts(readValidLabel(Labels, 'skep.publish-addr') ?? [])
+  return (EndpointSpec?.Ports ?? []).map(({ PublishedPort = 0, TargetPort = 0, Protocol, PublishMode }) => {
+    const [protocol, isHostMode] = [Protocol || 'tcp', PublishMode === 'host']
+    const at = isHostMode ? [] : placesOf(PublishedPort, TargetPort, protocol)
+    return { name, isHostMode, port: { protocol, port: PublishedPort, at } satisfies WantedPort }
+  })
+}
+
+/** The managers settle conflicts between tasks. A task of the stack in the host's network may have any port. */
+function mayBelongToTask(view: View, { id }: Node, stack: string, port: TakenPort): boolean {
+  return (
+    port.isContainer &&
+    view.tasks
+      .by('node', id)
+      .filter(mayRun)
+      .some(
+        ({ endpoint, serviceAnnotations, spec }) =>
+          endpoint?.ports.some(
+            (one) => one.PublishMode === 'host' && publishedText(one) === portText(port),
+          ) ||
+          (serviceAnnotations.labels[stackLabel] === stack &&
+            spec.Networks?.some(({ Target }) => view.networks.get(Target)?.spec.Name === 'host')),
+      )
+  )
+}

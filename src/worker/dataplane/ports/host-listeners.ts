@@ -1,0 +1,54 @@
+import { systemFiles } from '../../../env/system-files.js'
+import { groupBy } from '../../../env/group-by.js'
+import { portText, type TakenPort, type WantedPort } from '../../../model/host-ports.js'
+import { addressesOverlap } from '../addresses.js'
+import type { Programs } from '../apply/programs.js'
+import { localAddresses, type Interfaces } from './local-addresses.js'
+import { proxyTitle } from './sockets.js'
+
+export interface HostListener extends TakenPort {
+  /** 0 for a socket of the kernel. */
+  readonly pid: number
+}
+
+/** The programs with which Docker and Podman hold the ports of containers. */
+const enginePrograms = ['docker-proxy', 'dockerd', 'conmon', 'rootlessport']
+
+/**
+ * Lists the listening sockets of the host, except Skep's own. Parses lines such as
+ * `tcp LISTEN 0 511 127.0.0.1:80 0.0.0.0:* users:(("node",pid=12,fd=20))`.
+ * @throws if `ss` fails.
+ */
+export async function hostListeners(programs: Pick<Programs, 'run'>): Promise<readonly HostListener[]> {
+  const lines = (await programs.run('ss', ['-Hlnp', '--tcp', '--udp', '--sctp'])).matchAll(
+    /^(tcp|udp|sctp) +\S+ +\d+ +\d+ +\[?(?:::ffff:)?([\da-f.:*]+)\]?(?:%\S+)?:(\d+) (?:.*?\("(.*?)",pid=(\d+))?/gm,
+  )
+  return [...lines]
+    .map(([, protocol = '', address = '', port, program = '', pid = '0']) => ({
+      protocol,
+      port: Number(port),
+      address,
+      program,
+      pid: Number(pid),
+      isContainer: enginePrograms.includes(program) || isInContainer(pid),
+    }))
+    .filter(({ pid, program }) => pid !== process.pid && program !== proxyTitle)
+}
+
+/** A process in a container has a second ID there. */
+const isInContainer = (pid: string) => /^NSpid:\t\d+\t/m.test(systemFiles.read(`/proc/${pid}/status`) ?? '')
+
+/** Returns, for each wanted port that is taken, the first listener that is in its way. */
+export function listenersInTheWay(
+  wanted: readonly WantedPort[],
+  listeners: readonly TakenPort[],
+  interfaces: Interfaces,
+): readonly TakenPort[] {
+  const byPort = groupBy(listeners, portText)
+  return wanted.flatMap((port) => {
+    const isInTheWay = ({ address }: TakenPort) =>
+      port.at.length === 0 ||
+      localAddresses(interfaces, port.at).some((own) => addressesOverlap(own, address))
+    return byPort.get(portText(port))?.find(isInTheWay) ?? []
+  })
+}

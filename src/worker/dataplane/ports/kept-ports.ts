@@ -1,0 +1,85 @@
+import type { Env } from '../../../env/env.js'
+import type { Files } from '../../../env/io.js'
+import { portKeptMinutes, portText, type TakenPort } from '../../../model/host-ports.js'
+import { addressesOverlap } from '../addresses.js'
+import type { HostPortClaim } from '../plan/published.js'
+
+/** How often to look whether the programs still listen. */
+const lookEveryMs = 30_000
+
+export interface KeptPortsOptions {
+  readonly env: Env
+  readonly listeners: () => Promise<readonly TakenPort[]>
+  readonly files: Pick<Files, 'read' | 'write' | 'rename'>
+  /** The file outlasts a reboot, after which skepd may start before the programs. */
+  readonly path: string
+}
+
+interface Kept {
+  /** Where programs of the host have listened. Empty if only a container has the port. */
+  readonly addresses: readonly string[]
+  readonly forcedUpdates: number
+}
+
+/**
+ * Remembers the published ports that a program of the host had first, so that Skep does not take one while that program
+ * restarts. A container's port is not kept, because that container is usually what the service replaces.
+ */
+export class KeptPorts {
+  readonly #options: KeptPortsOptions
+  /** By `portText`. */
+  readonly #kept: Map<string, Kept>
+  /** When a kept port was first found free, in monotonic time. */
+  readonly #freeSinceMs = new WeakMap<Kept, number>()
+  #nextLookMs = -Infinity
+  #saved: string
+
+  constructor(options: KeptPortsOptions) {
+    this.#options = options
+    this.#saved = options.files.read(options.path) ?? '[]'
+    this.#kept = new Map(JSON.parse(this.#saved) as [string, Kept][])
+  }
+
+  /** Whether Skep must not bind the port at this address. */
+  has(claim: HostPortClaim, address: string): boolean {
+    return this.#recordOf(claim)?.addresses.some((one) => addressesOverlap(one, address)) === true
+  }
+
+  /**
+   * Finds out who has the ports that Skep could not reserve, and forgets all others.
+   * @throws if the listeners cannot be listed, or the file cannot be written.
+   */
+  async update(refused: readonly HostPortClaim[]): Promise<void> {
+    const { env, listeners, files, path } = this.#options
+    const ports = new Set(refused.map(portText))
+    for (const port of this.#kept.keys()) if (!ports.has(port)) this.#kept.delete(port)
+    const nowMs = env.monotonicMs()
+    if (refused.some((claim) => nowMs >= this.#nextLookMs || this.#recordOf(claim) === undefined)) {
+      const programs = (await listeners()).filter(({ isContainer }) => !isContainer)
+      this.#nextLookMs = nowMs + lookEveryMs
+      for (const claim of refused) this.#note(claim, programs, nowMs)
+    }
+    const text = JSON.stringify([...this.#kept])
+    if (text === this.#saved) return
+    await files.write(`${path}.new`, text, 0o600)
+    await files.rename(`${path}.new`, path)
+    this.#saved = text
+  }
+
+  #note(claim: HostPortClaim, programs: readonly TakenPort[], nowMs: number): void {
+    const port = portText(claim)
+    const addresses = programs.filter((one) => portText(one) === port).map(({ address }) => address)
+    const known = this.#recordOf(claim)
+    if (known !== undefined && addresses.length === 0) {
+      const sinceMs = this.#freeSinceMs.get(known) ?? nowMs
+      this.#freeSinceMs.set(known, sinceMs)
+      if (nowMs - sinceMs < portKeptMinutes * 60_000) return
+    }
+    this.#kept.set(port, { addresses, forcedUpdates: claim.forcedUpdates ?? 0 })
+  }
+
+  #recordOf(claim: HostPortClaim): Kept | undefined {
+    const kept = this.#kept.get(portText(claim))
+    return !claim.isHostMode && kept?.forcedUpdates === (claim.forcedUpdates ?? 0) ? kept : undefined
+  }
+}
