@@ -1,5 +1,6 @@
 import { Duplex, PassThrough } from 'node:stream'
 import { Type, type Static } from 'typebox'
+import { SerialQueue } from '../env/serial-queue.js'
 import { Shape } from '../model/shape.js'
 import { DockerClient } from './client.js'
 import { connectTimeoutMs, DaemonConnection, type DaemonEndpoint } from './connection.js'
@@ -41,9 +42,10 @@ export class SshEndpoint implements DaemonEndpoint {
   readonly #swarm: KnownSwarm | undefined
   readonly #others: readonly KnownManager[]
   readonly #requests = new Set<Promise<unknown>>()
+  /** Sessions start in turn, because those that start before their login has finished would each log in. */
+  readonly #starts = new SerialQueue()
   #url: string
   #login: Promise<string> | undefined
-  #starting: Promise<unknown> = Promise.resolve()
 
   /** @param swarm if given, a manager of another swarm gets no request. */
   constructor(url: string, swarm?: KnownSwarm, substitutes = swarm?.managers ?? []) {
@@ -64,10 +66,8 @@ export class SshEndpoint implements DaemonEndpoint {
   #connect(): Duplex {
     const [writable, readable] = [new PassThrough(), new PassThrough()]
     const connection = Duplex.from({ writable, readable })
-    // Sessions start in turn, because those that start before their login has finished would each log in.
-    const turn = Promise.all([(this.#login ??= this.#choose()), this.#starting])
-    const start = async () => {
-      ;[this.#url] = await turn
+    const start = async (url: string) => {
+      this.#url = url
       while (this.#requests.size >= requestsAtOnce) await Promise.race(this.#requests)
       if (needsFurtherLogin(this.#url) && !(await logIn(this.#url))) throw new Error('ssh cannot log in')
       if (connection.destroyed) return
@@ -90,10 +90,13 @@ export class SshEndpoint implements DaemonEndpoint {
       }).then(() => this.#requests.delete(request))
       this.#requests.add(request)
     }
-    this.#starting = start().catch((error: Error) => {
-      this.#login = undefined
-      connection.destroy(error)
-    })
+    this.#login ??= this.#choose()
+    this.#login
+      .then((url) => this.#starts.run(() => start(url)))
+      .catch((error: Error) => {
+        this.#login = undefined
+        connection.destroy(error)
+      })
     return connection
   }
 
