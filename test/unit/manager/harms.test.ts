@@ -10,7 +10,7 @@ async function shown(node: string, harm: Partial<Harm>) {
     const endpoint = { spec: {}, ports: [{ PublishedPort: 22 }], virtualIPs: [] }
     const spec = { Resources: { Limits: { MemoryBytes: 1e9 } } }
     tx.create('services', newObject(aService({ id: 'git', spec: { Name: 'git' }, endpoint })))
-    tx.create('tasks', newObject(aTask({ serviceId: 'git', nodeId: 'id-a', spec })))
+    tx.create('tasks', newObject(aTask({ id: 'git.1', serviceId: 'git', nodeId: 'id-a', spec })))
     tx.update('nodes', `id-${node}`, { harms: [{ text: 'harm', isFault: true, ...harm }] })
   })
   return [...open, ...warnings.map((one) => ({ ...one, kind: 'warning' }))]
