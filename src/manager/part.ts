@@ -1,5 +1,6 @@
 import type { TSchema } from 'typebox'
 import type { Env } from '../env/env.js'
+import type { KeyGuard } from '../env/error-boundary.js'
 import type { IoEnv } from '../env/io.js'
 import type { Web } from '../env/web.js'
 import type { Node } from '../model/objects.js'
@@ -27,7 +28,7 @@ export interface ManagerPart extends ProblemPart, ControlPart {
   wrapControl?(control: Control, manager: ManagerContext): Control
   /** Asks the proxies for the last minute of these services. */
   readTraffic?(view: View, calleeOf: CalleeOf, serviceIds: readonly string[]): Promise<SiteTraffic>
-  readonly siteSource?: (view: View) => SiteSource
+  readonly siteSource?: (view: View, guard: KeyGuard) => SiteSource
   readonly fetchFiles?: FetchFiles
   readonly watchLeader?: (env: IoEnv, node: WatchingNode) => LeaderWatch
 }

@@ -150,3 +150,13 @@ export type SiteState = CertificateState & {
   readonly redirectTo?: string
   readonly tasks: number
 }
+
+/** Returns a site that refuses every client. Without its routes, another site could answer for its protected paths. */
+export function closedSite({
+  serviceId,
+  name,
+  places,
+  tls,
+}: Pick<ServedSite, 'serviceId' | 'name' | 'places' | 'tls'>): ServedSite {
+  return { serviceId, name, places, tls, balancing: 'roundrobin', auth: [] }
+}

@@ -31,7 +31,7 @@ test('the names that objects inherit are ordinary keys', async (t) => {
   }
   const expect = (service: string, pattern: RegExp) =>
     eventually(`a task of ${service} to match ${pattern}`, async () => {
-      assert.doesNotMatch(skepd.log(), /TypeError/)
+      assert.doesNotMatch(skepd.log(), /loop failed/)
       const tasks = (await call(`/tasks?filters={"service":["${service}"]}`)) as { Status: object }[]
       return tasks.some(({ Status }) => pattern.test(JSON.stringify(Status)))
     })

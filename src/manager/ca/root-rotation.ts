@@ -88,12 +88,7 @@ class RootRotator implements Loop {
 
   async #ask(work: Work, nodes: readonly Node[]): Promise<void> {
     for (const { id } of nodes) this.#askedAtMs.set(id, this.#env.monotonicMs())
-    const ask = (tx: Tx, id: string) => {
-      const certificate = tx.nodes.get(id)?.certificate
-      if (certificate !== undefined)
-        tx.update('nodes', id, { certificate: { ...certificate, status: 'rotate' } })
-    }
-    await work.updateInChunks(this.#queue, nodesAtOnce, ask, new Set(nodes.map(({ id }) => id)))
+    await work.updateInChunks(this.#queue, nodesAtOnce, askToRenew, new Set(nodes.map(({ id }) => id)))
   }
 
   async #finish(clusterId: string, seen: RootCa): Promise<void> {
@@ -123,6 +118,11 @@ class RootRotator implements Loop {
     if (down.length > 0)
       this.#env.log.warn({ nodes: down }, 'the rotation of the root CA waits for nodes that are down')
   }
+}
+
+function askToRenew(tx: Tx, id: string): void {
+  const certificate = tx.nodes.get(id)?.certificate
+  if (certificate !== undefined) tx.update('nodes', id, { certificate: { ...certificate, status: 'rotate' } })
 }
 
 export const rootRotationLoop: LoopFactory = (context) => new RootRotator(context)

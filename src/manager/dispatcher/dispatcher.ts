@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
-import { ErrorBoundary, type FailureSink } from '../../env/error-boundary.js'
+import { ErrorBoundary, type FailureSink, type KeyGuard } from '../../env/error-boundary.js'
 import { epochProblem } from '../../model/data-format.js'
 import { clusterError, hasCode } from '../../model/errors.js'
 import type { LogBatch, LogRequest } from '../../model/logs.js'
@@ -48,7 +48,7 @@ export interface PeerIdentity {
 
 export interface DispatcherOptions {
   /** Called for each leadership, because a source hears of no commit in between. Without it, proxies get no routes. */
-  readonly siteSource?: ((view: View) => SiteSource) | undefined
+  readonly siteSource?: ((view: View, guard: KeyGuard) => SiteSource) | undefined
   /** Node ID of this manager. It is recorded in each task status that this manager accepts. */
   readonly managerId: string
   /** Opens a connection to the leader's `acceptRelay`. Without it, only the leader serves sessions. */
@@ -192,6 +192,7 @@ class Term implements SessionHost {
   readonly #sessions = new Map<string, Session>()
   readonly #queue: PushQueue
   readonly #statusErrors: ErrorBoundary
+  readonly #siteErrors: ErrorBoundary
   readonly #changes: ChangeDelivery
 
   /** @param lost nodes whose connections broke before this manager became the leader. */
@@ -240,7 +241,9 @@ class Term implements SessionHost {
       },
       sink,
     )
-    this.sites = options.siteSource?.(store.view)
+    const retrySites = () => this.sites?.invalidate().forEach((id) => this.#pushOpen(this.#sessions.get(id)))
+    this.#siteErrors = new ErrorBoundary(env, { sink, retry: retrySites })
+    this.sites = options.siteSource?.(store.view, this.#siteErrors.guard)
     this.#liveness.start(this.#facts.heartbeatPeriodMs)
     this.#liveness.lostBefore(lost)
     this.#direct = new DirectSessions(env, () => options.hasRelays?.() === true)
@@ -263,7 +266,7 @@ class Term implements SessionHost {
 
   stop(): void {
     this.#unwatch()
-    for (const part of [this.errors, this.#statusErrors, this.#changes]) part.stop()
+    for (const part of [this.errors, this.#statusErrors, this.#siteErrors, this.#changes]) part.stop()
     this.#liveness.stop()
     this.#direct.stop()
     this.#writer.stop()

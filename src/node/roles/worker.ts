@@ -48,6 +48,7 @@ export class WorkerRole {
       managers: membership.managers,
       stopping: this.#stopping.signal,
       deployerFiles: () => this.agent.deployerFiles(),
+      sink: { add: (one) => this.agent.sink.add(one), delete: (one) => this.agent.sink.delete(one) },
       tasks: () => this.agent.tasks,
       requireUnused: (...args) => this.agent.requireUnused(...args),
     }

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { countsOf } from '../../env/counts.js'
 import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
+import type { FailureSink } from '../../env/error-boundary.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { LoopErrors } from '../../model/loop-errors.js'
 import type { Executor } from '../executor/interface.js'
@@ -105,6 +106,7 @@ const formerTasksMs = 30_000
  */
 export class Agent {
   readonly disk: DiskKeeper | undefined
+  readonly sink: FailureSink
   readonly #env: Env
   readonly #options: AgentOptions
   readonly #reporter: Reporter
@@ -140,6 +142,7 @@ export class Agent {
     this.#reporter = new Reporter(env)
     const serviceOf = (key: string) => this.#running?.worker.managers.get(key)?.task.serviceId ?? key
     this.#errors = new LoopErrors(env.log, serviceOf, () => this.redescribe())
+    this.sink = this.#errors.sinkOf('agent')
     const { parts = [] } = options
     this.#helpers = {
       images: parts.find((part) => part.images)?.images,
@@ -299,7 +302,7 @@ export class Agent {
       inspector: this.#options.inspector,
       deployerFiles: this.deployerFiles,
       db,
-      sink: this.#errors.sinkOf('agent'),
+      sink: this.sink,
       ...this.#helpers,
       listener: {
         onStatus: (taskId, status, isTransient) => {

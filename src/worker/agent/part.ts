@@ -1,3 +1,4 @@
+import type { FailureSink } from '../../env/error-boundary.js'
 import type { IoEnv } from '../../env/io.js'
 import type { AskDeployerFiles } from '../../model/access.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
@@ -45,6 +46,8 @@ export interface WorkerContext extends PartHost {
   readonly managers: Pick<Callee, 'call'> & { calleeNear(nodeId: string): Callee }
   /** Aborts when the node begins to stop or to leave. */
   readonly stopping: AbortSignal
+  /** Takes the errors of the feature's `ErrorBoundary` to the status. */
+  readonly sink: FailureSink
   readonly tasks: () => Iterable<TaskManager>
   /** See `Worker.requireUnused`. */
   readonly requireUnused: (

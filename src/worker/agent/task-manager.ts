@@ -6,7 +6,7 @@ import { sleep } from '../../env/env.js'
 import type { ErrorBoundary } from '../../env/error-boundary.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
 import { measurable, type Meter } from '../executor/meter.js'
-import { errorText, SwarmError } from '../../model/errors.js'
+import { errorText } from '../../model/errors.js'
 import type { ContainerStatus, TaskStatus } from '../../model/objects.js'
 import { isInteractive } from '../../model/one-off.js'
 import { hasDialledPorts, isDesired } from '../../model/task-predicates.js'
@@ -231,9 +231,7 @@ export class TaskManager {
       } catch (error) {
         // An error must not end the loop, or the task would be stuck.
         const { errors } = this.#host
-        const isExpected =
-          error instanceof SwarmError || error instanceof TaskError || this.#abort.signal.aborted
-        if (isExpected || errors === undefined) {
+        if (errors === undefined || isOrdinaryFailure(error) || this.#abort.signal.aborted) {
           this.#env.log.error({ task: this.#task.id, err: error }, 'a step of the task failed unexpectedly')
           await this.#backOff()
         } else {
@@ -521,6 +519,11 @@ export class TaskManager {
     this.#host.onStatus(this.#task.id, this.#status, isTransient)
     this.#statusChange.notify()
   }
+}
+
+/** Whether an error comes from the engine, the host or the task, and not from a bug. The first two have a code. */
+export function isOrdinaryFailure(error: unknown): boolean {
+  return error instanceof TaskError || (error instanceof Error && 'code' in error)
 }
 
 /** Whether two tasks are equal in every field that matters to a controller. */

@@ -21,7 +21,7 @@ import type { WorkerPart } from './part.js'
 import type { TaskStorage } from './task-database.js'
 import { competeForVolume, usesVolume } from './task-volumes.js'
 import { rehearse } from './rehearsal.js'
-import { TaskManager, type TaskManagerHost } from './task-manager.js'
+import { isOrdinaryFailure, TaskManager, type TaskManagerHost } from './task-manager.js'
 
 /** Delay before a failed container removal is retried. It doubles each time, up to the limit. */
 const removeBackoff = { firstMs: 1000, maxMs: 60_000 }
@@ -50,6 +50,7 @@ export interface WorkerListener {
 export class Worker implements TaskManagerHost {
   readonly errors: ErrorBoundary
   readonly #env: Env
+  readonly #sink: FailureSink
   readonly #node: Dependencies['node']
   readonly #inspector: Inspector | undefined
   readonly #deployerFiles: Dependencies['deployerFiles']
@@ -87,6 +88,7 @@ export class Worker implements TaskManagerHost {
     // Removes the listener limit, because every task that is being removed listens to this signal.
     setMaxListeners(0, this.#closing.signal)
     this.#env = env
+    this.#sink = parts.sink
     this.errors = new ErrorBoundary(env, {
       sink: parts.sink,
       retry: (id) => this.#managers.get(id)?.resume(),
@@ -370,18 +372,22 @@ export class Worker implements TaskManagerHost {
 
   async #removeUntilDone(taskId: string, manager: TaskManager): Promise<void> {
     const { signal } = this.#closing
-    for (let failures = 1; !signal.aborted; failures++) {
+    const failure = { key: manager.task.serviceId ?? taskId, error: undefined as unknown, count: 1 }
+    for (; !signal.aborted; failure.count++) {
       try {
         await manager.remove(signal)
         await this.#db.remove(taskId)
+        this.#sink.delete(failure)
         return
       } catch (error) {
         if (signal.aborted) return
+        failure.error = error
+        if (!isOrdinaryFailure(error)) this.#sink.add(failure)
         this.#env.log.warn(
           { task: taskId, err: error },
           'a container could not be removed yet; retrying later',
         )
-        await sleep(this.#env, backoffMs(removeBackoff, failures), signal).catch(() => undefined)
+        await sleep(this.#env, backoffMs(removeBackoff, failure.count), signal).catch(() => undefined)
       }
     }
   }

@@ -1,6 +1,7 @@
 // For each loop: a function that works on one object, and a scene that gives the loop such work.
 import assert from 'node:assert/strict'
 import type { Env } from '../../../src/env/env.js'
+import { unconvergedNodes } from '../../../src/manager/ca/root-rotation.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { runsAsDesired } from '../../../src/model/task-predicates.js'
@@ -24,6 +25,8 @@ export class Stage extends FailoverShop {
     cluster.equip = (machine) => {
       equip(machine)
       machine.newExecutor = () => this.proxies.executorFor(machine)
+      // A proxy sends no requests to a node whose data path is only simulated.
+      machine.newDataPath = () => ({ description: { addr: '' }, setTables: () => Promise.resolve() })
     }
     const env: Env = Object.assign(new SimulatedEnv(), {
       nowMs: () => Date.UTC(2026, 0, 1) + world.clock.nowMs,
@@ -184,7 +187,9 @@ const site = creating(
     UpdateConfig: { Order: 'start-first', Monitor: 1e9 },
   }),
   (stage, name) =>
-    runs(stage, name) && stage.proxies.running.some(([, { config }]) => config.text.includes(`${name}.test`)),
+    stage.proxies.running.some(([, { config }]) =>
+      stage.tasks(name).some(({ id }) => config.text.includes(id)),
+    ),
 )
 const updated = (first: Scene) =>
   after(
@@ -259,6 +264,11 @@ const clusterVolume: Scene = {
     }),
   isDone: ({ cluster }, name) => cluster.storage?.disks.has(name) === true,
 }
+const rotated: Scene = {
+  names: ({ cluster }) => cluster.machines.map(({ name }) => name),
+  begin: async (stage, name) => name === 'host1' && stage.operator.rotateRoot(),
+  isDone: (stage, name) => !unconvergedNodes(stage.manager.view).some((node) => node === stage.node(name)),
+}
 const demoted: Scene = {
   names: ({ cluster }) =>
     cluster.machines.flatMap((one) => (one.manager && one !== cluster.leader ? one.name : [])),
@@ -322,11 +332,15 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'dispatcher', at: 'manager/dispatcher/networks/rows endpointRow(arguments[0])', scene: published },
   { loop: 'status', at: 'manager/problems/services serviceProblems(service)', scene: plain },
   { loop: 'agent', at: 'worker/agent/worker dataGuard(task)', scene: global },
+  { loop: 'agent', at: 'worker/agent/task-manager remove(this.task)', scene: scaledDown },
   { loop: 'backups', at: 'features/backups/manager/plans dataPlan(service)', scene: backedUp },
   { loop: 'failover', at: 'features/backups/manager/failover-loop #tryFailover(plan)', scene: backedUp },
   { loop: 'cluster volumes', at: 'features/csi/manager/csi-loop #nextStep(volume)', scene: clusterVolume },
   { loop: 'local images', at: 'manager/policy/local-images awaitedImage(arguments[1])', scene: built },
   { loop: 'certificates', at: 'features/https/manager/certificate-loop visit(host)', scene: certified },
   { loop: 'canaries', at: 'features/https/manager/canary-loop trialFacts(service)', scene: updated(site) },
+  { loop: 'dispatcher', at: 'features/https/manager/proxy-state servedSite(service)', scene: site },
+  { loop: 'agent', at: 'features/https/worker/site-config siteEntries(arguments[1].endpoints)', scene: site },
+  { loop: 'root rotation', at: 'manager/ca/root-rotation askToRenew(id)', scene: rotated },
   { loop: 'role manager', at: 'manager/members/role-manager #demote(node)', scene: demoted },
 ]

@@ -12,7 +12,7 @@ import { proxyWarnings } from './unsafe-proxy.js'
 export const httpsOnManager: ManagerPart = {
   loops: ({ web, calleeOf }) => [certificateLoop(web), retirementLoop(web), canaryLoop(calleeOf)],
   readTraffic,
-  siteSource: (view) => new SiteFeed(view),
+  siteSource: (view, guard) => new SiteFeed(view, guard),
   findInSwarm: (facts) => ({
     problems: [...proxyProblems(facts.view), ...missingProtections(facts), ...trustedNodes(facts.view)],
   }),

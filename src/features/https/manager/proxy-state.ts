@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { unguarded } from '../../../env/error-boundary.js'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import {
   nodeAddresses,
@@ -11,6 +12,7 @@ import { clusterOf } from '../../../model/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import {
+  closedSite,
   guards,
   maxProtections,
   routesOf,
@@ -51,15 +53,16 @@ export function proxyNodes(view: View): readonly Node[] {
 export const orderedHosts = ({ spec: { Labels } }: Service): readonly string[] =>
   tlsOf(Labels).mode === 'auto' ? sitePlaces(Labels).map(({ host }) => host) : []
 
+function outlineOf({ id, spec: { Name = '', Labels } }: Service) {
+  return { serviceId: id, name: Name, places: sitePlaces(Labels), tls: tlsOf(Labels).mode }
+}
+
 function servedSite(view: View, service: Service, nodes: readonly NodeAddress[]): ServedSite {
-  const { Name: name = '', Labels } = service.spec
+  const { Labels } = service.spec
   const allow = allowListOf(view, service)
   const users = siteUsers(view, service)
   return {
-    serviceId: service.id,
-    name,
-    places: sitePlaces(Labels),
-    tls: tlsOf(Labels).mode,
+    ...outlineOf(service),
     balancing: awaitsVerdict(service) ? 'uneven' : readValidLabel(Labels, 'skep.lb'),
     ...(allow && { allow: withoutNodes(allow, nodes) }),
     ...(users !== undefined && { auth: typeof users === 'string' ? [] : users }),
@@ -79,23 +82,28 @@ export function protectionsOf(view: View, service: Service): ReadonlyMap<Guard, 
 }
 
 /** Returns the routes and certificates for the nodes with a proxy. */
-export function sitesOf(view: View): Sites {
+export function sitesOf(view: View, guard = unguarded): Sites {
   const [sites, nodes] = [view.services.by('http', 'site'), nodeAddresses(view)]
-  const pairs = sites.flatMap(({ spec: { Labels } }): readonly ChainAndKey[] => {
-    const tls = tlsOf(Labels)
-    if (tls.mode === 'auto')
-      return sitePlaces(Labels).flatMap(({ host }) => view.certificates.get(host)?.issued ?? [])
-    const own = tls.mode === 'secret' && certificateInSecret(view, tls.secret)
-    return typeof own === 'object' ? [own] : []
-  })
+  const pairs = sites.flatMap((service) => guard(service.id, () => pairsOf(view, service)) ?? [])
   const accountKeyPem = clusterOf(view)?.acmeKeyPem
   return {
-    services: sites.map((service) => servedSite(view, service, nodes)),
+    services: sites.map(
+      (service) =>
+        guard(service.id, () => servedSite(view, service, nodes)) ?? closedSite(outlineOf(service)),
+    ),
     trusted: withoutNodes(trustedSubnets(view), nodes),
     protections: sites
-      .flatMap((service) => [...protectionsOf(view, service).values()])
+      .flatMap((service) => guard(service.id, () => [...protectionsOf(view, service).values()]) ?? [])
       .slice(0, maxProtections),
     certificates: [...new Set(pairs)].map(({ chainPem, keyPem }) => ({ chainPem, keyPem })),
     thumbprint: accountKeyPem === undefined ? '' : thumbprintOf(accountKeyPem),
   }
+}
+
+function pairsOf(view: View, { spec: { Labels } }: Service): readonly ChainAndKey[] {
+  const tls = tlsOf(Labels)
+  if (tls.mode === 'auto')
+    return sitePlaces(Labels).flatMap(({ host }) => view.certificates.get(host)?.issued ?? [])
+  const own = tls.mode === 'secret' && certificateInSecret(view, tls.secret)
+  return typeof own === 'object' ? [own] : []
 }

@@ -1,5 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
+import { skipFailing, unguarded, type KeyGuard } from '../../../env/error-boundary.js'
 import type { SiteSource } from '../../../manager/dispatcher/session.js'
+import { wholeCluster } from '../../../manager/loop/loop.js'
 import { guardsOf, isProxy, joinsProxyNetwork, type Sites } from '../../../model/sites.js'
 import { isDesired, mayRun } from '../../../model/task-predicates.js'
 import type { Change, Commit, View } from '../../../store/store.js'
@@ -8,15 +10,20 @@ import { proxyTasks, sitesOf } from './proxy-state.js'
 /** Decides which nodes get the routes and the keys of the sites: only those that run a proxy. */
 export class SiteFeed implements SiteSource {
   readonly #view: View
+  readonly #guard: KeyGuard
   #sites: Sites | undefined
   #isStale = true
 
-  constructor(view: View) {
+  constructor(view: View, guard = unguarded) {
+    this.#guard = guard
     this.#view = view
   }
 
   onCommit({ changes }: Commit): readonly string[] {
-    if (!changes.some(concernsSites)) return []
+    return skipFailing(wholeCluster, () => changes.some(concernsSites)) === false ? [] : this.invalidate()
+  }
+
+  invalidate(): readonly string[] {
     this.#isStale = true
     return proxyTasks(this.#view).flatMap(({ nodeId }) => nodeId ?? [])
   }
@@ -27,8 +34,10 @@ export class SiteFeed implements SiteSource {
     const proxies = tasks.filter((task) => mayRun(task) && isProxy(task.serviceAnnotations.labels))
     // A node gets no new keys by claiming that a stopped proxy still runs.
     if (!proxies.some(isDesired)) return proxies.length > 0 ? sent : undefined
-    const sites = this.#isStale ? sitesOf(this.#view) : this.#sites
-    if (!isDeepStrictEqual(sites, this.#sites)) this.#sites = sites
+    const sites = this.#isStale
+      ? this.#guard(wholeCluster, () => sitesOf(this.#view, this.#guard))
+      : undefined
+    if (sites !== undefined && !isDeepStrictEqual(sites, this.#sites)) this.#sites = sites
     this.#isStale = false
     return this.#sites
   }

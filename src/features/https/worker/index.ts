@@ -3,8 +3,12 @@ import type { WorkerContext, WorkerPart } from '../../../worker/agent/part.js'
 import { probeCall, trafficCall, trafficHourCall } from '../calls.js'
 import { Proxies } from './proxies.js'
 
-export function httpsOnWorker({ env, tasks }: WorkerContext): WorkerPart & { readonly proxies: Proxies } {
-  const proxies = new Proxies(env, tasks)
+export function httpsOnWorker({
+  env,
+  tasks,
+  sink,
+}: WorkerContext): WorkerPart & { readonly proxies: Proxies } {
+  const proxies = new Proxies(env, tasks, sink)
   const probe = handle(probeCall, async (request) => {
     const fault = await proxies.probe(request)
     return fault === undefined ? {} : { fault }

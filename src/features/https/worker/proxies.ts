@@ -4,6 +4,7 @@ import { withAnySignal } from '../../../env/any-signal.js'
 import { Condition } from '../../../env/condition.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
+import { ErrorBoundary, type FailureSink } from '../../../env/error-boundary.js'
 import type { NetworkTables } from '../../../model/data-path.js'
 import { errorText } from '../../../model/errors.js'
 import type { Route } from '../../../model/labels/http.js'
@@ -32,6 +33,8 @@ export class Proxies implements ProxyRoutes {
   readonly meter: TrafficMeter
   readonly #env: Env
   readonly #tasks: () => Iterable<TaskManager>
+  /** By the service ID of a site. */
+  readonly #errors: ErrorBoundary
   readonly #closing = new AbortController()
   readonly #changed = new Condition()
   #sites: Sites | undefined
@@ -42,7 +45,8 @@ export class Proxies implements ProxyRoutes {
   #key: string | undefined
   #cancelRetry: () => void = () => undefined
 
-  constructor(env: Env, tasks: () => Iterable<TaskManager>) {
+  constructor(env: Env, tasks: () => Iterable<TaskManager>, sink?: FailureSink) {
+    this.#errors = new ErrorBoundary(env, { sink, retry: () => this.#onChange() })
     this.meter = new TrafficMeter(env, () => this.#running())
     this.#env = env
     this.#tasks = tasks
@@ -52,13 +56,16 @@ export class Proxies implements ProxyRoutes {
   get config(): ProxyConfig | undefined {
     const table = this.#tables?.networks.get(proxyNetwork.id)
     if (this.#sites === undefined || this.#tables === undefined || table === undefined) return undefined
-    return (this.#config ??= traefikConfig({
-      sites: this.#sites,
-      endpoints: [...table.endpoints.values()],
-      peers: { nodes: this.#tables.nodes, silent: this.#silent },
-      key: (this.#key ??= this.#env.randomBytes(16).toString('hex')),
-      defaultCertificate: (this.#defaultCertificate ??= selfSigned(this.#env)),
-    }))
+    return (this.#config ??= traefikConfig(
+      {
+        sites: this.#sites,
+        endpoints: [...table.endpoints.values()],
+        peers: { nodes: this.#tables.nodes, silent: this.#silent },
+        key: (this.#key ??= this.#env.randomBytes(16).toString('hex')),
+        defaultCertificate: (this.#defaultCertificate ??= selfSigned(this.#env)),
+      },
+      this.#errors.guard,
+    ))
   }
 
   setSites(sites: Sites | undefined): void {
@@ -90,6 +97,7 @@ export class Proxies implements ProxyRoutes {
   close(): void {
     this.#closing.abort(new Error('the agent stops'))
     this.#cancelRetry()
+    this.#errors.stop()
     this.meter.watch([])
   }
 

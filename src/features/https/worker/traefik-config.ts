@@ -1,5 +1,12 @@
+import { unguarded } from '../../../env/error-boundary.js'
 import { groupBy } from '../../../env/group-by.js'
-import { challengePort, type ChainAndKey, type Sites } from '../../../model/sites.js'
+import {
+  challengePort,
+  closedSite,
+  type ChainAndKey,
+  type ServedSite,
+  type Sites,
+} from '../../../model/sites.js'
 import { targetsOf } from '../../../worker/dataplane/plan/balancing.js'
 import {
   answeredBy,
@@ -72,7 +79,10 @@ const serversTransports = {
  *
  * It lists tasks instead of a virtual IP, because a kept connection would stay with a task that stops.
  */
-export function traefikConfig({ sites, endpoints, peers, key, defaultCertificate }: ProxyInput): ProxyConfig {
+export function traefikConfig(
+  { sites, endpoints, peers, key, defaultCertificate }: ProxyInput,
+  guard = unguarded,
+): ProxyConfig {
   const { trusted, thumbprint, protections } = sites
   const tasksOf = groupBy(endpoints, ({ serviceId }) => serviceId)
   const ownRule = `${matcher('ClientIP', '127.0.0.1')} && ${matcher('Header', keyHeader, key)}`
@@ -92,6 +102,9 @@ export function traefikConfig({ sites, endpoints, peers, key, defaultCertificate
     services: { 'skep-challenge': { loadBalancer: { serversTransport: 'skep', servers } } },
     middlewares: { ...middlewares },
   }
+  const entriesOf = (site: ServedSite, own: typeof endpoints = []) => [
+    ...siteEntries(site, { endpoints: own, peers, ownRule, trusted }),
+  ]
   const entries = [
     ...onBothPorts('skep-health', {
       rule: matcher('Path', healthPath),
@@ -99,9 +112,11 @@ export function traefikConfig({ sites, endpoints, peers, key, defaultCertificate
       ...answeredBy('skep-200'),
     }),
     ...shadowEntries(sites.services),
-    ...sites.services.flatMap((site) => [
-      ...siteEntries(site, { endpoints: tasksOf.get(site.serviceId) ?? [], peers, ownRule, trusted }),
-    ]),
+    ...sites.services.flatMap(
+      (site) =>
+        guard(site.serviceId, () => entriesOf(site, tasksOf.get(site.serviceId))) ??
+        entriesOf(closedSite(site)),
+    ),
   ]
   for (const [section, name, value] of entries) http[section][name] = value
   const tls = {
