@@ -39,7 +39,7 @@ function adviceFor(view: View, node: Node): readonly Advice[] {
   const host = nodeArgument(view, node)
   return [
     { text: `Start skepd on ${host}, and let it reach the managers.` },
-    { text: `Or make sure that ${host} is off, and accept this problem.` },
+    { text: `Or turn ${host} off. Skep cannot tell that from a lost link.` },
   ]
 }
 
