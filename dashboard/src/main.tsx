@@ -28,7 +28,7 @@ import { StackPage } from './pages/stack.js'
 import { StacksPage } from './pages/stacks.js'
 import { SwarmPage } from './pages/swarm.js'
 import { UsersPage } from './pages/users.js'
-import { Command } from './parts/copy.js'
+import { aimedText, Command } from './parts/copy.js'
 import { Dialogs } from './parts/dialog.js'
 import { Drawer } from './parts/drawer.js'
 import { openPalette, Palette } from './parts/palette.js'
@@ -117,7 +117,7 @@ function Waiting() {
   return (
     <p>
       Without a leader, the managers show no lists. This page continues by itself when there is one. If
-      managers are gone for good, run <code>skep swarm recover</code>.
+      managers are gone for good, run <code>{aimedText('skep swarm recover')}</code>.
     </p>
   )
 }

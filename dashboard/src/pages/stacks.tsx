@@ -5,6 +5,7 @@ import type { ServiceState } from '../api/types.js'
 import { count } from '../model/format.js'
 import { group } from '../model/group.js'
 import { isSettled } from '../model/marks.js'
+import { aimedText } from '../parts/copy.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { First, StackLink } from '../parts/layout.js'
 import { ServiceMark } from '../parts/problems.js'
@@ -33,7 +34,7 @@ export function StacksPage() {
       </header>
       <StackCards most={48} />
       <p class="quiet">
-        To deploy a stack, run <code>skep deploy</code> in the folder of its Compose file.
+        To deploy a stack, run <code>{aimedText('skep deploy')}</code> in the folder of its Compose file.
       </p>
     </>
   )

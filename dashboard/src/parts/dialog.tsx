@@ -6,7 +6,7 @@ import { ApiError } from '../api/http.js'
 import type { PlannedChange, SpecChange } from '../api/types.js'
 import { actionCount, useLoaded } from '../api/use.js'
 import { Changes, ObjectChanges } from './changes.js'
-import { Command } from './copy.js'
+import { aimedText, Command } from './copy.js'
 import { Await } from './layout.js'
 import { isAdministrator, isViewer, user } from '../api/user.js'
 
@@ -180,7 +180,7 @@ function Outcome({ changes = [], objects = [], notes = [], warnings = [], refusa
       {notes.length > 0 && (
         <ul class="notes">
           {notes.map((note) => (
-            <li key={note}>{note}</li>
+            <li key={note}>{aimedText(note)}</li>
           ))}
         </ul>
       )}
@@ -197,5 +197,5 @@ function Outcome({ changes = [], objects = [], notes = [], warnings = [], refusa
 /** A lost connection does not prove that the daemon has done nothing. `skep ui` reports one with 502. */
 function failureText(error: unknown): string {
   const isUncertain = error instanceof ApiError && [0, 502].includes(error.status)
-  return `${isUncertain ? 'The outcome is unknown' : 'This has failed'}: ${(error as Error).message}`
+  return `${isUncertain ? 'The outcome is unknown' : 'This has failed'}: ${aimedText((error as Error).message)}`
 }
