@@ -31,7 +31,6 @@ test('the names that objects inherit are ordinary keys', async (t) => {
   }
   const expect = (service: string, pattern: RegExp) =>
     eventually(`a task of ${service} to match ${pattern}`, async () => {
-      assert.doesNotMatch(skepd.log(), /loop failed/)
       const tasks = (await call(`/tasks?filters={"service":["${service}"]}`)) as { Status: object }[]
       return tasks.some(({ Status }) => pattern.test(JSON.stringify(Status)))
     })
@@ -74,6 +73,7 @@ test('the names that objects inherit are ordinary keys', async (t) => {
   })
 
   await t.test('the keys survive a restart, and no loop fails', async () => {
+    assert.doesNotMatch(skepd.log(), /loop failed/)
     await skepd.restart()
     assert.deepEqual(((await call('/services/constructor')) as Inspected).Spec.Labels, Labels)
     await create('later', {}, { Labels: { 'skep.anti-affinity': 'toString=y' } })

@@ -95,19 +95,14 @@ export function setLabel(node: Node, label: string, value: string): Action {
       { name: 'value', label: 'Value', value },
     ],
     verb: 'Set label',
-    preview: ({ label: key = '', value: after }) => ({
-      changes:
-        key === ''
-          ? []
-          : [
-              {
-                path: `Labels[${key}]`,
-                ...(ownValue(Labels, key) !== undefined && { before: ownValue(Labels, key) }),
-                after,
-              },
-            ],
-      notes: ['Services whose constraints use this label may start or stop tasks on this node.'],
-    }),
+    preview({ label: key = '', value: after }) {
+      const before = ownValue(Labels, key)
+      return {
+        changes:
+          key === '' ? [] : [{ path: `Labels[${key}]`, ...(before !== undefined && { before }), after }],
+        notes: ['Services whose constraints use this label may start or stop tasks on this node.'],
+      }
+    },
     command: ({ label: key = '', value: after = '' }) =>
       argv('docker node update', { '--label-add': `${key}=${after}` }, name),
     run: ({ label: key = '', value: after = '' }) =>
