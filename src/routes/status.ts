@@ -1,7 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import type { Env } from '../env/env.js'
 import { findService } from '../manager/control/lookup.js'
-import { unknownState } from '../manager/orchestrator/index.js'
 import { firstFailureOf } from '../manager/orchestrator/restart-policy.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
@@ -15,6 +14,7 @@ import {
   isSettled,
   serviceState,
   serviceStateNames,
+  unknownState,
   type ServiceState,
 } from '../manager/orchestrator/status/service-state.js'
 import { stabilityOf } from '../manager/orchestrator/status/stability.js'
