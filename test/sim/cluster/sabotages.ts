@@ -237,6 +237,29 @@ const moved = after(
   },
   (stage, name) => runs(stage, name) && stage.copies(name).some(({ isMarkedOld }) => isMarkedOld),
 )
+const pruned = after(
+  stateful,
+  async (stage, name) => {
+    const engines = stage.cluster.machines.map(({ engine }) => engine)
+    await stage.removeServices([name])
+    await stage.until('no container', () =>
+      engines.every((engine) => !engine.containers().some(({ spec }) => spec.name.startsWith(name))),
+    )
+    for (const { volumes } of engines) volumes.forget(name)
+    await stateful.begin(stage, name)
+  },
+  runs,
+)
+const composed: Scene = {
+  begin(stage, name) {
+    const UpdateConfig = { Order: 'start-first', Monitor: 1e9 }
+    const services = [specOf(name, { Labels: { [stackLabel]: name }, UpdateConfig })]
+    const composeServices = [{ serviceName: name, overlapsUpdates: false, overlapsRollbacks: false }]
+    const stack = { networks: [], configs: [], secrets: [], services, dependencies: [], composeServices }
+    return stage.manager.control.deployStack({ name, stack, prune: true, dryRun: false })
+  },
+  isDone: runs,
+}
 const dependent: Scene = {
   begin(stage, name) {
     const [dependsOn, serviceName] = [`${name}_db`, `${name}_app`]
@@ -293,6 +316,11 @@ export const sabotages: readonly Sabotage[] = [
     at: `${orchestrator}/service-loop #advanceRollout(id)`,
     scene: updated(plain),
   },
+  {
+    loop: 'overlaps',
+    at: `${orchestrator}/overlap/verdict judgeOverlap(arguments[1].old)`,
+    scene: updated(composed),
+  },
   { loop: 'job orchestrator', at: `${orchestrator}/jobs/job-loop #reconcile(id)`, scene: job },
   {
     loop: 'dependencies',
@@ -325,6 +353,7 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'local data', at: 'manager/data/record-loop stopIfHeld(task)', scene: stateful },
   { loop: 'data search', at: 'manager/data/search-loop questionsOf(task)', scene: stateful },
   { loop: 'data location', at: 'manager/data/locate-loop record(id)', scene: doubted },
+  { loop: 'data release', at: 'manager/data/copies isAbandoned(arguments[1])', scene: pruned, restarts },
   { loop: 'old data', at: 'manager/data/mark-loop markCopy(id)', scene: moved },
   { loop: 'volume mover', at: 'manager/transfer/volumes/mover runStep(id)', scene: moved },
   { loop: 'dispatcher', at: 'manager/dispatcher/assignment-set taskAssignment(task)', scene: plain },
