@@ -14,6 +14,19 @@ const maxLinks = 40
 /** Bounds the work that a deployer's links can cause. */
 const maxSteps = 256
 
+/** A dead file server blocks a thread for each call, and skepd has four for all its files. So callers share a pending call. */
+function shared<T>(call: (path: string) => Promise<T>): (path: string) => Promise<T> {
+  const pending = new Map<string, Promise<T>>()
+  return (path) => {
+    const result = pending.get(path) ?? call(path).finally(() => pending.delete(path))
+    pending.set(path, result)
+    return result
+  }
+}
+
+const sharedLstat = shared((path) => lstat(path))
+const sharedRealpath = shared((path) => realpath(path))
+
 export interface FollowedPath {
   /** Has no links. */
   readonly path: string
@@ -62,7 +75,7 @@ export async function followPath(source: string, folders: readonly string[]): Pr
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
     const next = join(path, name)
     steps.push(next)
-    const [file] = await Promise.allSettled([lstat(next)])
+    const [file] = await Promise.allSettled([sharedLstat(next)])
     if (file.status === 'rejected' || !file.value.isSymbolicLink()) path = next
     else {
       if (links.push(next) > maxLinks) throw wrongState(`${source} leads through too many links`)
@@ -91,7 +104,7 @@ async function realFolders(folders: readonly string[], steps: readonly string[])
   const all = await Promise.all(
     folders.map(async (given) => ({
       given,
-      real: isRemote(given) && !asksServers ? given : await realpath(given).catch(() => given),
+      real: isRemote(given) && !asksServers ? given : await sharedRealpath(given).catch(() => given),
     })),
   )
   // A folder below another may be a planted link itself. Its target does not become a deployer's folder.

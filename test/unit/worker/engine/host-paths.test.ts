@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { symlinkSync } from 'node:fs'
+import files from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { test } from 'node:test'
 import {
   asBind,
@@ -8,6 +10,7 @@ import {
   pinPath,
   unpinnedPath,
 } from '../../../../src/worker/engine/host-paths.js'
+import { settle } from '../../../lib/simulated-env.js'
 import { plantLinks } from '../transfer/planted-links.js'
 
 test("a link in a deployer's folder must stay in that folder, under any of its names", async (t) => {
@@ -31,6 +34,22 @@ test('a planted link neither claims its target for the deployer, nor causes much
   assert.equal((await followPath('/etc/hosts', [at('shared'), at('shared/planted')])).exposedIn, undefined)
   symlinkSync('inner/../'.repeat(400), at('shared/long'))
   await assert.rejects(followPath(at('shared/long'), []), /too many folders/)
+})
+
+test('all paths on a dead file server block only one thread together', async (t) => {
+  const [root, blocked] = [await files.lstat('/'), [] as (() => void)[]]
+  const { mock } = t.mock.method(files, 'lstat', async (path: string) => {
+    if (path === '/nas') await new Promise<void>((resolve) => blocked.push(resolve))
+    return root
+  })
+  syncBuiltinESMExports()
+  const followed = ['/nas/a', '/nas/a', '/nas/b'].map((path) => followPath(path, []))
+  await settle()
+  mock.restore()
+  syncBuiltinESMExports()
+  for (const answer of blocked) answer()
+  await Promise.all(followed)
+  assert.equal(blocked.length, 1)
 })
 
 test('volumes count as the folders that they lead to', () => {
