@@ -107,6 +107,18 @@ test("links in a deployer's folder", { skip }, async (t) => {
     assert.match(await host.exec('cat', `${Source}/table`), /row/)
   })
 
+  await t.test('an engine that cannot see a pin fails, and mounts no empty folder', async () => {
+    for (const { host, id } of await containersOf('reader')) {
+      const [pin = '', tmpfs] =
+        /(\/run\/skep-mounts\/\w+)[^"]*/.exec(await host.docker.ok(`inspect ${id}`)) ?? []
+      const create = `umount --lazy ${tmpfs}; mkdir -p ${pin} 2>&1 || true`
+      assert.match(await host.exec('unshare', '--mount', 'sh', '-ec', create), /Not a directory/)
+    }
+    const host = lab.hosts.host(1)
+    const [db] = await host.containersOf('db')
+    assert.doesNotMatch(await host.docker.ok(`inspect ${db}`), /"CreateMountpoint": true|:\/db:rw/)
+  })
+
   await t.test('a swap after the check does not change what the engine mounts', async () => {
     await everywhere('cd disk/data; mv pub former; ln -s /run/keys pub')
     await restart('reader')

@@ -1,12 +1,13 @@
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { lchown, mkdir, open, readdir, readlink, rmdir, writeFile } from 'node:fs/promises'
+import { lchown, mkdir, open, readdir, readlink, rmdir, unlink, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { volumesShape, type ContainerInspect } from '../../../client/responses.js'
 import { abortable } from '../../../env/abortable.js'
 import { O_PATH } from '../../../env/libc.js'
 import { isMountPoint, readMountInfo } from '../../../env/mount-table.js'
+import { errorText } from '../../../model/errors.js'
 import type { EngineApi } from '../../engine/api.js'
 import { asBind, deployerFolders, followPath, pinFolder, pinPath } from '../../engine/host-paths.js'
 import type { HostIds } from '../../engine/interface.js'
@@ -39,21 +40,24 @@ export class PinnedMounts {
     const exposed = await abortable(signal, this.#exposed(mounts))
     if (exposed.length === 0) return mounts
     await unpin(this.#taskId)
-    // A tmpfs for each task lets `unpin` do without a recursive deletion, which could reach the user's files.
-    const folder = join(pinFolder, this.#taskId)
-    await mkdir(folder, { recursive: true, mode: 0o700 })
-    await run('mount', ['-t', 'tmpfs', '-o', 'mode=700', 'skep', folder])
+    await mountTmpfs(this.#taskId, exposed).catch((cause: unknown) => {
+      throw new TaskError(
+        `${exposed[0]?.path} lies in a deployer's folder, so skepd must mount it itself. Run skepd as root, or mount that whole folder: ${errorText(cause)}`,
+        { cause },
+      )
+    })
     const pinned = [...mounts]
     for (const { index, bind, path } of exposed) {
-      if (bind.BindOptions?.CreateMountpoint === true)
-        await createFolder(path, this.#api.engine.containerRoot)
+      const { CreateMountpoint, ...BindOptions } = bind.BindOptions ?? {}
+      if (CreateMountpoint === true) await createFolder(path, this.#api.engine.containerRoot)
       const Source = pinPath(this.#taskId, index, bind.Source ?? '')
       await withExactFile(path, async (file, isFolder) => {
         await mkdir(isFolder ? Source : dirname(Source), { recursive: true })
         if (!isFolder) await writeFile(Source, '')
         await run('mount', ['--no-canonicalize', '--rbind', file, Source])
       })
-      pinned[index] = { ...bind, Source }
+      // If Docker cannot see the pin, it must not create an empty folder. Podman takes even empty options for non-recursive.
+      pinned[index] = { ...bind, Source, ...(this.#api.engine.kind === 'docker' && { BindOptions }) }
     }
     return pinned
   }
@@ -89,6 +93,15 @@ export class PinnedMounts {
 export const hasPins = ({ Mounts }: ContainerInspect): boolean =>
   (Mounts ?? []).some(({ Source }) => Source?.startsWith(`${pinFolder}/`))
 
+/** A tmpfs for each task lets `unpin` do without a recursive deletion, which could reach the user's files. */
+async function mountTmpfs(taskId: string, pins: readonly { readonly index: number }[]): Promise<void> {
+  const folder = join(pinFolder, taskId)
+  await mkdir(folder, { recursive: true, mode: 0o700 })
+  // Podman creates every missing source. If it cannot see the tmpfs, these files make it fail instead.
+  for (const { index } of pins) await writeFile(join(folder, String(index)), '')
+  await run('mount', ['-t', 'tmpfs', '-o', 'mode=700', 'skep', folder])
+}
+
 /** Removes a task's pins. A running container keeps its mounts. */
 export async function unpin(taskId: string): Promise<void> {
   const folder = join(pinFolder, taskId)
@@ -98,6 +111,7 @@ export async function unpin(taskId: string): Promise<void> {
     await run('mount', ['--make-rprivate', folder])
     await run('umount', ['--lazy', folder])
   }
+  for (const name of await readdir(folder)) await unlink(join(folder, name))
   await rmdir(folder)
 }
 
