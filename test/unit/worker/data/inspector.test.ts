@@ -22,6 +22,7 @@ function setUp(t: TestContext) {
     new SimulatedEnv(),
     Object.assign(new FakeEngine(), { kind: 'docker', call } as const),
     'this-node',
+    () => Promise.resolve({ paths: [join(folder, 'granted')], volumes: [], stacks: [] }),
   )
   return {
     folder,
@@ -114,4 +115,19 @@ test('a running container counts as a writer under any name of the folder, unles
   for (const State of ['exited', 'removing']) assert.equal(await writerWith(volume, { State }), '-,-')
   assert.equal(await writerWith({ ...volume, RW: false }), '-,-')
   assert.equal(await writerWith({ Source: '/', RW: true }), '-,-')
+})
+
+test("a folder behind a deployer's link is not offered for a stamp", async (t) => {
+  const { folder, engine, inspect } = setUp(t)
+  const at = (path: string) => join(folder, path)
+  for (const path of ['granted/own', 'foreign']) mkdirSync(at(path), { recursive: true })
+  symlinkSync('own', at('granted/inside'))
+  for (const link of ['granted/planted', 'trusted']) symlinkSync(at('foreign'), at(link))
+  const Options = { o: 'bind', device: at('granted/planted') }
+  engine.Volumes.push({ Name: 'bound', Driver: 'local', Mountpoint: '/nowhere', Options })
+  const found = await inspect(...['granted/inside', 'trusted', 'granted/planted'].map(at), 'bound')
+  assert.deepEqual(
+    found.map((data) => data.folder),
+    [at('granted/own'), at('foreign'), undefined, undefined],
+  )
 })
