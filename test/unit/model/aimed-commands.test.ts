@@ -33,3 +33,8 @@ test("commands for one host, prose and users' values stay", () => {
   ])
     assert.equal(aimed(line, flags), line)
 })
+
+test("a service's own command stays as it is in a plan", { todo: 'it looks like advice' }, () => {
+  const line = '    Args: docker service scale web=1 -> docker service scale web=2'
+  assert.equal(aimed(line, flags), line)
+})
