@@ -1,7 +1,14 @@
 import { mayComplete } from '../../model/compose-service.js'
 import { cronLabel } from '../../model/cron.js'
 import { madeAtMs, type Service, type Task, type TaskRestart } from '../../model/objects.js'
-import { endedByItself, hasCompleted, isAssigned, isDead, runsOnlyOnce } from '../../model/task-predicates.js'
+import {
+  endedByItself,
+  hasCompleted,
+  hasDialledPorts,
+  isAssigned,
+  isDead,
+  runsOnlyOnce,
+} from '../../model/task-predicates.js'
 import { restartRules, statusTimeMs } from './spec.js'
 
 /**
@@ -38,6 +45,13 @@ function withinWindow(timesMs: readonly number[], endMs: number, windowMs: numbe
 
 /** A task counts as stable after running this long, or for its restart delay if that is longer. */
 const stableMs = 60_000
+/** A worker that starts again sooner than this cannot be told from a program that exits with 0 after a fatal error. */
+const shortestRoundMs = 30_000
+
+/** Whether the task may have exited in order to be restarted: with code 0, and without a port or a route. */
+export function mayHaveEndedRound(task: Task): boolean {
+  return hasCompleted(task) && !hasDialledPorts(task) && shouldRestart(task)
+}
 
 export interface NextRestart {
   readonly restart: TaskRestart
@@ -62,8 +76,10 @@ export function nextRestart(
   const sameSpec = task.specVersion === service.specVersion
   const before = sameSpec ? task.restart : undefined
   const ran = ranMs ?? statusTimeMs(task) - madeAtMs(task)
-  // An exit with 0 counts too: only a server is restarted after that, and a server is not meant to end.
-  const quick = isDead(task) && ran < Math.max(stableMs, rules.delayMs)
+  // `ran` may include a slow pull, which must not pass for a round of work.
+  const quick = mayHaveEndedRound(task)
+    ? (ranMs ?? 0) + rules.delayMs < shortestRoundMs
+    : isDead(task) && ran < Math.max(stableMs, rules.delayMs)
   const quickFailures = quick ? (before?.quickFailures ?? 0) + 1 : 0
   const delayMs = sameSpec ? rules.delayMs : 0
   const { windowMs, maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)

@@ -37,6 +37,7 @@ function isMet(
   // condition, which waits until the job has succeeded at least once.
   if (other.cron !== undefined) return condition !== 'completed' || other.cron.lastSuccessMs !== undefined
   if (state === 'updating' || condition === 'completed') return false
+  if (state === 'converged') return true
   if (wasUndone && hasChangedSince(other, currentRevision(view, service).setAtMs)) return false
   const isReady = (task: Task) =>
     isSeenRunning(task, (id) => view.nodes.get(id)) ||

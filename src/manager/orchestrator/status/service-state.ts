@@ -40,7 +40,7 @@ export type ServiceStateName = (typeof serviceStateNames)[number]
 /** The summary of a service's state that `skep status`, `skep deploy` and the metrics all use. */
 export interface ServiceState {
   /**
-   * - `converged`: every replica runs with the current spec.
+   * - `converged`: every replica runs with the current spec, or rests between two rounds.
    * - `complete`: a job or a set-up service has done all its work.
    * - `scheduled`: a cron job runs or waits for its time, and its last run did not fail.
    * - `stopped`: the service is scaled to zero.
@@ -137,7 +137,7 @@ function isDone({ state }: SlotState): boolean {
 }
 
 function isSatisfied(slot: SlotState): boolean {
-  return slot.state === 'running' || slot.state === 'recovering' || isDone(slot)
+  return ['running', 'resting', 'recovering', 'done'].includes(slot.state)
 }
 
 type Judgement = Pick<ServiceState, 'state' | 'reason'>

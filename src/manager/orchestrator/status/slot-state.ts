@@ -16,7 +16,7 @@ import { TaskState, taskStateName } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { hasDoneItsWork } from '../completion.js'
 import type { NodeOf } from '../node.js'
-import { isUnstable } from '../restart-policy.js'
+import { isUnstable, mayHaveEndedRound } from '../restart-policy.js'
 import { fillingTasks, type SlotContext } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { isTaskDirty } from '../dirty.js'
@@ -26,11 +26,12 @@ export interface SlotState {
   /**
    * `failing`: the replica's last task failed or ended early, and no replacement runs.
    * `recovering`: a replacement runs, but several tasks before it have ended early, and it has not outlasted them yet.
+   * `resting`: a worker has ended a round of work, and waits for its restart.
    * `done`: its task completed, as it was meant to.
    * `exited`: the task of a server exited with code 0, or any task lost its node. It will not be restarted.
    */
-  readonly state: 'running' | 'done' | 'exited' | 'waiting' | 'failing' | 'recovering'
-  /** Why the slot is neither running nor done. */
+  readonly state: 'running' | 'resting' | 'done' | 'exited' | 'waiting' | 'failing' | 'recovering'
+  /** Why the slot is not running, resting or done. */
   readonly reason: string
   /** The task whose end `reason` describes. */
   readonly ended?: Task
@@ -84,12 +85,22 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
     const holdup = holdupOf(running, tasks, facts)
     return { state: 'running', reason: '', isOutdated, ...(holdup && { holdup }) }
   }
+  if (isResting(tasks, task)) return { state: 'resting', reason: '', isOutdated }
   // If the replacement for a failed task cannot be scheduled, report that instead of the earlier failure.
   if (failed === undefined || hasPlacementError(task)) {
     return { state: 'waiting', reason: waitingReason(task, facts), isOutdated }
   }
   const state = running === undefined ? 'failing' : 'recovering'
   return { state, reason: failureReason(failed, task, facts), ended: failed, isOutdated }
+}
+
+/** Whether the task follows a worker's full round, and nothing but its restart delay holds it up. */
+function isResting(tasks: readonly Task[], task: Task): boolean {
+  const { desiredState, status, restart, specVersion } = task
+  if (restart?.quickFailures !== 0 || status.state >= TaskState.Running || status.err) return false
+  const isLate = desiredState > TaskState.Ready && status.state < TaskState.Ready
+  const last = newestTask(tasks.filter((other) => !isDesired(other)))
+  return !isLate && last !== undefined && last.specVersion === specVersion && mayHaveEndedRound(last)
 }
 
 /** By how much a task must outlast its predecessor, because the same fault does not strike at exactly the same time. */

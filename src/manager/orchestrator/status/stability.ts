@@ -46,7 +46,7 @@ function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | un
   // Use the newest task, because a start-first update runs the old and the new task at the same time.
   const task = newestTask(tasks.filter(isDesired))
   if (slot.isOutdated && task?.specVersion !== facts.service.specVersion) return 'starting'
-  if (slot.state === 'done') return 'stable'
+  if (slot.state === 'done' || slot.state === 'resting') return 'stable'
   if (task === undefined) return slot.state === 'waiting' ? 'starting' : 'given-up'
   if (isSeenRunning(task, facts.nodeOf)) {
     // If the node is not connected, the task may have ended unnoticed, so it cannot count as stable.

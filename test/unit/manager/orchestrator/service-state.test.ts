@@ -104,6 +104,32 @@ test('a service has converged when a killed task is replaced, and soon after a s
   await h.stop()
 })
 
+for (const [what, endsAfterMs, delayMs, Labels, endState, expected] of [
+  ['a worker that exits with 0 every 30 s', 30_000, 5000, {}, TaskState.Complete, 'converged'],
+  ['a script that runs once an hour', 2000, 3600_000, {}, TaskState.Complete, 'converged'],
+  ['a script that fails once an hour', 2000, 3600_000, {}, TaskState.Failed, 'failing'],
+  [
+    'a site that exits with 0 every 30 s',
+    30_000,
+    5000,
+    { 'skep.http': 'a.org:80' },
+    TaskState.Complete,
+    'failing',
+  ],
+] as const) {
+  test(`${what} is ${expected}`, async () => {
+    const TaskTemplate = { RestartPolicy: { Delay: delayMs * ms }, ContainerSpec: { Image: 'app:rounds' } }
+    const { h, now } = await withService(replicated('worker', 1, { TaskTemplate, Labels }))
+    h.behaviours.set('app:rounds', { endsAfterMs, endState })
+    await h.run(120_000)
+    for (let look = 0; look < 20; look++) {
+      await h.run(2000)
+      assert.equal(now().state, expected)
+    }
+    await h.stop()
+  })
+}
+
 test('a server that keeps exiting with 0 is failing, and keeps its restart delay', async () => {
   const TaskTemplate = { ...restartsSoon, ContainerSpec: { Image: 'app:ends' } }
   const { h, id, now } = await withService(replicated('once', 1, { TaskTemplate }))
