@@ -137,6 +137,11 @@ for (const engine of ['docker-current', 'podman'] as const) {
     const events = {
       'the first deployment': deploy,
       'docker stop': async () => host.docker.ok(`stop ${await container('skep', 'db')}`),
+      'docker stop while skepd is down': async () => {
+        await skepd.kill()
+        await host.docker.ok(`stop ${await container('skep', 'db')}`)
+        await skepd.restart()
+      },
       'a restart of the engine': () => host.restartEngine(),
       'a reboot': async () => {
         await skepd.kill()

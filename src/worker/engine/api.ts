@@ -197,6 +197,15 @@ export class EngineApi extends DockerClient {
   async events(filters: ListFilters, signal: AbortSignal): Promise<AsyncIterable<ReceivedEvent>> {
     return readEvents((await this.open('GET', `/events?${filtersQuery(filters)}`, { signal })).body)
   }
+
+  /** Returns a container's past events, such as `die`. dockerd remembers only its last 256 events, until it restarts. */
+  async pastActions(id: string, untilMs: number, signal: AbortSignal): Promise<ReadonlySet<string>> {
+    const path = `/events?since=1&until=${(untilMs / 1000).toFixed(3)}&${filtersQuery({ container: [id] })}`
+    const { body } = await this.open('GET', path, { signal })
+    const actions = new Set<string>()
+    for await (const { Action } of readEvents(body)) actions.add(Action ?? '')
+    return actions
+  }
 }
 
 interface VolumeCreateBody {

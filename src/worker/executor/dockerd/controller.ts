@@ -453,8 +453,23 @@ export class DockerController implements Controller {
     if (error !== undefined) throw error
     if (await this.#engineStep(signal, () => wasInterrupted(this.#host, ended, this.#watch.sawEnd, signal)))
       throw new TaskError(interruptedText, { exitCode: 0, failure })
-    if (mayComplete(this.#task) && this.#host.events.wasSignalled(ended.Id))
+    if (mayComplete(this.#task) && (await this.#engineStep(signal, () => this.#wasStopped(ended, signal))))
       throw new TaskError('the container was stopped from outside the swarm', { exitCode: 0 })
+  }
+
+  /** Whether somebody has stopped the container through its engine, perhaps while skepd was down. */
+  async #wasStopped({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
+    const { env, api, events } = this.#host
+    if (events.wasSignalled(Id)) return true
+    if (this.#watch.sawEnd) return false
+    if (api.engine.kind === 'docker') {
+      const actions = await api.pastActions(Id, env.nowMs(), signal)
+      if (actions.has('kill') || actions.has('stop')) return true
+      if (actions.has('die')) return false
+    }
+    // Without evidence, a database must not count as done. A script in its image then runs again, as in a deployment.
+    const { spec, jobIteration } = this.#task
+    return spec.RestartPolicy === undefined && jobIteration === undefined && !this.namesNoPort()
   }
 
   async shutdown(signal: AbortSignal): Promise<void> {

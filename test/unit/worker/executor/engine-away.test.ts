@@ -13,6 +13,8 @@ import { DockerExecutor, TaskError } from '../../../../src/worker/executor/index
 import type { ContainerSpec } from '../../../../src/model/spec/index.js'
 import { EngineNetworks } from '../../../../src/worker/executor/dockerd/networks.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
+import { ContainerEvents } from '../../../../src/worker/executor/dockerd/container-events.js'
+import { DockerController } from '../../../../src/worker/executor/dockerd/controller.js'
 import { systemHostLife } from '../../../../src/worker/executor/dockerd/interruptions.js'
 import { interruptedText } from '../../../../src/worker/executor/task-errors.js'
 import { aTask, dependencies } from '../../../contract/executor-suite.js'
@@ -142,8 +144,7 @@ describe('an engine outage', () => {
       networks.restore({ ...(networks.find('bridge') ?? assert.fail()), createdAtMs: later() })
     }
     /** Returns the wait of a skepd that has started after the exit. */
-    const endsUnseen = async (meanwhile: () => void) => {
-      const task = aTask({ Image: 'busybox' })
+    const endsUnseen = async (meanwhile: () => void, task = aTask({ Image: 'busybox' })) => {
       const first = executor.controller(task, dependencies())
       await first.prepare(never)
       await first.start(never)
@@ -183,6 +184,27 @@ describe('an engine outage', () => {
     it('has completed while skepd was down, even if the engine has forgotten the event', async (t) => {
       await endsUnseen(() => t.mock.method(simulated.world.events, 'recent', () => []))
     })
+
+    for (const [what, remembered, exposes, policy, isDone] of [
+      ['a worker that was stopped', ['die', 'stop'], false, {}, false],
+      ["a script that ended in a server's image", ['die'], true, {}, true],
+      ['a server whose end is forgotten', [], true, {}, false],
+      ['a script whose end is forgotten', [], false, {}, true],
+      ['a migration whose end is forgotten', [], true, { RestartPolicy: { Condition: 'none' } }, true],
+    ] as const) {
+      it(`${isDone ? 'has' : 'has not'} completed without skepd as ${what}`, async (t) => {
+        const { events } = simulated.world
+        const forget = () => {
+          const kept = events.recent().filter(({ Action }) => remembered.some((one) => one === Action))
+          t.mock.method(events, 'recent', () => kept)
+        }
+        t.mock.method(ContainerEvents.prototype, 'wasSignalled', () => false)
+        t.mock.method(DockerController.prototype, 'namesNoPort', () => !exposes)
+        const task = aTask({ Image: 'busybox' })
+        const ended = endsUnseen(forget, { ...task, spec: { ...task.spec, ...policy }, fromCompose: true })
+        await (isDone ? ended : assert.rejects(ended, /stopped from outside the swarm/))
+      })
+    }
 
     it('has not completed if skepd was down, and the engine restarted', async () => {
       await assert.rejects(endsUnseen(restartEngine), interrupted)
