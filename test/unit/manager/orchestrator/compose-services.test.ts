@@ -165,3 +165,16 @@ test('a release that exits with 0 beside a server fails the update, and the serv
   await s.h.run(60_000)
   assert.deepEqual([s.state(id), s.h.running(id), s.h.tasks(id).length], ['paused', before, 2])
 })
+
+test(
+  'a drain keeps a site up while its successor takes 90 s to become healthy',
+  { todo: 'a drain stops the old task after a minute, even if its successor is starting' },
+  async (t) => {
+    const s = await swarm(t, 9, { nodes: 2 })
+    const id = await s.deploy(replicated('web', 1))
+    s.h.behaviours.set('app:1', { startMs: 90_000 })
+    await s.h.setAvailability(s.h.running(id)[0]?.nodeId ?? '', 'drain')
+    await s.h.run(80_000)
+    assert.equal(s.h.running(id).length, 1)
+  },
+)
