@@ -24,6 +24,7 @@ export function hostOptions(engine: EngineKind): HostOptions {
 /** An entry of the engine's list of containers. */
 export interface Container {
   readonly Id: string
+  readonly Names: readonly string[]
   readonly Labels: Readonly<Record<string, string>>
   readonly Mounts: readonly { readonly Source: string; readonly Destination: string }[]
 }
@@ -57,10 +58,16 @@ export class Server {
     return this.#installed.docker
   }
 
-  async install(): Promise<void> {
+  /** The DOCKER_HOST of a user on this server. */
+  get dockerHost(): string {
+    return this.#daemon?.skepd.host ?? `unix://${this.host.socketPath}`
+  }
+
+  async install({ hasSkep = true } = {}): Promise<void> {
     const { dir, socketPath, wrap } = this.host
     await once(this.#output.listen(join(dir, 'output.sock')), 'listening')
     await execute('mkfs.ext4', ['-q', '-m', '0', '-J', 'size=8', this.#disk, '2G'])
+    if (!hasSkep) return this.#start()
     // skepd asks systemd whether the host is shutting down.
     mkdirSync(join(dir, 'bin'))
     writeFileSync(join(dir, 'bin/systemctl'), '#!/bin/sh\ncat /run/system-state\n', { mode: 0o755 })
@@ -78,15 +85,20 @@ export class Server {
 
   /** Boots after `shutDown` or `cutPower`. */
   boot(): Promise<void> {
-    return this.#start(() => this.skepd.restart())
+    return this.#start(this.#daemon && (() => this.skepd.restart()))
   }
 
   async shutDown(): Promise<void> {
     this.isUp = false
     await this.sh('echo stopping >/run/system-state')
-    await this.host.killEngine('SIGTERM')
-    await this.skepd.terminate()
+    await this.stopDaemons()
     await this.cutPower()
+  }
+
+  async stopDaemons(): Promise<void> {
+    this.isUp = false
+    await this.host.killEngine('SIGTERM')
+    await this.#daemon?.skepd.terminate()
   }
 
   /** Ends all processes at once. What they wrote reaches the disk, even without `fsync`. */
@@ -122,7 +134,7 @@ export class Server {
     await this.#daemon?.skepd.stop()
   }
 
-  async #start(startSkepd: () => Promise<void>): Promise<void> {
+  async #start(startSkepd?: () => Promise<void>): Promise<void> {
     this.host.plug()
     await this.sh(`
       mount --make-shared -o loop,nobarrier ${this.#disk} /srv
@@ -131,8 +143,12 @@ export class Server {
       ip -4 addr flush dev eth0
       ip addr add ${this.address}/24 dev eth0
       ip route replace default via 10.201.0.254`)
-    const hasPlugin = () => existsSync(this.host.path('/run/docker/plugins/skep.sock'))
-    await Promise.all([startSkepd(), eventually('the plugin', hasPlugin).then(() => this.host.startEngine())])
+    const hasPlugin = () =>
+      startSkepd === undefined || existsSync(this.host.path('/run/docker/plugins/skep.sock'))
+    await Promise.all([
+      startSkepd?.(),
+      eventually('the plugin', hasPlugin).then(() => this.host.startEngine()),
+    ])
     this.isUp = true
   }
 

@@ -1,0 +1,52 @@
+// What happens to the hosts, and so to all scenes at once. Outages hit the second host.
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Server } from '../../year/server.js'
+import type { Lab } from './lab.js'
+
+const onAll = (act: (server: Server) => Promise<unknown>) => (lab: Lab) => Promise.all(lab.servers.map(act))
+
+/** Gives the tasks of the pool a node to move to, and then takes theirs away. */
+const outage = (act: (server: Server, lab: Lab) => Promise<unknown>) => async (lab: Lab) => {
+  await lab.updateNode(3, '--label-add pool=yes')
+  await act(lab.server(2), lab)
+}
+
+export const events = {
+  'a minute passes': () => sleep(65_000),
+  'nightly prune': (lab) => lab.ok('on_each_host docker system prune --all --force --filter label!=keep'),
+  'Docker restarts': onAll(({ host }) => host.restartEngine()),
+  reboot: onAll((server) => server.shutDown().then(() => server.boot())),
+  'power failure': async (lab) => {
+    await onAll((server) => server.cutPower())(lab)
+    await onAll((server) => server.boot())(lab)
+  },
+
+  'a node is drained': outage((_, lab) => lab.updateNode(2, '--availability drain')),
+  'the node is activated': (lab) => lab.updateNode(2, '--availability active'),
+  'the daemons of a host stop': outage((server) => server.stopDaemons()),
+  'a host dies': outage((server) => server.cutPower()),
+  'a host shuts down': outage((server) => server.shutDown()),
+  'the host boots': (lab) => lab.server(2).boot(),
+  'the node is removed': async (lab) => {
+    await lab.ok(`docker node rm --force ${lab.nodeName(2)}`)
+    await lab.updateNode(3, '--label-add pinned=yes')
+  },
+} satisfies Record<string, (lab: Lab) => Promise<unknown>>
+
+export type EventName = keyof typeof events
+
+export const routines: readonly EventName[] = [
+  'a minute passes',
+  'reboot',
+  'nightly prune',
+  'Docker restarts',
+  'power failure',
+]
+
+/** How each outage begins and ends. */
+export const outages: readonly (readonly [EventName, EventName])[] = [
+  ['a node is drained', 'the node is activated'],
+  ['the daemons of a host stop', 'the node is removed'],
+  ['a host dies', 'the host boots'],
+  ['a host shuts down', 'the host boots'],
+]

@@ -1,0 +1,168 @@
+import assert from 'node:assert/strict'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { importArchive } from '../../lib/busybox.js'
+import { endGroup } from '../../lib/daemon-process.js'
+import { cgroupParent } from '../../lib/dockerd.js'
+import { eventually } from '../../lib/eventually.js'
+import { Hosts } from '../../lib/hosts.js'
+import { request } from '../../lib/http-client.js'
+import { cachedRoot } from '../../lib/image.js'
+import { condaProgram } from '../../lib/packages.js'
+import { skepPath } from '../../lib/programs.js'
+import { Registry } from '../../lib/registry.js'
+import { hostOptions, registryHost, Server } from '../../year/server.js'
+import type { Command } from './actions.js'
+import { Journal } from './journal.js'
+import type { Round } from './round.js'
+
+export const folder = resolve('test/conformance/outcomes')
+export const program = readFileSync(join(folder, 'program.sh'), 'utf8')
+
+const images = { server: ['EXPOSE 80'], store: ['EXPOSE 80', 'VOLUME /data'], tool: [] }
+
+export type Exit = number | 'hangs'
+
+/** The hosts of a round, with Skep or with its rival. Users work on the first host, which is the only manager. */
+export class Lab {
+  readonly servers: readonly Server[]
+  readonly journal = new Journal()
+  readonly tool: 'compose' | 'skep' | 'stack'
+  readonly #round: Round
+  readonly #hasSkep: boolean
+  readonly #hosts: Hosts
+  #registry: Registry | undefined
+
+  private constructor(round: Round, hasSkep: boolean, hosts: Hosts) {
+    this.#round = round
+    this.#hasSkep = hasSkep
+    this.#hosts = hosts
+    this.tool = round.rival === 'swarm' ? 'stack' : hasSkep ? 'skep' : 'compose'
+    this.servers = hosts.all.map((host) => new Server(host, (line) => this.journal.read(line)))
+  }
+
+  static async create(round: Round, hasSkep: boolean): Promise<Lab> {
+    const { args = [] } = hostOptions(round.engine)
+    const options = { engine: round.engine, args: [...args, ...round.engineArgs] }
+    return new Lab(
+      round,
+      hasSkep,
+      await Hosts.create(round.rival === 'swarm' ? [options, options, options] : [options]),
+    )
+  }
+
+  async install(): Promise<void> {
+    this.#registry = await Registry.start({ inNetwork: this.#hosts.outside.wrap }, undefined, registryHost)
+    await Promise.all(this.servers.map((server) => server.install({ hasSkep: this.#hasSkep })))
+    await this.#pushImages()
+    const { address } = this.server(1)
+    if (this.tool !== 'compose') await this.ok(`docker swarm init --advertise-addr ${address}`)
+    for (const { dockerHost } of this.servers.slice(1))
+      await this.ok(
+        `docker -H ${dockerHost} swarm join --token $(docker swarm join-token -q worker) ${address}:2377`,
+      )
+    if (this.tool === 'stack') await this.updateNode(2, '--label-add pinned=yes --label-add pool=yes')
+    else
+      await this.ok(
+        `docker network create --label keep --driver ${this.#hasSkep ? 'overlay' : 'bridge'} shared`,
+      )
+  }
+
+  /** Limits the containers of a small host. A reboot ends the limit. */
+  limitMemory(): void {
+    if (this.#round.memoryMiB === undefined) return
+    const [tree, file] = existsSync('/sys/fs/cgroup/memory')
+      ? ['memory', 'memory.limit_in_bytes']
+      : ['', 'memory.max']
+    const cgroup = join('/sys/fs/cgroup', tree, cgroupParent(this.server(1).host.dir))
+    mkdirSync(cgroup, { recursive: true })
+    writeFileSync(join(cgroup, file), `${this.#round.memoryMiB}M`)
+  }
+
+  server(number: number): Server {
+    return this.servers[number - 1] ?? assert.fail(`there is no server ${number}`)
+  }
+
+  get liveServers(): readonly Server[] {
+    return this.servers.filter(({ isUp }) => isUp)
+  }
+
+  nodeName(number: number): string {
+    return this.#hasSkep ? this.server(number).name : this.server(number).host.name
+  }
+
+  /** Tries again if the update conflicts with a report of the node. */
+  async updateNode(number: number, flags: string): Promise<void> {
+    await eventually('the update of the node', () =>
+      this.ok(`docker node update ${flags} ${this.nodeName(number)}`),
+    )
+  }
+
+  /** Lists objects of the swarm. @returns undefined while the manager is not ready. */
+  async list<T>(path: string): Promise<readonly T[] | undefined> {
+    const reply = await request({ socketPath: new URL(this.server(1).dockerHost).pathname }, 'GET', path)
+    return reply.status === 200 ? (reply.json() as T[]) : undefined
+  }
+
+  /** Returns what a client outside gets at a port of any host. */
+  async ask(port: number): Promise<string | undefined> {
+    const asked = this.liveServers.map(({ address }) => this.#hosts.outside.ask(address, port, 'tcp', 3000))
+    return (await Promise.all(asked)).find(Boolean)
+  }
+
+  /** Runs a command of the administrator. @throws if it fails. */
+  ok(line: string): Promise<string> {
+    return this.server(1).host.exec('env', ...this.#shell(line))
+  }
+
+  /** Runs a user's command in the folder of a scene, until it ends or `signal` gives up on it. */
+  async run(scene: string, { line, files = {} }: Command, signal: AbortSignal): Promise<Exit> {
+    if (signal.aborted) return 'hangs'
+    const { host } = this.server(1)
+    const cwd = `/srv/${scene}`
+    mkdirSync(host.path(cwd), { recursive: true })
+    for (const [name, text] of Object.entries(files)) writeFileSync(host.path(join(cwd, name)), text)
+    const shell = host.spawn(line, 'setsid', ['env', '-C', cwd, `SCENE=${scene}`, ...this.#shell(line)])
+    const giveUp = () => shell.running && endGroup(shell.pid, 'SIGKILL')
+    signal.addEventListener('abort', giveUp)
+    const exit = (await shell.exit()) ?? 'hangs'
+    this.journal.note(scene, `$ ${line}: ${exit}\n${shell.log().trimEnd()}`)
+    return exit
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.servers.map((server) => server.stop()))
+    await this.#registry?.stop()
+    await this.#hosts.stop()
+  }
+
+  /** Returns the arguments of `env` that run a line with the functions of `shell.sh`. */
+  #shell(line: string): readonly string[] {
+    const variables = {
+      TOOL: this.tool,
+      DOCKER_HOST: this.server(1).dockerHost,
+      DOCKER_CONFIG: this.server(1).host.docker.config,
+      HOSTS: this.liveServers.map(({ dockerHost }) => dockerHost).join(' '),
+      NODE: process.execPath,
+      SKEP: skepPath,
+      ...(this.tool === 'compose' && { COMPOSE: condaProgram('docker-compose', '2.40') }),
+    }
+    const settings = Object.entries(variables).map(([name, value]) => `${name}=${value}`)
+    return [...settings, 'sh', '-c', `. "$0"; ${line}`, join(folder, 'shell.sh')]
+  }
+
+  async #pushImages(): Promise<void> {
+    const { socketPath, docker } = this.server(1).host
+    const archive = cachedRoot('scenes', [program], ({ path }) =>
+      writeFileSync(join(path, 'program'), program, { mode: 0o755 }),
+    )
+    for (const [name, instructions] of Object.entries(images)) {
+      for (const tag of [1, 2])
+        await importArchive(socketPath, archive, `${registryHost}/${name}:${tag}`, [
+          ...instructions,
+          `ENV IMAGE=${tag}`,
+        ])
+      await docker.ok(`push --all-tags ${registryHost}/${name}`)
+    }
+  }
+}

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { actions } from '../../conformance/outcomes/actions.js'
+import { compare } from '../../conformance/outcomes/compare.js'
+import { events } from '../../conformance/outcomes/events.js'
+import type { Exit } from '../../conformance/outcomes/lab.js'
+import { accepted } from '../../conformance/outcomes/listed.js'
+import type { Sight } from '../../conformance/outcomes/observe.js'
+import { generateRound } from '../../conformance/outcomes/round.js'
+
+test('each accepted outcome has a row that says what the user gains', () => {
+  for (const { page, quote } of accepted) {
+    const row = readFileSync(page, 'utf8')
+      .split('\n')
+      .find((line) => line.startsWith(`| ${quote}`))
+    assert.match(row ?? '', /^(\| [^|]+ ){4}\|$/, `${page}: ${quote}`)
+  }
+})
+
+test('a few consecutive seeds play every action and event', () => {
+  const rounds = [1, 2, 3, 4].flatMap((seed) => [
+    generateRound('compose', seed, 20),
+    generateRound('swarm', seed, 10),
+  ])
+  const played = rounds.flatMap(({ steps }) => steps).flatMap(({ turns }) => turns.map(({ what }) => what))
+  assert.deepEqual(new Set(played), new Set(Object.keys({ ...actions, ...events })))
+})
+
+test('the comparison reports what is worse, and not what is better', () => {
+  const usual = {
+    running: 1,
+    starts: 1,
+    sees: ['a'],
+    dataFrom: 1,
+    answer: 's1_site s1_database',
+    silentSeconds: 20,
+  }
+  const outcomes = (sight: Partial<Sight>, exit: Exit) => [
+    { exits: { s1: [exit] }, sights: { s1_site: { ...usual, ...sight } } },
+  ]
+  const found = (sight: Partial<Sight>, exit: Exit = 0, exitOfRival = 0) =>
+    compare(generateRound('compose', 1, 1), outcomes({}, exitOfRival), outcomes(sight, exit))
+      .map(({ aspect }) => aspect)
+      .join()
+
+  assert.equal(found({ starts: 0, dataFrom: 0, silentSeconds: 0 }, 2, 1), '')
+  assert.equal(found({}, 2), 'fails')
+  assert.equal(found({}, 'hangs', 1), 'fails')
+  assert.equal(found({}, 0, 1), 'succeeds')
+  assert.equal(found({ running: 0 }), 'runs fewer')
+  assert.equal(found({ running: 2, starts: 2 }), 'runs more')
+  assert.equal(found({ starts: 2 }), 'starts more often')
+  assert.equal(found({ sees: ['a', 'b'] }), 'sees other settings')
+  assert.equal(found({ dataFrom: 2 }), 'loses data')
+  assert.equal(found({ answer: 's1_site s2_database' }), 'misses its database')
+  assert.equal(found({ silentSeconds: 40 }), 'is silent for longer')
+})
