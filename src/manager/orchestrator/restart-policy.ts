@@ -76,10 +76,11 @@ export function nextRestart(
   const sameSpec = task.specVersion === service.specVersion
   const before = sameSpec ? task.restart : undefined
   const ran = ranMs ?? statusTimeMs(task) - madeAtMs(task)
+  // A lost container says nothing about its program.
   // `ran` may include a slow pull, which must not pass for a round of work.
   const quick = mayHaveEndedRound(task)
     ? (ranMs ?? 0) + rules.delayMs < shortestRoundMs
-    : isDead(task) && ran < Math.max(stableMs, rules.delayMs)
+    : isDead(task) && task.status.failure !== 'lost' && ran < Math.max(stableMs, rules.delayMs)
   const quickFailures = quick ? (before?.quickFailures ?? 0) + 1 : 0
   const delayMs = sameSpec ? rules.delayMs : 0
   const { windowMs, maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)

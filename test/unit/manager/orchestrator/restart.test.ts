@@ -73,6 +73,14 @@ test('7.9 the delay stays the same, however often and in whatever way tasks end'
   assert.deepEqual([stable.delayMs, stable.restart.quickFailures], [5000, 0])
 })
 
+test('a young task that a power failure ends does not count as a crash', () => {
+  const service = withPolicy({})
+  const crashed = aTask(service, { state: Failed })
+  const lost = { ...crashed, status: { ...crashed.status, failure: 'lost' as const } }
+  assert.equal(nextRestart(service, crashed, 100, 0, false).restart.quickFailures, 1)
+  assert.equal(nextRestart(service, lost, 100, 0, false).restart.quickFailures, 0)
+})
+
 test('7.5 the successor is placed and prepared during the delay, and starts after it', async () => {
   const { h, id, fail } = await running({ Delay: 3 * second })
   await fail()
