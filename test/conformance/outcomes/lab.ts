@@ -144,7 +144,7 @@ export class Lab {
       DOCKER_CONFIG: this.server(1).host.docker.config,
       HOSTS: this.liveServers.map(({ dockerHost }) => dockerHost).join(' '),
       NODE: process.execPath,
-      SKEP: skepPath,
+      SKEP: this.#hasSkep ? skepPath : '',
       ...(this.tool === 'compose' && { COMPOSE: condaProgram('docker-compose', '2.40') }),
     }
     const settings = Object.entries(variables).map(([name, value]) => `${name}=${value}`)

@@ -9,7 +9,7 @@ interface Rule {
 
 /** A difference on purpose. The page must have the quote, and say there what the user gains. */
 interface Accepted extends Rule {
-  readonly page: 'docs/differences.md' | 'docs/compose.md'
+  readonly page: 'docs/differences.md' | 'docs/contributing/minor-differences.md' | 'docs/compose.md'
   readonly quote: string
 }
 
@@ -35,6 +35,18 @@ export const accepted: readonly Accepted[] = [
     // Both lost the data with its node. Docker merely started empty sooner.
     covers: ({ aspect, round, step }) =>
       aspect === 'loses data' && round.steps[step - 1]?.event === 'the node is removed',
+  },
+  {
+    page: 'docs/contributing/minor-differences.md',
+    quote: 'Update that only reorders mounts',
+    // Docker's needless update also revives a task that had ended for good.
+    covers: ({ aspect, service, round, step, turn }) =>
+      aspect === 'runs fewer' &&
+      service?.deploy['restart_policy']?.includes('none') === true &&
+      service.volumes.length > 1 &&
+      round.steps
+        .slice(0, step + 1)
+        .some(({ turns }) => turns.some(({ scene, what }) => scene === turn.scene && what === 'add a label')),
   },
   {
     page: 'docs/compose.md',

@@ -11,8 +11,11 @@ deploy() {
 
 remove() {
   [ "$TOOL" != compose ] || exec "$COMPOSE" down
-  docker stack rm "$SCENE" &&
-    until_none on_each_host docker ps --all --quiet --filter "label=com.docker.stack.namespace=$SCENE" &&
+  until docker stack rm "$SCENE"; do
+    # Docker's swarm sometimes finds the network still in use. Skep gets no second try.
+    [ -z "$SKEP" ] && sleep 2 || return
+  done
+  until_none on_each_host docker ps --all --quiet --filter "label=com.docker.stack.namespace=$SCENE" &&
     until_none on_each_host docker network ls --quiet --filter "name=${SCENE}_default"
 }
 

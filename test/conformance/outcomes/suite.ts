@@ -38,10 +38,7 @@ async function playAndLog(round: Round, expected?: readonly Outcome[]): Promise<
   return outcomes
 }
 
-async function outcomesOfRival(
-  round: Round,
-  { folder, mayRecord }: Recordings,
-): Promise<readonly Outcome[]> {
+async function outcomesOfRival(round: Round, { folder, mayRecord }: Recordings): Promise<readonly Outcome[]> {
   const path = join(folder, `${round.rival}-${round.seed}.json`)
   const hash = createHash('sha256')
     .update(JSON.stringify([round, program]))
