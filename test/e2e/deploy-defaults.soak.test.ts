@@ -38,7 +38,7 @@ async function startHost(t: TestContext, engine: 'docker-current' | 'podman') {
     inside: async (tool: Tool, key: string, line: string) =>
       (await host.docker.ok(`exec ${await container(tool, key)} ${line}`)).trim(),
     /** @returns all output. */
-    async up(tool: Tool, services: object, code = 0) {
+    up: async (tool: Tool, services: object, code = 0) => {
       laptop.write('compose.yaml', JSON.stringify({ services, volumes: { data: {} } }))
       const result = await laptop.run(tool === 'skep' ? 'skep deploy skep' : `${compose} up -d`)
       assert.equal(result.code, code, result.stdout + result.stderr)

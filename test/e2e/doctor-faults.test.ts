@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import type { Examination } from '../../src/routes/schema/types.js'
-import type { Measurements } from '../../src/worker/doctor/checks/check.js'
 import { hostChecks } from '../../src/worker/doctor/checks/host.js'
 import { TestCluster } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
@@ -174,7 +173,7 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     ])
     const findings = await hostChecks
       .find(({ name }) => name === 'disk space')
-      ?.examine({ space } as Measurements)
+      ?.examine({ space })
     await fix(findings?.[0] ?? assert.fail('no finding'), host)
     assert.deepEqual(await inventory(), before)
   })
