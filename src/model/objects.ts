@@ -422,6 +422,11 @@ export interface Network extends Meta {
   /** Set by the allocator. As in Docker, `options` lists the network's VXLAN IDs (see `vxlanIdsOption`). */
   readonly driverState?: { readonly name: string; readonly options: Readonly<Record<string, string>> }
   readonly ipam?: NetworkIpam
+  /**
+   * The address that a task got last, such as `10.0.4.7/22`. A new leader continues after it. Only the proxy network
+   * has it, because a proxy whose skepd is away still sends requests to the addresses of former tasks.
+   */
+  readonly lastAddress?: string
 }
 
 export interface NetworkIpam {

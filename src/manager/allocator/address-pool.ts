@@ -54,8 +54,12 @@ export class AddressPool {
 
   /** Reserves an address that was allocated before a restart. New allocations then continue after that address. */
   restore(address: IpAddress): void {
-    const { value } = address
-    if (this.take(address) && value >= this.#cursor && value <= this.#last)
+    if (this.take(address) && address.value >= this.#cursor) this.continueAfter(address)
+  }
+
+  /** Makes `next` begin after this address, if it is in the pool. */
+  continueAfter({ value }: IpAddress): void {
+    if (value >= this.#first && value <= this.#last)
       this.#cursor = value === this.#last ? this.#first : value + 1n
   }
 

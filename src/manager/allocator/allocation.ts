@@ -88,6 +88,11 @@ export class Allocation {
     if (held.length > 0) this.#held.set(id, held)
   }
 
+  /** Continues where the last leader stopped, if the network records that. Restore the tasks first. */
+  restoreCursor({ id, lastAddress }: Network): void {
+    if (lastAddress !== undefined) this.#networks.continueAfter(id, lastAddress)
+  }
+
   /** @throws {AllocationError} if a subnet, gateway or VXLAN ID is unavailable. */
   allocateNetwork(network: Network, cluster: Cluster | undefined): NetworkPatch {
     if (network.spec.Ingress === true) this.#ingressId = network.id

@@ -4,6 +4,7 @@ import type { WorkQueue } from '../../env/work-queue.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import type { Network, Node, Service, Task } from '../../model/objects.js'
 import { heldPorts } from '../../model/held-ports.js'
+import { proxyNetwork } from '../../model/sites.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import { isDead, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -165,6 +166,7 @@ class Allocator implements Loop {
     await inSlices(this.#env, services, restoreService, signal)
     await inSlices(this.#env, nodes, restoreNode, signal)
     await inSlices(this.#env, tasks, restoreTask, signal)
+    for (const network of networks) allocation.restoreCursor(network)
     if (!signal.aborted) this.#unread = undefined
   }
 
@@ -420,8 +422,11 @@ class Allocator implements Loop {
    * @throws {AllocationError} on failure, in which case nothing has been allocated.
    */
   #grant(tx: Tx, task: NewObject<Task>, service: Service | undefined) {
+    const networks = this.#allocation.allocateTask(tx, task, service)
+    const lastAddress = networks.find(({ networkId }) => networkId === proxyNetwork.id)?.addresses[0]
+    if (lastAddress !== undefined) tx.update('networks', proxyNetwork.id, { lastAddress })
     return {
-      networks: this.#allocation.allocateTask(tx, task, service),
+      networks,
       ...(service?.endpoint === undefined ? {} : { endpoint: service.endpoint }),
       status: { ...nextStatus(task), timestampMs: tx.nowMs },
     }

@@ -175,6 +175,12 @@ export class NetworkSpaces {
     for (const pool of this.#spaces.get(networkId)?.pools ?? []) pool.restore(parsed)
   }
 
+  continueAfter(networkId: string, address: string): void {
+    const parsed = addressIn(address)
+    if (parsed === undefined) return
+    for (const pool of this.#spaces.get(networkId)?.pools ?? []) pool.continueAfter(parsed)
+  }
+
   freeAddress(networkId: string, address: string): void {
     const parsed = addressIn(address)
     if (parsed === undefined) return

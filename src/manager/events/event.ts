@@ -42,6 +42,8 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
       })
     }
     case 'networks':
+      if (change.after !== undefined && change.after.lastAddress !== change.before?.lastAddress)
+        return undefined
       return made('network', { name: nameOf(change.after ?? change.before) })
     case 'secrets':
       return made('secret', { name: nameOf(change.after ?? change.before) })

@@ -836,26 +836,22 @@ test('10.9 tasks that must not run, or whose service is gone, get nothing', asyn
   )
 })
 
-test(
-  'a site gets no address to which a proxy without skepd still sends requests',
-  { todo: 'nothing records which addresses that proxy knows' },
-  async () => {
-    const { store, write, restart } = cluster()
-    const start = (name: string, Labels: Record<string, string>, nodeId: string) =>
-      write((tx) => {
-        createService(tx, name, { Labels })
-        createTask(tx, name, name, { nodeId, serviceAnnotations: { name, labels: Labels } })
-      })
-    await write((tx) => createNetwork(tx, proxyNetwork.id))
-    await write((tx) => ['a', 'b'].map((id) => tx.create('nodes', newObject(aNode({ id })))))
-    await start('proxy', { 'skep.http.proxy': 'true' }, 'a')
-    await write((tx) => tx.update('tasks', 'proxy', { status: { ...created, state: TaskState.Running } }))
-    await start('shop', { 'skep.http': 'shop.test:80' }, 'b')
-    const known = addresses(store, 'shop')
-    await write((tx) => tx.update('nodes', 'a', { status: { state: 'down', message: '', addr: '' } }))
-    await write((tx) => [tx.remove('tasks', 'shop'), tx.remove('services', 'shop')])
-    await restart()
-    await start('admin', { 'skep.http': 'admin.test:80', 'skep.http.allow': '192.0.2.7' }, 'b')
-    assert.notDeepEqual(addresses(store, 'admin'), known)
-  },
-)
+test('after an election, a site gets no address that a proxy without skepd may still know', async () => {
+  const { store, write, restart } = cluster()
+  const start = (name: string, Labels: Record<string, string>, nodeId: string) =>
+    write((tx) => {
+      createService(tx, name, { Labels })
+      createTask(tx, name, name, { nodeId, serviceAnnotations: { name, labels: Labels } })
+    })
+  await write((tx) => createNetwork(tx, proxyNetwork.id))
+  await write((tx) => ['a', 'b'].map((id) => tx.create('nodes', newObject(aNode({ id })))))
+  await start('proxy', { 'skep.http.proxy': 'true' }, 'a')
+  await write((tx) => tx.update('tasks', 'proxy', { status: { ...created, state: TaskState.Running } }))
+  await start('shop', { 'skep.http': 'shop.test:80' }, 'b')
+  const known = addresses(store, 'shop')
+  await write((tx) => tx.update('nodes', 'a', { status: { state: 'down', message: '', addr: '' } }))
+  await write((tx) => [tx.remove('tasks', 'shop'), tx.remove('services', 'shop')])
+  await restart()
+  await start('admin', { 'skep.http': 'admin.test:80', 'skep.http.allow': '192.0.2.7' }, 'b')
+  assert.notDeepEqual(addresses(store, 'admin'), known)
+})
