@@ -69,6 +69,7 @@ function writeTroubles(tx: Tx, name: string): void {
     backupTarget: { url: name, credentials: '', key: '', image: name },
     notify: { url: 'https://chat.test', count: 0, announced: [], error: name },
     keyRotation: { startedAtMs: 0, step: 'swarm' },
+    loopErrors: ['wait', 'up', name].map((key) => ({ loop: name, key, error: name })),
   })
   tx.create('clusters', newObject(cluster))
 

@@ -29,6 +29,8 @@ const verdicts: readonly (readonly [RegExp, KeyKind | 'no secret'])[] = [
   [/\.(cert|certificate|chain|csr|crossSigned|oldRoot)Pem$|\.(publicKeys|CertIssuerPublicKey)$/, 'no secret'],
   [/\.(order|acmeAccounts|backupTarget)\.url$|\.ExternalCAs\.URL$/, 'no secret'],
   [/\.Secret(ID|Name)$|^deployments\.author$/, 'no secret'],
+  // The key of a work queue, such as a service's ID.
+  [/\.loopErrors\.key$/, 'no secret'],
   // `normaliseSwarmSpec` removes it.
   [/^clusters\.spec\.CAConfig\.SigningCAKey$/, 'no secret'],
 ]
