@@ -1,6 +1,7 @@
 import { madeAtMs, type Service, type Task, type UpdateStatus } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { isLive, servesAsDesired } from '../../../model/task-predicates.js'
+import { TaskState } from '../../../model/task-state.js'
 import { awaitsVerdict, isPaused, isRollingBack, isUpdating } from '../../../model/update-state.js'
 import { isReconnecting, placeKey, type SlotContext } from '../slot.js'
 import { statusTimeMs, updateRules } from '../spec.js'
@@ -71,8 +72,10 @@ const nothingFound = (): Found => ({
 /** Maximum number of slot updates that one `advance` call starts. Each takes at least two store writes. */
 const maxUpdates = 80
 
-/** How long a drain may make no progress, for example during a slow pull. It covers a first health check. */
+/** How long a drain may make no progress, for example during a slow pull. */
 const drainPatienceMs = 60_000
+/** The same limit while a successor's program has started, but is not healthy yet. */
+const startPatienceMs = 300_000
 
 /**
  * Replaces a service's tasks a few slots at a time, after a spec change or during a drain. It tracks which slots are
@@ -102,6 +105,8 @@ export class Rollout {
   readonly #failedAtMs = new Map<string, number>()
   /** Slots on nodes that are being drained. */
   readonly #leaving = new Map<string, Place>()
+  /** Since when none of those slots has moved. */
+  #stalledSinceMs = Infinity
   /** When those slots lose their tasks, unless one of them moves first. */
   #evictAtMs = Infinity
   /** IDs of the tasks on draining nodes that already have the status message "waits to be moved". */
@@ -269,21 +274,25 @@ export class Rollout {
 
   /**
    * A drain is an order, and the update settings only set its pace. So the remaining tasks stop together once a
-   * successor cannot run, because theirs would fare alike, or once none of them has moved for `drainPatienceMs`.
+   * successor cannot run, because theirs would fare alike, or once none of them has moved for too long.
    */
   #evict(view: RolloutView, most: number): readonly SlotUpdate[] {
     const { nowMs, tasksOf } = view
     for (const [key, place] of this.#leaving) {
       if (leavingTasks({ place, tasks: tasksOf(key) }, view).length > 0) continue
       this.#leaving.delete(key)
-      this.#evictAtMs = Infinity
+      this.#stalledSinceMs = Infinity
     }
     if (this.#leaving.size === 0) {
-      this.#evictAtMs = Infinity
+      this.#stalledSinceMs = this.#evictAtMs = Infinity
       return []
     }
     const isStuck = [...this.#active].some(([key, { begunAtMs }]) => hasNoSuccessor(tasksOf(key), begunAtMs))
-    this.#evictAtMs = Math.min(this.#evictAtMs, nowMs + (isStuck ? 0 : drainPatienceMs))
+    const hasStarted = [...this.#active].some(([key, { begunAtMs }]) =>
+      tasksOf(key).some((task) => madeAtMs(task) >= begunAtMs && task.status.state >= TaskState.Starting),
+    )
+    this.#stalledSinceMs = isStuck ? -Infinity : Math.min(this.#stalledSinceMs, nowMs)
+    this.#evictAtMs = Math.max(nowMs, this.#stalledSinceMs + (hasStarted ? startPatienceMs : drainPatienceMs))
     const due = [...this.#leaving].filter(([key]) => nowMs >= this.#evictAtMs || this.#failedAtMs.has(key))
     return due.slice(0, most).map(([key, place]) => {
       this.#leaving.delete(key)

@@ -166,15 +166,29 @@ test('a release that exits with 0 beside a server fails the update, and the serv
   assert.deepEqual([s.state(id), s.h.running(id), s.h.tasks(id).length], ['paused', before, 2])
 })
 
-test(
-  'a drain keeps a site up while its successor takes 90 s to become healthy',
-  { todo: 'a drain stops the old task after a minute, even if its successor is starting' },
-  async (t) => {
+for (const [replicas, Order] of [
+  [1, 'start-first'],
+  [4, 'start-first'],
+  [4, 'stop-first'],
+] as const)
+  test(`a drain keeps a site up whose tasks take 90 s to become healthy (${replicas}, ${Order})`, async (t) => {
     const s = await swarm(t, 9, { nodes: 2 })
-    const id = await s.deploy(replicated('web', 1))
+    const id = await s.deploy({ ...replicated('web', replicas), UpdateConfig: { Parallelism: 1, Order } })
     s.h.behaviours.set('app:1', { startMs: 90_000 })
-    await s.h.setAvailability(s.h.running(id)[0]?.nodeId ?? '', 'drain')
-    await s.h.run(80_000)
-    assert.equal(s.h.running(id).length, 1)
-  },
-)
+    const nodeId = s.h.running(id)[0]?.nodeId ?? ''
+    await s.h.setAvailability(nodeId, 'drain')
+    for (let second = 0; second < 200; second += 10) {
+      await s.h.run(10_000)
+      assert.ok(s.h.running(id).length >= (Order === 'stop-first' ? replicas - 1 : replicas), `${second} s`)
+    }
+    assert.ok(s.h.running(id).every((task) => task.nodeId !== nodeId))
+  })
+
+test('a drain empties its node although a successor never becomes healthy', async (t) => {
+  const s = await swarm(t, 9, { nodes: 2 })
+  const id = await s.deploy(replicated('web', 1))
+  s.h.behaviours.set('app:1', { startMs: 3_600_000 })
+  await s.h.setAvailability(s.h.running(id)[0]?.nodeId ?? '', 'drain')
+  await s.h.run(310_000)
+  assert.deepEqual(s.h.running(id), [])
+})
