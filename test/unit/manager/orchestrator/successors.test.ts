@@ -172,19 +172,15 @@ test(
   },
 )
 
-test(
-  'a drain that no node can relieve does not hold up an update',
-  { todo: "the drained slot keeps the rollout's only place" },
-  async (t) => {
-    const { h, id, node } = await running({ EndpointSpec })
-    t.after(() => h.stop())
-    await h.addNodes(1)
-    await h.updateService(id, (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 2 } } }))
-    await h.until('two replicas', () => h.running(id).length === 2)
-    await h.setAvailability(node, 'drain')
-    await h.run(10_000)
-    await h.updateService(id, withImage('app:2'))
-    await h.run(60_000)
-    assert.ok(h.running(id).some(({ spec }) => spec.ContainerSpec?.Image === 'app:2'))
-  },
-)
+test('a drain that no node can relieve does not hold up an update', async (t) => {
+  const { h, id, node } = await running({ EndpointSpec })
+  t.after(() => h.stop())
+  await h.addNodes(1)
+  await h.updateService(id, (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 2 } } }))
+  await h.until('two replicas', () => h.running(id).length === 2)
+  await h.setAvailability(node, 'drain')
+  await h.run(10_000)
+  await h.updateService(id, withImage('app:2'))
+  await h.run(60_000)
+  assert.ok(h.running(id).some(({ spec }) => spec.ContainerSpec?.Image === 'app:2'))
+})

@@ -33,8 +33,8 @@ test('a host port avoids other containers and other programs, but not the socket
   const listeners = [
     '*:80 * pid=0,',
     '[::1]:81 * pid=0,',
-    `*:82 * pid=${process.pid},`,
-    '[::]:82 * "skep-ipv6-proxy"',
+    `*:82 * users:(("node",pid=${process.pid},fd=3))`,
+    '[::]:82 * users:(("skep-ipv6-proxy",pid=0,fd=3))',
   ]
   const kernel = new ScriptedKernel({
     ss: listeners.map((line) => `tcp LISTEN 0  1  ${line}`).join('\n'),
