@@ -219,7 +219,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
       const { code, stdout, stderr } = await deploy(version)
       assert.deepEqual([code, stdout.includes('stopped first')], [0, false], stdout + stderr)
     }
-    assert.match((await deploy(3, { 'skep.sim.exit': '7@100ms' })).stderr, /shop_api: a task died during/)
+    assert.match((await deploy(3, { 'skep.sim.exit': '7@100ms' })).stderr, /shop_api: .*exit \(7\)/)
     await ok(deployer, 'DELETE', '/services/shop_api')
   })
 

@@ -109,7 +109,7 @@ export async function applyStack(
     const isDeployed = outcome === 'converged' || outcome === 'troubled'
     const isPruned = !isDeployed || !options.prune || (await removeLeftNetworks(api, changes))
     for (const { text } of withheld) console.log(`! ${text}`)
-    const effects = await timeout.ask(() => sideEffects(api, name, tasks, plan.changes))
+    const effects = await timeout.ask(() => sideEffects(api, name, tasks, plan.changes, outcome === 'failed'))
     for (const line of effects.notes) console.log(line)
     for (const line of effects.warnings) console.error(line)
     if (!isDeployed) return exitCodes[outcome]

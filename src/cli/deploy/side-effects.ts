@@ -19,12 +19,16 @@ export function tasksOfStack(api: Api, stack: string): Promise<readonly TaskResp
   return listTasks(api, { label: [`${stackLabel}=${stack}`] })
 }
 
-/** @param before the stack's tasks before the deployment was stored. */
+/**
+ * @param before the stack's tasks before the deployment was stored.
+ * @param hasFailed leaves out the new tasks that died, because the verdict explains the failure.
+ */
 export async function sideEffects(
   api: Api,
   stack: string,
   before: readonly TaskResponse[],
   changes: DeployPlan['changes'],
+  hasFailed = false,
 ): Promise<SideEffects> {
   const stateBefore = new Map(before.map(({ ID, Status }) => [ID, Status.State]))
   const own = await tasksOfStack(api, stack)
@@ -34,7 +38,9 @@ export async function sideEffects(
     (task) => !own.some(({ ID }) => ID === task.ID),
   )
   const died = [
-    ...own.filter(({ ID, Status }) => Status.State === 'failed' && stateBefore.get(ID) !== 'failed'),
+    ...own
+      .filter(({ ID }) => !hasFailed || stateBefore.has(ID))
+      .filter(({ ID, Status }) => Status.State === 'failed' && stateBefore.get(ID) !== 'failed'),
     ...neighbours,
   ]
   if (stoppedFirst.length + died.length === 0) return { notes: [], warnings: [], hasKilled: false }
