@@ -171,9 +171,7 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     const space = Promise.resolve<Facts['space']>([
       { path: '/', freeBytes: 0, totalBytes: 1e9, freeInodes: 0, totalInodes: 0 },
     ])
-    const findings = await hostChecks
-      .find(({ name }) => name === 'disk space')
-      ?.examine({ space })
+    const findings = await hostChecks.find(({ name }) => name === 'disk space')?.examine({ space })
     await fix(findings?.[0] ?? assert.fail('no finding'), host)
     assert.deepEqual(await inventory(), before)
   })
