@@ -79,7 +79,7 @@ export interface Service extends Meta {
   readonly waitsFor?: string
 }
 
-/** What a Compose file says about a service beyond its spec. */
+/** A service's settings from its Compose file that the spec cannot hold. */
 export interface ComposeService {
   readonly serviceName: string
   /** True if the file itself asks for start-first. Otherwise that order holds only with an `Overlap` that allows it. */

@@ -7,7 +7,7 @@ import { wrongState } from '../../model/errors.js'
 import { isBelow, isNetworkFileSystem, isWithin } from '../../model/local-volumes.js'
 import type { EngineMount } from './types.js'
 
-/** Finds out where the engine's mounts lead on this host. The engine follows every link as root, whoever has made it. */
+/** Finds out where the engine's mounts lead on this host. The engine follows any user's link as root. */
 
 /** The kernel's own limit. */
 const maxLinks = 40

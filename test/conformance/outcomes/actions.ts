@@ -1,4 +1,4 @@
-// What a user does to one project. The commands may call the functions of `shell.sh`.
+// A user's actions on one project. The commands may call the functions of `shell.sh`.
 import type { Dice } from './dice.js'
 import { ends, filesOf, hasData, imageOf, portsOf, scalars, type Project, type Service } from './project.js'
 

@@ -1,4 +1,4 @@
-// What happens to the hosts, and so to all scenes at once. Outages hit the second host.
+// Events on the hosts, which affect all scenes at once. Outages hit the second host.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Server } from '../../year/server.js'
 import type { Lab } from './lab.js'

@@ -19,7 +19,7 @@ export interface Sight {
   readonly overlaps?: true
   /** The shorter of a `batch`'s last two waits for its next run. */
   readonly pauseSeconds?: number
-  /** What the site's port answers: its name, and that of the database which it reaches. */
+  /** The answer at the site's port: its name, and that of the database which it reaches. */
   readonly answer?: string
   /** How long the port did not answer. */
   readonly silentSeconds?: number

@@ -26,7 +26,7 @@ export interface Round {
   readonly seed: number
   readonly engine: EngineKind
   readonly engineArgs: readonly string[]
-  /** What all containers of a small host have together. */
+  /** The memory that all containers of a small host share. */
   readonly memoryMiB: number | undefined
   readonly steps: readonly Step[]
 }

@@ -11,7 +11,7 @@ const margin = 1.1
 /** A task may grow to its predecessor's size for this long after its start. */
 const growthMs = 60_000
 
-/** What the leader has learned about a task that is about to be replaced. */
+/** The leader's findings about a task that is about to be replaced. */
 export interface Survey {
   readonly old: Task
   /** The successor's node. */

@@ -87,7 +87,7 @@ export function serviceState(view: View, service: Service, nowMs: number): Servi
   return cache.state
 }
 
-/** What lists of services show for one whose state throws. Its problem has the error. */
+/** Lists show this state if computing a service's state throws. Its problem has the error. */
 export const unknownState: ServiceState = {
   state: 'failing',
   reason: 'it causes an internal error',
