@@ -6,7 +6,7 @@ import type { Round, Turn } from './round.js'
 
 /** The result of one step. */
 export interface Outcome {
-  /** Of each scene's commands. */
+  /** The exits of each scene's commands. */
   readonly exits: Readonly<Record<string, readonly Exit[]>>
   /** By `SCENE_SERVICE`. */
   readonly sights: Readonly<Record<string, Sight>>

@@ -11,7 +11,7 @@ import { play } from './play.js'
 import type { Round } from './round.js'
 
 interface Recording {
-  /** Of the round and the program. */
+  /** A hash of the round and the program. */
   readonly hash: string
   readonly outcomes: readonly Outcome[]
 }
