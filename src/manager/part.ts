@@ -10,6 +10,7 @@ import type { Store, View } from '../store/store.js'
 import type { Call, CalleeOf, Caller, Handler } from '../wire/rpc/index.js'
 import type { ControlPart } from './control/context.js'
 import type { Control } from './control/interface.js'
+import type { DeploymentCheck } from './deployments/check.js'
 import type { HostProbe } from './dispatcher/index.js'
 import type { SiteSource } from './dispatcher/session.js'
 import type { ChangeFeed } from './events/change-feed.js'
@@ -22,6 +23,8 @@ import type { FetchFiles } from './transfer/volumes/move-step.js'
 export interface ManagerPart extends ProblemPart, ControlPart {
   /** The control loops, which run while the manager leads. */
   loops?(manager: ManagerContext): readonly LoopFactory[]
+  /** Called once for each leadership. */
+  deploymentCheck?(manager: ManagerContext): DeploymentCheck
   /** The handlers of calls from nodes. */
   calls?(server: ManagerCallServer): readonly Handler[]
   /** Wraps the writes on the manager that the client talks to, before they go to the leader. */

@@ -20,6 +20,7 @@ import type { UserRole } from './access.js'
 import type { CronStatus } from './cron.js'
 import type { DataPathDescription } from './data-path.js'
 import type { Dependency } from './dependencies.js'
+import type { Attempt } from './deployment.js'
 import type { KeyRotation } from './key-rotation.js'
 import type { ChainAndKey, orderFailures } from './sites.js'
 import type { TaskState } from './task-state.js'
@@ -846,6 +847,8 @@ export interface Deployment extends Meta {
   readonly author?: string
   /** One of its updates was paused or rolled back. It is stored when the next deployment begins. */
   readonly hasFailed?: true
+  /** Absent if this entry only records changes of single services. */
+  readonly attempt?: Attempt
   readonly networks: readonly NetworkSpec[]
   /** The stack's service specs. They refer to networks, configs and secrets by name instead of ID. */
   readonly services: readonly ServiceSpec[]

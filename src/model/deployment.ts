@@ -1,0 +1,51 @@
+/** A deployment is `superseded` if another one, or a change of one of its services, came before its verdict. */
+export const deploymentStates = ['running', 'done', 'failed', 'superseded'] as const
+
+/** Why a deployment is not done. `routes/schema/deployments.ts` describes each kind. */
+export const causeKinds = [
+  'paused',
+  'rolled-back',
+  'ended',
+  'crashing',
+  'exiting',
+  'image-denied',
+  'data',
+  'memory',
+  'site',
+  'changed',
+  'removed',
+] as const
+
+export interface DeploymentCause {
+  readonly kind: (typeof causeKinds)[number]
+  readonly serviceName: string
+  /** For people. It follows the service's name and a colon. */
+  readonly text: string
+  /** The task whose log may say more. */
+  readonly taskId?: string
+}
+
+/** An object that a deployment removes once it is done. */
+export interface Pruned {
+  readonly kind: 'service' | 'network'
+  readonly id: string
+  readonly name: string
+  /** Why it has stayed all the same. */
+  readonly obstacle?: string
+}
+
+/** The latest attempt to make a deployment work. Deploying the same stack again replaces it. */
+export interface Attempt {
+  readonly state: (typeof deploymentStates)[number]
+  /** While it is running: the objection of a check that may still pass. */
+  readonly cause?: DeploymentCause
+  /** Cluster time. */
+  readonly startedAtMs: number
+  /** The services that the user has listed. `isChanged` is true if this attempt has given one its spec. */
+  readonly services: readonly { readonly name: string; readonly isChanged: boolean }[]
+  readonly pruned: readonly Pruned[]
+  /** The number of the last deployment that had worked when this attempt began. */
+  readonly lastGood?: number
+  /** Set once the stack works again after a failure, by whatever means. */
+  readonly isRepaired?: true
+}
