@@ -53,10 +53,28 @@ export interface Meta {
   readonly updatedAtMs: number
 }
 
-export interface Service extends Meta {
+/** The source of a service's tasks. Only the parts of `spec` that replace tasks tell two releases apart. */
+export interface Release {
   readonly spec: ServiceSpec
   /** The version of the spec. Each task records the version that it was created from. */
   readonly specVersion: number
+  /** The `X-Registry-Auth` header that nodes use to pull the image. Not in the API. */
+  readonly registryAuth?: string
+}
+
+export interface GoodRelease extends Release {
+  /** When a newer release took its place in the spec, in cluster time. */
+  readonly untilMs: number
+  /** Set if a newer release had started on data by the last write of the spec. Added replicas may get that data. */
+  readonly isBehindData?: true
+}
+
+export interface Service extends Meta, Release {
+  /**
+   * The last release that has worked, from the write that replaces it until an update or a rollback completes. Absent
+   * if the spec itself is that release, or none has worked yet. Not in the API.
+   */
+  readonly good?: GoodRelease
   readonly previousSpec?: ServiceSpec
   readonly previousSpecVersion?: number
   readonly endpoint?: Endpoint
@@ -64,8 +82,6 @@ export interface Service extends Meta {
   readonly jobStatus?: JobStatus
   /** Set for a job with the label `skep.cron`. Not in Docker's API. */
   readonly cron?: CronStatus
-  /** The `X-Registry-Auth` header that nodes use to pull the image. Not in the API. */
-  readonly registryAuth?: string
   readonly previousRegistryAuth?: string
   /** When a user requested a rebalance, in cluster time. Cleared once it is done. Not in the API. */
   readonly rebalanceRequestedMs?: number
@@ -153,6 +169,8 @@ export interface Task extends Meta {
   /** Set if the task has the defaults of `compose-service.ts`. Not in the API. */
   readonly fromCompose?: true
   readonly overlap?: Overlap
+  /** Set if the slot had left `Service.good` behind before this task was created. Not in the API. */
+  readonly admitted?: true
   /** Set if the task replaces one that ended. Not in the API. */
   readonly restart?: TaskRestart
   /** The end of the task's log, if it was the first to fail in a crash loop. Only the status shows it. */

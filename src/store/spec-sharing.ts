@@ -12,8 +12,8 @@ export type StoredObject = { [K in TableName]: { readonly table: K; readonly obj
 export class SpecSharing {
   readonly #specs = new Map<string, TaskSpec>()
 
-  learn({ spec, previousSpec }: Service): void {
-    for (const template of [spec.TaskTemplate, previousSpec?.TaskTemplate])
+  learn({ spec, previousSpec, good }: Service): void {
+    for (const template of [spec.TaskTemplate, previousSpec?.TaskTemplate, good?.spec.TaskTemplate])
       if (template !== undefined) this.share(template)
   }
 

@@ -125,8 +125,9 @@ export const restrictedView = memoize((user: User, view: View): View => {
       if (!isNamed(job.id)) return undefined
       return job.failure ? { ...job, failure: { ...job.failure, error: hidden } } : job
     }),
-    services: where(view.services, isOwn, ({ previousSpec, ...service }: Service) => ({
+    services: where(view.services, isOwn, ({ previousSpec, good, ...service }: Service) => ({
       ...withSpec(service),
+      ...(good && { good: withSpec(good) }),
       ...(previousSpec && { previousSpec: redactService(previousSpec) }),
     })),
     revisions: where(view.revisions, isOwn, withSpec),

@@ -1,0 +1,30 @@
+import { madeAtMs, type GoodRelease, type Release, type Service, type Task } from './objects.js'
+import { isPaused } from './update-state.js'
+
+/** Returns the last good release while the service's spec is another one, which has yet to work. */
+export function fallbackOf({ good, specVersion }: Service): GoodRelease | undefined {
+  return good?.specVersion === specVersion ? undefined : good
+}
+
+/** Returns the releases from which the service may get new tasks, the newest first. */
+export function liveReleases(service: Service): readonly Release[] {
+  const good = fallbackOf(service)
+  return good === undefined ? [service] : [service, good]
+}
+
+/** Whether the task belongs to the release that `fallbackOf` returns. */
+export function isFallback(service: Service, task: Omit<Task, 'version'>): boolean {
+  const good = fallbackOf(service)
+  if (good === undefined || task.specVersion === service.specVersion) return false
+  return task.specVersion === good.specVersion || madeAtMs(task) <= good.untilMs
+}
+
+/** Returns the live release that a task belongs to. A task of an abandoned release counts for the newest one. */
+export function releaseOf(service: Service, task: Omit<Task, 'version'>): Release {
+  return (isFallback(service, task) && service.good) || service
+}
+
+/** Whether the newest release may take no further slot, because it has failed or waits for another service. */
+export function isHeldBack(service: Service): boolean {
+  return isPaused(service) || service.waitsFor !== undefined
+}
