@@ -12,6 +12,7 @@ import { dataLocateLoop } from './data/locate-loop.js'
 import { dataReleaseLoop } from './data/release-loop.js'
 import { dataMarkLoop } from './data/mark-loop.js'
 import { dataSearchLoop } from './data/search-loop.js'
+import { deploymentLoop } from './deployments/deployment-loop.js'
 import { Dispatcher, type HostProbe } from './dispatcher/index.js'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
@@ -429,6 +430,7 @@ export class Manager implements ManagerContext {
       dataMarkLoop(markThrough(calleeOf)),
       firstFailureLoop((...request) => this.logs(...request)),
       overlapLoop((nodeId, taskId, signal) => calleeOf(nodeId).call(overlapCall, { taskId }, { signal })),
+      deploymentLoop(parts.flatMap((part) => part.deploymentCheck?.(this) ?? [])),
       versionLoop,
       acknowledgementLoop(this),
       ...parts.flatMap((part) => part.loops?.(this) ?? []),

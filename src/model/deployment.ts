@@ -41,11 +41,13 @@ export interface Attempt {
   readonly cause?: DeploymentCause
   /** Cluster time. */
   readonly startedAtMs: number
-  /** The services that the user has listed. `isChanged` is true if this attempt has given one its spec. */
+  /** The services that the user has listed. `isChanged` is true if this deployment puts a new spec on trial. */
   readonly services: readonly { readonly name: string; readonly isChanged: boolean }[]
   readonly pruned: readonly Pruned[]
-  /** The number of the last deployment that had worked when this attempt began. */
+  /** The number of the last deployment that had worked when this attempt began. Its own if that had the same specs. */
   readonly lastGood?: number
+  /** Set if its failure keeps the waiting services from starting, even once their dependencies are met. */
+  readonly isHalted?: true
   /** Set once the stack works again after a failure, by whatever means. */
   readonly isRepaired?: true
 }

@@ -863,8 +863,6 @@ export interface Deployment extends Meta {
   readonly setAtMs: number
   /** The user who deployed the stack. Absent if this entry records changes made directly to individual services. */
   readonly author?: string
-  /** One of its updates was paused or rolled back. It is stored when the next deployment begins. */
-  readonly hasFailed?: true
   /** Absent if this entry only records changes of single services. */
   readonly attempt?: Attempt
   readonly networks: readonly NetworkSpec[]

@@ -4,6 +4,7 @@ import { Type } from 'typebox'
 import { isHostCaller } from '../model/access.js'
 import type { StackChange, StackSpec } from '../manager/control/interface.js'
 import { stackHistory } from '../manager/control/stack-history.js'
+import { isAttempted, rollbackTarget } from '../manager/policy/deployments.js'
 import type { Env } from '../env/env.js'
 import { inSlices } from '../env/turns.js'
 import { dependencyConditions, type Dependency } from '../model/dependencies.js'
@@ -26,6 +27,7 @@ import { sendEncoded, sendJson } from './http/response.js'
 import { lines, strictBoolean, type Query } from './http/query.js'
 import { takenNames } from './networks/create.js'
 import { isNetworkPlugin } from './networks/plugins.js'
+import { inspectDeployment } from './schema/deployments.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { streamLogs } from './services/logs.js'
 import { specChanges } from './services/spec-changes.js'
@@ -68,7 +70,8 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
           current: at === history.length - 1,
           setAt: formatTime(state.setAtMs),
           ...(state.author !== undefined && { author: state.author }),
-          ...(state.hasFailed && { hasFailed: true }),
+          ...(state.attempt && { state: state.attempt.state }),
+          ...(state.attempt?.cause && { cause: state.attempt.cause }),
           ...(twin && access.role !== 'view' && { returnsTo: twin.number }),
           changes: serviceChanges(history[at - 1]?.services ?? [], state.services).map(described),
           stack: {
@@ -86,6 +89,26 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         reply,
         `{"stackName":${JSON.stringify(params.id)},"deployments":[${deployments.join(',')}]}\n`,
       )
+    },
+  )
+
+  app.get<WithId>(
+    '/skep/v1/deployments/:id',
+    { schema: inspectDeployment },
+    async ({ access, params }, reply) => {
+      const found = (await access.manager()).view.deployments.get(params.id)
+      if (!isAttempted(found)) throw new SwarmError('NotFound', `deployment ${params.id} not found`)
+      const { state, cause, isRepaired = false, pruned } = found.attempt
+      return sendJson(reply, {
+        deploymentId: found.id,
+        stackName: found.stack,
+        deployment: found.number,
+        state,
+        cause,
+        isRepaired,
+        rollbackTo: rollbackTarget(found),
+        pruned: pruned.map(({ id: _, ...object }) => object),
+      })
     },
   )
 
@@ -107,7 +130,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     const { access, body } = request
     const manager = await access.manager()
     const { control, view, wholeView } = manager
-    const { basis, changes } = await control.deployStack({
+    const { basis, deploymentId, changes } = await control.deployStack({
       ...(await deploymentOf(context, request, manager)),
       dryRun: true,
     })
@@ -116,6 +139,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     const { volumeNotes } = await import('../manager/data/plan-notes.js')
     return sendJson(reply, {
       basis,
+      deploymentId,
       changes: changes.map(described),
       volumeNotes: [...volumeNotes(view, body.services ?? [], homesIn(body)), ...notes],
       unplaced,
@@ -130,7 +154,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     const manager = await access.manager()
     const args = await deploymentOf(context, request, manager)
     await checkData(env, request, manager.view)
-    const { changes } = await manager.control.deployStack({
+    const { deploymentId, changes } = await manager.control.deployStack({
       ...args,
       dryRun: false,
       registryAuths: registryAuths(request.headers['x-registry-config']),
@@ -138,7 +162,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
       // Strip control characters, because other users see the author in their terminals.
       author: printable(isHostCaller(name) ? author : name).slice(0, longestAuthor),
     })
-    return sendJson(reply, { changes: changes.map(described) })
+    return sendJson(reply, { deploymentId, changes: changes.map(described) })
   })
 }
 
@@ -219,7 +243,17 @@ function serviceChanges(
   })
 }
 
-function described({ kind, name, action, before, after, revision, note, keepsTasks }: StackChange) {
+function described({
+  kind,
+  name,
+  action,
+  before,
+  after,
+  revision,
+  note,
+  keepsTasks,
+  isDeferred,
+}: StackChange) {
   const changes = before !== undefined && after !== undefined ? specChanges(before, after) : []
   return {
     kind,
@@ -228,6 +262,7 @@ function described({ kind, name, action, before, after, revision, note, keepsTas
     changes,
     ...(revision !== undefined && { revision }),
     ...(keepsTasks && { keepsTasks }),
+    ...(isDeferred && { isDeferred }),
     ...(note !== undefined && { note }),
   }
 }

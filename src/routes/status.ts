@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { Env } from '../env/env.js'
 import { findService } from '../manager/control/lookup.js'
+import { judgeService } from '../manager/deployments/service-verdict.js'
 import { firstFailureOf } from '../manager/orchestrator/restart-policy.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
@@ -52,7 +53,10 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     const describeFully = (service: Service) => {
       const state = serviceState(view, service, nowMs)
       // Compute stability only if the request names a service or stack: it is too slow for a whole swarm.
-      const stability = name !== '' && { stability: stabilityOf(view, service, state, nowMs) }
+      const stability = name !== '' && {
+        stability: stabilityOf(view, service, state, nowMs),
+        outcome: outcomeOf(view, service, nowMs),
+      }
       const dataMounts = name === '' ? [] : dataTargets(service.spec)
       const cron = cronStateOf(service, env.nowMs())
       const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
@@ -206,6 +210,11 @@ function describe(view: View, service: Service, state: ServiceState) {
       },
     }),
   }
+}
+
+function outcomeOf(view: View, service: Service, nowMs: number) {
+  const verdict = judgeService(view, service, nowMs)
+  return 'cause' in verdict ? verdict : { state: verdict.state }
 }
 
 function describeFirstFailure(view: View, service: Service) {

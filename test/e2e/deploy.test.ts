@@ -96,6 +96,56 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal((await deployWith('deploy: { mode: replicated-job }')).code, 0)
   })
 
+  await t.test('a worker that exits with 0 under restart: always is healthy, also in an update', async () => {
+    const other = join(folder, 'other.yaml')
+    for (const tag of [1, 2]) {
+      const work = {
+        image: `busybox:${tag}`,
+        command: 'true',
+        restart: 'always',
+        deploy: { update_config: { monitor: '1s' } },
+      }
+      writeFileSync(other, JSON.stringify({ services: { work } }))
+      const { code, stdout, stderr } = await skep({ skepd }, [
+        'deploy',
+        'rounds',
+        '-c',
+        other,
+        '--timeout',
+        '1m',
+      ])
+      assert.equal(code, 0, stdout + stderr)
+    }
+    await skepd.request('DELETE', '/services/rounds_work')
+  })
+
+  await t.test(
+    'the swarm fails a detached deployment, prunes nothing, and advises a rollback that works',
+    async () => {
+      const other = join(folder, 'other.yaml')
+      const deployOnly = (key: string, keys: object, ...args: readonly string[]) => {
+        const service = { image: 'busybox', deploy: { update_config: { monitor: '1s' } }, ...keys }
+        writeFileSync(other, JSON.stringify({ services: { [key]: service } }))
+        return skep({ skepd }, ['deploy', 'named', '-c', other, '--prune', ...args])
+      }
+      assert.equal((await deployOnly('old', {})).code, 0)
+      await deployOnly('new', { command: 'false', restart: 'no' }, '--detach')
+      await eventually('the verdict', async () =>
+        (await skepd.request('GET', '/skep/v1/deployments/named.2')).text.includes(
+          '"state":"failed","cause":{"kind":"ended"',
+        ),
+      )
+      const status = await skep({ skepd }, ['status', 'named'])
+      assert.match(
+        status.stdout,
+        /^1 problem [^]*named_old +converged[^]*\n +skep history named --rollback 1\n/,
+      )
+      const { code, stdout, stderr } = await skep({ skepd }, ['history', 'named', '--rollback', '1'])
+      assert.match(stdout, /named_new is removed\n$/, stderr)
+      assert.deepEqual([code, (await skep({ skepd }, ['status', 'named'])).code], [0, 0])
+    },
+  )
+
   await t.test('a deployment survives a crash of skepd', async () => {
     const other = join(folder, 'other.yaml')
     writeFileSync(other, 'services: { app: { image: busybox, deploy: { update_config: { monitor: 2s } } } }')

@@ -6,7 +6,7 @@ import { callerText } from '../model/users.js'
 import type { Action } from '../parts/dialog.js'
 
 /** Makes the calls of `skep history --rollback`. The daemon refuses the second if the stack has changed since the first. */
-export function rollBackStack(name: string, { deployment, hasFailed, stack }: Deployment): Action {
+export function rollBackStack(name: string, { deployment, state, stack }: Deployment): Action {
   const path = `/skep/v1/stacks/${encodeURIComponent(name)}`
   return {
     title: `Roll ${name} back to deployment ${deployment}`,
@@ -21,7 +21,7 @@ export function rollBackStack(name: string, { deployment, hasFailed, stack }: De
         objects,
         notes: [...plan.volumeNotes, 'The data in volumes does not go back.'],
         warnings: [
-          ...(hasFailed ? [`Deployment ${deployment} failed the last time.`] : []),
+          ...(state === 'failed' ? [`Deployment ${deployment} failed the last time.`] : []),
           ...plan.warnings,
           ...plan.unplaced.map(({ serviceName }) => `${serviceName} fits on no node.`),
         ],

@@ -23,13 +23,17 @@ export const services = computed(() =>
 export const servicesByStack = computed(() => group(services.value, stackOf))
 export const serviceNamed = computed(() => new Map(services.value.map((one) => [serviceName(one), one])))
 /** The names of the services that have an open problem. */
-export const troubled = computed(() => new Set(swarm.value?.problems.flatMap(({ services }) => services)))
-/** The number of open problems. It leaves out updates that are running, because nobody has to act on them. */
+export const troubled = computed(
+  () =>
+    new Set(swarm.value?.problems.flatMap(({ kind, services }) => (kind === 'deploying' ? [] : services))),
+)
+/** The number of open problems. It leaves out running updates and deployments, because nobody has to act on them. */
 export const problemCount = computed(() => {
   const { problems = [], services: states = [] } = swarm.value ?? {}
   const updating = new Set(states.flatMap((one) => (one.state === 'updating' ? one.serviceName : [])))
-  return problems.filter(({ kind, services: [name = ''] }) => kind !== 'service' || !updating.has(name))
-    .length
+  return problems.filter(({ kind, services: [name = ''] }) =>
+    kind === 'service' ? !updating.has(name) : kind !== 'deploying',
+  ).length
 })
 
 /** The IDs of the nodes that take no new tasks, because a disk is short of room. */

@@ -154,7 +154,9 @@ export function refreshStatus(delayMs = statusPauseMs): void {
     isStatusStale = false
     const again = () => {
       statusDue = Infinity
-      refreshStatus(isStatusStale ? statusPauseMs : statusAgeMs)
+      // A deployment ends without a change of the objects that this page watches.
+      const isDeploying = swarm.value?.problems.some(({ kind }) => kind === 'deploying')
+      refreshStatus(isStatusStale || isDeploying ? statusPauseMs : statusAgeMs)
     }
     get<SwarmState>('/skep/v1/status').then(
       (state) => {

@@ -1,6 +1,7 @@
 import { rollBackStack } from '../actions/stacks.js'
 import { serviceName, servicesByStack } from '../api/derived.js'
 import { get } from '../api/http.js'
+import { swarm } from '../api/live.js'
 import type { Deployment, Service, StackHistory } from '../api/types.js'
 import { useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
@@ -70,7 +71,13 @@ function Details({ name, services }: StackProps) {
 }
 
 function Deployments({ name, services }: StackProps) {
-  const loaded = useLoaded(services.map(({ Version }) => Version.Index).join(), () =>
+  // A verdict changes no service, but it changes the stack's problems.
+  const { problems = [] } = swarm.value ?? {}
+  const own = problems.filter((one) =>
+    services.some((service) => one.services.includes(serviceName(service))),
+  )
+  const key = [...services.map(({ Version }) => Version.Index), ...own.map(({ id }) => id)].join()
+  const loaded = useLoaded(key, () =>
     get<StackHistory>(`/skep/v1/stacks/${encodeURIComponent(name)}/history`),
   )
   return (
@@ -92,15 +99,17 @@ interface EntryProps {
   readonly isOldest: boolean
 }
 
+const marks = { running: 'busy', done: 'done', failed: 'fail', superseded: 'off' } as const
+
 function Entry({ stack, of, isOldest }: EntryProps) {
-  const { deployment, current, hasFailed, returnsTo, setAt, author, changes } = of
+  const { deployment, current, state, cause, returnsTo, setAt, author, changes } = of
   // Once the deployment before it is forgotten, all services of the oldest one look new.
   const known = isOldest && deployment > 1 ? [] : changes.filter((one) => !isBookkeeping(one.changes))
   return (
     <li aria-current={current}>
       <div class="head">
         <b>Deployment {deployment}</b>
-        {hasFailed && <State mark="fail">failed</State>}
+        {state && <State mark={marks[state]}>{state}</State>}
         {current && <span class="tag">current</span>}
         {!current && mayAct && (
           <ActionButton look="quiet" action={rollBackStack(stack, of)}>
@@ -120,6 +129,11 @@ function Entry({ stack, of, isOldest }: EntryProps) {
         )}
         {returnsTo !== undefined && `, back to deployment ${returnsTo}`}
       </small>
+      {cause && (
+        <p>
+          {cause.serviceName}: {cause.text}
+        </p>
+      )}
       <First count={6} of={known}>
         {(objects) => <ObjectChanges objects={objects} stack={stack} />}
       </First>

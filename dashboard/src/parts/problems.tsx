@@ -73,6 +73,15 @@ function Open({ problem }: { readonly problem: Problem }) {
     advice,
     services: [name = ''],
   } = problem
+  if (kind === 'deploying')
+    return (
+      <li>
+        <State mark="busy">deploying</State>
+        <p>{text}</p>
+      </li>
+    )
+  const culprit =
+    kind === 'deployment' ? stateOf.value.get(serviceNamed.value.get(name)?.ID ?? '') : undefined
   const service = kind === 'service' ? serviceNamed.value.get(name) : undefined
   const state = service && stateOf.value.get(service.ID)
   const ways = state ? advice.filter(needsTerminal) : advice
@@ -81,6 +90,7 @@ function Open({ problem }: { readonly problem: Problem }) {
       {state ? <ServiceMark {...state} /> : <State mark="fail">problem</State>}
       <div>
         {state ? <Unsettled {...state} /> : <p>{aimedText(text)}</p>}
+        {culprit && <LastLines {...culprit} />}
         {state && ways.length > 1 && <p class="quiet">One of these is enough:</p>}
         {ways.map((way) => (
           <div key={way.text} class="advice">
@@ -90,6 +100,7 @@ function Open({ problem }: { readonly problem: Problem }) {
         ))}
         <div class="buttons">
           {service && <LogsButton service={service.ID} />}
+          {culprit && <LogsButton service={culprit.serviceId} />}
           {mayAct &&
             service &&
             state?.lastChange?.cause === 'update' &&

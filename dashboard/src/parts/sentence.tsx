@@ -71,7 +71,7 @@ function unsettled({ services }: SwarmState): readonly (readonly [StateName, num
 function worstMark(state: SwarmState) {
   if (state.converged) return state.disconnectedNodes.length > 0 ? 'wait' : 'ok'
   const [worst] = unsettled(state)
-  return worst === undefined || state.problems.some(({ kind }) => kind !== 'service')
-    ? 'fail'
-    : markOfState[worst[0]]
+  const others = state.problems.filter(({ kind }) => kind !== 'deploying')
+  if (others.length === 0) return 'busy'
+  return worst === undefined || others.some(({ kind }) => kind !== 'service') ? 'fail' : markOfState[worst[0]]
 }

@@ -16,6 +16,7 @@ import { pruneOperation } from '../../routes/schema/prune.js'
 import { recoveryOperations } from '../../routes/schema/recovery.js'
 import { serviceOperations } from '../../routes/schema/services.js'
 import { probeOperation } from '../../routes/schema/sites.js'
+import { inspectDeployment } from '../../routes/schema/deployments.js'
 import { stackOperations } from '../../routes/schema/stacks.js'
 import { statusOperations } from '../../routes/schema/status.js'
 import { swarmOperations } from '../../routes/schema/swarm.js'
@@ -51,6 +52,7 @@ export const routes = {
   'POST /skep/v1/prune': pruneOperation,
 
   'GET /skep/v1/service-data': stackOperations.data,
+  'GET /skep/v1/deployments/{id}': inspectDeployment,
   'GET /skep/v1/stacks/{id}/history': stackOperations.history,
   'POST /skep/v1/stacks/{id}/plan': stackOperations.plan,
   'POST /skep/v1/stacks/{id}': stackOperations.deploy,

@@ -6,14 +6,13 @@ import type { Stack } from '../compose/stack/stack.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { errorText } from '../../model/errors.js'
 import { argv, inline } from '../../model/shell.js'
-import { DaemonError, tolerating, type DaemonClient } from '../../client/daemon-client.js'
+import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 import type { ShippedPaths } from '../change-text.js'
 import { follow } from './follow.js'
 import { DeployTimeout, isInterruption, OutOfTime } from './timeout.js'
-import type { Expected } from './progress.js'
 import { registryHeaders } from './registry-headers.js'
 import { sideEffects, tasksOfStack } from './side-effects.js'
-import { dataFailures, startedTaskIds } from './task-failures.js'
+import { startedTaskIds } from './log-tail.js'
 import { hasChanges, newNotes, planText } from './text.js'
 import type { ServiceNote } from '../compose/service-note.js'
 
@@ -92,36 +91,34 @@ export async function applyStack(
     call(api, 'POST /skep/v1/stacks/{id}', { ...request(), query: { ...query, basis, author }, headers })
   const timeout = new DeployTimeout(clock, timeoutMs)
   const tasks = await tasksOfStack(api, name)
-  const before = { formerTasks: startedTaskIds(tasks), sendsLogin: options.withRegistryAuth }
   const isWithholding = withheld.some(({ needsChoice }) => needsChoice)
-  let changes: DeployPlan['changes'] | undefined
+  let stored: Stored | undefined
   try {
-    changes = await commit({ plan: makePlan, apply }, plan, timeout)
-    if (changes === undefined) {
+    stored = await commit({ plan: makePlan, apply }, plan, timeout)
+    if (stored === undefined) {
       console.error(
         `stack ${name} has changed, but is not as planned; ${inline(argv('skep history', name))} shows what happened`,
       )
       return exitCodes.failed
     }
-    if (options.detach) return isWithholding ? exitCodes.troubled : 0
-    const expected = expectedServices(stack, changes).map((service) => ({ ...service, ...before }))
-    const outcome = await follow(api, name, expected, timeout)
-    const isDeployed = outcome === 'converged' || outcome === 'troubled'
-    const isPruned = !isDeployed || !options.prune || (await removeLeftNetworks(api, changes))
+    const { deploymentId } = stored
+    if (options.detach || deploymentId === undefined) return isWithholding ? exitCodes.troubled : 0
+    const services = stack.services.map(({ Name = '' }) => Name)
+    const outcome = await follow(
+      api,
+      { name, deploymentId, services, formerTasks: startedTaskIds(tasks) },
+      timeout,
+    )
     for (const { text } of withheld) console.log(`! ${text}`)
-    const effects = await timeout.ask(() => sideEffects(api, name, tasks, plan.changes, outcome === 'failed'))
+    const effects = await timeout.ask(() => sideEffects(api, name, tasks, outcome === 'failed'))
     for (const line of effects.notes) console.log(line)
     for (const line of effects.warnings) console.error(line)
-    if (!isDeployed) return exitCodes[outcome]
-    const failures = await timeout.ask(() => dataFailures(api, stack.services, expected))
-    for (const line of failures) console.error(line)
-    if (failures.length > 0 || effects.hasKilled) return exitCodes.failed
-    return exitCodes[isWithholding || !isPruned ? 'troubled' : outcome]
+    return exitCodes[isWithholding && outcome === 'converged' ? 'troubled' : outcome]
   } catch (error) {
     // A thrown error means exit code 1, "nothing has changed". So rethrow only if the stack was not stored.
-    if (changes === undefined && !(error instanceof OutOfTime)) throw error
-    const stored = changes === undefined ? 'may have been stored' : 'was stored'
-    console.error(`stack ${name} ${stored}, but its state is unknown: ${errorText(error)}`)
+    if (stored === undefined && !(error instanceof OutOfTime)) throw error
+    const fate = stored === undefined ? 'may have been stored' : 'was stored'
+    console.error(`stack ${name} ${fate}, but its state is unknown: ${errorText(error)}`)
     return exitCodes.late
   }
 }
@@ -142,49 +139,9 @@ export async function followService(
 ): Promise<number> {
   const deadline = new DeployTimeout(clock, parseDurationMs(timeout))
   const { services } = await deadline.ask(() => call(api, 'GET /skep/v1/status', { query: { name: id } }))
-  const expected = services.map(({ serviceName: name, revision }) => ({
-    name,
-    revision,
-    mustComplete: false,
-  }))
+  const name = services[0]?.serviceName ?? id
   const output = format === 'json' ? process.stderr : process.stdout
-  return exitCodes[await follow(api, expected[0]?.name ?? id, expected, deadline, output)]
-}
-
-/**
- * Lists what the deployment waits for: the spec revision that each service must reach, and whether the service must run
- * to completion, as a job does.
- */
-export function expectedServices(
-  { services, dependencies }: Pick<Stack, 'services' | 'dependencies'>,
-  changes: DeployPlan['changes'],
-): readonly Expected[] {
-  return services.map(({ Name: name = '', Mode: mode }) => ({
-    name,
-    revision: changes.find((change) => change.kind === 'service' && change.name === name)?.revision,
-    mustComplete:
-      (mode?.ReplicatedJob ?? mode?.GlobalJob) !== undefined ||
-      dependencies.some(({ dependsOn, condition }) => dependsOn === name && condition === 'completed'),
-  }))
-}
-
-/**
- * Removes the networks that `--prune` could not remove earlier, because the old tasks were still using them.
- * @returns whether all of them are gone.
- */
-async function removeLeftNetworks(api: DaemonClient, changes: DeployPlan['changes']): Promise<boolean> {
-  let areGone = true
-  for (const { kind, name, action } of changes) {
-    if (kind !== 'network' || action !== 'leave') continue
-    try {
-      await tolerating([404], call(api, 'DELETE /networks/{id}', { id: name }))
-      console.log(`${name} is removed`)
-    } catch (error) {
-      console.error(`! network ${name} stays: ${errorText(error)}`)
-      areGone = false
-    }
-  }
-  return areGone
+  return exitCodes[await follow(api, { name, services: [name] }, deadline, output)]
 }
 
 /** Returns the current user's name, with a fallback, because CI containers often run as a UID that has no name. */
@@ -196,31 +153,35 @@ function userName(): string {
   }
 }
 
+type Stored = Pick<DeployPlan, 'deploymentId'>
+
 interface StackCalls {
   readonly plan: () => Promise<DeployPlan>
-  readonly apply: (basis: string) => Promise<Pick<DeployPlan, 'changes'>>
+  readonly apply: (basis: string) => Promise<Stored>
 }
 
 /**
  * Applies a deployment plan. If the response is lost, requests a new plan to find out whether the stack was stored.
- * @returns the changes, or undefined if the stack now matches neither its previous state nor the plan.
+ * @returns the deployment, or undefined if the stack now matches neither its previous state nor the plan.
  * @throws {OutOfTime} if the outcome is still unknown at the timeout. After any other error, nothing has changed.
  */
 export async function commit(
   calls: StackCalls,
   plan: DeployPlan,
   timeout: DeployTimeout,
-): Promise<DeployPlan['changes'] | undefined> {
+): Promise<Stored | undefined> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return (await calls.apply(plan.basis)).changes
+      return await calls.apply(plan.basis)
     } catch (error) {
       // If the first attempt is rejected, nothing has changed. A rejected retry does not prove that, because an earlier
       // attempt may have been applied in the meantime.
       if (attempt === 1 && !isInterruption(error)) throw error
       console.error(`! ${errorText(error)}; checking whether the stack was stored`)
       const now = await timeout.ask(calls.plan).catch(undefinedIfRefused)
-      if (now?.basis !== plan.basis) return now === undefined || hasChanges(now) ? undefined : now.changes
+      if (now === undefined) return undefined
+      const changes = now.changes.filter(({ isDeferred }) => !isDeferred)
+      if (now.basis !== plan.basis) return hasChanges({ ...now, changes }) ? undefined : now
       if (attempt === attempts) throw error
     }
   }

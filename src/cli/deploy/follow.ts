@@ -1,91 +1,90 @@
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import { argv, inline } from '../../model/shell.js'
-import type { SwarmState } from '../../routes/schema/types.js'
+import type { DeploymentResponse, SwarmState } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
 import type { Output } from '../output.js'
 import { sitesIn } from '../status/site-table.js'
 import { problemLines, warningLine } from '../status/text.js'
 import { listTasks, logTail } from './log-tail.js'
-import { diagnose } from './task-failures.js'
 import { readTimeoutMs, type DeployTimeout } from './timeout.js'
-import { awaitsCertificate, DeployProgress, type Expected, type Outcome } from './progress.js'
+import { awaitsCertificate, progressLines } from './progress.js'
 import { ProgressView } from './progress-view.js'
 import { slowStartMs, trySites } from './try-sites.js'
 
+type Api = Pick<DaemonClient, 'json' | 'open'>
 type Status = Pick<SwarmState, 'services' | 'problems' | 'warnings'>
+type Verdict = Pick<DeploymentResponse, 'state'> & Partial<DeploymentResponse>
+
+export interface Followed {
+  /** The stack, or a single service. */
+  readonly name: string
+  /** Absent for a single service. */
+  readonly deploymentId?: string
+  readonly services: readonly string[]
+  /** IDs of the tasks that had started before. Their logs say nothing of this deployment. */
+  readonly formerTasks?: ReadonlySet<string>
+}
+
+/** A check often needs a moment to pass, which is not worth a line. */
+const quietMs = 3000
 
 /**
- * Prints the progress of a deployment's services until all are stable or one has failed. Then it waits for
- * their first certificates, and prints the URLs that a request has reached.
- * @param name the stack, or a single service.
+ * Prints the progress of a deployment until the swarm has a verdict. Then it waits for the first certificates, and
+ * prints the URLs.
  * @returns `troubled` if the services run, but a problem of theirs still needs a person.
  * @throws {OutOfTime} if the swarm is still unreachable at the timeout.
  */
 export async function follow(
-  api: Pick<DaemonClient, 'json' | 'open'>,
-  name: string,
-  expected: readonly Expected[],
+  api: Api,
+  followed: Followed,
   timeout: DeployTimeout,
   output: Output = process.stdout,
-): Promise<Outcome | 'troubled' | 'late'> {
-  const progress = new DeployProgress(expected)
+): Promise<'converged' | 'failed' | 'troubled' | 'late'> {
+  const { name, services } = followed
   const view = new ProgressView(output)
   const warn = (text: string) => {
     view.keep()
     console.error(text)
   }
-  /** Returns a service's tasks since the deployment, and what their ends say. */
-  const examine = async (service: string) => {
-    const own = expected.find((one) => one.name === service)
-    const read = () => tolerating([404], listTasks(api, { service: [service] }))
-    const tasks = ((await timeout.ask(read, warn)) ?? []).filter(
-      ({ ID }) => own?.formerTasks?.has(ID) !== true,
-    )
-    return { tasks, diagnosis: own && diagnose(own, tasks) }
-  }
+  let quietUntilMs: number | undefined
   let patientUntilMs: number | undefined
   let status: Status
   /** The verdicts of other services are from earlier deployments. */
   const updated = new Set<string>()
   do {
     await timeout.pause()
-    status = await timeout.ask(() => statusOf(api, name), warn)
-    const restarting = status.services.flatMap((one) =>
-      one.stability === 'restarting' ? one.serviceName : [],
-    )
-    const hopeless = []
-    for (const service of restarting)
-      if ((await examine(service)).diagnosis?.isFinal === true) hopeless.push(service)
-    const { lines, outcome, failed } = progress.step(status.services, timeout.nowMs, hopeless)
-    view.show(lines)
-    const slow = outcome === 'converged' && status.problems.find(({ kind }) => kind === 'not-listening')
+    const { verdict, ...rest } = await timeout.ask(() => poll(api, followed), warn)
+    status = rest
+    view.show(progressLines(services, status.services))
+    if (verdict.state === 'running' && verdict.cause !== undefined) {
+      quietUntilMs ??= timeout.nowMs + quietMs
+      if (timeout.nowMs >= quietUntilMs || timeout.isOver) {
+        warn(`! ${verdict.cause.serviceName}: ${verdict.cause.text}; waiting`)
+        quietUntilMs = Infinity
+      }
+    }
+    const slow = verdict.state === 'done' && status.problems.find(({ kind }) => kind === 'not-listening')
     if (slow && patientUntilMs === undefined) {
       patientUntilMs = timeout.nowMs + slowStartMs
       warn(`! ${slow.text}; waiting`)
     }
     const isWaiting =
       (slow && timeout.nowMs < (patientUntilMs ?? 0)) || status.services.some(awaitsCertificate)
-    const isOver = outcome === 'failed' || (outcome === 'converged' && !isWaiting)
-    if (isOver) view.keep()
-    for (const { serviceName, state, verdict } of status.services) {
-      if (state === 'updating') updated.add(serviceName)
-      if (isOver && verdict !== undefined && updated.has(serviceName))
-        output.write(`${serviceName}: canary ${verdict}\n`)
+    for (const { serviceName, state } of status.services) if (state === 'updating') updated.add(serviceName)
+    if (verdict.state === 'running' || (verdict.state === 'done' && isWaiting)) continue
+    view.keep()
+    for (const { serviceName, verdict: ofCanary } of status.services)
+      if (ofCanary !== undefined && updated.has(serviceName))
+        output.write(`${serviceName}: canary ${ofCanary}\n`)
+    if (verdict.state !== 'done') {
+      for (const line of await timeout.ask(() => failureLines(api, followed, verdict))) console.error(line)
+      return 'failed'
     }
-    for (const service of failed) {
-      // An update can fail although no task has ended, so the logs may not show the cause.
-      const { state, reason } = status.services.find(({ serviceName }) => serviceName === service) ?? {}
-      if (state === 'paused' || state === 'rolled-back') console.error(`! ${service}: ${reason}`)
-      const { tasks, diagnosis } = await examine(service)
-      for (const line of await logTail(api, service, tasks)) console.error(line)
-      if (diagnosis !== undefined) console.error(diagnosis.advice)
-    }
-    if (outcome === 'failed') return outcome
-    if (isOver) {
-      const isServed = await trySites(api, sitesIn(status.services), timeout, output)
-      const conclusion = conclude(name, expected, status)
-      return isServed ? conclusion : 'failed'
-    }
+    const isServed = await trySites(api, sitesIn(status.services), timeout, output)
+    const isPruned = showPruned(verdict, output)
+    const conclusion = conclude(followed, status)
+    if (!isServed) return 'failed'
+    return isPruned ? conclusion : 'troubled'
   } while (!timeout.isOver)
   for (const { serviceName, reason } of status.services)
     if (reason !== '') warn(`! ${serviceName}: ${reason}`)
@@ -93,18 +92,56 @@ export async function follow(
   return 'late'
 }
 
+async function failureLines(
+  api: Api,
+  { name, formerTasks }: Followed,
+  { state, cause, rollbackTo }: Verdict,
+): Promise<readonly string[]> {
+  if (cause === undefined) return [`! ${name} was deployed again or removed during this deployment`]
+  const { kind, serviceName, text } = cause
+  const title = `! ${serviceName}: ${text}`
+  if (state === 'superseded') return [title]
+  const tasks = (await tolerating([404], listTasks(api, { service: [serviceName] }))) ?? []
+  const own = tasks.filter(({ ID }) => formerTasks?.has(ID) !== true)
+  const lines = [title, ...(await logTail(api, serviceName, own))]
+  if (kind === 'exiting')
+    lines.push(
+      `${serviceName}: if this service is meant to end, declare that in one of two ways:`,
+      '  Remove its `restart`, its ports and its routes, and let no service wait for it to be healthy.',
+      `  Give it \`deploy: { mode: replicated-job }\`, and run 'docker service rm ${serviceName}' before you deploy again.`,
+    )
+  if (kind === 'image-denied')
+    lines.push(
+      `${serviceName}: the registry refuses its node. If the image is private, run 'docker login', and deploy with --with-registry-auth`,
+    )
+  if (rollbackTo !== undefined)
+    lines.push(`To go back, run ${inline(argv('skep history', name, { '--rollback': String(rollbackTo) }))}`)
+  return lines
+}
+
+/** @returns whether all objects are gone. */
+function showPruned({ pruned = [] }: Verdict, output: Output): boolean {
+  for (const { kind, name, obstacle } of pruned) {
+    if (obstacle === undefined) output.write(`${name} is removed\n`)
+    else console.error(`! ${kind} ${name} stays: ${obstacle}`)
+  }
+  return pruned.every(({ obstacle }) => obstacle === undefined)
+}
+
 /** Prints the problems that remain after all services have become stable. */
 function conclude(
-  name: string,
-  expected: readonly Expected[],
+  { name, services: watched }: Followed,
   { services, problems, warnings }: Status,
 ): 'converged' | 'troubled' {
   for (const warning of warnings) console.error(warningLine(warning))
   // The deployment has just seen these services stay up, while the status remembers a failure for a while.
   const isWatched = (service: string) =>
-    expected.some((one) => one.name === service) &&
+    watched.includes(service) &&
     services.some(({ serviceName, cron }) => serviceName === service && cron === undefined)
-  const left = problems.filter(({ kind, services: names }) => kind !== 'service' || !names.some(isWatched))
+  const left = problems.filter(
+    ({ kind, services: names }) =>
+      !['service', 'deploying', 'deployment'].includes(kind) || !names.some(isWatched),
+  )
   // No deployment can repair a bucket or bring back lost writes, so these problems are only shown.
   if (left.every(({ kind }) => kind === 'backup' || kind === 'failover')) {
     for (const problem of left) console.error(warningLine(problem))
@@ -112,6 +149,20 @@ function conclude(
   }
   console.error([...problemLines(left), '', `${name} is deployed, but needs attention`].join('\n'))
   return 'troubled'
+}
+
+/** Reads the verdict first, so that the status is never older. */
+async function poll(api: Api, { name, deploymentId: id }: Followed): Promise<Status & { verdict: Verdict }> {
+  const signal = AbortSignal.timeout(readTimeoutMs)
+  const stored =
+    id === undefined
+      ? undefined
+      : await tolerating([404], call(api, 'GET /skep/v1/deployments/{id}', { id, signal }))
+  const status = await statusOf(api, name)
+  return {
+    ...status,
+    verdict: (id === undefined ? status.services[0]?.outcome : stored) ?? { state: 'superseded' },
+  }
 }
 
 async function statusOf(api: Pick<DaemonClient, 'json'>, name: string): Promise<Status> {

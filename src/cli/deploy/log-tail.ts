@@ -24,6 +24,13 @@ export function containerName(service: string, { Slot, NodeID, ID }: TaskRespons
   return `${service}.${Slot || NodeID}.${ID}`
 }
 
+const notYetRunning = ['new', 'pending', 'assigned', 'accepted', 'preparing', 'ready', 'starting']
+
+/** Returns the IDs of the tasks that run or have ended. */
+export function startedTaskIds(tasks: readonly TaskResponse[]): ReadonlySet<string> {
+  return new Set(tasks.flatMap(({ ID, Status }) => (notYetRunning.includes(Status.State) ? [] : ID)))
+}
+
 /** Returns the tasks that have ended by themselves, the latest first. */
 export function endedTasks(tasks: readonly TaskResponse[]): readonly TaskResponse[] {
   return tasks

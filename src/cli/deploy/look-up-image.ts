@@ -6,7 +6,8 @@ import { call } from '../api/call.js'
 import { digestsOf, imageOf, type ImageFacts } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { hasUserLogin } from './registry-headers.js'
-import { askRegistry, registryFailure, type RegistryAnswer } from './registry.js'
+import { registryFailure } from '../../model/registry-failure.js'
+import { askRegistry, type RegistryAnswer } from './registry.js'
 
 /**
  * Finds out where the nodes can get an image: from its registry, from the manager's engine or from a running service.

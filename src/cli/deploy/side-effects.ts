@@ -1,7 +1,7 @@
 // Reports what a deployment has cost besides its services' final states: downtime, and tasks that died.
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { stackLabel } from '../../model/stack.js'
-import type { DeployPlan, TaskResponse } from '../../routes/schema/types.js'
+import type { TaskResponse } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
 import { listTasks } from './log-tail.js'
 import { readTimeoutMs } from './timeout.js'
@@ -11,8 +11,6 @@ type Api = Pick<DaemonClient, 'json'>
 export interface SideEffects {
   readonly notes: readonly string[]
   readonly warnings: readonly string[]
-  /** True if the kernel has killed a task for memory, although the deployment did not change its service. */
-  readonly hasKilled: boolean
 }
 
 export function tasksOfStack(api: Api, stack: string): Promise<readonly TaskResponse[]> {
@@ -27,7 +25,6 @@ export async function sideEffects(
   api: Api,
   stack: string,
   before: readonly TaskResponse[],
-  changes: DeployPlan['changes'],
   hasFailed = false,
 ): Promise<SideEffects> {
   const stateBefore = new Map(before.map(({ ID, Status }) => [ID, Status.State]))
@@ -43,7 +40,7 @@ export async function sideEffects(
       .filter(({ ID, Status }) => Status.State === 'failed' && stateBefore.get(ID) !== 'failed'),
     ...neighbours,
   ]
-  if (stoppedFirst.length + died.length === 0) return { notes: [], warnings: [], hasKilled: false }
+  if (stoppedFirst.length + died.length === 0) return { notes: [], warnings: [] }
 
   const services = await call(api, 'GET /services', { signal: AbortSignal.timeout(readTimeoutMs) })
   const nameOf = ({ ServiceID }: TaskResponse) =>
@@ -52,12 +49,9 @@ export async function sideEffects(
     `* ${nameOf(task)}: the old task stopped first, because ${task.Status.StopFirstReason}`
   const warning = (task: TaskResponse) =>
     `! ${nameOf(task)}: a task died during this deployment: ${task.Status.Err}`
-  const isChanged = (task: TaskResponse) =>
-    changes.some(({ kind, name, action }) => kind === 'service' && name === nameOf(task) && action !== 'keep')
   return {
     notes: [...new Set(stoppedFirst.map(note))],
     warnings: [...new Set(died.map(warning))],
-    hasKilled: died.some((task) => task.Status.Failure === 'memory' && !isChanged(task)),
   }
 }
 

@@ -2,7 +2,8 @@ import { parseImageReference } from '../../model/image-reference.js'
 import { normalArchitecture } from '../../model/platform.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { imageOf, type ImageFacts } from './choose-image.js'
-import type { RegistryFailure, RegistryPlatform } from './registry.js'
+import type { RegistryFailure } from '../../model/registry-failure.js'
+import type { RegistryPlatform } from './registry.js'
 
 /** The facts about a service that do not come from its image. */
 export interface ImageRequest {

@@ -107,11 +107,11 @@ function stackAt({ stackName, deployments }: StackHistory, number: number): Omit
 
 /** Formats a stack's history as a table, with one line per service change. */
 function stackHistoryText({ deployments }: StackHistory): string {
-  const rows = deployments.flatMap(({ deployment, current, hasFailed, setAt, author, changes }) => {
+  const rows = deployments.flatMap(({ deployment, current, state = 'done', setAt, author, changes }) => {
     // Omit the object type column, because every row of the history is a service.
     const lines = changeRows(changes).map(([sign = '', , name = '', what = '']) => [`${sign} ${name}`, what])
     const [first = [], ...more] = lines
-    const number = `${deployment}${current ? ' (now)' : ''}${hasFailed ? ' failed' : ''}`
+    const number = `${deployment}${current ? ' (now)' : ''}${state === 'done' ? '' : ` ${state}`}`
     return [[number, timeText(setAt), author ?? '', ...first], ...more.map((line) => ['', '', '', ...line])]
   })
   return table([['DEPLOYMENT', 'SINCE', 'BY', 'CHANGES'], ...rows]).join('\n')

@@ -25,7 +25,10 @@ export function statusText(
   const rows = services
     .filter(({ lastChange, cron }) => (all && cron === undefined) || lastChange !== undefined)
     .flatMap(({ serviceName, state, reason, running, desired, lastChange }) => {
-      const [problem] = reason === '' ? problems.filter((one) => one.services.includes(serviceName)) : []
+      const [problem] =
+        reason === ''
+          ? problems.filter((one) => one.kind !== 'deploying' && one.services.includes(serviceName))
+          : []
       const first = [
         serviceName,
         problem ? 'problem' : state,

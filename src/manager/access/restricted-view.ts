@@ -1,6 +1,6 @@
 import { memoize } from '../../env/memoize.js'
 import { grantsOfKind, isNamedAfter, type GrantKind } from '../../model/access.js'
-import type { Config, Meta, Service, Task, User } from '../../model/objects.js'
+import type { Config, Deployment, Meta, Service, Task, User } from '../../model/objects.js'
 import type { Driver, ServiceSpec, TaskSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
 import type { View } from '../../store/store.js'
@@ -151,7 +151,17 @@ export const restrictedView = memoize((user: User, view: View): View => {
     const err = hideOthers(view, visible, task.spec)(task.status.err ?? '')
     return err === task.status.err ? task : { ...task, status: { ...task.status, err } }
   })
-  return { ...visible, tasks: table(visible.tasks, (task) => (task.status.err ? withReason(task) : task)) }
+  const withCause = memoize((one: Deployment): Deployment => {
+    const { attempt, services } = one
+    if (attempt?.cause === undefined) return one
+    const text = hideOthers(view, visible, services)(attempt.cause.text)
+    return { ...one, attempt: { ...attempt, cause: { ...attempt.cause, text } } }
+  })
+  return {
+    ...visible,
+    deployments: table(visible.deployments, withCause),
+    tasks: table(visible.tasks, (task) => (task.status.err ? withReason(task) : task)),
+  }
 })
 
 /** @param grantsOf returns a value that changes with the grants, on which `show` depends. */

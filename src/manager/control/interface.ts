@@ -37,6 +37,8 @@ export interface StackSpec {
 export interface StackPlan {
   /** The plan's fingerprint: a SHA-256 hash (hex) of each change's kind, name, action and old service spec. */
   readonly basis: string
+  /** Absent if the stack has never had a service. */
+  readonly deploymentId?: string
   readonly changes: readonly StackChange[]
 }
 
@@ -51,6 +53,8 @@ export interface StackChange {
   readonly after?: ServiceSpec
   /** Set if the service has tasks, and its new spec replaces none of them. */
   readonly keepsTasks?: true
+  /** Set if the object is removed only when the deployment is done. */
+  readonly isDeferred?: true
   /** The service's revision number after the deployment. */
   readonly revision?: number
   /** Explains the action to users. */

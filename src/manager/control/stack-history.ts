@@ -1,12 +1,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import { byText } from '../../env/order.js'
+import type { Attempt, Pruned } from '../../model/deployment.js'
 import type { Deployment } from '../../model/objects.js'
 import { isOneOff } from '../../model/one-off.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
-import { isPaused, isRollback } from '../../model/update-state.js'
+import { isSettled, serviceState } from '../orchestrator/index.js'
+import { deploymentsOf, openDeployment, withNames } from '../policy/deployments.js'
 import { currentRevision } from '../policy/revisions.js'
 import type { Tx, View } from '../../store/store.js'
+import type { StackChange } from './interface.js'
 
 /** Number of deployments kept per stack. */
 const deploymentLimit = 10
@@ -21,48 +23,80 @@ export type StackState = Omit<Deployment, 'id' | 'version' | 'createdAtMs' | 'up
  * state is appended as an extra entry with the next deployment number.
  */
 export function stackHistory(view: View, stack: string): readonly StackState[] {
-  const kept = deploymentsOf(view, stack)
-  const changed = changedState(view, stack, latestChangeMs(view, stack))
-  const states = changed === undefined ? kept : [...kept, changed]
-  return states.map((state, at) => {
-    if (at < kept.length - 1) return state
-    // A repetition of the last deployment may have succeeded since.
-    const { hasFailed: _stored, ...rest } = state
-    return hasFailed(view, state, states[at - 1]) ? { ...rest, hasFailed: true } : rest
-  })
+  const changed = changedState(
+    view,
+    stack,
+    latestChangeMs(view, stack),
+    openDeployment(view, stack)?.attempt.pruned,
+  )
+  return [...deploymentsOf(view, stack), ...(changed === undefined ? [] : [changed])]
 }
 
-/** Whether a service is paused on its way to this state, or has rolled back to the state before. */
-function hasFailed(view: View, state: StackState, before: StackState | undefined): boolean {
-  return view.services.by('stack', state.stack).some((service) => {
-    const isIn = (one?: StackState) =>
-      isDeepStrictEqual(
-        one?.services.find(({ Name }) => Name === service.spec.Name),
-        withNames(view, service.spec),
-      )
-    return isRollback(service) ? isIn(before) && !isIn(state) : isPaused(service) && isIn(state)
-  })
-}
-
-/** Stores what has happened since the last deployment, before the next one hides it: changes and failures. */
-export function keepOutcome(tx: Tx, stack: string): void {
-  const states = stackHistory(tx, stack)
-  keepState(tx, stack)
-  for (const kept of deploymentsOf(tx, stack)) {
-    const outcome = states.find(({ number }) => number === kept.number)?.hasFailed
-    if (kept.hasFailed !== outcome) tx.update('deployments', kept.id, { hasFailed: outcome })
+/**
+ * Supersedes a running deployment, and records the changes of single services before the next deployment hides them.
+ * @returns the number of the last deployment that has worked.
+ */
+export function closeDeployment(tx: Tx, stack: string): number | undefined {
+  const [last, open] = [deploymentsOf(tx, stack).at(-1), openDeployment(tx, stack)]
+  if (open?.attempt.state === 'running') {
+    const { cause: _, ...attempt } = open.attempt
+    tx.update('deployments', open.id, { attempt: { ...attempt, state: 'superseded' } })
   }
+  const changed = changedState(tx, stack, latestChangeMs(tx, stack), open?.attempt.pruned)
+  if (changed !== undefined) keep(tx, changed)
+  if (open !== undefined) return open.attempt.lastGood
+  const works = () =>
+    servicesOf(tx, stack).every(
+      (one) => one.cron !== undefined || isSettled(serviceState(tx, one, tx.clusterMs)),
+    )
+  if (changed === undefined || works()) return (changed ?? last)?.number
+  return last?.attempt?.isRepaired ? last.attempt.lastGood : last?.number
 }
 
-/** Adds the stack's current state to its history, unless it equals the last deployment. */
-export function keepState(tx: Tx, stack: string, by?: { readonly author: string | undefined }): void {
-  const state = changedState(tx, stack, by === undefined ? latestChangeMs(tx, stack) : tx.nowMs)
-  if (state === undefined) return
+interface Deployed {
+  readonly author: string | undefined
+  readonly lastGood: number | undefined
+  /** The changes of the stack's services. */
+  readonly listed: readonly StackChange[]
+  /** The changes of the objects that it no longer lists. */
+  readonly dropped: readonly StackChange[]
+}
+
+/** Adds the stack's new state to its history, or runs the last deployment again if nothing has changed. */
+export function beginDeployment(
+  tx: Tx,
+  stack: string,
+  { author, lastGood, listed, dropped }: Deployed,
+): void {
+  const pruned = dropped.flatMap(({ kind, name, isDeferred }) =>
+    isDeferred && (kind === 'service' || kind === 'network')
+      ? tx[`${kind}s`].by('name', name.toLowerCase()).map(({ id }) => ({ kind, id, name }))
+      : [],
+  )
+  const changed = changedState(tx, stack, tx.nowMs, pruned)
+  if (changed !== undefined) keep(tx, { ...changed, ...(author && { author }) })
   const kept = deploymentsOf(tx, stack)
-  for (const { id } of kept.slice(0, Math.max(0, kept.length + 1 - deploymentLimit)))
-    tx.remove('deployments', id)
-  const author = by?.author ?? ''
-  tx.create('deployments', { id: `${stack}.${state.number}`, ...state, ...(author !== '' && { author }) })
+  const [own, good] = [kept.at(-1), kept.find(({ number }) => number === lastGood)]
+  if (own === undefined) return
+  const unproven =
+    openDeployment(tx, stack)?.attempt.services.flatMap((one) => (one.isChanged ? one.name : [])) ?? []
+  const attempt: Attempt = {
+    state: 'running',
+    startedAtMs: tx.clusterMs,
+    services: listed.map(({ name, after }) => ({
+      name,
+      isChanged: after !== undefined || unproven.includes(name),
+    })),
+    pruned,
+    ...(good && { lastGood: (hasSameServices(good, own) ? own : good).number }),
+  }
+  tx.update('deployments', own.id, { attempt })
+  const surplus = kept.filter((one) => one !== good).slice(0, Math.max(0, kept.length - deploymentLimit))
+  for (const { id } of surplus) tx.remove('deployments', id)
+}
+
+function keep(tx: Tx, state: StackState): void {
+  tx.create('deployments', { id: `${state.stack}.${state.number}`, ...state })
 }
 
 /** Deletes a stack's history once its last service is removed. */
@@ -70,10 +104,6 @@ export function forgetRemovedStack(tx: Tx, stack: string): void {
   const kept = deploymentsOf(tx, stack)
   if (kept.length === 0 || servicesOf(tx, stack).length > 0) return
   for (const { id } of kept) tx.remove('deployments', id)
-}
-
-function deploymentsOf(view: Pick<View, 'deployments'>, stack: string): readonly Deployment[] {
-  return view.deployments.by('stack', stack).toSorted((a, b) => a.number - b.number)
 }
 
 /** Leaves one-off tasks out, because a rollback must not run their commands again. */
@@ -84,48 +114,40 @@ function servicesOf(view: Pick<View, 'services'>, stack: string) {
     .sort(byText(({ spec }) => spec.Name))
 }
 
-function changedState(view: View, stack: string, setAtMs: number): StackState | undefined {
+function changedState(
+  view: View,
+  stack: string,
+  setAtMs: number,
+  pruned: readonly Pruned[] = [],
+): StackState | undefined {
   const last = deploymentsOf(view, stack).at(-1)
-  const content = contentOf(view, stack)
+  const content = contentOf(view, stack, pruned)
   if (last === undefined && content.services.length === 0) return undefined
-  if (last !== undefined) {
-    // Ignore the stack's networks here, so that removing an unused network does not count as a new deployment.
-    const compared = (one: Content) => [one.services, one.dependencies, one.composeServices ?? []]
-    if (isDeepStrictEqual(compared(last), compared(content))) return undefined
-  }
+  if (last !== undefined && hasSameServices(last, content)) return undefined
   return { stack, number: (last?.number ?? 0) + 1, setAtMs, ...content }
+}
+
+/** Ignores the networks, so that removing an unused one does not count as a new deployment. */
+function hasSameServices(a: Content, b: Content): boolean {
+  const compared = (one: Content) => [one.services, one.dependencies, one.composeServices ?? []]
+  return isDeepStrictEqual(compared(a), compared(b))
 }
 
 function latestChangeMs(view: View, stack: string): number {
   return Math.max(0, ...servicesOf(view, stack).map((service) => currentRevision(view, service).setAtMs))
 }
 
-function contentOf(view: View, stack: string): Content {
-  const services = servicesOf(view, stack)
+function contentOf(view: View, stack: string, pruned: readonly Pruned[]): Content {
+  const leaving = new Set(pruned.map(({ id }) => id))
+  const services = servicesOf(view, stack).filter(({ id }) => !leaving.has(id))
   return {
     networks: view.networks
       .list()
-      .filter((network) => stackOf(network) === stack)
+      .filter((network) => stackOf(network) === stack && !leaving.has(network.id))
       .sort(byText(({ spec }) => spec.Name))
       .map(({ spec }) => spec),
     services: services.map(({ spec }) => withNames(view, spec)),
     dependencies: services.flatMap(({ dependsOn = [] }) => dependsOn),
     composeServices: services.flatMap(({ compose }) => compose ?? []),
-  }
-}
-
-/**
- * Normalizes a spec for comparison. Resets `ForceUpdate`, and replaces network IDs with names, because a re-created
- * network gets a new ID.
- */
-function withNames(view: View, spec: ServiceSpec): ServiceSpec {
-  const { TaskTemplate: task = {} } = spec
-  const named = (task.Networks ?? []).map((network) => ({
-    ...network,
-    Target: view.networks.get(network.Target)?.spec.Name ?? network.Target ?? '',
-  }))
-  return {
-    ...spec,
-    TaskTemplate: { ...task, ForceUpdate: 0, ...(task.Networks !== undefined && { Networks: named }) },
   }
 }

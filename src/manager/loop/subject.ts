@@ -24,6 +24,7 @@ export function subjectOf(view: View, key: string): Subject | undefined {
   const [kind, name] =
     Object.entries({
       node: node && hostnameOf(node),
+      deployment: view.deployments.get(key)?.id,
       task: view.tasks.get(key)?.id,
       network: view.networks.get(key)?.spec.Name,
       volume: view.volumes.get(key)?.spec.Name ?? copy?.source,

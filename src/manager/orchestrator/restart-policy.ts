@@ -45,12 +45,27 @@ function withinWindow(timesMs: readonly number[], endMs: number, windowMs: numbe
 
 /** A task counts as stable after running this long, or for its restart delay if that is longer. */
 const stableMs = 60_000
-/** A worker that starts again sooner than this cannot be told from a program that exits with 0 after a fatal error. */
-const shortestRoundMs = 30_000
+/** A shorter run, with a shorter rest after it, cannot be told from a program that exits with 0 after a fatal error. */
+const shortestRound = { runMs: 1500, withRestMs: 30_000 }
 
 /** Whether the task may have exited in order to be restarted: with code 0, and without a port or a route. */
 export function mayHaveEndedRound(task: Task): boolean {
   return hasCompleted(task) && !hasDialledPorts(task) && shouldRestart(task)
+}
+
+/**
+ * Whether the task is a worker that has done a round of its work. A Compose file that asks for the restart needs no
+ * further proof, unless a health check shows that the program is meant to stay up.
+ * @param ranMs how long it was RUNNING.
+ */
+export function hasEndedRound(task: Task, ranMs = 0): boolean {
+  if (!mayHaveEndedRound(task)) return false
+  const { ContainerSpec, RestartPolicy } = task.spec
+  const [check = 'NONE'] = ContainerSpec?.Healthcheck?.Test ?? []
+  if (task.fromCompose === true && check === 'NONE') return true
+  return (
+    ranMs >= shortestRound.runMs || ranMs + restartRules(RestartPolicy).delayMs >= shortestRound.withRestMs
+  )
 }
 
 export interface NextRestart {
@@ -79,7 +94,7 @@ export function nextRestart(
   // A lost container says nothing about its program.
   // `ran` may include a slow pull, which must not pass for a round of work.
   const quick = mayHaveEndedRound(task)
-    ? (ranMs ?? 0) + rules.delayMs < shortestRoundMs
+    ? !hasEndedRound(task, ranMs)
     : isDead(task) && task.status.failure !== 'lost' && ran < Math.max(stableMs, rules.delayMs)
   const quickFailures = quick ? (before?.quickFailures ?? 0) + 1 : 0
   const delayMs = sameSpec ? rules.delayMs : 0

@@ -20,7 +20,10 @@ export function recentSpecs(view: View): readonly ServiceSpec[] {
     return [spec, previousSpec ?? [], former?.spec ?? []].flat()
   })
   const ofStacks = [...groupBy(view.deployments.unsorted(), ({ stack }) => stack).values()]
-    .flatMap((deployments) => deployments.toSorted((a, b) => a.number - b.number).slice(-2))
+    .flatMap((deployments) => {
+      const newest = deployments.toSorted((a, b) => b.number - a.number)
+      return newest.filter(({ number }, at) => at < 2 || number === newest[0]?.attempt?.lastGood)
+    })
     .flatMap(({ services }) => services)
   return [...ofServices, ...ofStacks]
 }

@@ -1,7 +1,10 @@
 import { clusterOf } from '../../model/cluster-of.js'
 import { errorText } from '../../model/errors.js'
+import { stackOf } from '../../model/stack.js'
+import { openDeployment } from '../policy/deployments.js'
 import { wholeCluster } from '../loop/loop.js'
 import { droppedDataProblems, keptDataWarnings, moveProblems } from './data.js'
+import { withDeployment } from './deployments.js'
 import { harmFindings } from './harms.js'
 import { keyProblems } from './keys.js'
 import { loopProblem, loopProblems } from './loop-errors.js'
@@ -32,7 +35,12 @@ const everything: ProblemScope = { hasService: () => true, hasSwarm: true }
  */
 export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = everything): Problems {
   const { view, hasLeader, parts } = facts
-  const services = view.services.unsorted().filter(({ spec }) => hasService(spec.Name ?? ''))
+  const asked = view.services.unsorted().filter(({ spec }) => hasService(spec.Name ?? ''))
+  const deployments = [...new Set(asked.map(stackOf))].flatMap((stack) => openDeployment(view, stack) ?? [])
+  // A deployment's problem depends on those of its whole stack, and must be the same in every scope.
+  const services = [
+    ...new Set([...asked, ...deployments.flatMap(({ stack }) => view.services.by('stack', stack))]),
+  ]
   // A check that throws becomes a problem itself, and hides no other.
   const failures = new Map<string, string>()
   const check = <T>(key: string, find: () => T | undefined): T | readonly [] => {
@@ -56,7 +64,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ...[stoppingWarnings, keptDataWarnings].flatMap((find) => check(wholeCluster, () => find(view))),
   ]
   const isInScope = ({ services: names }: Warning) => (names.length === 0 ? hasSwarm : names.some(hasService))
-  const found = [
+  let all: readonly Problem[] = [
     ...[loopProblems, nodeProblems, networkProblems].flatMap((find) =>
       check(wholeCluster, () => find(facts)),
     ),
@@ -65,6 +73,10 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ),
     ...findings.flatMap(({ problems = [] }) => problems),
     ...services.flatMap((service) => check(service.id, () => serviceProblems(facts, service))),
+  ]
+  for (const one of deployments) check(one.id, () => (all = withDeployment(facts, one, all)))
+  const found = [
+    ...all,
     ...[...failures].flatMap(([key, error]) => loopProblem(facts, { loop: 'status', key, error })),
   ]
     .filter(isInScope)

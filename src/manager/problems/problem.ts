@@ -30,7 +30,9 @@ export const problemKinds = [
   'port-taken',
   'not-listening',
   'site',
+  'deployment',
   'service',
+  'deploying',
   'key-rotation',
   'notify-failed',
 ] as const

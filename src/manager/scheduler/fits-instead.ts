@@ -1,3 +1,4 @@
+import { groupBy } from '../../env/group-by.js'
 import { isOnDataPath } from '../../model/data-path.js'
 import { hasLocalMounts } from '../../model/local-volumes.js'
 import type { Task } from '../../model/objects.js'
@@ -22,6 +23,22 @@ export function fitsInsteadOf(view: View, task: Task, old: Task): boolean {
 /** Returns the ID of a node on which the pending `task` fits once `old` has stopped. */
 export function nodeInsteadOf(view: View, task: Task, old: Task): string | undefined {
   return fitsOnNodeOf(view, task, old) ? old.nodeId : nodeWithVolumeOf(view, task, old)
+}
+
+/** Returns the fewest of `others` that must leave one node, so that the pending `task` fits there. Empty if none would help. */
+export function tasksInTheWay(view: View, task: Task, others: readonly Task[]): readonly Task[] {
+  for (const [nodeId, there] of groupBy(others, (other) => other.nodeId)) {
+    if (nodeId === undefined || (task.nodeId ?? nodeId) !== nodeId || belongsElsewhere(view, task, nodeId))
+      continue
+    const stopping = stoppingOn(view, nodeId)
+    const fits = (gone: readonly Task[]) => fitsWithout(view, task, nodeId, [...gone, ...stopping])
+    if (!fits(there)) continue
+    return there.reduce((needed, one) => {
+      const fewer = needed.filter((other) => other !== one)
+      return fits(fewer) ? fewer : needed
+    }, there)
+  }
+  return []
 }
 
 /** Returns another node on which `task` can run once `old` has released a cluster volume. */

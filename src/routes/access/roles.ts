@@ -19,6 +19,7 @@ export const operationsByRole: Readonly<Record<ApiRole, readonly string[]>> = {
     GET /networks/, GET /networks/*, GET /secrets, GET /secrets/:id, GET /configs, GET /configs/:id,
     GET /volumes, GET /volumes/*, GET /skep/v1/volumes, GET /skep/v1/backups,
     GET /skep/v1/status, GET /skep/v1/usage, GET /skep/v1/watch, WS /skep/v1/watch, GET /skep/v1/tasks/:id/explain,
+    GET /skep/v1/deployments/:id,
     GET /skep/v1/services/:id/history, GET /skep/v1/stacks/:id/history, GET /skep/v1/stacks/:id/logs, GET /skep/v1/traffic,
     GET /skep/v1/whoami, GET /skep/v1/grants, GET /skep/v1/audit,
     GET /openapi.json, GET /ui, GET /ui/*, GET /ui/assets/:name`),

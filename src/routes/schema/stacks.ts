@@ -9,6 +9,7 @@ import {
 } from '../../model/spec/index.js'
 import { example, flag, int64, list, struct, text } from '../../model/spec/schema.js'
 import { responseStruct, oneOf, optional, time } from './response.js'
+import { CauseSchema, deploymentId, deploymentState } from './deployments.js'
 import { leaveData, SpecChangeSchema } from './history.js'
 import { flagArgument, operation } from './operation.js'
 import { logArguments, logResponse } from './services.js'
@@ -92,6 +93,7 @@ const StackChangeSchema = responseStruct(
     changes: list(SpecChangeSchema, 'What changes in the spec of a service that is updated.'),
     revision: optional(int64('The revision that a service has after the deployment.')),
     keepsTasks: optional(flag('True if the spec of a service changes, but all its tasks stay.')),
+    isDeferred: optional(flag('True if the object is removed only when the deployment is done.')),
     note: optional(text('More about the action, such as why an object stays.')),
   },
   'What a deployment does to an object.',
@@ -119,7 +121,9 @@ const UnplacedServiceSchema = responseStruct(
 const basis = text('Identifies the plan and the current state of the stack. Pass it to `StackDeploy`.')
 const changes = list(StackChangeSchema, 'All objects of the stack.')
 const params = Type.Object({ id: Type.String({ description: 'Name of the stack.' }) })
-const prune = flagArgument('Removes services and networks that the stack no longer has.')
+const prune = flagArgument(
+  'Removes services and networks that the stack no longer has, once the deployment is done.',
+)
 
 const DeploymentSchema = responseStruct(
   'StackRevision',
@@ -130,7 +134,8 @@ const DeploymentSchema = responseStruct(
     author: optional(
       example('alice@laptop', text('Who deployed it. Absent if the services were changed one by one.')),
     ),
-    hasFailed: optional(flag('One of its updates was paused or rolled back.')),
+    state: optional(deploymentState),
+    cause: optional(CauseSchema),
     returnsTo: optional(int64('The last earlier deployment with the same services. Viewers do not get it.')),
     changes: list(StackChangeSchema, 'Services that differ from the deployment before.'),
     stack: StackSpecSchema,
@@ -180,6 +185,7 @@ export const StackPlanSchema = responseStruct(
   'StackPlan',
   {
     basis,
+    deploymentId: optional(deploymentId),
     changes,
     volumeNotes: list(
       text('A sentence about one volume.'),
@@ -273,7 +279,11 @@ export const stackOperations = {
     responses: {
       200: {
         description: 'The stack is stored, and its tasks are about to start.',
-        schema: responseStruct('StackDeployment', { changes }, 'What a deployment has done.'),
+        schema: responseStruct(
+          'StackDeployment',
+          { deploymentId: optional(deploymentId), changes },
+          'What a deployment has done.',
+        ),
       },
     },
     errors: [400, 403, 404, 409, 500, 503],

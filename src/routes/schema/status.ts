@@ -5,6 +5,7 @@ import { stabilityNames } from '../../manager/orchestrator/status/stability.js'
 import { problemKinds } from '../../manager/problems/problem.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { CronStateSchema } from './cron.js'
+import { CauseSchema, deploymentState } from './deployments.js'
 import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
 import { SiteStateSchema } from './sites.js'
@@ -65,6 +66,13 @@ const ServiceStateSchema = responseStruct(
           '`monitoring`: it runs, but not yet for that long. `starting`: it does not run with the current spec yet. ' +
           '`restarting`: its task has ended, and the next one has not started. `given-up`: it has ended before its work was done, and its ' +
           'restart policy does not start it again.',
+      ),
+    ),
+    outcome: optional(
+      responseStruct(
+        'ServiceOutcome',
+        { state: deploymentState, cause: optional(CauseSchema) },
+        'Only with `name`. The verdict that a deployment of this service alone would get now.',
       ),
     ),
     verdict: optional(

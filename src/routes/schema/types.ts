@@ -6,6 +6,7 @@ import type { NetworkDiffSchema } from './network-diff.js'
 import type { NetworkSummarySchema } from './networks.js'
 import type { NodeSchema, ServiceSchema, SwarmSchema, TaskSchema } from './objects.js'
 import type { RebalancePreviewSchema, TaskExplanationSchema } from './placement.js'
+import type { DeploymentSchema } from './deployments.js'
 import type { StackHistorySchema, StackPlanSchema } from './stacks.js'
 import type { SwarmStateSchema } from './status.js'
 
@@ -20,6 +21,7 @@ export type NetworkResponse = Spec<typeof NetworkSummarySchema>
 export type SwarmState = Spec<typeof SwarmStateSchema>
 export type History = Spec<typeof ServiceHistorySchema>
 export type SpecChange = Spec<typeof SpecChangeSchema>
+export type DeploymentResponse = Spec<typeof DeploymentSchema>
 export type StackHistory = Spec<typeof StackHistorySchema>
 export type DeployPlan = Spec<typeof StackPlanSchema>
 export type PlannedChange = DeployPlan['changes'][number]

@@ -260,6 +260,10 @@ const composed: Scene = {
   },
   isDone: runs,
 }
+const judged: Scene = {
+  ...composed,
+  isDone: (stage, name) => stage.manager.view.deployments.get(`${name}.1`)?.attempt?.state === 'done',
+}
 const dependent: Scene = {
   begin(stage, name) {
     const [dependsOn, serviceName] = [`${name}_db`, `${name}_app`]
@@ -359,6 +363,7 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'dispatcher', at: 'manager/dispatcher/assignment-set taskAssignment(task)', scene: plain },
   { loop: 'dispatcher', at: 'manager/dispatcher/dispatcher #noteStatus(taskId)', scene: plain },
   { loop: 'dispatcher', at: 'manager/dispatcher/networks/rows endpointRow(arguments[0])', scene: published },
+  { loop: 'deployments', at: 'manager/deployments/verdict judgeDeployment(deployment)', scene: judged },
   { loop: 'status', at: 'manager/problems/services serviceProblems(service)', scene: plain },
   { loop: 'agent', at: 'worker/agent/worker dataGuard(task)', scene: global },
   { loop: 'agent', at: 'worker/agent/task-manager remove(this.task)', scene: scaledDown },

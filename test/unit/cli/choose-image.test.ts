@@ -8,7 +8,7 @@ import {
   type ImageFacts,
 } from '../../../src/cli/deploy/choose-image.js'
 import { dataWriterOf } from '../../../src/cli/deploy/pin-images.js'
-import { registryFailure } from '../../../src/cli/deploy/registry.js'
+import { registryFailure } from '../../../src/model/registry-failure.js'
 import { whyUnusable } from '../../../src/cli/deploy/unusable-image.js'
 import { changeTexts } from '../../../src/cli/change-text.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'

@@ -2,19 +2,18 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { changeTexts } from '../../../src/cli/change-text.js'
 import { DaemonError } from '../../../src/client/daemon-client.js'
-import { commit, expectedServices } from '../../../src/cli/deploy/apply.js'
+import { commit } from '../../../src/cli/deploy/apply.js'
 import { follow } from '../../../src/cli/deploy/follow.js'
 import { OutOfTime, DeployTimeout } from '../../../src/cli/deploy/timeout.js'
-import { DeployProgress } from '../../../src/cli/deploy/progress.js'
+import { progressLines } from '../../../src/cli/deploy/progress.js'
 import { ProgressView } from '../../../src/cli/deploy/progress-view.js'
 import type { Output } from '../../../src/cli/output.js'
 import { sideEffects } from '../../../src/cli/deploy/side-effects.js'
-import { dataFailures, diagnose } from '../../../src/cli/deploy/task-failures.js'
 import { newNotes, planText } from '../../../src/cli/deploy/text.js'
 import type { DeployPlan, SwarmState, TaskResponse } from '../../../src/routes/schema/types.js'
 import { replyTo } from '../../lib/replies.js'
 
-const web = { name: 'shop_web', revision: 2, mustComplete: false }
+const web = { name: 'shop_web', services: ['shop_web'] }
 
 type ServiceState = SwarmState['services'][number]
 type Stability = NonNullable<ServiceState['stability']>
@@ -27,15 +26,13 @@ function service(state: ServiceState['state'], stability: Stability, more: objec
     revision: 2,
     state,
     stability,
+    outcome: { state: stability === 'stable' ? 'done' : 'running' } as const,
     reason: '',
     running,
     desired: 1,
     ...more,
   }
 }
-
-const outcomeOf = (...services: ReturnType<typeof service>[]) =>
-  new DeployProgress([web]).step(services, 0).outcome
 
 const status = (parts: object) => replyTo('GET /skep/v1/status', { hasLeader: true, ...parts })
 
@@ -48,7 +45,7 @@ async function writesOf(
     ...polls.map((services) => (services instanceof Error ? services : status({ services }))),
   )
   const writes: string[] = []
-  await follow({ json, open: responding<never>(away) }, 'shop', [web], minutes(1), {
+  await follow({ json, open: responding<never>(away) }, web, minutes(1), {
     ...terminal,
     write: (text) => writes.push(text),
   })
@@ -96,72 +93,33 @@ test('a terminal that is too low shows the unfinished services', () => {
   assert.equal(screen, 'b\nc\nand 3 more\n')
 })
 
-test('a service that cannot recover fails the deployment at once', () => {
-  assert.equal(outcomeOf(service('paused', 'restarting')), 'failed')
-  assert.equal(outcomeOf(service('failing', 'given-up')), 'failed')
-})
-
-test('a service that keeps restarting fails the deployment after a while, even if it runs at times', () => {
-  const progress = new DeployProgress([web])
-  const at = (nowMs: number, stability: Stability) =>
-    progress.step([service('failing', stability)], nowMs).outcome
-  assert.deepEqual(
-    [at(0, 'restarting'), at(29_999, 'restarting'), at(30_000, 'monitoring'), at(31_000, 'restarting')],
-    [undefined, undefined, undefined, 'failed'],
-  )
-  assert.equal(outcomeOf(service('failing', 'stable')), 'converged')
-})
-
-test('a deployment does not wait for restarts that cannot help', () => {
-  const diagnosis = (ends: readonly string[], more: object = {}) => {
-    const tasks = ends.map((end, at) => {
-      const [State, Err] = end.split(/: (.*)/)
-      return replyTo('GET /tasks/{id}', { ID: `t${at}`, Slot: 1, UpdatedAt: `${at}`, Status: { State, Err } })
-    })
-    const found = diagnose({ ...web, ...more }, tasks as TaskResponse[])
-    return found && [/replicated-job|--with-registry-auth/.exec(found.advice)?.[0], found.isFinal]
-  }
-  const twice = ['complete', 'complete']
-  assert.deepEqual(diagnosis(twice), ['replicated-job', true])
-  assert.deepEqual(diagnosis(['complete']), ['replicated-job', false])
-  assert.equal(diagnosis(twice, { mustComplete: true }), undefined)
-  const refused = ['rejected: No such image: app (unauthorized: authentication required)']
-  assert.deepEqual(diagnosis(refused), ['--with-registry-auth', true])
-  assert.equal(diagnosis(refused, { sendsLogin: true }), undefined)
-  assert.equal(diagnosis(['rejected: No such image: app (connection refused)']), undefined)
-  assert.equal(diagnosis(['failed: unauthorized']), undefined)
-  const restarting = [service('failing', 'restarting')]
-  assert.equal(new DeployProgress([web]).step(restarting, 0, [web.name]).outcome, 'failed')
-})
-
 test("a deployment that fails or runs out of time first names the cause, and not an earlier release's", async (t) => {
   const error = t.mock.method(console, 'error', () => undefined)
   const former = replyTo('GET /tasks', [{ ID: 'old', Status: { State: 'failed', Err: 'exit 7' } }])
   const errorsOf = async (state: 'paused' | 'updating') => {
     const services = [service(state, 'starting', { reason: 'it is unhealthy' })]
+    const cause = { kind: 'paused', serviceName: 'shop_web', text: 'it has paused' }
+    const verdict = replyTo(
+      'GET /skep/v1/deployments/{id}',
+      state === 'paused' ? { state: 'failed', cause, rollbackTo: 1 } : { state: 'running' },
+    )
     const json = (_: string, path: string) =>
-      Promise.resolve(path.startsWith('/tasks') ? former : status({ services }))
-    const expected = [{ ...web, formerTasks: new Set(['old']) }]
+      Promise.resolve(
+        path.startsWith('/tasks') ? former : path.includes('/shop.2') ? verdict : status({ services }),
+      )
+    const expected = { ...web, name: 'shop', deploymentId: 'shop.2', formerTasks: new Set(['old']) }
     error.mock.resetCalls()
-    await follow({ json, open: responding<never>(away) }, 'shop', expected, minutes(1), { write: () => true })
+    await follow({ json, open: responding<never>(away) }, expected, minutes(1), { write: () => true })
     return error.mock.calls.map((call): unknown => call.arguments[0])
   }
-  assert.deepEqual(await errorsOf('paused'), ['! shop_web: it is unhealthy'])
+  assert.deepEqual(await errorsOf('paused'), [
+    '! shop_web: it has paused',
+    "To go back, run 'skep history shop --rollback 1'",
+  ])
   assert.equal((await errorsOf('updating'))[0], '! shop_web: it is unhealthy')
 })
 
-test('a task whose container never started casts no doubt on its data', async () => {
-  const Mounts = [{ Type: 'volume', Source: 'data', Target: '/data' }]
-  const services = [{ Name: web.name, TaskTemplate: { ContainerSpec: { Mounts } } }]
-  const reportAfter = (failure: { Failure?: 'start' }) => {
-    const json = () => Promise.resolve(replyTo('GET /tasks', [{ Status: { State: 'failed', ...failure } }]))
-    return dataFailures({ json, open: () => Promise.reject(new Error('no log')) }, services, [web])
-  }
-  assert.match((await reportAfter({})).join(), /Check that data/)
-  assert.deepEqual(await reportAfter({ Failure: 'start' }), [])
-})
-
-test('each task that dies during a deployment is reported, and a kill for memory fails it', async () => {
+test('each task that dies during a deployment is reported', async () => {
   const at = (minute: number) => `2026-01-01T00:0${minute}:00Z`
   const task = (ID: string, Status: object, CreatedAt = at(0)) =>
     replyTo('GET /tasks/{id}', { ID, ServiceID: ID, NodeID: 'n', CreatedAt, Status }) as TaskResponse
@@ -174,32 +132,25 @@ test('each task that dies during a deployment is reported, and a kill for memory
       ['db', 'app'].map((ID) => ({ ID, Spec: { Name: ID } })),
     )
     const json = responding<unknown>([...own, task('new', running, at(2))], [...own, ...others], services)
-    return sideEffects({ json }, 'shop', before, [
-      { kind: 'service', name: 'app', action: 'update', changes: [] },
-    ])
+    return sideEffects({ json }, 'shop', before)
   }
   const report = { notes: [], warnings: ['! db: a task died during this deployment: exit 137'] }
-  const nothing = { notes: [], warnings: [], hasKilled: false }
-  assert.deepEqual(await effects([task('db', running)], [task('db', killed)]), { ...report, hasKilled: true })
-  assert.deepEqual(await effects([task('db', running)], [task('db', crashed)]), {
-    ...report,
-    hasKilled: false,
-  })
-  assert.equal((await effects([task('app', running)], [task('app', killed)])).hasKilled, false)
+  const nothing = { notes: [], warnings: [] }
+  assert.deepEqual(await effects([task('db', running)], [task('db', killed)]), report)
+  assert.deepEqual(await effects([task('db', running)], [task('db', crashed)]), report)
   assert.deepEqual(await effects([task('db', killed)], [task('db', killed)]), nothing)
-  assert.deepEqual(await effects([], [], [task('db', killed)]), { ...report, hasKilled: true })
+  assert.deepEqual(await effects([], [], [task('db', killed)]), report)
   assert.deepEqual(await effects([], [], [task('db', { ...killed, Timestamp: at(1) })]), nothing)
   assert.deepEqual(await effects([], [], [task('db', crashed)]), nothing)
 })
 
 test('a service that runs again after failures is not shown as failing', () => {
-  const progress = new DeployProgress([web])
   const reason = 'shop_web.1 failed: exit 1'
   assert.deepEqual(
     (['restarting', 'monitoring', 'stable'] as const).flatMap((stability) =>
-      progress
-        .step([service('failing', stability, { reason, running: stability === 'restarting' ? 0 : 1 })], 0)
-        .lines.map(({ text }) => text),
+      progressLines(web.services, [
+        service('failing', stability, { reason, running: stability === 'restarting' ? 0 : 1 }),
+      ]).map(({ text }) => text),
     ),
     [
       `shop_web   failing       0 of 1   ${reason}`,
@@ -207,30 +158,6 @@ test('a service that runs again after failures is not shown as failing', () => {
       'shop_web   converged     1 of 1',
     ],
   )
-})
-
-test('a job that runs again after a failure must still complete', () => {
-  const services = [{ Name: 'shop_web', Mode: { ReplicatedJob: {} } }]
-  const progress = new DeployProgress(expectedServices({ services, dependencies: [] }, []))
-  assert.equal(progress.step([service('failing', 'stable')], 0).outcome, undefined)
-  assert.equal(progress.step([service('complete', 'stable')], 0).outcome, 'converged')
-})
-
-test('only the revisions of this deployment count', () => {
-  assert.equal(outcomeOf(service('converged', 'stable', { revision: 1 })), undefined)
-  assert.equal(outcomeOf(service('converged', 'stable', { revision: 3 })), 'failed')
-  assert.equal(outcomeOf(), 'failed')
-  const undone = { revision: 3, lastChange: { cause: 'failure' } }
-  assert.equal(outcomeOf(service('updating', 'starting', undone)), undefined)
-  assert.equal(outcomeOf(service('rolled-back', 'stable', undone)), 'failed')
-  const left = service('paused', 'restarting', { serviceName: 'shop_old' })
-  assert.equal(outcomeOf(service('converged', 'stable'), left), 'converged')
-})
-
-test('a deployment waits until a migration service has completed', () => {
-  const progress = new DeployProgress([{ ...web, mustComplete: true }])
-  assert.equal(progress.step([service('converged', 'stable')], 0).outcome, undefined)
-  assert.equal(progress.step([service('complete', 'stable')], 0).outcome, 'converged')
 })
 
 /** Returns a function that returns or throws the responses in turn, and then repeats the last one. */
@@ -261,15 +188,15 @@ test('a deployment keeps waiting through a restart of the daemon, and ignores a 
     status({ services: [service('converged', 'stable')] }),
   )
   const open = responding<never>(away)
-  assert.equal(await follow({ json, open }, 'shop', [web], minutes(1)), 'converged')
-  await assert.rejects(follow({ json: open, open }, 'shop', [web], minutes(1)), OutOfTime)
+  assert.equal(await follow({ json, open }, web, minutes(1)), 'converged')
+  await assert.rejects(follow({ json: open, open }, web, minutes(1)), OutOfTime)
 })
 
 test("a deployment needs attention after a problem of its stack, but not after a service's past failure", async () => {
   const outcomeWith = (kind: string, name: string) => {
     const problems = [{ id: '1', kind, text: '', advice: [], services: [name] }]
     const json = responding(status({ services: [service('converged', 'stable')], problems }))
-    return follow({ json, open: responding<never>(away) }, 'shop', [web], minutes(1))
+    return follow({ json, open: responding<never>(away) }, web, minutes(1))
   }
   assert.equal(await outcomeWith('data-left-behind', 'shop_web'), 'troubled')
   assert.equal(await outcomeWith('backup', 'shop_web'), 'converged')
@@ -283,7 +210,7 @@ test('a deployment gives a site a minute to listen', async () => {
   const outcomeAfter = (polls: number) => {
     const services = [service('converged', 'stable')]
     const json = () => Promise.resolve(status({ services, problems: polls-- > 0 ? [problem] : [] }))
-    return follow({ json, open: responding<never>(away) }, 'shop', [web], minutes(5))
+    return follow({ json, open: responding<never>(away) }, web, minutes(5))
   }
   assert.equal(await outcomeAfter(100), 'converged')
   assert.equal(await outcomeAfter(Infinity), 'troubled')
@@ -299,7 +226,7 @@ test('a deployment prints a URL only after a request has reached a task', async 
     const json = (_method: string, path: string) => Promise.resolve(path.includes('/probe') ? probe() : state)
     let text = ''
     const output: Output = { write: (more) => void (text += more) }
-    const outcome = await follow({ json, open: responding<never>(away) }, 'shop', [web], minutes(5), output)
+    const outcome = await follow({ json, open: responding<never>(away) }, web, minutes(5), output)
     return [outcome, text.includes('shop_web is at http://a.test')]
   }
   assert.deepEqual(await resultAfter(2), ['converged', true])
@@ -324,9 +251,9 @@ test('after a lost response, a new plan shows whether the stack was stored', asy
     commit({ apply: responding(...applies), plan: responding(...plans) }, before, minutes(1))
   const conflict = new DaemonError(409, 'stack shop has changed since the plan was made')
   const fault = new DaemonError(500, 'lost leadership')
-  assert.equal(await run([away], [away, stored]), stored.changes)
-  assert.equal(await run([fault, before], [before]), before.changes)
-  assert.equal(await run([away, conflict], [before, stored]), stored.changes)
+  assert.equal(await run([away], [away, stored]), stored)
+  assert.equal(await run([fault, before], [before]), before)
+  assert.equal(await run([away, conflict], [before, stored]), stored)
   assert.equal(await run([away], [other]), undefined)
   await assert.rejects(run([conflict], [stored]), conflict)
   await assert.rejects(run([fault], [before]), fault)

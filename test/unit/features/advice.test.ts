@@ -166,6 +166,32 @@ function writeTroubles(tx: Tx, name: string): void {
   addService('proxy', { ...one, Labels: { 'skep.http.proxy': 'true' } }, undefined, { endpoint })
   addTask('proxy', { portless: true })
   addService('site', { Labels: { 'skep.http': 'a.test:80', 'skep.http.tls': 'secret:gone' } })
+  for (const state of ['running', 'failed'] as const) {
+    const stack = name + state
+    addService(state, {
+      Mode: { Replicated: { Replicas: 0 } },
+      Labels: { 'com.docker.stack.namespace': stack },
+    })
+    const cause = { kind: 'image-denied', serviceName: stack, text: name } as const
+    const attempt = {
+      state,
+      cause,
+      startedAtMs: 0,
+      services: [{ name: stack, isChanged: true }],
+      pruned: [],
+      lastGood: 1,
+    }
+    tx.create('deployments', {
+      id: state,
+      stack,
+      number: 2,
+      setAtMs: 0,
+      networks: [],
+      services: [],
+      dependencies: [],
+      attempt,
+    })
+  }
   addService('unsaved', { Labels: {} }, 'up')
   tx.create('backups', { ...job, id: `${name}unsaved.1` })
 }

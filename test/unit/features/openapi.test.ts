@@ -109,6 +109,7 @@ describe('the OpenAPI document', async () => {
       'GET /skep/v1/audit',
       'GET /skep/v1/backups',
       'GET /skep/v1/backups/snapshots',
+      'GET /skep/v1/deployments/{id}',
       'GET /skep/v1/doctor',
       'GET /skep/v1/grants',
       'GET /skep/v1/keys',

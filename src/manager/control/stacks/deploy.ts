@@ -2,12 +2,12 @@ import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { isNamedAfter } from '../../../model/access.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
-import { isOneOff } from '../../../model/one-off.js'
 import { argv, inline } from '../../../model/shell.js'
 import { siteSecrets } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { stackLabel, stackOf } from '../../../model/stack.js'
+import { stackLabel } from '../../../model/stack.js'
 import { recordHomes } from '../../data/choices.js'
+import { deploymentsOf } from '../../policy/deployments.js'
 import { recordImages } from '../../policy/local-images.js'
 import { leaveDroppedData, servicesWithData } from '../../data/services.js'
 import type { Tx, View } from '../../../store/store.js'
@@ -15,11 +15,11 @@ import type { ControlContext } from '../context.js'
 import { checkDataIsKept } from '../../data/check-change.js'
 import type { Control, StackChange, StackPlan } from '../interface.js'
 import { findNetwork } from '../lookup.js'
-import { deleteService } from '../services/remove.js'
 import { dropUnusedFiles, placeFiles, type PlacedFiles } from './files.js'
-import { keepOutcome, keepState } from '../stack-history.js'
+import { beginDeployment, closeDeployment } from '../stack-history.js'
 import { applyNetwork, dropNetworks } from './networks.js'
 import { checkLabelled, nameConflict } from './ownership.js'
+import { dropServices } from './prune.js'
 import { applyServices } from './services.js'
 
 type Args = Parameters<Control['deployStack']>[0]
@@ -39,7 +39,8 @@ export async function deployStack(context: ControlContext, args: Args): Promise<
   try {
     return await context.store.update((tx) => {
       const changes = [...applyStack(context, tx, args)]
-      const plan = { basis: basisOf(changes), changes }
+      const last = deploymentsOf(tx, args.name).at(-1)
+      const plan = { basis: basisOf(changes), ...(last && { deploymentId: last.id }), changes }
       if (args.basis !== undefined && args.basis !== plan.basis) {
         throw new SwarmError('Aborted', `stack ${args.name} has changed since the plan was made`)
       }
@@ -67,26 +68,21 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   checkLabelled(name, stack)
   checkVolumes(tx, name, stack.services)
   checkData(tx, args)
-  keepOutcome(tx, name)
+  const lastGood = closeDeployment(tx, name)
   recordImages(tx, args.images)
   for (const spec of stack.networks) yield applyNetwork(context, tx, args, spec)
   const configs = placeFiles(context, tx, 'config', name, stack.configs)
   const secrets = placeFiles(context, tx, 'secret', name, stack.secrets)
   yield* configs.changes
   yield* secrets.changes
-  // Removes services first, so that other services can reuse their ports.
-  const dropped = [...dropServices(tx, args)]
-  yield* applyServices(
-    context,
-    tx,
-    args,
-    stack.services.map((spec) => withIds(tx, spec, configs, secrets)),
-  )
+  const specs = stack.services.map((spec) => withIds(tx, spec, configs, secrets))
+  const dropped = [...dropServices(tx, name, specs, args.prune)]
+  const listed = applyServices(context, tx, args, specs)
   leaveDroppedData(tx, args.leaveData ?? [])
   recordHomes(tx, tx.services.by('stack', name), stack.homes ?? [])
-  yield* dropped
-  yield* dropNetworks(tx, args)
-  keepState(tx, name, { author: args.author })
+  dropped.push(...dropNetworks(tx, args))
+  beginDeployment(tx, name, { author: args.author, lastGood, listed, dropped })
+  yield* [...listed, ...dropped]
   yield* dropUnusedFiles(tx, 'config', name, configs)
   yield* dropUnusedFiles(tx, 'secret', name, secrets)
 }
@@ -118,16 +114,6 @@ function withIds(tx: Tx, spec: ServiceSpec, configs: PlacedFiles, secrets: Place
         }),
       },
     },
-  }
-}
-
-function* dropServices(tx: Tx, { name: stack, stack: { services }, prune }: Args): Generator<StackChange> {
-  const names = new Set(services.map(({ Name }) => Name))
-  for (const { id, spec } of tx.services.list().filter((service) => stackOf(service) === stack)) {
-    const { Name: name = '' } = spec
-    if (names.has(name) || isOneOff(spec)) continue
-    if (prune) deleteService(tx, id)
-    yield { kind: 'service', name, action: prune ? 'remove' : 'leave', before: spec }
   }
 }
 

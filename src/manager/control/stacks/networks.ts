@@ -96,7 +96,7 @@ export function* dropNetworks(
         kind: 'network',
         name,
         action: 'leave',
-        ...(obstacle !== undefined && { note: `not removed: ${obstacle}` }),
+        ...(obstacle !== undefined && { note: `not removed yet: ${obstacle}`, isDeferred: true }),
       }
       continue
     }

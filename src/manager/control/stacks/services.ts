@@ -6,13 +6,14 @@ import { badRequest, SwarmError } from '../../../model/errors.js'
 import { isSameTag, parseImageReference } from '../../../model/image-reference.js'
 import { usesLocalImage } from '../../../model/local-images.js'
 import type { Service } from '../../../model/objects.js'
-import { isJob, modeOf } from '../../../model/service-mode.js'
+import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
 import { argv, inline } from '../../../model/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { currentRevision } from '../../policy/revisions.js'
 import type { Tx } from '../../../store/store.js'
 import { effectOfSpec } from '../../orchestrator/index.js'
+import { meetsConstraints } from '../../orchestrator/node.js'
 import type { ControlContext } from '../context.js'
 import type { Control, StackChange, StackSpec } from '../interface.js'
 import { findService } from '../lookup.js'
@@ -96,7 +97,21 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
       `its mode cannot change from ${modeOf(existing.spec)} to ${modeOf(spec)}: run ${inline(argv('docker service rm', spec.Name ?? ''))}, and deploy again`,
     )
   }
+  if (existing !== undefined) checkKeepsNodes(tx, existing, spec)
   return { name: spec.Name ?? '', existing, spec }
+}
+
+/** A global service leaves each node that its constraints exclude, so a typo would stop it at once. */
+function checkKeepsNodes(tx: Tx, existing: Service, spec: ServiceSpec): void {
+  const hasNode = (service: Service) =>
+    tx.nodes.list().some((node) => node.witness !== true && meetsConstraints(service, node))
+  if (!isGlobal(spec) || isJob(spec) || hasNode({ ...existing, spec }) || !hasNode(existing)) return
+  const constraints = spec.TaskTemplate?.Placement?.Constraints?.join(', ')
+  throw new SwarmError(
+    'InvalidArgument',
+    `no node meets its constraints (${constraints}), so all its tasks would stop: correct them, or label a node first`,
+    { details: { field: 'TaskTemplate.Placement.Constraints' } },
+  )
 }
 
 function replacesTasks(tx: Tx, { existing, spec }: PlannedService): boolean {

@@ -1,7 +1,6 @@
-import { waitingText } from '../../../model/dependencies.js'
 import type { Tx, View } from '../../../store/store.js'
 import { wholeCluster, type LoopFactory } from '../../loop/loop.js'
-import { unmetDependencies } from './unmet.js'
+import { stillWaitsFor } from './unmet.js'
 
 /**
  * Unblocks a service once its `depends_on` conditions are met. This loop only keeps `Service.waitsFor` up to date; the
@@ -37,5 +36,5 @@ function refresh(tx: Tx, id: string): number {
 
 function waitsFor(view: View, serviceId: string, nowMs: number): string | undefined {
   const service = view.services.get(serviceId)
-  return service && waitingText(unmetDependencies(view, service, nowMs))
+  return service && stillWaitsFor(view, service, nowMs)
 }

@@ -1,33 +1,45 @@
-import type { Dependency } from '../../../model/dependencies.js'
+import { waitingText, type Dependency } from '../../../model/dependencies.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { isLive } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { currentRevision } from '../../policy/revisions.js'
+import { stackOf } from '../../../model/stack.js'
+import { isRollback } from '../../../model/update-state.js'
+import { openDeployment } from '../../policy/deployments.js'
 import type { View } from '../../../store/schema.js'
-import { serviceState } from '../status/service-state.js'
+import { isSettled, serviceState } from '../status/service-state.js'
 import { isSeenRunning } from '../status/slot-state.js'
+import { hasNamedRelease } from './named-release.js'
 
 /**
- * Returns the dependencies that a deployment of `service` must still wait for.
- *
- * One ready replica is enough, because it makes the service reachable. A service that is being updated is not ready,
- * because the deployment may need its new version. A service that was removed or has no replicas blocks nothing.
+ * Says what a waiting service must still wait for. Only the release that the deployment named meets a dependency, so a
+ * migration that was rolled back, stopped or removed lets nobody start.
  * @param nowMs cluster time.
  */
-export function unmetDependencies(view: View, service: Service, nowMs: number): readonly Dependency[] {
-  return (service.dependsOn ?? []).filter((dependency) => {
+export function stillWaitsFor(view: View, service: Service, nowMs: number): string | undefined {
+  const own = serviceState(view, service, nowMs)
+  // It has nothing new to start.
+  if (isRollback(service) || (isSettled(own) && own.running > 0 && service.cron === undefined))
+    return undefined
+  const deployment = openDeployment(view, stackOf(service))
+  const unmet = (service.dependsOn ?? []).filter((dependency) => {
     const [other] = view.services.by('name', dependency.dependsOn.toLowerCase())
-    return other !== undefined && !isMet(view, service, other, dependency, nowMs)
+    const named = deployment?.services.find(({ Name }) => Name === dependency.dependsOn)
+    if (deployment !== undefined && named !== undefined && dependency.required) {
+      if (other === undefined || !hasNamedRelease(view, deployment, other)) return true
+      if (isStopped(other.spec) && !isStopped(named)) return true
+    }
+    return other !== undefined && !isMet(view, other, dependency, nowMs)
   })
+  const isHalted = deployment?.attempt.isHalted === true
+  return (
+    waitingText(unmet) ?? (isHalted ? 'waits for another deployment, because its own has failed' : undefined)
+  )
 }
 
-function isMet(
-  view: View,
-  service: Service,
-  other: Service,
-  { condition, required }: Dependency,
-  nowMs: number,
-): boolean {
+const isStopped = ({ Mode }: Service['spec']) => Mode?.Replicated?.Replicas === 0
+
+/** One ready replica is enough, because it makes the service reachable. Its update must have ended, though. */
+function isMet(view: View, other: Service, { condition, required }: Dependency, nowMs: number): boolean {
   const { state } = serviceState(view, other, nowMs)
   const wasUndone = state === 'paused' || state === 'rolled-back'
   if (state === 'stopped' || state === 'complete') return true
@@ -36,19 +48,10 @@ function isMet(
   // Deploying a cron job does not run it, so there is normally nothing to wait for. The exception is the `completed`
   // condition, which waits until the job has succeeded at least once.
   if (other.cron !== undefined) return condition !== 'completed' || other.cron.lastSuccessMs !== undefined
-  if (state === 'updating' || condition === 'completed') return false
+  if (state === 'updating' || wasUndone || condition === 'completed') return false
   if (state === 'converged') return true
-  if (wasUndone && hasChangedSince(other, currentRevision(view, service).setAtMs)) return false
   const isReady = (task: Task) =>
     isSeenRunning(task, (id) => view.nodes.get(id)) ||
     (condition === 'started' && task.status.state === TaskState.Starting)
   return view.tasks.by('service', other.id).some((task) => isLive(task) && isReady(task))
-}
-
-/**
- * Whether this dependency's last update began at or after `deployedAtMs`, when the dependent service was deployed. A
- * failed update from before then does not hold up the deployment.
- */
-function hasChangedSince({ updateStatus }: Service, deployedAtMs: number): boolean {
-  return (updateStatus?.startedAtMs ?? 0) >= deployedAtMs
 }

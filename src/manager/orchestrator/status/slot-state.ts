@@ -1,3 +1,4 @@
+import { monitorPeriodMs } from '../../../model/monitor-period.js'
 import { isOutOfService } from '../../../model/node-absence.js'
 import { hostnameOf, madeAtMs, type Service, type Task } from '../../../model/objects.js'
 import { modeOf } from '../../../model/service-mode.js'
@@ -81,7 +82,7 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
   if (running !== undefined && isActiveTask(task) && (task.status.err ?? '') !== '')
     return { state: 'waiting', reason: waitingReason(task, facts), isOutdated }
   const failed = lastFailure(tasks, task)
-  if (running !== undefined && (failed === undefined || hasRecovered(running, failed, facts.nowMs))) {
+  if (running !== undefined && (failed === undefined || hasRecovered(running, failed, facts))) {
     const holdup = holdupOf(running, tasks, facts)
     return { state: 'running', reason: '', isOutdated, ...(holdup && { holdup }) }
   }
@@ -96,11 +97,16 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
 
 /** Whether the task follows a worker's full round, and nothing but its restart delay holds it up. */
 function isResting(tasks: readonly Task[], task: Task): boolean {
-  const { desiredState, status, restart, specVersion } = task
-  if (restart?.quickFailures !== 0 || status.state >= TaskState.Running || status.err) return false
+  const { desiredState, status } = task
   const isLate = desiredState > TaskState.Ready && status.state < TaskState.Ready
+  return !isLate && status.state < TaskState.Running && !status.err && followsRound(tasks, task)
+}
+
+/** Whether the task restarts a worker that has ended a round. @param tasks all tasks of its slot. */
+export function followsRound(tasks: readonly Task[], { restart, specVersion }: Task): boolean {
+  if (restart?.quickFailures !== 0) return false
   const last = newestTask(tasks.filter((other) => !isDesired(other)))
-  return !isLate && last !== undefined && last.specVersion === specVersion && mayHaveEndedRound(last)
+  return last !== undefined && last.specVersion === specVersion && mayHaveEndedRound(last)
 }
 
 /** By how much a task must outlast its predecessor, because the same fault does not strike at exactly the same time. */
@@ -108,12 +114,15 @@ const recoveryMarginMs = 5000
 
 /**
  * Whether a running task shows that its slot no longer fails. A single early end, such as a `docker kill`, needs no
- * proof. For each further one in a row, the task must outlast its predecessor once.
+ * proof, unless it came right after the start. For each further one in a row, the task must outlast its predecessor once.
  */
-function hasRecovered(running: Task, failed: Task, nowMs: number): boolean {
+function hasRecovered(running: Task, failed: Task, { service, nowMs }: SlotFacts): boolean {
   const repeats = (running.restart?.quickFailures ?? 0) - 1
-  const neededMs = repeats * (lifetimeMs(failed) + recoveryMarginMs)
-  return repeats < 1 || !isUnstable(running, nowMs) || nowMs - statusTimeMs(running) >= neededMs
+  const [lastedMs, monitorMs] = [lifetimeMs(failed), monitorPeriodMs(service.spec.UpdateConfig)]
+  // A lifetime includes the start of the container, for which this allows another monitor period.
+  const afterFirstMs = lastedMs < 2 * monitorMs ? lastedMs + monitorMs : 0
+  const neededMs = repeats < 1 ? afterFirstMs : repeats * (lastedMs + recoveryMarginMs)
+  return neededMs === 0 || !isUnstable(running, nowMs) || nowMs - statusTimeMs(running) >= neededMs
 }
 
 /** Returns how long an ended task lasted, from the moment when it was allowed to start. */

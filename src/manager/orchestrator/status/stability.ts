@@ -12,7 +12,14 @@ import type { View } from '../../../store/store.js'
 import { isUnstable } from '../restart-policy.js'
 import { statusTimeMs } from '../spec.js'
 import { slotsOf, type ServiceState } from './service-state.js'
-import { slotFacts, isSeenRunning, lifetimeMs, slotState, type SlotFacts } from './slot-state.js'
+import {
+  followsRound,
+  slotFacts,
+  isSeenRunning,
+  lifetimeMs,
+  slotState,
+  type SlotFacts,
+} from './slot-state.js'
 
 /** Stability levels, ordered from best to worst. */
 export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting', 'given-up'] as const
@@ -40,7 +47,7 @@ export function stabilityOf(view: View, service: Service, state: ServiceState, n
   return stabilityNames.findLast((name) => found.has(name)) ?? 'stable'
 }
 
-function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | undefined {
+export function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | undefined {
   const slot = slotState(tasks, facts)
   if (slot === undefined) return undefined
   // Use the newest task, because a start-first update runs the old and the new task at the same time.
@@ -53,10 +60,12 @@ function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | un
     if (facts.nodeOf(task.nodeId)?.status.state !== 'ready') return 'monitoring'
     // Its node has not yet said whether connections reach it.
     if (task.status.serving === false && hasDialledPorts(task)) return 'monitoring'
+    if (followsRound(tasks, task)) return 'stable'
     const neededMs = monitorPeriodMs(facts.service.spec.UpdateConfig) + failedRunMs(tasks, task, facts.nowMs)
     return facts.nowMs - statusTimeMs(task) >= neededMs ? 'stable' : 'monitoring'
   }
-  const isRestart = (task.restart?.attempts ?? 0) > 0 && !hasPlacementError(task)
+  const isRestart =
+    !followsRound(tasks, task) && (task.restart?.attempts ?? 0) > 0 && !hasPlacementError(task)
   return isRestart && task.status.state < TaskState.Starting ? 'restarting' : 'starting'
 }
 

@@ -6,6 +6,7 @@ import type { Patch } from '../../../store/action.js'
 import type { View } from '../../../store/schema.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isJudgedByTraffic, isRollingBack, isUpdating } from '../../../model/update-state.js'
+import { hasEndedRound } from '../restart-policy.js'
 import { updateRules } from '../spec.js'
 import { rollbackSpec } from './rollback-spec.js'
 
@@ -19,6 +20,8 @@ export function isUpdateFailure(service: Service, task: Task, ranMs: number | un
   if (!isUpdating(service) || task.specVersion !== service.specVersion) return false
   if (!isDead(task) || !isLive(task)) return false
   if (task.status.state === TaskState.Orphaned || task.restart?.failedUpdate === true) return false
+  // Docker's swarm counts a worker's round as a failure, but Compose does not.
+  if (task.fromCompose === true && task.mustListen === undefined && hasEndedRound(task, ranMs)) return false
   // Docker blames a release for the reboot of a host. An update that is judged by its traffic has better evidence.
   if (task.status.failure === 'lost' && isJudgedByTraffic(service)) return false
   return ranMs === undefined || ranMs < updateRules(service).monitorMs

@@ -57,6 +57,7 @@ export const skepExamples: Examples = {
     body: shop,
     response: {
       basis: '2b0f4a1f7d0c4f0e8d9a6a3c5e7b1d2f4a6c8e0b2d4f6a8c0e2b4d6f8a0c2e4b',
+      deploymentId: 'shop.1',
       changes: shopChanges,
       volumeNotes: [],
       unplaced: [],
@@ -67,7 +68,18 @@ export const skepExamples: Examples = {
     id: 'shop',
     query: { author: 'alice@laptop' },
     body: shop,
-    response: { changes: shopChanges },
+    response: { deploymentId: 'shop.1', changes: shopChanges },
+  },
+  DeploymentInspect: {
+    id: 'shop.1',
+    response: {
+      deploymentId: 'shop.1',
+      stackName: 'shop',
+      deployment: 1,
+      state: 'running',
+      isRepaired: false,
+      pruned: [],
+    },
   },
   ServiceDataList: {
     response: {
@@ -92,6 +104,7 @@ export const skepExamples: Examples = {
           current: true,
           setAt: at('09:30:12.01'),
           author: 'alice@laptop',
+          state: 'running',
           changes: [{ kind: 'service', name: 'shop_cache', action: 'create', changes: [] }],
           stack: { ...shop, configs: [], secrets: [], dependencies: [], composeServices: [] },
         },
@@ -124,6 +137,7 @@ export const skepExamples: Examples = {
           running: 3,
           desired: 3,
           stability: 'stable',
+          outcome: { state: 'done' },
         },
       ],
     },

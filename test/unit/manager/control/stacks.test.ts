@@ -340,27 +340,6 @@ test('a stack rolls back to an earlier deployment with its services, networks an
   assert.deepEqual(webOf(fixture).dependsOn, [{ ...waitsForDb, dependsOn: 'shop_old' }])
 })
 
-for (const state of ['paused', 'rollback_completed'] as const)
-  test(`the history remembers that a deployment has failed, if its update is ${state}`, async () => {
-    const fixture = new StackFixture()
-    const deploy = (Image: string) => fixture.deploy(stack({ services: [service('web', { Image })] }))
-    const failed = () =>
-      stackHistory(fixture.store.view, 'shop').flatMap(({ number, hasFailed }) => (hasFailed ? number : []))
-    await deploy('shop:1')
-    const { id, spec } = webOf(fixture)
-    await deploy('shop:2')
-    assert.deepEqual(failed(), [])
-    await fixture.store.update((tx) =>
-      tx.update('services', id, {
-        updateStatus: { state, message: '' },
-        ...(state !== 'paused' && { spec }),
-      }),
-    )
-    assert.deepEqual(failed(), [2])
-    await deploy('shop:3')
-    assert.deepEqual(failed(), [2])
-  })
-
 test("a stack's history includes changes made outside deployments, and is deleted with its last service", async () => {
   const fixture = new StackFixture()
   const numbers = () => stackHistory(fixture.store.view, 'shop').map(({ number }) => number)
@@ -567,6 +546,6 @@ test('prune leaves a network that a standalone container uses', async () => {
   })
   await fixture.write((tx) => tx.create('tasks', task))
   const { changes } = await fixture.deploy(stack(), { prune: true })
-  assert.equal(changes.at(-1)?.note, `not removed: network ${networkId} is in use by task attachment`)
+  assert.equal(changes.at(-1)?.note, `not removed yet: network ${networkId} is in use by task attachment`)
   assert.ok(fixture.store.view.networks.get(networkId))
 })

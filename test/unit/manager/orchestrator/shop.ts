@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { createControl } from '../../../../src/manager/control/index.js'
+import { deploymentLoop } from '../../../../src/manager/deployments/deployment-loop.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import type { Dependency } from '../../../../src/model/dependencies.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
@@ -9,7 +10,7 @@ import { serviceState, stabilityOf } from '../../../../src/manager/orchestrator/
 import { explainTask, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { Harness, type Behaviour } from '../../../sim/orchestrator/harness.js'
 
-const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
+const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, deploymentLoop()]
 
 /** A stack in which `web` waits for `db`, on one node. Images are `db:VERSION` and `web:VERSION`. */
 export class Shop {

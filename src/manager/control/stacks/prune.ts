@@ -1,0 +1,94 @@
+// Pruning comes last, so that a failed deployment leaves the old services running.
+import type { Pruned } from '../../../model/deployment.js'
+import { publishedText } from '../../../model/host-ports.js'
+import { joinedNetworks } from '../../../model/joined-networks.js'
+import type { Service } from '../../../model/objects.js'
+import { isOneOff } from '../../../model/one-off.js'
+import { writableMounts } from '../../../model/service-data.js'
+import { isSamePlace, sitePlaces } from '../../../model/sites.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+import { stackOf } from '../../../model/stack.js'
+import { hasPlacementError, isActiveTask } from '../../../model/task-predicates.js'
+import type { Tx, View } from '../../../store/store.js'
+import { deployedServices, type Attempted } from '../../policy/deployments.js'
+import { tasksInTheWay } from '../../scheduler/index.js'
+import type { StackChange } from '../interface.js'
+import { obstacleToRemoval } from '../networks.js'
+import { deleteService } from '../services/remove.js'
+
+/**
+ * Plans what becomes of the services that a stack no longer lists. It removes at once only those that are in a new
+ * service's way, and those that have never run.
+ */
+export function* dropServices(
+  tx: Tx,
+  stack: string,
+  specs: readonly ServiceSpec[],
+  prunes: boolean,
+): Generator<StackChange> {
+  const names = new Set(specs.map(({ Name }) => Name))
+  for (const service of tx.services.list().filter((one) => stackOf(one) === stack)) {
+    const { id, spec: before, cron } = service
+    const { Name: name = '' } = before
+    if (names.has(name) || isOneOff(before)) continue
+    const change = { kind: 'service', name, before, action: prunes ? 'remove' : 'leave' } as const
+    if (!prunes) {
+      yield change
+      continue
+    }
+    const [note] = specs.flatMap((spec) => {
+      const needed = neededOf(tx, service, spec)
+      return needed === undefined ? [] : `removed first, because ${spec.Name} needs its ${needed}`
+    })
+    const hasRun = cron !== undefined || tx.tasks.by('service', id).some(({ nodeId }) => nodeId !== undefined)
+    if (note === undefined && hasRun && specs.length > 0) yield { ...change, isDeferred: true }
+    else {
+      deleteService(tx, id)
+      yield { ...change, ...(note !== undefined && { note }) }
+    }
+  }
+}
+
+/** Names what `spec` takes over from the old service. Things that the two share already do not count. */
+function neededOf(view: View, old: Service, spec: ServiceSpec): string | undefined {
+  const routes = sitePlaces(old.spec.Labels)
+  const route = sitePlaces(spec.Labels).find((one) => routes.some((other) => isSamePlace(one, other)))
+  if (route !== undefined) return `route ${route.host}${route.path}`
+  const [existing] = view.services.by('name', spec.Name?.toLowerCase())
+  const [held, shared] = [claimsOf(view, old), existing ? claimsOf(view, existing) : []]
+  return claimsOf(view, { spec }).find((claim) => held.includes(claim) && !shared.includes(claim))
+}
+
+function claimsOf(view: View, { spec, endpoint }: Pick<Service, 'spec' | 'endpoint'>): readonly string[] {
+  const ports = [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])]
+  const isOnHost = joinedNetworks(spec).some(({ Target }) => view.networks.get(Target)?.spec.Name === 'host')
+  return [
+    ...ports.flatMap((port) => (port.PublishedPort ? `port ${publishedText(port)}` : [])),
+    ...(isOnHost ? ["ports in the host's network"] : []),
+    ...writableMounts(spec).map(({ Source }) => `data in ${Source}`),
+  ]
+}
+
+/** Removes the old services from a node if a new task waits only for what they reserve there. */
+export function pruneForRoom(tx: Tx, deployment: Attempted): void {
+  const activeTasks = ({ id }: { readonly id: string }) => tx.tasks.by('service', id).filter(isActiveTask)
+  const old = deployment.attempt.pruned.flatMap(activeTasks)
+  for (const service of deployedServices(tx, deployment)) {
+    const task = service.waitsFor === undefined ? activeTasks(service).find(hasPlacementError) : undefined
+    for (const { serviceId = '' } of task === undefined ? [] : tasksInTheWay(tx, task, old))
+      if (tx.services.get(serviceId) !== undefined) deleteService(tx, serviceId)
+  }
+}
+
+/** Removes the deferred objects of a deployment that is done. @returns all of them, with the reasons why some stay. */
+export function prune(tx: Tx, { stack, attempt: { pruned } }: Attempted): readonly Pruned[] {
+  for (const service of tx.services.by('stack', stack))
+    if (pruned.some(({ id }) => id === service.id)) deleteService(tx, service.id)
+  return pruned.map((object) => {
+    const network = tx.networks.get(object.id)
+    const obstacle = network && obstacleToRemoval(tx, network)
+    if (obstacle !== undefined) return { ...object, obstacle }
+    if (network !== undefined) tx.remove('networks', network.id)
+    return object
+  })
+}

@@ -1,0 +1,119 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { DeploymentCause } from '../../model/deployment.js'
+import { stackLabel, stackOf } from '../../model/stack.js'
+import type { Change, Tx, View } from '../../store/store.js'
+import { prune, pruneForRoom } from '../control/stacks/prune.js'
+import type { LoopFactory } from '../loop/loop.js'
+import { deployedServices, openDeployment, type Attempted } from '../policy/deployments.js'
+import type { DeploymentCheck, Objection } from './check.js'
+import { halt } from './halt.js'
+import type { Verdict } from './service-verdict.js'
+import { judgeDeployment, judgeRepair } from './verdict.js'
+
+/** A verdict reads all tasks of its stack, so many commits share one. */
+const judgeEveryMs = 100
+/** A failed deployment may be left alone for days. */
+const checkEveryMs = { running: 500, ended: 5000 }
+
+/** Decides the state of each stack's last deployment, and notices when a stack is repaired. Its keys are their IDs. */
+export function deploymentLoop(checks: readonly DeploymentCheck[] = []): LoopFactory {
+  return ({ store, newQueue }) => {
+    const { view, clock } = store
+    const queue = newQueue()
+    /** The open deployments by stack, with the cluster times of their first and next check. */
+    const open = new Map<
+      string,
+      { readonly id: string; readonly startedAtMs: number; firstMs?: number; nextMs?: number }
+    >()
+
+    function track(stack: string): void {
+      const [known, now] = [open.get(stack), openDeployment(view, stack)]
+      if (known?.id === now?.id && known?.startedAtMs === now?.attempt.startedAtMs) return
+      if (known !== undefined) queue.forget(known.id)
+      if (now === undefined) return void open.delete(stack)
+      open.set(stack, { id: now.id, startedAtMs: now.attempt.startedAtMs })
+      queue.add(now.id)
+    }
+
+    async function advance(id: string, signal: AbortSignal): Promise<void> {
+      const deployment = openDeployment(view, view.deployments.get(id)?.stack)
+      const times = deployment && open.get(deployment.stack)
+      if (deployment === undefined || times === undefined) return
+      /** Writes with a fresh verdict, unless another attempt has begun. */
+      const write = (change: (tx: Tx, verdict: Verdict) => void) =>
+        store.update((tx) => {
+          if (isDeepStrictEqual(openDeployment(tx, deployment.stack)?.attempt, deployment.attempt))
+            change(tx, judge(tx, deployment, tx.clusterMs))
+        })
+      const isRunning = deployment.attempt.state === 'running'
+      const verdict = judge(view, deployment, clock.nowMs())
+      if (verdict.state === 'running' && verdict.isTimed) queue.addAfter(id, judgeEveryMs)
+      if (verdict.state !== 'done') {
+        if (!isRunning || (verdict.state === 'running' && deployment.attempt.pruned.length === 0)) return
+        return write((tx, now) =>
+          'cause' in now ? end(tx, deployment, now.state, now.cause) : pruneForRoom(tx, deployment),
+        )
+      }
+      const waitMs = (times.nextMs ?? 0) - clock.nowMs()
+      if (waitMs > 0) return queue.addAfter(id, waitMs)
+      times.firstMs ??= clock.nowMs()
+      const services = deployedServices(view, deployment)
+      const trial = { deployment, services, checkedForMs: clock.nowMs() - times.firstMs }
+      const objections = (await Promise.all(checks.map((check) => check(trial, signal)))).flatMap(
+        (one) => one ?? [],
+      )
+      signal.throwIfAborted()
+      times.nextMs = clock.nowMs() + checkEveryMs[isRunning ? 'running' : 'ended']
+      queue.add(id)
+      await write((tx, { state }) => {
+        if (state === 'done')
+          conclude(tx, deployment, objections.find(({ isFinal }) => isFinal) ?? objections[0])
+      })
+    }
+
+    new Set(view.deployments.unsorted().map(({ stack }) => stack)).forEach(track)
+    return {
+      name: 'deployments',
+      onChange(change) {
+        if (change.table === 'deployments') track((change.after ?? change.before)?.stack ?? '')
+        const concerned = change.table === 'nodes' ? open.values() : [open.get(stackIn(change) ?? '')]
+        for (const one of concerned) if (one !== undefined) queue.addAfter(one.id, judgeEveryMs)
+      },
+      tick() {
+        for (const id of queue.take()) queue.run(id, (signal) => advance(id, signal))
+      },
+    }
+  }
+}
+
+function stackIn({ table, before, after }: Change): string | undefined {
+  if (table === 'tasks') return (after ?? before)?.serviceAnnotations.labels[stackLabel]
+  if (table === 'deployments') return after?.stack
+  return table === 'services' ? stackOf(before ?? after ?? { spec: {} }) : undefined
+}
+
+function judge(view: View, deployment: Attempted, nowMs: number): Verdict {
+  return (deployment.attempt.state === 'running' ? judgeDeployment : judgeRepair)(view, deployment, nowMs)
+}
+
+/** Stores what the checks have said of a deployment whose services are stable. */
+function conclude(tx: Tx, deployment: Attempted, objection: Objection | undefined): void {
+  const { id, attempt } = deployment
+  const { cause, ...rest } = attempt
+  if (attempt.state !== 'running') {
+    if (objection === undefined) tx.update('deployments', id, { attempt: { ...attempt, isRepaired: true } })
+  } else if (objection === undefined) {
+    tx.update('deployments', id, { attempt: { ...rest, state: 'done', pruned: prune(tx, deployment) } })
+  } else if (objection.isFinal) {
+    end(tx, deployment, 'failed', objection.cause)
+  } else if (!isDeepStrictEqual(cause, objection.cause)) {
+    tx.update('deployments', id, { attempt: { ...rest, cause: objection.cause } })
+  }
+}
+
+function end(tx: Tx, deployment: Attempted, state: 'failed' | 'superseded', cause: DeploymentCause): void {
+  const isHalted = state === 'failed' && halt(tx, deployment, cause.serviceName)
+  tx.update('deployments', deployment.id, {
+    attempt: { ...deployment.attempt, state, cause, ...(isHalted && { isHalted }) },
+  })
+}

@@ -1,0 +1,80 @@
+import type { DeploymentCause } from '../../model/deployment.js'
+import type { Service, Task } from '../../model/objects.js'
+import { registryFailure } from '../../model/registry-failure.js'
+import { hasCompleted, hasFailed, isDesired, newestTask } from '../../model/task-predicates.js'
+import { TaskState } from '../../model/task-state.js'
+import { isRollback } from '../../model/update-state.js'
+import type { View } from '../../store/schema.js'
+import { statusTimeMs } from '../orchestrator/spec.js'
+import { isSettled, serviceState, slotsOf } from '../orchestrator/status/service-state.js'
+import { slotFacts } from '../orchestrator/status/slot-state.js'
+import { slotStability, stabilityOf } from '../orchestrator/status/stability.js'
+import { mustComplete } from '../policy/completion.js'
+import { revisionsOf } from '../policy/revisions.js'
+
+/** `isTimed` is true if the verdict may change merely because time passes. */
+export type Verdict =
+  | { readonly state: 'done' }
+  | { readonly state: 'running'; readonly isTimed: boolean }
+  | { readonly state: 'failed' | 'superseded'; readonly cause: DeploymentCause }
+
+/** How long a replica may keep failing. Many programs crash until a service that they need is up. */
+const graceMs = 30_000
+
+/**
+ * Judges whether a service works with its spec.
+ * @param nowMs cluster time.
+ * @param sinceMs earlier failures do not count.
+ */
+export function judgeService(view: View, service: Service, nowMs: number, sinceMs = 0): Verdict {
+  // Deploying a cron job does not run it.
+  if (service.cron !== undefined) return { state: 'done' }
+  const current = serviceState(view, service, nowMs)
+  const { state, reason: text } = current
+  const failed = (kind: DeploymentCause['kind']): Verdict => ({
+    state: 'failed',
+    cause: { kind, serviceName: service.spec.Name ?? '', text },
+  })
+  if (state === 'paused') return failed('paused')
+  if (hasUndoneItself(view, service))
+    return state === 'updating' ? { state: 'running', isTimed: false } : failed('rolled-back')
+  const stability = stabilityOf(view, service, current, nowMs)
+  if (stability === 'given-up') return failed(state === 'exited' ? 'exiting' : 'ended')
+  // The state remains `failing` for a while after a service has recovered.
+  const isUp = state === 'converged' || state === 'failing'
+  if (stability === 'stable' && (isUp ? !mustComplete(view, service) : isSettled(current)))
+    return { state: 'done' }
+  const facts = slotFacts(view, service, nowMs)
+  const [kind] = (stability === 'restarting' ? slotsOf(view, service) : [])
+    .filter((tasks) => slotStability(tasks, facts) === 'restarting')
+    .flatMap((tasks) => whyRestartsFail(service, tasks, nowMs, sinceMs) ?? [])
+  if (kind !== undefined) return failed(kind)
+  return { state: 'running', isTimed: stability === 'monitoring' || stability === 'restarting' }
+}
+
+/** Whether the service's spec comes from the automatic rollback of a failed update. */
+export function hasUndoneItself(view: View, service: Service): boolean {
+  return isRollback(service) && revisionsOf(view, service.id).at(-1)?.replacedBy === 'failure'
+}
+
+/** Returns undefined while the next restart of a slot is worth waiting for. */
+function whyRestartsFail(
+  { registryAuth }: Service,
+  tasks: readonly Task[],
+  nowMs: number,
+  sinceMs: number,
+): DeploymentCause['kind'] | undefined {
+  const { restart, specVersion } = newestTask(tasks.filter(isDesired)) ?? {}
+  const ended = tasks.filter(
+    (task) => !isDesired(task) && task.specVersion === specVersion && statusTimeMs(task) >= sinceMs,
+  )
+  const last = newestTask(ended)
+  // A single exit may be a server that somebody has stopped.
+  if (last !== undefined && hasCompleted(last) && (restart?.quickFailures ?? 0) > 1) return 'exiting'
+  const isRejected = last?.status.state === TaskState.Rejected && last.registryAuth === registryAuth
+  if (isRejected && registryFailure(last.status.err ?? '').kind === 'denied') return 'image-denied'
+  const row = ended.filter((task) => hasFailed(task) || task.id === restart?.firstFailureId)
+  const hasFirst = row.some(({ id }) => id === restart?.firstFailureId)
+  const firstMs = hasFirst ? Math.min(...row.map(statusTimeMs)) : sinceMs
+  return nowMs - firstMs >= graceMs ? 'crashing' : undefined
+}

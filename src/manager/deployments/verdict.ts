@@ -1,0 +1,66 @@
+import type { DeploymentCause } from '../../model/deployment.js'
+import { madeAtMs, type Task } from '../../model/objects.js'
+import { stackLabel } from '../../model/stack.js'
+import type { View } from '../../store/schema.js'
+import { hasNamedRelease } from '../orchestrator/dependencies/named-release.js'
+import { statusTimeMs } from '../orchestrator/spec.js'
+import { deployedServices, type Attempted } from '../policy/deployments.js'
+import { hasUndoneItself, judgeService, type Verdict } from './service-verdict.js'
+
+/** Judges a running deployment by the store. `done` still needs the checks of the features. @param nowMs cluster time. */
+export function judgeDeployment(view: View, deployment: Attempted, nowMs: number): Verdict {
+  const { services: listed, startedAtMs } = deployment.attempt
+  const services = new Map(deployedServices(view, deployment).map((one) => [one.spec.Name, one]))
+  const verdict = worstOf(
+    listed.map(({ name: serviceName }): Verdict => {
+      const service = services.get(serviceName)
+      if (service && (hasNamedRelease(view, deployment, service) || hasUndoneItself(view, service)))
+        return judgeService(view, service, nowMs, startedAtMs)
+      const kind = service === undefined ? 'removed' : 'changed'
+      return {
+        state: 'superseded',
+        cause: { kind, serviceName, text: `it was ${kind} during the deployment` },
+      }
+    }),
+  )
+  const cause = verdict.state === 'done' ? memoryCause(view, deployment) : undefined
+  return cause === undefined ? verdict : { state: 'failed', cause }
+}
+
+/** Judges whether a stack works again after its deployment has ended badly, whichever releases it has by now. */
+export function judgeRepair(view: View, deployment: Attempted, nowMs: number): Verdict {
+  return worstOf(deployedServices(view, deployment).map((service) => judgeService(view, service, nowMs)))
+}
+
+function worstOf(verdicts: readonly Verdict[]): Verdict {
+  return (
+    verdicts.find((one) => 'cause' in one) ??
+    verdicts.find((one) => one.state === 'running' && one.isTimed) ??
+    verdicts.find((one) => one.state === 'running') ?? { state: 'done' }
+  )
+}
+
+/** Finds a bystander: a task of any stack that ran well, and that the kernel has killed beside a new task. */
+function memoryCause(view: View, deployment: Attempted): DeploymentCause | undefined {
+  const { services, startedAtMs } = deployment.attempt
+  const changed = new Set(services.flatMap(({ name, isChanged }) => (isChanged ? name : [])))
+  const isVictim = (task: Task) =>
+    task.status.failure === 'memory' &&
+    madeAtMs(task) < startedAtMs &&
+    statusTimeMs(task) >= startedAtMs &&
+    !task.restart?.quickFailures &&
+    !changed.has(task.serviceAnnotations.name)
+  const newcomers = deployedServices(view, deployment)
+    .flatMap(({ id }) => view.tasks.by('service', id))
+    .filter((task) => madeAtMs(task) >= startedAtMs && changed.has(task.serviceAnnotations.name))
+  for (const [nodeId, { name: serviceName }] of new Map(
+    newcomers.map((one) => [one.nodeId, one.serviceAnnotations]),
+  )) {
+    const victim = view.tasks.by('node', nodeId).find(isVictim)?.serviceAnnotations
+    if (victim === undefined) continue
+    // A deployer must not learn the names in other stacks.
+    const whom = victim.labels[stackLabel] === deployment.stack ? victim.name : 'a service outside the stack'
+    return { kind: 'memory', serviceName, text: `the kernel killed ${whom} for memory beside its new task` }
+  }
+  return undefined
+}

@@ -1,0 +1,53 @@
+import type { Attempt } from '../../model/deployment.js'
+import type { Deployment, Service } from '../../model/objects.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import type { View } from '../../store/schema.js'
+
+export type Attempted = Deployment & { readonly attempt: Attempt }
+
+export const isAttempted = (deployment: Deployment | undefined): deployment is Attempted =>
+  deployment?.attempt !== undefined
+
+/** Returns the stored history of a stack, oldest first. */
+export function deploymentsOf(
+  view: Pick<View, 'deployments'>,
+  stack: string | undefined,
+): readonly Deployment[] {
+  return view.deployments.by('stack', stack).toSorted((a, b) => a.number - b.number)
+}
+
+/** Returns a stack's last deployment, unless it is done or the stack has been repaired since. */
+export function openDeployment(
+  view: Pick<View, 'deployments'>,
+  stack: string | undefined,
+): Attempted | undefined {
+  const last = deploymentsOf(view, stack).at(-1)
+  return isAttempted(last) && last.attempt.state !== 'done' && !last.attempt.isRepaired ? last : undefined
+}
+
+/** Returns the number of the deployment that would undo this one, if any has worked. */
+export function rollbackTarget({ number, attempt: { lastGood } }: Attempted): number | undefined {
+  return lastGood === number ? undefined : lastGood
+}
+
+/** Returns the services of a deployment that still exist. */
+export function deployedServices(view: View, { stack, attempt }: Attempted): readonly Service[] {
+  const names = new Set(attempt.services.map(({ name }) => name))
+  return view.services.by('stack', stack).filter(({ spec }) => names.has(spec.Name ?? ''))
+}
+
+/**
+ * Normalizes a spec for comparison. Resets `ForceUpdate`, and replaces network IDs with names, because a re-created
+ * network gets a new ID.
+ */
+export function withNames(view: View, spec: ServiceSpec): ServiceSpec {
+  const { TaskTemplate: task = {} } = spec
+  const named = (task.Networks ?? []).map((network) => ({
+    ...network,
+    Target: view.networks.get(network.Target)?.spec.Name ?? network.Target ?? '',
+  }))
+  return {
+    ...spec,
+    TaskTemplate: { ...task, ForceUpdate: 0, ...(task.Networks !== undefined && { Networks: named }) },
+  }
+}

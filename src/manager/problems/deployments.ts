@@ -1,0 +1,96 @@
+import type { DeploymentCause } from '../../model/deployment.js'
+import type { Service } from '../../model/objects.js'
+import { isJob } from '../../model/service-mode.js'
+import { argv } from '../../model/shell.js'
+import { hasCompleted, isRunning } from '../../model/task-predicates.js'
+import { isPaused } from '../../model/update-state.js'
+import { hasNamedRelease } from '../orchestrator/dependencies/named-release.js'
+import { serviceState } from '../orchestrator/index.js'
+import { deployedServices, rollbackTarget, type Attempted } from '../policy/deployments.js'
+import { problemId, type Advice, type Problem, type ProblemFacts } from './problem.js'
+
+const nameOf = ({ spec }: Service) => spec.Name ?? ''
+const isAbout = (problem: Problem, kind: string, names: readonly string[]) =>
+  problem.kind === kind && problem.services.some((name) => names.includes(name))
+
+/** Adds the problem of a deployment that is not done to `found`. It replaces the problems that only follow from it. */
+export function withDeployment(
+  facts: ProblemFacts,
+  deployment: Attempted,
+  found: readonly Problem[],
+): readonly Problem[] {
+  const { id, stack, number, attempt } = deployment
+  const { state, cause, startedAtMs } = attempt
+  const services = deployedServices(facts.view, deployment)
+  const title = `deployment ${number} of ${stack}`
+  if (state === 'running' || cause === undefined) {
+    const names = services.map(nameOf)
+    if (found.some((one) => isAbout(one, 'service', names))) return found
+    const text = `${title} ${cause ? `waits for ${cause.serviceName}: ${cause.text}` : 'monitors its services'}`
+    const advice = [{ text: 'Wait until it is done.' }]
+    return [
+      ...found,
+      { id: problemId('deploying', id, startedAtMs), kind: 'deploying', text, advice, services: names },
+    ]
+  }
+  const culprit = cause.serviceName
+  const held = services.filter((one) => nameOf(one) !== culprit && isOnlyHeld(facts, one)).map(nameOf)
+  if (state === 'superseded' && held.length === 0) return found
+  const rollback = rollbackAdvice(deployment)
+  // The check that has failed the deployment may report the same fault by itself.
+  const own = found.find((one) => isAbout(one, cause.kind, [culprit]))
+  if (own !== undefined)
+    return found.map((one) => (one === own ? { ...own, advice: [...own.advice, ...rollback] } : one))
+
+  const names = [culprit, ...held]
+  const fresh = services.filter((one) => nameOf(one) !== culprit && isNew(facts, deployment, one)).map(nameOf)
+  const ofCulprit = found.find((one) => isAbout(one, 'service', [culprit]))
+  const problem: Problem = {
+    // An acknowledgement must not hide that the culprit has lost more replicas.
+    id: problemId('deployment', id, startedAtMs, ofCulprit?.id),
+    topic: problemId('deployment', stack),
+    kind: 'deployment',
+    text: [
+      `${title} ${state === 'failed' ? 'has failed' : 'cannot finish'}: ${ofCulprit?.text ?? `${culprit}: ${cause.text}`}`,
+      ...(fresh.length === 0 ? [] : [`Already new: ${fresh.sort().join(', ')}`]),
+      ...(held.length === 0 ? [] : [`Held back: ${held.sort().join(', ')}`]),
+    ].join('. '),
+    advice: [
+      ...rollback,
+      ...causeAdvice(cause, ofCulprit),
+      { text: "Correct the cause, and run 'skep deploy' again." },
+    ],
+    services: names,
+  }
+  return [...found.filter((one) => !isAbout(one, 'service', names)), problem]
+}
+
+function rollbackAdvice(deployment: Attempted): readonly Advice[] {
+  const target = rollbackTarget(deployment)
+  if (target === undefined) return []
+  const text = `Roll the stack back to deployment ${target}, the last that worked. Its data does not go back.`
+  return [{ text, command: argv('skep history', deployment.stack, { '--rollback': String(target) }) }]
+}
+
+/** Leaves out the culprit's own rollback or restart, because neither moves the rest of the stack. */
+function causeAdvice({ kind }: DeploymentCause, ofCulprit: Problem | undefined): readonly Advice[] {
+  const changesIt = ({ command = [] }: Advice) => ['rollback', 'update'].some((verb) => command[2] === verb)
+  if (kind === 'image-denied') return [{ text: 'If the image is private, deploy with --with-registry-auth.' }]
+  return ofCulprit?.advice.filter((one) => !changesIt(one)) ?? []
+}
+
+/** Whether the service's release is held back, and has no lost replicas to report besides. */
+function isOnlyHeld({ view, nowMs }: ProblemFacts, service: Service): boolean {
+  if (service.waitsFor === undefined && !isPaused(service)) return false
+  const { running, desired } = serviceState(view, service, nowMs)
+  const hasStarted = view.tasks.by('service', service.id).some(({ status }) => status.container !== undefined)
+  return running === desired || isJob(service.spec) || !hasStarted
+}
+
+/** Whether a release has run that the last good deployment did not have. */
+function isNew({ view }: ProblemFacts, { stack, attempt }: Attempted, service: Service): boolean {
+  const good = view.deployments.by('stack', stack).find(({ number }) => number === attempt.lastGood)
+  if (good === undefined || service.waitsFor !== undefined || hasNamedRelease(view, good, service))
+    return false
+  return view.tasks.by('service', service.id).some((task) => isRunning(task) || hasCompleted(task))
+}

@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict'
+import type { TestContext } from 'node:test'
+import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createControl } from '../../../../src/manager/control/index.js'
+import { stackHistory } from '../../../../src/manager/control/stack-history.js'
+import type { DeploymentCheck } from '../../../../src/manager/deployments/check.js'
+import { deploymentLoop } from '../../../../src/manager/deployments/deployment-loop.js'
+import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
+import { deploymentsOf } from '../../../../src/manager/policy/deployments.js'
+import { findProblems } from '../../../../src/manager/problems/index.js'
+import { leaderFacts } from '../../../../src/manager/problems/problem.js'
+import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import type { Dependency } from '../../../../src/model/dependencies.js'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { stackLabel } from '../../../../src/model/stack.js'
+import { Harness, type Behaviour } from '../../../sim/orchestrator/harness.js'
+
+/** Returns a service that is named after its image, such as `web:1`. */
+export function service(Image: string, more: ServiceSpec = {}): ServiceSpec {
+  const ContainerSpec = { Image, ...more.TaskTemplate?.ContainerSpec }
+  return {
+    Name: Image.split(':')[0] ?? '',
+    ...more,
+    Labels: { [stackLabel]: 'shop', ...more.Labels },
+    TaskTemplate: { ...more.TaskTemplate, ContainerSpec },
+  }
+}
+
+/** Starts a swarm of one node, for the stack `shop`. */
+export async function openStack(
+  t: TestContext,
+  behaviours: Readonly<Record<string, Behaviour>> = {},
+  checks: readonly DeploymentCheck[] = [],
+) {
+  const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, deploymentLoop(checks)]
+  const h = new Harness({ loops, placement: false })
+  t.after(() => h.stop())
+  for (const [image, behaviour] of Object.entries(behaviours)) h.behaviours.set(image, behaviour)
+  await h.addNodes(1)
+  const control = () => createControl(h.env, h.store)
+  const written = async <T>(write: Promise<T>) => (await Promise.all([write, h.run(5)]))[0]
+  const named = (name: string) => h.store.view.services.by('name', name)[0] ?? assert.fail(name)
+  const attempt = () => deploymentsOf(h.store.view, 'shop').at(-1)?.attempt ?? assert.fail('no deployment')
+  const history = () => stackHistory(h.store.view, 'shop')
+
+  function begin(services: readonly ServiceSpec[], dependencies: readonly Dependency[] = []) {
+    const composeServices = services.map(({ Name = '' }) => ({
+      serviceName: Name,
+      overlapsUpdates: true,
+      overlapsRollbacks: true,
+    }))
+    const networks = services
+      .flatMap((one) => one.TaskTemplate?.Networks ?? [])
+      .map(({ Target = '' }) => ({ Name: Target, Labels: { [stackLabel]: 'shop' } }))
+    const stack = { networks, configs: [], secrets: [], services, dependencies, composeServices }
+    return written(control().deployStack({ name: 'shop', stack, prune: true, dryRun: false }))
+  }
+  /** Waits for the verdict, and returns it as `done` or `failed paused web`. */
+  async function verdict() {
+    await h.until('a verdict', () => attempt().state !== 'running')
+    const { state, cause } = attempt()
+    return cause === undefined ? state : `${state} ${cause.kind} ${cause.serviceName}`
+  }
+  const deploy = (...args: Parameters<typeof begin>) => begin(...args).then(verdict)
+  function problems() {
+    const time = { nowMs: h.store.clock.nowMs(), unixMs: h.env.nowMs() }
+    return findProblems(leaderFacts({ parts: [], managerStatus: () => undefined }, h.store.view, time)).open
+  }
+  return {
+    h,
+    begin,
+    verdict,
+    deploy,
+    attempt,
+    history,
+    problems,
+    named,
+    /** Lists the images of all running tasks. */
+    running: () =>
+      h.store.view.services
+        .list()
+        .flatMap(({ id }) => h.running(id).map(({ spec }) => spec.ContainerSpec?.Image ?? ''))
+        .sort(),
+    remove: (id: string) => written(control().removeService({ id })),
+    update(spec: ServiceSpec, rollback: 'none' | 'previous' = 'none') {
+      const { id, version } = named(spec.Name ?? '')
+      return written(control().updateService({ id, version, spec, rollback, registryAuthFrom: 'spec' }))
+    },
+    /** Does what the first advice of the only problem says. */
+    followAdvice() {
+      const [problem, ...others] = problems()
+      assert.deepEqual(others, [])
+      const command = problem?.advice[0]?.command?.join(' ')
+      const target =
+        history().find(({ number }) => command === `skep history shop --rollback ${number}`) ??
+        assert.fail(command)
+      return deploy(target.services, target.dependencies)
+    },
+  }
+}

@@ -1,0 +1,230 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { DeploymentCheck } from '../../../../src/manager/deployments/check.js'
+import type { TaskStatus } from '../../../../src/model/objects.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { ms } from '../../../sim/orchestrator/harness.js'
+import { fails, once, succeeds } from '../orchestrator/shop.js'
+import { openStack, service } from './stack.js'
+
+type Stack = Awaited<ReturnType<typeof openStack>>
+
+const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } })
+const job = { Mode: { ReplicatedJob: {} } }
+const needs = {
+  serviceName: 'app',
+  dependsOn: 'migrate',
+  condition: 'completed',
+  required: true,
+  restart: false,
+} as const
+const migrations = { 'migrate:1': succeeds, 'migrate:2': fails }
+
+function endTask({ h, named }: Stack, name: string, status: Partial<TaskStatus>) {
+  const [task] = h.live(named(name).id)
+  assert.ok(task)
+  return h.write((tx) =>
+    tx.update('tasks', task.id, { status: { ...task.status, appliedAtMs: tx.clusterMs, ...status } }),
+  )
+}
+
+test('a deployment is done as soon as its monitor period ends, also under a new leader', async (t) => {
+  const { h, begin, attempt, running, problems } = await openStack(t)
+  await begin([service('web:1')])
+  await h.until('web', () => running().length === 1)
+  await h.changeLeader()
+  await h.run(4500)
+  assert.deepEqual([attempt().state, problems().map(({ kind }) => kind)], ['running', ['deploying']])
+  await h.run(650)
+  assert.deepEqual([attempt().state, problems()], ['done', []])
+})
+
+test('a service that crashes every 3 s never converges, fails after its grace, and may heal by itself', async (t) => {
+  const { h, begin, attempt, problems, verdict } = await openStack(t, { 'web:1': { endsAfterMs: 3000 } })
+  await begin([service('web:1')])
+  for (let passedMs = 0; passedMs < 90_000; passedMs += 250) {
+    assert.equal(problems().length, 1)
+    if (passedMs === 30_000) assert.equal(attempt().state, 'running')
+    if (passedMs === 20_000) await h.changeLeader()
+    if (passedMs === 40_000) assert.equal(attempt().state, 'failed')
+    await h.run(250)
+  }
+  h.behaviours.clear()
+  await h.run(90_000)
+  assert.deepEqual([await verdict(), problems()], ['failed crashing web', []])
+})
+
+for (const endsAfterMs of [200, 3000]) {
+  test(`a worker that exits with 0 every ${endsAfterMs} ms is deployed, updated and healthy`, async (t) => {
+    const round = { ...succeeds, endsAfterMs }
+    const { h, deploy, problems } = await openStack(t, { 'work:1': round, 'work:2': round })
+    const always = { ...replicas(3), TaskTemplate: { RestartPolicy: { Condition: 'any', Delay: 1000 * ms } } }
+    for (const image of ['work:1', 'work:2']) assert.equal(await deploy([service(image, always)]), 'done')
+    for (let look = 0; look < 100; look++) {
+      await h.run(330)
+      assert.deepEqual(problems(), [])
+    }
+  })
+}
+
+test('a deployment does not wait for restarts that cannot help', async (t) => {
+  const shop = await openStack(t, { 'web:1': succeeds, 'app:1': { startMs: 60_000 } })
+  const EndpointSpec = { Ports: [{ TargetPort: 80, PublishMode: 'host' }] }
+  assert.equal(await shop.deploy([service('web:1', { EndpointSpec })]), 'failed exiting web')
+  await shop.begin([service('app:1')])
+  for (const [err, kind] of [
+    ['connection refused', undefined],
+    ['unauthorized', 'image-denied'],
+  ] as const) {
+    await endTask(shop, 'app', { state: TaskState.Rejected, err })
+    await shop.h.run(6000)
+    assert.equal(shop.attempt().cause?.kind, kind)
+  }
+})
+
+test('a deployment waits until its job has completed', async (t) => {
+  const { deploy, running } = await openStack(t, { 'migrate:1': { ...succeeds, endsAfterMs: 20_000 } })
+  assert.deepEqual([await deploy([service('migrate:1', job)]), running()], ['done', []])
+})
+
+for (const [mode, how] of Object.entries({ service: once, job: { ...once, ...job } })) {
+  const release = (tag: number) => [
+    service(`migrate:${tag}`, how),
+    service(`app:${tag}`),
+    service(`db:${tag}`),
+  ]
+  const meddlings: Record<string, (shop: Stack) => Promise<unknown>> = {
+    'left alone': () => Promise.resolve(),
+    'rolled back': (shop) => shop.update(service('migrate:2', how), 'previous'),
+    removed: (shop) => shop.remove('migrate'),
+  }
+  for (const [what, meddle] of Object.entries(meddlings)) {
+    for (const attempts of [1, 2]) {
+      test(`a migration ${mode} that has failed ${attempts}x and is ${what} releases nobody, and the advice works`, async (t) => {
+        const shop = await openStack(t, migrations)
+        await shop.deploy(release(1), [needs])
+        for (let at = 0; at < attempts; at++)
+          assert.match(await shop.deploy(release(2), [needs]), /^failed \w+ migrate$/)
+        await meddle(shop)
+        await shop.h.run(60_000)
+        assert.deepEqual(shop.running(), ['app:1', 'db:2'])
+        assert.match(
+          shop.problems()[0]?.text ?? '',
+          /^deployment 2 of shop has failed: .*\. Already new: db\. Held back: app$/,
+        )
+        assert.equal(await shop.followAdvice(), 'done')
+        assert.deepEqual([shop.running(), shop.problems()], [['app:1', 'db:1'], []])
+      })
+    }
+  }
+  for (const rollback of ['previous', 'none'] as const) {
+    test(`the problem of a migration ${mode} ends when each service has gone back (rollback: ${rollback})`, async (t) => {
+      const shop = await openStack(t, migrations)
+      for (const tag of [1, 2]) await shop.deploy(release(tag), [needs])
+      for (const spec of release(1)) await shop.update(spec, rollback)
+      await shop.h.run(30_000)
+      assert.deepEqual([shop.problems(), shop.named('app').waitsFor], [[], undefined])
+    })
+  }
+}
+
+test('a migration that succeeds after the verdict releases nobody until the next deployment', async (t) => {
+  const { h, deploy, running } = await openStack(t, migrations)
+  const release = (tag: number) => [service(`migrate:${tag}`, job), service(`app:${tag}`)]
+  await deploy(release(1), [needs])
+  assert.equal(await deploy(release(2), [needs]), 'failed crashing migrate')
+  h.behaviours.set('migrate:2', succeeds)
+  await h.run(60_000)
+  assert.deepEqual(running(), ['app:1'])
+  assert.deepEqual([await deploy(release(2), [needs]), running()], ['done', ['app:2']])
+})
+
+test('a failure stops the other updates, unless its service was broken before', async (t) => {
+  const { h, deploy, running, problems } = await openStack(t, { 'api:2': fails })
+  const slow = { ...replicas(2), UpdateConfig: { Parallelism: 1, Delay: 60_000 * ms } }
+  const webAfter = async (api: string, web: string) => {
+    await deploy([service(api), service(web, slow)])
+    await h.run(200_000)
+    return running().filter((image) => image.startsWith('web'))
+  }
+  await webAfter('api:1', 'web:1')
+  assert.deepEqual(await webAfter('api:2', 'web:2'), ['web:1', 'web:2'])
+  assert.deepEqual(
+    problems().map(({ services }) => services),
+    [['api', 'web']],
+  )
+  assert.deepEqual(await webAfter('api:1', 'web:2'), ['web:2', 'web:2'])
+  await webAfter('api:2', 'web:2')
+  assert.deepEqual(await webAfter('api:2', 'web:3'), ['web:3', 'web:3'])
+})
+
+for (const [FailureAction, kind] of [
+  ['pause', 'paused'],
+  ['rollback', 'rolled-back'],
+] as const) {
+  test(`after a dozen ${kind} deployments, the advice still leads to the last good one`, async (t) => {
+    const shop = await openStack(t)
+    await shop.deploy([service('web:good')])
+    for (let tag = 0; tag < 12; tag++) {
+      shop.h.behaviours.set(`web:${tag}`, fails)
+      assert.equal(
+        await shop.deploy([service(`web:${tag}`, { UpdateConfig: { FailureAction } })]),
+        `failed ${kind} web`,
+      )
+    }
+    assert.deepEqual([await shop.followAdvice(), shop.running(), shop.problems()], ['done', ['web:good'], []])
+  })
+}
+
+test('another deployment or release supersedes a running one, but scaling does not', async (t) => {
+  const { h, begin, update, verdict, history, problems } = await openStack(t)
+  for (const image of ['web:1', 'web:2']) await begin([service(image)])
+  await update(service('web:2', replicas(2)))
+  assert.deepEqual([history()[0]?.attempt?.state, await verdict()], ['superseded', 'done'])
+  await begin([service('web:3')])
+  await update(service('web:4'))
+  assert.equal(await verdict(), 'superseded changed web')
+  await h.run(20_000)
+  assert.deepEqual(problems(), [])
+})
+
+for (const [victim, expected] of [
+  ['db', 'failed memory web'],
+  ['web', 'done'],
+] as const) {
+  test(`a deployment of web during which ${victim} is killed for memory is ${expected}`, async (t) => {
+    const shop = await openStack(t)
+    await shop.deploy([service('db:1')])
+    await shop.begin([service('db:1'), service('web:1')])
+    await shop.h.run(2000)
+    await endTask(shop, victim, { state: TaskState.Failed, failure: 'memory' })
+    assert.equal(await shop.verdict(), expected)
+  })
+}
+
+test("a feature's check delays the verdict, fails it, and decides when the stack is repaired", async (t) => {
+  let isBroken = true
+  const cause = { kind: 'site', serviceName: 'web', text: 'it answers 500' } as const
+  const check: DeploymentCheck = ({ checkedForMs }) =>
+    Promise.resolve(isBroken ? { cause, isFinal: checkedForMs > 20_000 } : undefined)
+  const { h, begin, problems } = await openStack(t, {}, [check])
+  const textsLater = () => h.run(20_000).then(() => problems().map(({ text }) => text))
+  await begin([service('web:1')])
+  assert.deepEqual(await textsLater(), ['deployment 1 of shop waits for web: it answers 500'])
+  assert.deepEqual(await textsLater(), ['deployment 1 of shop has failed: web: it answers 500'])
+  isBroken = false
+  assert.deepEqual(await textsLater(), [])
+})
+
+test('a deployment refuses the constraint that would stop a global service, but an update does not', async (t) => {
+  const { h, deploy, update, running } = await openStack(t)
+  const agent = (...Constraints: string[]) =>
+    service('agent:1', { Mode: { Global: {} }, TaskTemplate: { Placement: { Constraints } } })
+  await deploy([agent()])
+  await assert.rejects(
+    deploy([agent('node.role==wroker')]),
+    /no node meets its constraints \(node.role==wroker\)/,
+  )
+  await update(agent('node.role==wroker'))
+  await h.until('the stop', () => running().length === 0)
+})
