@@ -153,33 +153,52 @@ export function chooseSnapshot<T extends { readonly timeMs: number }>(
 export const swarmTag = (swarmId: string): string => `swarm=${swarmId}`
 export const replicaTag = (jobId: string): string => `replica=${jobId}`
 
+/** Go's HTTP client reads these. */
+const proxyNames = /^(HTTPS?|NO)_PROXY$/
+
 /**
- * Converts a target's credentials to environment variables: `AWS_…` for S3, `RESTIC_REST_…` for a REST server, and
- * `SSH_KEY` and `SSH_HOSTS` for SFTP.
+ * Reads the settings of a shell's or AWS's file, as `NAME=VALUE`.
+ * @throws {SwarmError} InvalidArgument for a name that is not allowed. restic would run without that setting.
+ */
+function settingsIn(text: string, ...allowed: readonly RegExp[]): string[] {
+  const lines = text.matchAll(
+    /^[ \t]*(?:export +)?(\w+) *= *(?:"(.*?)"|'(.*?)'|([^=\s].*?))(?: +#.*|[ \t]*)$/gm,
+  )
+  return Array.from(lines).flatMap(([, written = '', ...values]) => {
+    // In a profile of AWS, `output` concerns only its CLI.
+    if (written === 'output') return []
+    const name = written === 'region' ? 'AWS_DEFAULT_REGION' : written.toUpperCase()
+    if (allowed.some((names) => names.test(name))) return `${name}=${values.join('')}`
+    throw badRequest(
+      `the credentials set ${written}, which Skep cannot use with this target: remove that line`,
+    )
+  })
+}
+
+/** Reads the settings of a target over HTTP. A cloud instance with a role, or an open server, needs no login. */
+function httpSettingsIn(text: string, allowed: RegExp, login: readonly string[]): string[] {
+  const variables = settingsIn(text, allowed, proxyNames)
+  const counts = login.map((name) => variables.filter((one) => one.startsWith(`${name}=`)).length)
+  const isUnderstood = text === '' || variables.length > 0
+  if (isUnderstood && [0, 1].some((wanted) => counts.every((count) => count === wanted))) return variables
+  throw badRequest(`the credentials must set ${login.join(' and ')}, each once`)
+}
+
+/**
+ * Converts a target's credentials to environment variables: `AWS_…` for S3, `RESTIC_REST_…` for a REST server, proxies
+ * for both, and `SSH_KEY` and `SSH_HOSTS` for SFTP.
  * @throws {SwarmError} InvalidArgument if the URL is not supported, or the credentials do not fit it.
  */
 export function variablesOf({ url, credentials }: Pick<BackupTarget, 'url' | 'credentials'>): string[] {
-  if (/^\/[^\0]*[^/]$/.test(url)) return []
-  if (/^s3:[^@\s]+[^/]$/.test(url)) {
-    const settings = [...credentials.matchAll(/^(?:export )?(aws_\w+) *= *["']?([^"'\s]*)/gim)]
-    const variables = settings.map(([, name = '', value]) => `${name.toUpperCase()}=${value}`)
-    const keys = variables.filter((one) => one.startsWith('AWS_SECRET_ACCESS_KEY='))
-    // Without credentials, restic uses the role of a cloud instance.
-    if (credentials === '' || keys.length === 1) return variables
-    throw badRequest('the credentials must set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, each once')
-  }
-  if (/^rest:https?:\/\/[^@\s?#]*[^@\s?#/]$/.test(url)) {
-    const settings = [
-      ...credentials.matchAll(/^(?:export )?(RESTIC_REST_(?:USERNAME|PASSWORD)) *= *(["']?)(.+?)\2 *$/gm),
-    ]
-    if (credentials === '' || (settings.length === 2 && settings[0]?.[1] !== settings[1]?.[1]))
-      return settings.map(([, name, , value]) => `${name}=${value}`)
-    throw badRequest('the credentials must set RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD, each once')
-  }
+  if (/^\/[^\0]*[^/]$/.test(url)) return settingsIn(credentials)
+  if (/^s3:[^@\s]+[^/]$/.test(url))
+    return httpSettingsIn(credentials, /^AWS_/, ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'])
+  if (/^rest:https?:\/\/[^@\s?#]*[^@\s?#/]$/.test(url))
+    return httpSettingsIn(credentials, /^RESTIC_REST_/, ['RESTIC_REST_USERNAME', 'RESTIC_REST_PASSWORD'])
   if (/^sftp:\w\S*[^/]$|^sftp:\/\/\w\S*[^/]$/.test(url)) {
     const [key = ''] = /-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]+-----/s.exec(credentials) ?? []
     const hosts = credentials.replace(key, '').trim()
-    if (key !== '' && hosts !== '') return [`SSH_KEY=${key}`, `SSH_HOSTS=${hosts}`]
+    if (key !== '' && hosts !== '') return [`SSH_KEY=${key}`, `SSH_HOSTS=${hosts}`, ...settingsIn(hosts)]
     throw badRequest("the credentials must hold a private SSH key, and the output of 'ssh-keyscan HOST'")
   }
   throw badRequest(
