@@ -1,14 +1,16 @@
+import { copyOn } from '../../../manager/data/copies.js'
 import { activeMoveOf } from '../../../manager/data/moves.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import {
   problemId,
+  type Advice,
   type Findings,
   type Problem,
   type ProblemFacts,
 } from '../../../manager/problems/problem.js'
 import { secondOf } from '../../../model/data-check.js'
-import { serviceNameIn } from '../../../model/local-volumes.js'
-import type { VolumeMove } from '../../../model/objects.js'
+import { parseVolumeName, serviceNameIn } from '../../../model/local-volumes.js'
+import type { MoveEnd, VolumeMove } from '../../../model/objects.js'
 import { argv, commandLine } from '../../../model/shell.js'
 import type { View } from '../../../store/schema.js'
 import { delayText, failoverPlans, unreadiness, type FailoverPlan } from './failover.js'
@@ -36,12 +38,23 @@ function lostWrites(view: View, move: VolumeMove): Problem | readonly [] {
     id: lostWritesId(move),
     kind: 'failover',
     text: `${replica} has failed over from ${from.hostname} to ${to.hostname}, with its backup of ${secondOf(snapshot.atMs)}. It lacks the later writes on ${from.hostname}, which went down at ${secondOf(failover.lostAtMs)}`,
-    advice: [
-      {
-        text: `To recover these writes, look in ${names.map((name) => commandLine([name])).join(' and ')} on ${nodeArgument(view, from)}, which Skep keeps.`,
-      },
-    ],
+    advice: [recoveryAdvice(view, from, names)],
     services: [serviceNameIn(replica)],
+  }
+}
+
+/** The store knows of `docker volume rm`, but a prune can bypass Skep. So only the node can say that the files exist. */
+function recoveryAdvice(view: View, from: MoveEnd, names: readonly string[]): Advice {
+  const node = nodeArgument(view, from)
+  const left = names.filter(
+    (name) => copyOn(view, parseVolumeName(name), from.nodeId)?.oldSinceMs !== undefined,
+  )
+  return {
+    text:
+      left.length === 0
+        ? `The old files on ${node} have since been removed or replaced. See which copies are left.`
+        : `To recover these writes, look in ${left.map((name) => commandLine([name])).join(' and ')} on ${node}. A prune of its volumes deletes them, so see whether they are still there.`,
+    command: argv('skep volume ls'),
   }
 }
 

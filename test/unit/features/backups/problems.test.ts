@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { newMove } from '../../../../src/manager/control/volume-moves.js'
+import { noteRemoval } from '../../../../src/manager/data/choices.js'
+import { ensureCopy } from '../../../../src/manager/data/copies.js'
 import { defaultResticImage } from '../../../../src/model/backups.js'
 import type { Tx } from '../../../../src/store/transaction.js'
-import { aCluster, newObject } from '../../../lib/builders.js'
+import { aCluster, aNode, newObject } from '../../../lib/builders.js'
 import { statusAfter as statusOf } from '../../manager/problem-fixture.js'
 import { backupsOnManager } from '../../../../src/features/backups/manager/index.js'
 
@@ -15,4 +18,31 @@ test('a backup target gets a warning if its image names an unsafe restic', async
   }
   assert.match((await warnings('m.test/restic:0.17.3'))[0]?.text ?? '', /^backups run restic 0\.17\.3, /)
   assert.deepEqual(await warnings(defaultResticImage), [])
+})
+
+test('the advice after a failover promises no old copy, and names none that a user has removed', async () => {
+  const advice = async (isRemoved: boolean) => {
+    const { open } = await statusAfter((tx) => {
+      tx.create('nodes', newObject(aNode({ id: 'old' })))
+      tx.update('localVolumes', ensureCopy(tx, { type: 'volume', source: 'data' }, 'old').id, {
+        oldSinceMs: 1,
+      })
+      const snapshot = { repository: '', generation: 0, id: '', atMs: 0, bytes: 0 }
+      tx.create('volumeMoves', {
+        ...newMove,
+        id: 'move',
+        state: 'done',
+        volumes: ['data'],
+        replace: true,
+        from: { nodeId: 'old', hostname: 'old' },
+        to: { nodeId: 'new', hostname: 'new' },
+        restore: { snapshot, sources: [], replica: 'db.1', names: ['data'] },
+        failover: { lostAtMs: 0, downSinceMs: 0 },
+      })
+      if (isRemoved) noteRemoval(tx, 'old', { name: 'data', atMs: 2 })
+    })
+    return open.find(({ kind }) => kind === 'failover')?.advice[0]?.text ?? ''
+  }
+  assert.match(await advice(false), /look in data on old. A prune of its volumes deletes them/)
+  assert.match(await advice(true), /^The old files on old have since been removed/)
 })
