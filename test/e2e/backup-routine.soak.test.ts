@@ -89,12 +89,13 @@ suite('backups of odd data, and through routine work', { skip }, () => {
     assert.equal(await lab.inTask('db', 'cat /d/file'), 'first')
   })
 
-  test('backups to a wiped bucket fail until the target is set again', async () => {
+  test('backups to a wiped bucket fail until the target was off', async () => {
     await lab.bucket.kill()
     await lab.run(`rm -r ${lab.bucket.folder}/backups`)
     await lab.bucket.start(lab.hosts.outside)
     assert.match(await lab.run('skep backup now db', 1), /there is no repository/)
-    await lab.run(`${target} && skep backup now`)
+    assert.match(await lab.run(target, 1), /there is no repository/)
+    await lab.run(`skep backup target off && ${target} && skep backup now`)
   })
 
   test('no log has a secret', () => {

@@ -55,10 +55,11 @@ const short = { ...long, timeoutMs: 10 * 60_000 }
 export const backupCalls = {
   open: defineNodeCall({
     name: 'open-repository',
-    request: Type.Object({ repository, swarmId: Text }),
+    request: Type.Object({ repository, swarmId: Text, mustExist: Type.Optional(Type.Boolean()) }),
     reply: Type.Object({ isEmpty: Type.Boolean() }),
     limits: short,
   }),
+  create: defineNodeCall({ name: 'create-repository', request: repository, reply: Nothing, limits: short }),
   list: defineNodeCall({
     name: 'list-snapshots',
     request: Type.Object({
@@ -80,7 +81,6 @@ export const backupCalls = {
     name: 'save-volumes',
     request: Type.Object({
       ...dataCopy,
-      mayCreate: Type.Boolean(),
       /** Set for the first copy of `mode=stop` and `mode=pause`. */
       isBase: Type.Boolean(),
       /** Set for the second copy: the time since the first one was requested. */

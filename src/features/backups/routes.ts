@@ -46,6 +46,7 @@ import {
   backupPlans,
   checkTakeOver,
   findBackup,
+  hasBackupsIn,
   isRebuilding,
   outermost,
   replicaData,
@@ -69,6 +70,8 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     ownNode().call(backupCalls.open, {
       repository: accessTo(target, swarmRepository),
       swarmId: existingCluster(view).id,
+      mustExist:
+        target.url === existingCluster(view).backupTarget?.url && hasBackupsIn(view, swarmRepository),
     })
 
   /** Like `openTarget`, but a restored swarm writes not even a lock among the backups of its original. */

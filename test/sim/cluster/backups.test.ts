@@ -401,6 +401,21 @@ history(
   },
 )
 
+history('a repository that has vanished is created again only after the target was off', async (shop) => {
+  await shop.start([], { 'skep.backup': '@yearly' })
+  await shop.backUp()
+  const { control } = shop.cluster.leader?.manager ?? assert.fail()
+  shop.bucket.repositories.delete(repository)
+  await pause(shop.cluster.world, 1000)
+  await control.setBackupTarget({ target: { ...target, image: 'restic:new' }, isEmpty: false })
+  await control.startBackup({ name: 'shop', check: false })
+  await shop.until('the failure', () => /shop_db.1 failed: .*no repository/.test(shop.problems()))
+  await control.setBackupTarget({})
+  await control.setBackupTarget({ target, isEmpty: false })
+  await shop.backUp()
+  assert.equal(shop.bucket.published(repository).length, 1)
+})
+
 history('the status notices data whose backups have lapsed', async (shop) => {
   await shop.start([], { 'skep.backup': '@yearly' })
   await shop.backUp()

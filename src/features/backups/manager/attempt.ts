@@ -13,11 +13,18 @@ import { formatDuration, nanosPerMs } from '../../../model/duration.js'
 import { serviceNameIn, replicaName, volumeKey, volumeOn } from '../../../model/local-volumes.js'
 import type { BackupRun, BackupTarget, LocalVolume, SavedSnapshot, Task } from '../../../model/objects.js'
 import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
-import type { Tx } from '../../../store/store.js'
+import type { Store, Tx } from '../../../store/store.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import type { Callee } from '../../../wire/rpc/index.js'
 import { backupCalls, type Repository } from '../calls.js'
-import { awaitsBackupKey, copiesToHold, subjectOf, type BackupPlan, type DataPlan } from './plans.js'
+import {
+  awaitsBackupKey,
+  copiesToHold,
+  hasBackupsIn,
+  subjectOf,
+  type BackupPlan,
+  type DataPlan,
+} from './plans.js'
 import { withProgress } from './progress.js'
 
 const pollMs = 50
@@ -28,6 +35,7 @@ const patienceMs = 120_000
 const maxSwarmCopies = 3
 
 export interface BackupContext extends SuccessorContext {
+  readonly store: Store
   readonly ownNodeId: string
 }
 
@@ -132,6 +140,10 @@ export class BackupAttempt {
     }
     if (this.#activeTasks(plan).some((task) => isRunning(task) && task.nodeId !== this.#nodeId))
       throw new Error('it runs on another node than its recorded data')
+    if (!hasBackupsIn(store.view, plan.repository)) {
+      const { calleeOf, ownNodeId } = this.#context
+      await calleeOf(ownNodeId).call(backupCalls.create, this.#task.repository, { signal: this.#signal })
+    }
     if (rules.before !== undefined) await this.#runBefore(plan, rules.before)
     // With `stop` and `pause`, this copy is only a base for the next one, which then has little to do.
     const firstAtMs = env.monotonicMs()
@@ -180,7 +192,7 @@ export class BackupAttempt {
    * Checks that the node has the data that the replica last wrote, and saves it as a draft.
    * @param baseAtMs when the first copy began, in monotonic time, if this is the second one.
    */
-  async #saveCopies({ id, copies, repository, rules }: DataPlan, signal: AbortSignal, baseAtMs?: number) {
+  async #saveCopies({ id, copies, rules }: DataPlan, signal: AbortSignal, baseAtMs?: number) {
     const { env, store } = this.#context
     const { view } = store
     const step = baseAtMs === undefined ? 'copying' : 'copying changes'
@@ -206,16 +218,13 @@ export class BackupAttempt {
       replicaTag(id),
       `data=${createHash('sha256').update(folders.join()).digest('hex').slice(0, 12)}`,
     ]
-    const mayCreate = !view.backups
-      .unsorted()
-      .some((job) => job.repository === repository && (job.last?.atMs ?? 0) > (this.#target.setAtMs ?? 0))
     const args = { ...this.#task, volumes, tags }
     const draft = await this.#copy(step, signal, (options) => {
       this.#copiedAt = { atMs: env.nowMs(), clusterMs: store.clock.nowMs() }
       const age = baseAtMs !== undefined && { baseAgeMs: env.monotonicMs() - baseAtMs }
       const isBase = rules.mode !== 'live' && !age
       if (!age || rules.mode !== 'pause')
-        return this.#callee.call(backupCalls.save, { ...args, ...age, mayCreate, isBase }, options)
+        return this.#callee.call(backupCalls.save, { ...args, ...age, isBase }, options)
       const pause = {
         keys: copiesToHold(view, copies, this.#nodeId).map(volumeKey),
         maxMs: Math.ceil(rules.maxStopMs),

@@ -5,7 +5,7 @@ import type { WorkQueue } from '../../../env/work-queue.js'
 import { activeMoveOf } from '../../../manager/data/moves.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../../../manager/loop/loop.js'
 import type { Work } from '../../../manager/loop/work.js'
-import { hasPlace, Turns, withinLimit, type CopyPlaces } from '../../../manager/transfer/turns.js'
+import { Turns, withinLimit } from '../../../manager/transfer/turns.js'
 import { maxClockStepMs } from '../../../model/backups.js'
 import { clusterOf, existingCluster } from '../../../model/cluster-of.js'
 import { errorText, hasReason } from '../../../model/errors.js'
@@ -21,16 +21,16 @@ import {
   checkPlan,
   ensureBackupJob,
   isRebuilding,
+  periodOf,
   requestBackup,
   swarmPlan,
   type BackupPlan,
 } from './plans.js'
+import { hasTurn } from './turns.js'
 
 const retryBackoff = { firstMs: 30_000, maxMs: 3600_000 }
 /** The wall clock can step, so the loop does not rely on one long timer. */
 const recheckMs = 10_000
-/** The places of each node for backups of data, and those of the leader for checks. */
-const places: CopyPlaces = { count: 1, turnMs: 60_000 }
 /** A frequent job has its repository checked after this many backups, because only a check deletes old ones. */
 const backupsPerCheck = 288
 /** A backup of data requests one of the swarm after this time, even if `outlineOf` is the same. */
@@ -39,10 +39,7 @@ const swarmEveryMs = 3600_000
 interface RunningAttempt {
   /** The attempt ends when its `basisOf` changes. */
   readonly basis: string
-  /** Its repository, which no other attempt uses meanwhile. */
-  readonly owner: string
-  /** Names the places that it competes for. */
-  readonly lane: string
+  readonly plan: BackupPlan
   /** Monotonic time. */
   readonly startedAtMs: number
 }
@@ -94,6 +91,8 @@ class BackupLoop implements Loop {
       const [job, plan, isNeeded] = [tx.backups.get(id), plans.get(id), neededIn(tx).has(id)]
       if (job?.run !== undefined && !this.#running.has(id)) endRun(tx, id, { isRequested: true })
       if (job !== undefined && !isNeeded && !this.#queue.errors.isSuspect(id)) retire(tx, id)
+      // A rebuild finds a replica's first backup only if the saved swarm has its service.
+      if (plan?.kind === 'data' && job === undefined && this.#isSwarmStale(tx)) requestBackup(tx, swarmPlan)
       if (plan !== undefined && isDue(ensureBackupJob(tx, plan), plan, tx)) requestBackup(tx, plan)
     }
     const ids = new Set([...view.backups.list().map(({ id }) => id), ...plans.keys()])
@@ -115,24 +114,19 @@ class BackupLoop implements Loop {
       env,
       store: { view },
     } = this.#context
-    const { id, kind, repository: owner } = plan
+    const { id, repository } = plan
     const nowMs = env.monotonicMs()
-    const lane = kind === 'data' ? `node ${this.#nodeOf(plan)}` : `kind ${kind}`
     const running = Array.from(this.#running.values(), (one) => ({ ...one, ageMs: nowMs - one.startedAtMs }))
     const state = view.nodes.get(this.#nodeOf(plan))?.status.state ?? 'down'
+    const checkWaits = view.backups.get(checkPlan(repository).id)?.isRequested === true
     if (
       this.#running.has(id) ||
-      running.some((other) => other.owner === owner) ||
-      !hasPlace(
-        places,
-        running.filter((other) => other.lane === lane),
-        owner,
-      ) ||
+      !hasTurn(plan, running, { periodMs: periodOf(plan, env.nowMs()), checkWaits }) ||
       yieldsToMove(view, plan) ||
       (state !== 'ready' && state !== 'down')
     )
       return false
-    this.#running.set(id, { basis: this.#basisOf(plan), owner, lane, startedAtMs: nowMs })
+    this.#running.set(id, { basis: this.#basisOf(plan), plan, startedAtMs: nowMs })
     this.#queue.run(id, (signal) => {
       const ended = new AbortController()
       return withAnySignal([signal, ended.signal], (until) => this.#attempt(plan, target, until)).finally(

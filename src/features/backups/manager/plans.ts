@@ -40,8 +40,11 @@ export const swarmPlan = {
   schedule: '0 0,12 * * *',
 } as const
 const checkSchedule = '0 5 * * 0'
-/** A job that has neither succeeded nor failed is overdue after this many periods of its schedule, within these limits. */
-const overdue = { periods: 3, minMs: 30 * 60_000, maxMs: 6 * 3600_000 } as const
+/**
+ * A job that has neither succeeded nor failed is overdue after this many periods of its schedule, within these limits.
+ * A running job gets more time, because a large change takes long to copy.
+ */
+const overdue = { periods: 3, minWaitMs: 5 * 60_000, minRunMs: 30 * 60_000, maxMs: 6 * 3600_000 } as const
 
 export const checkPlan = (repository: string): BackupPlan => ({
   kind: 'check',
@@ -177,18 +180,30 @@ export function awaitsBackupKey(view: View): boolean {
   return rotation !== undefined && !hasReached(rotation, 'backups')
 }
 
-/** Says why a job has failed or is overdue, if it is either. @param nowMs cluster time. */
-export function backupFault(view: View, { id, schedule }: BackupPlan, nowMs: number): string | undefined {
-  if (isRebuilding(view)) return rebuildingText
-  const { failure, run, dueSinceMs = nowMs, last } = view.backups.get(id) ?? {}
-  if (failure !== undefined) return failure.error
-  if (nowMs - dueSinceMs < overdue.minMs) return undefined
+/** Returns the milliseconds between a job's next two runs. */
+export function periodOf({ schedule }: BackupPlan, afterMs: number): number {
   const timetable = timetableOf({ schedule, timezone: 'UTC' })
-  const nextMs = timetable.after(last?.atMs ?? 0)
+  const nextMs = timetable.after(afterMs)
+  return timetable.after(nextMs) - nextMs
+}
+
+/** Whether the target has had a backup in this repository. Skep must then not create it again, which would hide a loss. */
+export function hasBackupsIn(view: View, repository: string): boolean {
+  return view.backups.unsorted().some((job) => job.repository === repository && job.last !== undefined)
+}
+
+/** Says why a job has failed or is overdue, if it is either. @param nowMs cluster time. */
+export function backupFault(view: View, plan: BackupPlan, nowMs: number): string | undefined {
+  if (isRebuilding(view)) return rebuildingText
+  const { failure, run, dueSinceMs = nowMs, last } = view.backups.get(plan.id) ?? {}
+  if (failure !== undefined) return failure.error
+  if (nowMs - dueSinceMs < (run === undefined ? overdue.minWaitMs : overdue.minRunMs)) return undefined
   // The first copy takes much longer than the others.
-  const periodMs = last === undefined ? Infinity : timetable.after(nextMs) - nextMs
+  const periodMs = last === undefined ? Infinity : periodOf(plan, last.atMs)
   if (nowMs - dueSinceMs < Math.min(overdue.periods * periodMs, overdue.maxMs)) return undefined
-  return run === undefined ? 'it waits for its node, a move or another backup' : `it is still ${run.step}`
+  return run === undefined
+    ? 'it waits for its node, a move, a check or another backup'
+    : `it is still ${run.step}`
 }
 
 /** @throws {SwarmError} FailedPrecondition if the swarm has no target. */

@@ -2,7 +2,7 @@ import { join, posix } from 'node:path'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { IoEnv } from '../../../env/io.js'
-import { chooseSnapshot, swarmTag } from '../../../model/backups.js'
+import { chooseSnapshot, locationOf, swarmTag } from '../../../model/backups.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { parseVolumeName, type VolumeName } from '../../../model/local-volumes.js'
 import { maxCopyMs } from '../../../wire/calls/volume-calls.js'
@@ -40,6 +40,8 @@ export class NodeBackups {
   readonly #place: ResticPlace
   /** The running call of each job. */
   readonly #jobs = new Map<string, { readonly abort: AbortController; restic?: Restic }>()
+  /** The last `#create` of each repository, until it ends. */
+  readonly #creations = new Map<string, Promise<unknown>>()
 
   /** @param place runs restic. */
   constructor(host: PartHost, place: ResticPlace = resticContainers(host)) {
@@ -51,6 +53,7 @@ export class NodeBackups {
   calls(volumes: NodeVolumes): readonly Handler[] {
     return [
       handle(backupCalls.open, (args, { signal }) => this.#open(args, signal)),
+      handle(backupCalls.create, (args, { signal }) => this.#create(args, signal)),
       handle(backupCalls.list, async (args, { signal }) => {
         const snapshots = await this.#with(args, { onlyLists: true }, signal, (restic) =>
           restic.list(args.tag, args.paths),
@@ -118,13 +121,27 @@ export class NodeBackups {
     })
   }
 
+  /** Creates a stack's repository unless it exists. Only the leader does, in turn: two runs of `init` would damage it. */
+  async #create(repository: Repository, signal: AbortSignal): Promise<null> {
+    const name = locationOf(repository)
+    const creation = Promise.allSettled([this.#creations.get(name)]).then(() =>
+      this.#with({ repository }, { onlyLists: true }, signal, async (restic) => {
+        await restic.checkFolder()
+        await restic.open()
+      }),
+    )
+    this.#creations.set(name, creation)
+    await creation.finally(() => this.#creations.get(name) === creation && this.#creations.delete(name))
+    return null
+  }
+
   /** Tries a new target. A new swarm must not hide the backups of a lost one behind its own. */
-  #open({ repository, swarmId }: BackupArgs<'open'>, signal: AbortSignal) {
+  #open({ repository, swarmId, mustExist }: BackupArgs<'open'>, signal: AbortSignal) {
     return this.#place(repository, { onlyLists: true }, signal, (run) =>
       withDeadline(this.#env, openTimeoutMs, async (late) => {
         const snapshots = await withAnySignal([signal, late], async (until) => {
           const restic = new Restic(repository, run, until)
-          return restic.open().then(() => restic.list())
+          return restic.open(mustExist).then(() => restic.list())
         }).catch((error: unknown) => {
           throw late.aborted
             ? wrongState(`${repository.url} does not answer: check the URL and the firewall`)
@@ -160,7 +177,7 @@ export class NodeBackups {
     return this.#with(args, { taskMounts }, signal, async (restic) => {
       if (isBase) await restic.flush(paths)
       if (sinceMs !== undefined) await restic.markChanged(paths, sinceMs)
-      return restic.save(paths, args.tags, args.mayCreate)
+      return restic.save(paths, args.tags)
     })
   }
 
@@ -176,7 +193,7 @@ export class NodeBackups {
       const archive = join(swarmFolder, archiveName)
       try {
         await files.write(archive, await archiveState(args.key), 0o600)
-        return await restic.save(['/swarm'], [swarmTag(args.swarmId)], false)
+        return await restic.save(['/swarm'], [swarmTag(args.swarmId)])
       } finally {
         await files.remove(archive)
       }

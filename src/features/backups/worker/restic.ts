@@ -115,11 +115,18 @@ export class Restic {
   }
 
   /** Creates the repository unless it exists. Otherwise writes a lock, to show that it can be written. */
-  async open(): Promise<void> {
+  async open(mustExist = false): Promise<void> {
     await this.#restic(['cat', 'config'], { patienceS: patience.brief }).catch((error: unknown) => {
-      if (!endedWith(error, exitCodes.noRepository)) throw error
+      if (mustExist || !isMissingRepository(error)) throw error
       return this.#restic(['init'], { patienceS: patience.brief })
     })
+  }
+
+  /** Fails if the target is a folder that lacks the swarm's repository, as a bare mount point does. */
+  async checkFolder(): Promise<void> {
+    const { url } = this.#repository
+    if (url.startsWith('/') && !(await this.#succeeds('test', '-e', `${targetFolder}/swarm/config`)))
+      throw new ResticError(`${url} lacks the swarm's backups: mount it on all nodes, or ${damageAdvice}`)
   }
 
   /**
@@ -150,15 +157,8 @@ export class Restic {
   /**
    * Saves a draft. It fails if a file is unreadable, unless it is gone.
    * @param paths must be absolute, or restic drops the owner of their roots.
-   * @param mayCreate false if the repository must exist, because it has had backups.
    */
-  async save(
-    paths: readonly string[],
-    tags: readonly string[],
-    mayCreate: boolean,
-    flags: readonly string[] = [],
-  ) {
-    const { url } = this.#repository
+  async save(paths: readonly string[], tags: readonly string[], flags: readonly string[] = []) {
     const args = [
       'backup',
       '--host',
@@ -171,14 +171,12 @@ export class Restic {
       ...paths,
     ]
     // The pipes of `prepareSave` open only once.
-    const copy = () => this.#backUp(args, flags.length === 0 ? maxCopies : 1)
-    const result = await copy().catch(async (error: unknown) => {
-      if (!mayCreate || !endedWith(error, exitCodes.noRepository)) throw error
-      if (url.startsWith('/') && !(await this.#succeeds('test', '-e', `${targetFolder}/swarm/config`)))
-        throw new ResticError(`${url} is not the folder that the managers use: mount it on all nodes`)
-      await this.#restic(['init'])
-      return copy()
-    })
+    const result = await this.#backUp(args, flags.length === 0 ? maxCopies : 1).catch(
+      async (error: unknown) => {
+        if (isMissingRepository(error)) await this.checkFolder()
+        throw error
+      },
+    )
     return { id: result.snapshot_id ?? '', bytes: result.total_bytes_processed ?? 0 }
   }
 
@@ -192,7 +190,7 @@ export class Restic {
         throw new ResticError(`'${line}' failed in restic's container`)
     }
     await script('mkfifo /opened /proceed')
-    const draft = this.save(paths, tags, false, ['--exclude-file=/opened', '--exclude-file=/proceed'])
+    const draft = this.save(paths, tags, ['--exclude-file=/opened', '--exclude-file=/proceed'])
     await Promise.race([script('echo >/opened'), draft])
     return { draft, proceed: () => script('echo >/proceed') }
   }
@@ -308,7 +306,8 @@ export class Restic {
   async #checkPacks(): Promise<void> {
     let lost = 0
     const excuses = (line: string) => {
-      if (/^pack [0-9a-f]+: /.test(line)) lost++
+      // The packs of a backup that is still running are in no index yet.
+      if (/^pack [0-9a-f]+: (?!not referenced)/.test(line)) lost++
       return false
     }
     await this.#restic(['check'], { script: listPacksScript, excuses })
@@ -392,7 +391,7 @@ export class Restic {
     const reasons: Readonly<Record<number, string>> = {
       [exitCodes.wrongPassword]: `the key does not open ${name}: use the key file that created it. A key from 'skep keys rotate' needs the URL that ends in its folder key-…`,
       [exitCodes.killed]: `restic ${args[0]} on ${name} was killed, probably for its use of memory or disk: ${cleaningAdvice}`,
-      [exitCodes.noRepository]: `there is no repository at ${name}: check the URL, or start a new one with 'skep backup target'`,
+      [exitCodes.noRepository]: `there is no repository at ${name}: check the URL. If it is gone, ${damageAdvice}`,
     }
     const reason = `restic ${args[0]} on ${name} ended with code ${exitCode}: ${errors.join('; ')}`
     throw new ResticError(reasons[exitCode] ?? reason, exitCode)

@@ -118,7 +118,7 @@ test("credentials come from a shell's or AWS's file, and a URL holds no password
   const profile = '[default]\r\naws_access_key_id = id\r\naws_secret_access_key = a/b+c\r\n'
   for (const credentials of [
     profile,
-    'export AWS_ACCESS_KEY_ID="id"\nAWS_SECRET_ACCESS_KEY=a/b+c\nLD_PRELOAD=x',
+    'export AWS_ACCESS_KEY_ID="id"\nAWS_SECRET_ACCESS_KEY=a/b+c # new\n# AWS_SECRET_ACCESS_KEY=old',
   ])
     assert.deepEqual(variablesOf({ url, credentials }), expected)
   assert.throws(() => variablesOf({ url, credentials: profile + profile }), /each once/)
@@ -316,16 +316,18 @@ test('a frequent backup is overdue sooner than a daily one', async () => {
     tx.update('backups', swarmPlan.id, { dueSinceMs: 0, last: { atMs: 0, bytes: 1 } }),
   )
   const minutesFor = (schedule: string) =>
-    [29, 30, 179, 180, 359, 360].find((minutes) =>
+    [4, 5, 29, 30, 179, 180, 359, 360].find((minutes) =>
       backupFault(view, { ...swarmPlan, schedule }, minutes * 60_000),
     )
-  assert.deepEqual(['* * * * *', '@hourly', '@daily'].map(minutesFor), [30, 180, 360])
+  assert.deepEqual(['* * * * *', '@hourly', '@daily'].map(minutesFor), [5, 180, 360])
+  const run = { step: 'copying', doneBytes: 0, totalBytes: 0 } as const
+  await store.update((tx) => tx.update('backups', swarmPlan.id, { run }))
+  assert.equal(minutesFor('* * * * *'), 30)
 })
 
-test('a REST server gets only its own variables, and one folder for each repository', () => {
+test('a REST server gets its own variables, and one folder for each repository', () => {
   const url = 'rest:https://host/me'
-  const credentials =
-    'RESTIC_REST_USERNAME=me\r\nexport RESTIC_REST_PASSWORD="a b"\nRESTIC_PASSWORD_COMMAND=x'
+  const credentials = 'RESTIC_REST_USERNAME=me\r\nexport RESTIC_REST_PASSWORD="a b"'
   assert.deepEqual(variablesOf({ url, credentials }), ['RESTIC_REST_USERNAME=me', 'RESTIC_REST_PASSWORD=a b'])
   assert.throws(() => variablesOf({ url, credentials: 'RESTIC_REST_USERNAME=me' }), /each once/)
   assert.throws(
@@ -336,4 +338,21 @@ test('a REST server gets only its own variables, and one folder for each reposit
   const location = locationOf(accessTo(second, 'stacks/shop'))
   assert.match(location, /\/me\/key-\w{8}\.stacks\.shop$/)
   assert.equal(locationOf(accessTo(withNewKey(second, 'third'), 'stacks/shop', 1)), location)
+})
+
+test('each setting of the credentials reaches restic, or is refused by its name', () => {
+  const proxies = 'HTTP_PROXY=http://me:a#b@proxy:3128\nexport https_proxy="http://proxy"\n  NO_PROXY=a, b'
+  const expected = ['HTTP_PROXY=http://me:a#b@proxy:3128', 'HTTPS_PROXY=http://proxy', 'NO_PROXY=a, b']
+  for (const url of [target.url, 'rest:https://host']) {
+    assert.deepEqual(variablesOf({ url, credentials: proxies }), expected)
+    for (const name of ['LD_PRELOAD', 'RESTIC_PASSWORD_COMMAND', 'RESTIC_CACERT'])
+      assert.throws(() => variablesOf({ url, credentials: `${name}=x` }), new RegExp(`set ${name}, `))
+    assert.throws(() => variablesOf({ url, credentials: 'a+secret=' }), /each once/)
+  }
+  assert.deepEqual(variablesOf({ ...target, credentials: 'region = eu\noutput = json' }), [
+    'AWS_DEFAULT_REGION=eu',
+  ])
+  const credentials = `-----BEGIN PRIVATE KEY-----\nab==\n-----END PRIVATE KEY-----\nhost ssh-rsa ab=\n${proxies}`
+  for (const url of ['sftp:me@host:/backups', '/backups'])
+    assert.throws(() => variablesOf({ url, credentials }), /set HTTP_PROXY, /)
 })

@@ -32,11 +32,7 @@ test('a copy may lack a file that was deleted meanwhile, but no other', async ()
   const end =
     '{"message_type":"exit_error","code":3,"message":"Warning: at least one source file could not be read"}'
   const save = (...errors: readonly string[]) =>
-    resticThat(3, ['{"snapshot_id":"1","total_bytes_processed":2}'], [...errors, end, '']).save(
-      ['/d'],
-      [],
-      false,
-    )
+    resticThat(3, ['{"snapshot_id":"1","total_bytes_processed":2}'], [...errors, end, '']).save(['/d'], [])
   const gone = error('/d/gone', 'no such file or directory')
   assert.deepEqual(await save(gone), { id: '1', bytes: 2 })
   const beside = [
@@ -115,7 +111,7 @@ test('long lines neither reach an error nor hide the next line', async () => {
   for (const errors of [[long, long, long], [`retrying after 1m0s: ${long}`]])
     await assert.rejects(resticThat(1, [], errors).tidy(), ({ message }: Error) => message.length < 2000)
   const pieces = [`{"current_files":["${long}`, long, '"]}\n{"snapshot_id":"1"}']
-  assert.equal((await resticPrinting(pieces).save([], [], false)).id, '1')
+  assert.equal((await resticPrinting(pieces).save([], [])).id, '1')
 })
 
 test('a restic that was killed is no empty list', async () => {
@@ -143,7 +139,7 @@ test('a copy is repeated if a link has vanished before restic could read its tar
     3,
     JSON.stringify({ error: { message }, during: 'archival', item: '/d/l' }),
   ])
-  await restic.save(['/d'], [], false)
+  await restic.save(['/d'], [])
   assert.deepEqual(verbs, ['backup', 'backup'])
 })
 

@@ -8,6 +8,10 @@ import { ensureCopy } from '../../../../src/manager/data/copies.js'
 import { recordImages } from '../../../../src/manager/policy/local-images.js'
 import { obstaclesOn } from '../../../../src/manager/scheduler/index.js'
 import { backupLoop } from '../../../../src/features/backups/manager/backup-loop.js'
+import { checkPlan, type DataPlan } from '../../../../src/features/backups/manager/plans.js'
+import { hasTurn } from '../../../../src/features/backups/manager/turns.js'
+import { backupRulesOf } from '../../../../src/model/backups.js'
+import { parseVolumeName } from '../../../../src/model/local-volumes.js'
 import { hasPlace, Turns } from '../../../../src/manager/transfer/turns.js'
 import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
 import { stackLabel } from '../../../../src/model/stack.js'
@@ -44,7 +48,7 @@ test('owners take turns, also if each round has room for one copy', () => {
   }
 })
 
-/** Stack `hog` has six services and `shop` has one, all with data on node a. Each copy of `hog` stalls. */
+/** Stack `hog` has six slow services and a database, and `shop` has one, all with data on node a. Each copy of `hog_N` stalls. */
 async function setUp(t: TestContext, duringSwarmCopy: () => Promise<unknown> = () => Promise.resolve()) {
   const env = new SimulatedEnv()
   const store = instantStore(env)
@@ -59,7 +63,7 @@ async function setUp(t: TestContext, duringSwarmCopy: () => Promise<unknown> = (
   const stalled: string[] = []
   const { call } = managersReplying((name, request) => {
     if (name === 'save-swarm') return duringSwarmCopy().then(() => draft)
-    if (!/^(save-volumes|tidy|receive)/.test(name) || !JSON.stringify(request).includes('hog'))
+    if (!/^(save-volumes|tidy|receive)/.test(name) || !JSON.stringify(request).includes('hog_'))
       return Promise.resolve(replies[name] ?? {})
     stalled.push(name)
     return new Promise(() => undefined)
@@ -71,8 +75,8 @@ async function setUp(t: TestContext, duringSwarmCopy: () => Promise<unknown> = (
     for (const id of ['a', 'b']) tx.create('nodes', newObject(aNode({ id, description: { Hostname: id } })))
   })
   const names = [...Array.from({ length: 6 }, (_, at) => `hog_${at}`), 'shop_db']
-  for (const Name of names) {
-    const [stack = ''] = Name.split('_')
+  for (const Name of [...names, 'hog-db']) {
+    const [stack = ''] = Name.split(/[_-]/)
     const Labels = { [stackLabel]: stack, 'skep.backup': '@yearly', 'skep.backup.mode': 'live' }
     const Mounts = [{ Type: 'volume', Source: Name, Target: '/data' }]
     await control.createService({
@@ -93,12 +97,17 @@ async function setUp(t: TestContext, duringSwarmCopy: () => Promise<unknown> = (
     env.advance(hours * 3600_000)
     return pass(60_000)
   }
-  return { store, view: store.view, control, names, stalled, pass, jump }
+  const relabel = (name: string, labels: Readonly<Record<string, string>>) => {
+    const [{ id, version, spec } = assert.fail()] = store.view.services.by('name', name)
+    const next = { ...spec, Labels: { ...spec.Labels, ...labels } }
+    return control.updateService({ id, version, spec: next, registryAuthFrom: 'spec', rollback: 'none' })
+  }
+  return { relabel, store, view: store.view, control, names, stalled, pass, jump }
 }
 
 const target = { url: '/backups', credentials: '', key: 'key', image: 'restic' }
 
-test("a stack's stalled backups delay another stack's by one turn, and end at the time limit", async (t) => {
+test("a stack's stalled backups delay another stack's by their turns, and end at the time limit", async (t) => {
   const { view, control, stalled, pass, jump } = await setUp(t)
   await control.setBackupTarget({ target })
   await control.startBackup({ name: 'hog', check: false })
@@ -106,12 +115,12 @@ test("a stack's stalled backups delay another stack's by one turn, and end at th
   await control.startBackup({ name: 'shop', check: false })
   await pass(30_000)
   assert.equal(view.backups.get('shop_db.1')?.last, undefined)
-  await pass(50_000)
+  await pass(170_000)
   assert.equal(view.backups.get('shop_db.1')?.last?.bytes, 1)
-  assert.deepEqual(stalled, ['save-volumes'])
+  assert.deepEqual(stalled, ['save-volumes', 'save-volumes', 'save-volumes'])
   await jump(49)
   const errors = view.backups.list().flatMap(({ failure }) => failure?.error ?? [])
-  assert.match(errors.join('\n'), /^it has not finished within 48 hours.*$/)
+  assert.match(errors.join('\n'), /^it has not finished within 48 hours.*(\n.*48 hours.*){2}$/)
 })
 
 test("a stack's stalled moves hold up only its own, which stop no task meanwhile, and all end at the time limit", async (t) => {
@@ -164,19 +173,58 @@ test("the swarm's backup ends although a new image is deployed during each copy"
 })
 
 test('a backup each minute brings frequent checks, and saves the swarm hourly or after a change', async (t) => {
-  const { view, control, pass } = await setUp(t)
-  const relabel = (labels: Readonly<Record<string, string>>) => {
-    const [{ id, version, spec } = assert.fail()] = view.services.by('name', 'shop_db')
-    const next = { ...spec, Labels: { ...spec.Labels, ...labels } }
-    return control.updateService({ id, version, spec: next, registryAuthFrom: 'spec', rollback: 'none' })
-  }
+  const { view, control, pass, relabel } = await setUp(t)
   const counts = () =>
     ['shop_db.1', '(swarm)', '(check of stacks/shop)'].map((id) => view.backups.get(id)?.successes)
-  await relabel({ 'skep.backup': '* * * * *' })
+  await relabel('shop_db', { 'skep.backup': '* * * * *' })
   await control.setBackupTarget({ target })
   await pass(290.5 * 60_000)
   assert.deepEqual(counts(), [290, 6, 1])
-  await relabel({ release: '2' })
+  await relabel('shop_db', { release: '2' })
   await pass(120_000)
   assert.deepEqual(counts(), [292, 7, 1])
+})
+
+test('a database misses no backup while others of its stack and node are slow, and a check waits for them', async (t) => {
+  const { view, control, pass, relabel } = await setUp(t)
+  await relabel('hog-db', { 'skep.backup': '* * * * *' })
+  await control.setBackupTarget({ target })
+  for (const name of ['hog_0', 'hog_1', 'hog_2']) await control.startBackup({ name, check: false })
+  await pass(4.9 * 60_000)
+  await control.startBackup({ name: 'hog', check: true })
+  await pass(4 * 60_000)
+  assert.equal(view.backups.get('hog-db.1')?.successes, 8)
+  assert.equal(view.backups.get('(check of stacks/hog)')?.isRequested, true)
+})
+
+test('a backup waits only for the same files, the halt of a sibling, a check, and the limit of its stack', async (t) => {
+  const { store } = await setUp(t)
+  const job = async (id: string, source: string, nodeId: string, mode = 'stop'): Promise<DataPlan> => ({
+    kind: 'data',
+    id,
+    repository: 'shop',
+    schedule: '@daily',
+    rules: backupRulesOf({ 'skep.backup': '@daily', 'skep.backup.mode': mode }) ?? assert.fail(),
+    copies: [await store.update((tx) => ensureCopy(tx, parseVolumeName(source), nodeId))],
+  })
+  const daily = { periodMs: 86_400_000, checkWaits: false }
+  const slow = { plan: await job('db.1', '/srv', 'a'), ageMs: 3600_000 }
+  const [near, far] = [await job('web.1', 'files', 'a'), await job('web.1', '/srv', 'b')]
+  for (const plan of [near, far, await job('db.2', '/srv', 'b', 'live'), checkPlan('blog')])
+    assert.ok(hasTurn(plan, [slow], daily), plan.id)
+  for (const plan of [
+    await job('web.1', '/srv/files', 'a'),
+    await job('db.2', '/srv', 'b'),
+    checkPlan('shop'),
+  ])
+    assert.ok(!hasTurn(plan, [slow], daily), plan.id)
+  assert.ok(
+    !hasTurn(
+      near,
+      Array.from({ length: 8 }, () => slow),
+      daily,
+    ),
+  )
+  for (const checkWaits of [true, false])
+    assert.equal(hasTurn(far, [{ ...slow, ageMs: 0 }], { ...daily, checkWaits }), !checkWaits)
 })
