@@ -1,8 +1,10 @@
 import type { Env } from '../env/env.js'
-import { checkMove } from '../manager/control/volume-moves.js'
+import { newId } from '../env/id.js'
+import { checkMove, newMove } from '../manager/control/volume-moves.js'
 import { declaringSpec, isTiedToNode, mayMount } from '../manager/data/mounts.js'
 import { nodeArgument } from '../manager/policy/node-argument.js'
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
+import { MoveStep } from '../manager/transfer/volumes/move-step.js'
 import { SwarmError, wrongState } from '../model/errors.js'
 import {
   localMountsOf,
@@ -21,6 +23,7 @@ import { TaskState } from '../model/task-state.js'
 import { copyOn, hostnameOfCopy, serviceOfReplica, tasksUsing } from '../manager/data/copies.js'
 import { slotKey, type View } from '../store/schema.js'
 import { activeMoveOf } from '../manager/data/moves.js'
+import type { CalleeOf } from '../wire/rpc/index.js'
 import type { DrainPlan } from './schema/drain.js'
 
 type Move = DrainPlan['moves'][number]
@@ -32,7 +35,7 @@ const maxTargets = 3
 /** How many nodes' reasons an obstacle quotes. */
 const maxReasons = 3
 
-/** Predicts what a drain does to the tasks and the data of a node. It reads only the store, and changes nothing. */
+/** Predicts what a drain does to the tasks and the data of a node. It changes no object and no data. */
 export class DrainPlanner {
   readonly #env: Env
   readonly #view: View
@@ -40,8 +43,13 @@ export class DrainPlanner {
   readonly #signal: AbortSignal
   /** The tasks that the plan has moved so far, each with its new node. They take room from later ones. */
   readonly #assumed: Task[] = []
+  /** The bytes that the tried moves bring to each node, by its ID. */
+  readonly #reserved = new Map<string, number>()
+  readonly #calleeOf: CalleeOf | undefined
 
-  constructor(env: Env, view: View, node: Node, signal: AbortSignal) {
+  /** @param calleeOf lets the nodes make the checks of each move. Without it, the plan follows from the store alone. */
+  constructor(env: Env, view: View, node: Node, signal: AbortSignal, calleeOf?: CalleeOf) {
+    this.#calleeOf = calleeOf
     this.#env = env
     this.#view = view
     this.#node = node
@@ -98,8 +106,35 @@ export class DrainPlanner {
       }
       if (targets.length === maxTargets) break
     }
-    if (targets.length > 0) return this.#assume(volumes, targets)
-    return [...reasons].slice(0, maxReasons).join('; ') || 'no other node is ready and active'
+    const refusals: string[] = []
+    for (const [at, target] of targets.entries()) {
+      const refusal = await this.#tryMove(volumes, target)
+      if (refusal === undefined) return this.#assume(volumes, targets.slice(at))
+      refusals.push(refusal)
+    }
+    return (
+      [...new Set([...refusals, ...reasons])].slice(0, maxReasons).join('; ') ||
+      'no other node is ready and active'
+    )
+  }
+
+  /** Makes the checks with which a move begins. @returns the reason why it would fail. */
+  async #tryMove(volumes: readonly string[], { replace, ...to }: Target): Promise<string | undefined> {
+    const [env, calleeOf] = [this.#env, this.#calleeOf]
+    if (calleeOf === undefined) return undefined
+    const from = { nodeId: this.#node.id, hostname: hostnameOf(this.#node) }
+    const meta = { id: newId(env), version: 0, createdAtMs: 0, updatedAtMs: 0 }
+    const move = { ...newMove, ...meta, volumes, from, to, replace }
+    // The move has no record to update.
+    const store = { view: this.#view, update: () => Promise.resolve() }
+    const step = new MoveStep({ env, store, obstaclesOn, calleeOf }, move, this.#signal)
+    try {
+      this.#reserved.set(to.nodeId, await step.check({ reservedBytes: this.#reserved.get(to.nodeId) ?? 0 }))
+      return undefined
+    } catch (error) {
+      if (error instanceof SwarmError) return error.message
+      throw error
+    }
   }
 
   /** Returns the other nodes that take tasks: first those without a copy of the volume, then those with few tasks. */

@@ -42,11 +42,14 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     { schema: drainPlanOperation },
     async ({ access, params, query }, reply) => {
       const movesData = strictBoolean(query, 'moveData')
+      const calleeOf = strictBoolean(query, 'askNodes')
+        ? (id: string) => context.backend.swarm.calleeOf(id)
+        : undefined
       const { view } = await access.manager()
       const { DrainPlanner } = await import('./drain-plan.js')
       return sendJson(
         reply,
-        await new DrainPlanner(env, view, findNode(view, params.id), closing).plan(movesData),
+        await new DrainPlanner(env, view, findNode(view, params.id), closing, calleeOf).plan(movesData),
       )
     },
   )

@@ -69,6 +69,7 @@ test('skep drain on simulated engines', { skip: needs('cli') }, async (t) => {
     assert.match(await drain('--move-data node-3', 1), /Cannot move data of db.1: no other node is ready/)
     await activate('node-2')
     await cluster.node(2).docker.ok('run -d --name box --mount src=data,dst=/d busybox')
+    assert.match(await drain('--move-data --dry-run node-3', 1), /Cannot move data .*in use by container box/)
     assert.match(await drain('--move-data node-3', 1), /in use by container box[^]*did not drain it/)
     assert.ok((await cluster.list()).includes('node-3 ready active'))
     assert.ok((await running(3)).includes('postgres'))

@@ -153,7 +153,9 @@ export class Drain {
   }
 
   #plan(nodeId: string): Promise<DrainPlan> {
-    const request = { id: nodeId, query: { moveData: this.#options.moveData } }
+    // A real move asks the nodes itself.
+    const { moveData, dryRun: askNodes } = this.#options
+    const request = { id: nodeId, query: { moveData, askNodes } }
     return readPatiently(() => call(this.#client, 'GET /skep/v1/nodes/{id}/drain-plan', request), this.#show)
   }
 

@@ -36,7 +36,10 @@ export async function removeHost(
     context,
     host: await examineNodeHost(node),
     managerId: await nodeIdOf(api),
-    drain: await call(api, 'GET /skep/v1/nodes/{id}/drain-plan', { id, query: { moveData: true } }),
+    drain: await call(api, 'GET /skep/v1/nodes/{id}/drain-plan', {
+      id,
+      query: { moveData: true, askNodes: options.dryRun },
+    }),
   })
   if (!(await approve(plan, options))) return
   const print = printerOf(options)

@@ -67,13 +67,21 @@ export function moveVolume(
   })
 }
 
+export const newMove = {
+  state: 'checking',
+  totalBytes: 0,
+  copiedBytes: 0,
+  placeholders: [],
+  backups: [],
+  isCleanedUp: false,
+} as const
+
 export function createMove(
   tx: Tx,
   move: Pick<VolumeMove, 'id' | 'volumes' | 'from' | 'to' | 'replace' | 'restore'>,
 ): { id: string } {
   removeOldMoves(tx)
-  const progress = { totalBytes: 0, copiedBytes: 0, placeholders: [], backups: [], isCleanedUp: false }
-  return { id: tx.create('volumeMoves', { ...move, ...progress, state: 'checking' }).id }
+  return { id: tx.create('volumeMoves', { ...move, ...newMove }).id }
 }
 
 /**

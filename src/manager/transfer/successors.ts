@@ -22,7 +22,7 @@ import type { ObstaclesOn } from '../data/moves.js'
 
 export interface SuccessorContext {
   readonly env: Env
-  readonly store: Store
+  readonly store: Pick<Store, 'view'>
   readonly obstaclesOn: ObstaclesOn
   readonly calleeOf: CalleeOf
 }

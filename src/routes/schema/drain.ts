@@ -70,9 +70,14 @@ export const drainPlanOperation = operation({
   id: 'NodeDrainPlan',
   summary: 'Predict what a drain does',
   description:
-    'Says for each task of the node whether it moves or waits, and which data it leaves. Changes nothing.',
+    'Says for each task of the node whether it moves or waits, and which data it leaves. Changes no object and no data.',
   params: idParams('node'),
-  query: { moveData: flagArgument('Also chooses a target for each volume that services keep on the node.') },
+  query: {
+    moveData: flagArgument('Also chooses a target for each volume that services keep on the node.'),
+    askNodes: flagArgument(
+      'Lets the nodes make the checks of each move. They measure the data, and the target pulls the images.',
+    ),
+  },
   responses: { 200: { description: 'The plan.', schema: DrainPlanSchema } },
   errors: [400, 404, 500, 503],
 })

@@ -80,6 +80,8 @@ export const volumeCalls = {
       labels: Labels,
       replace: Type.Boolean(),
       size: Size,
+      /** Creates no staging volume. */
+      isDryRun: Type.Optional(Type.Boolean()),
       /** Absent for a restore. */
       userMapping: Type.Optional(Type.String()),
     }),

@@ -17,7 +17,7 @@ import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
 import { copyOn, tasksUsing } from '../../data/copies.js'
-import type { Tx, View } from '../../../store/store.js'
+import type { Store, Tx, View } from '../../../store/store.js'
 import {
   abandonMove,
   completeMove,
@@ -37,6 +37,7 @@ const stopPollMs = 100
 const places: CopyPlaces = { count: 4, turnMs: 0 }
 
 export interface MoverContext extends SuccessorContext {
+  readonly store: Pick<Store, 'view'> & { update(change: (tx: Tx) => void): Promise<void> }
   readonly fetchFiles?: FetchFiles | undefined
 }
 
@@ -92,7 +93,7 @@ export class MoveStep {
     if (state === 'stopping') return this.#awaitStop()
     if (state === 'copying') return restore ? this.#fetch(restore) : this.#copy()
     this.#mustHavePlace()
-    return restore ? this.#checkRestore(restore) : this.#check()
+    return restore ? this.#checkRestore(restore) : this.#hold()
   }
 
   /** A move waits for its turn before it stops any task. */
@@ -112,10 +113,19 @@ export class MoveStep {
       throw new SwarmError('Unavailable', 'it waits for earlier moves or restores of its stack')
   }
 
-  /** Checks for problems that would make the move fail, before any task is stopped. */
-  async #check(): Promise<void> {
+  async #hold(): Promise<void> {
+    const totalBytes = await this.check()
+    await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', this.#move.id, { totalBytes })))
+  }
+
+  /**
+   * Checks for problems that would make the move fail, before any task is stopped.
+   * @param dryRun is for a move that is not in the store. Other planned moves take `reservedBytes` on its target.
+   * @returns the bytes that the target needs.
+   */
+  async check(dryRun?: { readonly reservedBytes: number }): Promise<number> {
     const { id: moveId, volumes, from, replace } = this.#move
-    let size = { bytes: 0, inodes: 0 }
+    let size = { bytes: dryRun?.reservedBytes ?? 0, inodes: 0 }
     const checks: ArgsOf<'checkTarget'>[] = []
     for (const name of volumes) {
       await this.#checkUsersFit(name)
@@ -124,14 +134,14 @@ export class MoveStep {
     for (const name of this.#filled) {
       const facts = await this.#call(from, volumeCalls.checkSource, { name })
       size = { bytes: size.bytes + facts.size.bytes, inodes: size.inodes + facts.size.inodes }
-      const args = { ...facts, moveId, name, replace, size }
+      const args = { ...facts, moveId, name, replace, size, ...(dryRun && { isDryRun: true }) }
       await this.#checkTarget(args)
       checks.push(args)
     }
     await this.#prepareSuccessors()
     // The images have taken room and time.
     for (const args of checks) await this.#checkTarget(args)
-    await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', moveId, { totalBytes: size.bytes })))
+    return size.bytes
   }
 
   async #checkTarget(args: ArgsOf<'checkTarget'>): Promise<void> {

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { basename } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import type { AskDeployerFiles } from '../../../model/access.js'
 import { deployerFolders, unpinnedPath } from '../../engine/host-paths.js'
 import { EngineApi } from '../../engine/api.js'
@@ -23,6 +23,9 @@ export interface VolumeUser {
 export const helperLabel = 'com.docker.skep.backup'
 
 const stoppedStates = new Set(['created', 'configured', 'exited', 'stopped', 'removing', 'dead'])
+
+export const nearestExisting = (path: string): string =>
+  existsSync(path) ? path : nearestExisting(dirname(path))
 
 /** The engine's volumes, as the data rule and moves need them. Methods throw as those of `EngineApi` do. */
 export class EngineVolumes {
@@ -50,6 +53,12 @@ export class EngineVolumes {
     // Without this option, Podman resets the owner and mode of the volume's root when it is first mounted.
     const DriverOpts = this.#api.engine.kind === 'podman' ? { o: 'uid=0' } : {}
     return this.#api.createVolume({ Name, Labels, DriverOpts })
+  }
+
+  /** Returns a folder on the disk where `ensure` would create a volume. */
+  async folderFor(name: string): Promise<string> {
+    const { DockerRootDir = '/' } = await this.#api.read(infoShape, 'GET', '/info')
+    return nearestExisting(join(DockerRootDir, 'volumes', name))
   }
 
   async remove(name: string): Promise<void> {

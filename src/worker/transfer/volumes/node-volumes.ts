@@ -130,8 +130,10 @@ export class NodeVolumes {
     }
     if ((await this.#withFiles(args.name)) !== undefined && !args.replace) return { needsReplace: true }
     await this.#mustBeUnused(args.name, { exceptByTasks: true })
-    const staging = await this.#volumes.ensure(stagingName(args), args.labels)
-    const [{ bytes, inodes }, room] = [args.size, this.#files.room(staging.Mountpoint)]
+    const folder = args.isDryRun
+      ? await this.#volumes.folderFor(stagingName(args))
+      : (await this.#volumes.ensure(stagingName(args), args.labels)).Mountpoint
+    const [{ bytes, inodes }, room] = [args.size, this.#files.room(folder)]
     if (room.bytes < bytes)
       throw wrongState(`the move needs ${byteText(bytes)}, but the disk has room for ${byteText(room.bytes)}`)
     if (room.inodes < inodes)

@@ -5,7 +5,7 @@ import { isMountPoint, readMountInfo } from '../../../env/mount-table.js'
 import { wrongState } from '../../../model/errors.js'
 import { isSetAsideFrom } from '../../../model/volume-move.js'
 import type { EngineVolume } from '../../../client/responses.js'
-import { EngineVolumes } from './engine-volumes.js'
+import { EngineVolumes, nearestExisting } from './engine-volumes.js'
 import { resolveHostPath } from './exposed-paths.js'
 
 /** Names the staging folder of a host path. It lies beside the path, so that a rename can install the copy. */
@@ -67,6 +67,10 @@ export class VolumesAndPaths extends EngineVolumes {
     return asVolume(name)
   }
 
+  override async folderFor(name: string): Promise<string> {
+    return name.startsWith('/') ? nearestExisting(await this.#mustBeOutOfReach(name)) : super.folderFor(name)
+  }
+
   /** Deletes files only in a staging folder. */
   override async remove(name: string): Promise<void> {
     if (!name.startsWith('/')) return super.remove(name)
@@ -98,6 +102,10 @@ export class SimulatedPaths extends VolumesAndPaths {
 
   override setAsideFrom(): Promise<readonly EngineVolume[]> {
     return Promise.resolve([])
+  }
+
+  override folderFor(name: string): Promise<string> {
+    return Promise.resolve(name)
   }
 
   override findFolder(name: string): Promise<EngineVolume> {

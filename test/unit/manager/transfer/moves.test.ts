@@ -14,6 +14,7 @@ import { obstaclesOn } from '../../../../src/manager/scheduler/index.js'
 import { copyOn, ensureCopy } from '../../../../src/manager/data/copies.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
+import { DrainPlanner } from '../../../../src/routes/drain-plan.js'
 import { hostFiles, simulatedFiles } from '../../../../src/worker/transfer/volumes/volume-files.js'
 import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
 import { eventually } from '../../../lib/eventually.js'
@@ -64,6 +65,7 @@ async function setUp(t: TestContext) {
   a.write('data', 'new')
   await changeLeader()
   return {
+    env,
     store,
     control,
     a,
@@ -112,6 +114,24 @@ test('a move survives a change of leader after each call, and keeps both old cop
   assert.deepEqual(a.contents(), { data: 'new' })
   assert.deepEqual(b.contents(), { data: 'new', [backups.join()]: 'old' })
   assert.deepEqual(records(), ['data b db.1'])
+})
+
+test("a drain's dry run refuses what the moves would, and creates no volume", async (t) => {
+  const { env, store, a, b, record, setState } = await setUp(t)
+  await setState('c', 'down')
+  const obstacles = async () => {
+    const node = store.view.nodes.get('a') ?? assert.fail()
+    const planner = new DrainPlanner(env, store.view, node, t.signal, (id) => (id === 'a' ? a : b).callee)
+    return (await planner.plan(true)).obstacles.map(({ name, reason }) => `${name}: ${reason}`).join()
+  }
+  t.mock.method(hostFiles, 'measure', () => Promise.resolve([{ bytes: 600, inodes: 1 }]))
+  t.mock.method(hostFiles, 'room', () => ({ bytes: 1000, inodes: 9 }))
+  assert.deepEqual([await obstacles(), b.names()], ['', []])
+  await record('files', 'a', 'web.1')
+  a.write('files', 'new')
+  assert.match(await obstacles(), /^files: .*the disk has room for/)
+  b.write('data', 'unknown')
+  assert.match(await obstacles(), /^data: b: volume data already exists and has files/)
 })
 
 test('a move waits for a running task, and can be cancelled while its source is down', async (t) => {
