@@ -295,9 +295,10 @@ history('schedules run by themselves, and the status notices a backup that hangs
     await shop.settle()
     return counts()
   }
-  assert.deepEqual(await after(2 * hourMs), [0, 1])
-  assert.deepEqual(await after(2 * hourMs), [1, 2])
-  assert.deepEqual(await after(9 * hourMs), [1, 3])
+  // The swarm is saved for the target, and for the new service.
+  assert.deepEqual(await after(2 * hourMs), [0, 2])
+  assert.deepEqual(await after(2 * hourMs), [1, 3])
+  assert.deepEqual(await after(9 * hourMs), [1, 4])
   // The first of January is a Thursday.
   assert.equal((await after(3 * 24 * hourMs))[0], 2)
   assert.notEqual(shop.view?.backups.get(`(check of ${repository})`)?.last, undefined)
