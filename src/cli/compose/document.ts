@@ -16,6 +16,8 @@ import { readPlainScalar } from './plain-scalars.js'
 import { ComposeError, Positions, type Position } from './positions.js'
 import { isMapping, type Mapping, type Path, type Value } from './tree.js'
 
+const sizeKeys = ['mem_limit', 'mem_reservation', 'memswap_limit', 'shm_size']
+
 /** One YAML document of a Compose file, or the result of merging several. */
 export interface Layer {
   readonly tree: Mapping
@@ -98,6 +100,10 @@ class DocumentReader {
     if (tag === 'tag:yaml.org,2002:binary') return Buffer.from(source, 'base64').toString()
     if (tag === undefined ? type !== 'PLAIN' : !/:(int|float|bool|null)$/.test(tag)) return source
     const value = readPlainScalar(source)
+    if (sizeKeys.includes(path.at(-1) ?? '') && /^\d+(\.0*|(\.\d*)?e\+?\d+)$/i.test(source)) {
+      const text = 'Skep reads this size as bytes, unlike Compose, which drops it. Add a unit'
+      this.#warn?.(this.#error(text, node, path).message)
+    }
     if (value !== undefined) return value
     const text =
       'Skep keeps this value as written, unlike Compose, which reads a date or a number. Put it in quotes'

@@ -123,16 +123,20 @@ function changedByRules(layer: Layer, rules: PathRules<Rewrite>): Layer {
 /** The keys that stay lists in Compose. It turns `networks` and `depends_on` into mappings once it has read their file. */
 const lastingLists = ['environment', 'labels', 'args', 'sysctls']
 
-/** Warns about a `!reset` that Compose ignores, because the earlier value is a list. */
+/** Warns about a `!reset` that Compose ignores, because the earlier value is a list, or a merge has made it one. */
 function warnOfResetsInLists(below: Layer, above: Layer, warn: LoadContext['warn']): void {
   for (const path of above.resets) {
     const list = below.positions.exactlyAt([...path.slice(0, -1), '0'])
     const position = above.positions.at(path)
     const isRemoved = valueAt(below.tree, path) !== undefined && valueAt(above.tree, path) === undefined
-    if (list === undefined || !isRemoved) continue
-    if (list.file !== position?.file && !lastingLists.includes(path.at(-2) ?? '')) continue
-    const text =
-      'Skep removes this entry, unlike Compose, which cannot reset one in a list. Write that list as a mapping'
+    const isInList = lastingLists.includes(path.at(-2) ?? '')
+      ? list !== undefined || below.positions.exactlyAt(path.slice(0, -1))?.isMerged === true
+      : list !== undefined && list.file === position?.file
+    if (!isRemoved || !isInList) continue
+    const reason = list
+      ? 'in a list. Write that list as a mapping'
+      : 'after a merge. Use !override on its parent'
+    const text = `Skep removes this entry, unlike Compose, which cannot reset one ${reason}`
     warn(new ComposeError(text, path, position).message)
   }
 }

@@ -3,6 +3,8 @@ import type { Path } from './tree.js'
 export interface Position {
   readonly file: string
   readonly line: number
+  /** Set if an earlier file, or an extended service, has the same key. */
+  readonly isMerged?: true
 }
 
 /** Records the file and line at which each value was written. */
@@ -32,7 +34,10 @@ export class Positions {
 
   /** Merges two sets of positions. Those of `later` take precedence. */
   with(later: Positions): Positions {
-    return new Positions(new Map([...this.#positions, ...later.#positions]))
+    const all = new Map(this.#positions)
+    for (const [key, position] of later.#positions)
+      all.set(key, all.has(key) ? { ...position, isMerged: true } : position)
+    return new Positions(all)
   }
 
   /** Returns the positions of the subtree at path `from`, as if that subtree had been moved to path `to`. */

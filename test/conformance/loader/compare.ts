@@ -66,21 +66,13 @@ const needlessRefusals: readonly RegExp[] = [
 /** Skep's refusals of values that Compose drops, rounds or guesses. */
 const ownRefusals = /invalid (number|mode) \d+\.\d/
 
-/** Whether Compose drops what the file says, in one of the two ways that docs/compose.md lists. */
-function isListed(difference: string, files: ProjectFiles): boolean {
-  const isFloat = /^x-v: &v (2\.|1e3)\n/.test(files['compose.yaml'] ?? '')
-  if (isFloat) return /(mem_limit|shm_size): ours "\d+", theirs undefined/.test(difference)
-  const resetsMerged = [/extends/, /SET: !reset/].every((one) => one.test(Object.values(files).join()))
-  return resetsMerged && /\.SET: ours (undefined|"file"|"prod"|"sub")/.test(difference)
-}
-
 /** Lists how Skep reads a project differently from Compose, without telling the user. */
 export function silentDifferences(files: ProjectFiles, theirs: Reading): readonly string[] {
   const ours = readWithSkep(files)
   if ('refusal' in ours)
     return 'refusal' in theirs || ownRefusals.test(ours.refusal) ? [] : [`only Skep refuses: ${ours.refusal}`]
   if (ours.warnings?.some((text) => text.includes('unlike Compose'))) return []
-  if ('model' in theirs) return differences(ours.model, theirs.model).filter((one) => !isListed(one, files))
+  if ('model' in theirs) return differences(ours.model, theirs.model)
   return needlessRefusals.some((one) => one.test(theirs.refusal))
     ? []
     : [`only Compose refuses: ${theirs.refusal}`]

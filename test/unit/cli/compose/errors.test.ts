@@ -227,3 +227,20 @@ test('files that include each other are refused with the whole chain', () => {
     message: '/app/b.yaml:1: include.0: includes itself: /app/compose.yaml → /app/b.yaml → /app/compose.yaml',
   })
 })
+
+test('a warning names a size that Compose drops', () => {
+  const warningsOf = (size: string) =>
+    load({ '/app/compose.yaml': `${service}    shm_size: ${size}` }).warnings
+  for (const size of ['2.0', '1e3']) assert.match(warningsOf(size).join(), /shm_size: .* unlike Compose/)
+  for (const size of ['2', '2.0g', '"2.0"']) assert.deepEqual(warningsOf(size), [])
+})
+
+test('a warning names a `!reset` that Compose ignores', () => {
+  const warningsOf = (...environments: readonly string[]) => {
+    const documents = [...environments, '{ A: !reset }'].map((one) => `${service}    environment: ${one}`)
+    return load({ '/app/compose.yaml': documents.join('\n---\n') }).warnings.join()
+  }
+  assert.equal(warningsOf('{ A: a }'), '')
+  assert.match(warningsOf('[A=a]'), /environment.A: .* in a list/)
+  assert.match(warningsOf('{ A: a }', '{ B: b }'), /environment.A: .* after a merge/)
+})
