@@ -3,6 +3,8 @@ import { test } from 'node:test'
 import type { Measurements } from '../../../../src/worker/doctor/checks/check.js'
 import { checks } from '../../../../src/worker/doctor/checks/index.js'
 import type { Facts, ManagerLink, Quorum } from '../../../../src/worker/doctor/facts.js'
+import { Doctor, type Gauges } from '../../../../src/worker/doctor/doctor.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
 const gigabyte = 2 ** 30
 const disk = {
@@ -314,4 +316,23 @@ test('a fact that cannot be measured fails its check', async () => {
   const findings = (await Promise.all(checks.map((check) => check.examine(measurements)))).flat()
   assert.equal(findings.length, checks.length)
   assert.ok(findings.every(({ result, measured }) => result === 'fail' && measured.endsWith('EIO')))
+})
+
+test('the node reports only findings that harm services, faults first, and a repair within a minute', async () => {
+  const env = new SimulatedEnv(1)
+  const response = { MemoryLimit: false }
+  const dataPathHarms = [{ port: '22/tcp', text: 'sshd has the port', isFault: true }]
+  let facts: Facts = { ...healthy, engine: { ...engine, response }, dataPathHarms, isPaused: true }
+  const gauges = new Proxy({} as Gauges, { get: (_, name: keyof Facts) => async () => facts[name] })
+  const doctor = new Doctor(env, gauges, () => [])
+  assert.deepEqual(
+    (await doctor.findHarms()).map(({ text: _text, ...harm }) => harm),
+    [
+      { port: '22/tcp', isFault: true },
+      { limits: ['MemoryBytes'], isFault: false },
+    ],
+  )
+  facts = healthy
+  await env.advanceAsync(60_000)
+  assert.deepEqual(await doctor.findHarms(), [])
 })
