@@ -25,6 +25,7 @@ import type { InitPlan } from './setup/init-request.js'
 import { planJoin, type JoinPlan } from './setup/join-request.js'
 import type { ManagerServer } from './manager/manager-server.js'
 import {
+  demoteOthers,
   mergeSettings,
   recovered,
   refuseIfLed,
@@ -211,7 +212,10 @@ export class Node {
       const { membership } = await (keys === undefined
         ? this.#bootstrap(plan, addresses)
         : this.#leadAlone(keys, addresses))
-      if (keys !== undefined) await mergeSettings(this.#server().manager, request, plan)
+      if (keys !== undefined) {
+        await demoteOthers(this.#server().manager, membership.nodeId)
+        await mergeSettings(this.#server().manager, request, plan)
+      }
       return membership.nodeId
     })
   }

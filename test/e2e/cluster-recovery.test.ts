@@ -57,6 +57,15 @@ test(
         'node-1 down active,node-2 down active,node-3 ready active leader,node-4 ready active',
     )
     await Promise.all([one, two].map(({ skepd }) => skepd.restart()))
+    await eventually('the others to be workers', async () => {
+      const roles = [one, two].map(({ docker }) => docker.ok('info --format {{.Swarm.ControlAvailable}}'))
+      return (
+        (await Promise.all(roles)).every((isManager) => isManager.trim() === 'false') &&
+        (await cluster.list(3)).join().startsWith('node-1 ready active,node-2 ready active,')
+      )
+    })
+    assert.equal((await three.docker.ok('node ls -f role=manager --format {{.Hostname}}')).trim(), 'node-3')
+    await three.docker.ok('node promote node-1 node-2')
     await eventually('the others to be managers of the new cluster', async () => {
       const list = await cluster.list(3)
       const managers = list.filter((line) => /ready active (leader|reachable)$/.test(line))

@@ -52,6 +52,8 @@ export interface SocketRoute {
   readonly acceptsExpired?: true
   /** Also accepts removed nodes, so that the handler can notify them of their removal. Other routes refuse them. */
   readonly acceptsRemoved?: true
+  /** Also accepts a demoted node with its old certificate, so that the handler can notify it. It has a worker's limits. */
+  readonly acceptsDemoted?: true
 }
 
 export interface ClusterRoutes {
@@ -68,7 +70,7 @@ export interface ClusterRoutes {
 }
 
 /** The rules for who may open a path. */
-type Access = Pick<SocketRoute, 'roles' | 'acceptsExpired' | 'acceptsRemoved'>
+type Access = Pick<SocketRoute, 'roles' | 'acceptsExpired' | 'acceptsRemoved' | 'acceptsDemoted'>
 
 /** A node's open connection. */
 interface Opened {
@@ -306,7 +308,7 @@ export class ClusterServer {
    * Checks that the peer may open a path, and returns its certificate and current identity.
    * @throws {SwarmError} PermissionDenied; Unauthenticated if the certificate is invalid.
    */
-  #authorize(socket: TLSSocket, { roles, acceptsExpired, acceptsRemoved }: Access) {
+  #authorize(socket: TLSSocket, { roles, acceptsExpired, acceptsRemoved, acceptsDemoted }: Access) {
     const certificate = this.#certificate(socket, acceptsExpired === true)
     if (certificate === undefined)
       throw new SwarmError('PermissionDenied', 'a certificate of this swarm is needed')
@@ -319,7 +321,7 @@ export class ClusterServer {
       throw new SwarmError('PermissionDenied', `Permission denied: ${removedText(identity)}`)
     }
     const role = current ?? identity.role
-    if (!roles.includes(role)) {
+    if (!roles.includes(acceptsDemoted ? identity.role : role)) {
       throw new SwarmError('PermissionDenied', `a node with the role ${role} may not make this request`)
     }
     return { certificate, identity: { ...identity, role } }

@@ -70,15 +70,18 @@ function raftRoute(running: FindServer): SocketRoute {
     maxMessageBytes: maxManagerMessageBytes,
     maxLimitedBytes: maxWitnessFrameBytes,
     acceptsExpired: true,
+    // Managers that return together after `--force-new-cluster` would otherwise keep a quorum of their own.
+    acceptsDemoted: true,
     isOnePerTurn: true,
     accept: (socket, { nodeId, role }, _remoteAddress, share) => {
       share?.limit(socket, (data) => {
         if (socket.bufferedAmount > maxUnreadBytes) socket.terminate()
         return witnessCost(data)
       })
+      const node = { nodeId, isWitness: role === 'witness', isDemoted: role === 'worker' }
       const transport = running()?.replica.transport
       if (transport === undefined) socket.close(PeerClose.NotReady, startingText)
-      else transport.accept(peerConnection(socket), { nodeId, isWitness: role === 'witness' })
+      else transport.accept(peerConnection(socket), node)
     },
   }
 }

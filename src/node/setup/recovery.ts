@@ -126,6 +126,14 @@ export async function mergeSettings(
   })
 }
 
+/** Demotes the other managers, as Docker does after `--force-new-cluster`. A witness cannot become a worker. */
+export async function demoteOthers({ control, view }: Manager, nodeId: string): Promise<void> {
+  for (const { id, version, spec, witness } of view.nodes.list()) {
+    if (id !== nodeId && spec.Role === 'manager' && witness !== true)
+      await control.updateNode({ id, version, spec: { ...spec, Role: 'worker' } })
+  }
+}
+
 export function recovered({ view }: Manager, { nodeId, state }: Membership): Recovered {
   const managers = view.nodes.list().filter(({ id, role }) => role === 'manager' && id !== nodeId)
   return {

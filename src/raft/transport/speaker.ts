@@ -6,6 +6,8 @@ import type { Hello } from './frames.js'
 export interface PeerNode {
   readonly nodeId: string
   readonly isWitness: boolean
+  /** A demoted manager may only learn that its member was removed. */
+  readonly isDemoted?: boolean
 }
 
 /** The local member that accepts a connection. */
@@ -24,12 +26,13 @@ export interface Listener {
  */
 export function refusalOf(
   { from, to, context }: Pick<Hello, 'from' | 'to' | 'context'>,
-  { nodeId, isWitness }: PeerNode,
+  { nodeId, isWitness, isDemoted = false }: PeerNode,
   { id, nodeIdOf }: Listener,
   membership: RaftMembership,
 ): { readonly code: number; readonly reason: string } | undefined {
   if (to !== id) return { code: PeerClose.Refused, reason: `this is ${id}` }
   if (membership.removedIds.includes(from)) return { code: PeerClose.Removed, reason: memberRemovedText }
+  if (isDemoted) return { code: PeerClose.Refused, reason: `${nodeId} is no longer a manager` }
   const known = findMember(membership, from)
   const isItself = from !== id && nodeIdOf(context) === nodeId
   if (!isItself || (known !== undefined && nodeIdOf(known.context) !== nodeId)) {

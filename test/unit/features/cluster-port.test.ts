@@ -9,6 +9,7 @@ import { SwarmError } from '../../../src/model/errors.js'
 import type { ManagerServer } from '../../../src/node/manager/manager-server.js'
 import { encodeMemberContext } from '../../../src/raft/index.js'
 import { helloFrame, messagesFrame, transportVersion } from '../../../src/raft/transport/frames.js'
+import { PeerClose } from '../../../src/raft/transport/index.js'
 import { CloseCode } from '../../../src/wire/index.js'
 import { agentMessageSchemas } from '../../../src/wire/messages.js'
 import { ClusterServer } from '../../../src/node/cluster-port/cluster-server.js'
@@ -104,6 +105,7 @@ test('docs/contributing/threat-model.md says what each message of a session can 
 describe('the cluster port', () => {
   let cluster: PortCluster
   let follower: ManagerServer
+  let demotedMemberId: string
   /** Test clients with node certificates, by the role names in the access table. */
   const peers = new Map<string, readonly ClusterPeer[]>()
 
@@ -127,7 +129,7 @@ describe('the cluster port', () => {
       assert.ok(node)
       return node
     }
-    await cluster.enrol(demoted)
+    demotedMemberId = await cluster.enrol(demoted)
     const { id, version, spec } = nodeOf(demoted)
     await control.updateNode({ id, version, spec: { ...spec, Role: 'worker' } })
     for (const gone of [removedWorker, removedManager])
@@ -152,6 +154,21 @@ describe('the cluster port', () => {
     return peer
   }
 
+  /** Claims to be the Raft member `from`, and returns the code with which the manager closes the connection. */
+  async function greetAsDemoted(run: ManagerServer, from: string): Promise<number> {
+    const peer = peerOf('demoted manager')
+    const context = encodeMemberContext({ nodeId: peer.identity.nodeId, addr: '127.0.0.1:1' })
+    const to = run.state.raftMemberId ?? ''
+    const socket = await peer.at(run).open('/raft')
+    socket.send(helloFrame({ version: transportVersion, from, to, context, carries: 'messages' }))
+    return new Promise((resolve) => socket.once('close', resolve))
+  }
+
+  test('a demoted manager cannot return to Raft as a new member', async () => {
+    for (const run of [cluster.run, follower])
+      assert.equal(await greetAsDemoted(run, 'another'), PeerClose.Refused)
+  })
+
   test('each role can do what docs/contributing/threat-model.md says, on every route', async () => {
     const table = readTable()
     assert.deepEqual([...table.keys()].sort(), [...cluster.run.routes].sort())
@@ -160,7 +177,11 @@ describe('the cluster port', () => {
       const where = run === follower ? 'follower' : 'leader'
       const there = client.at(run)
       for (const [route, cells] of table) {
-        const found = await outcome(there, route)
+        const isTold =
+          route === '/raft' &&
+          role === 'demoted manager' &&
+          (await greetAsDemoted(run, demotedMemberId)) === PeerClose.Removed
+        const found = isTold ? 'is told' : await outcome(there, route)
         if (found !== cells.get(role)) wrong.push(`${route} as ${role} on the ${where}: ${found}`)
       }
     }
