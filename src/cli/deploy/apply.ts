@@ -90,7 +90,7 @@ export async function applyStack(
   const apply = (basis: string) =>
     call(api, 'POST /skep/v1/stacks/{id}', { ...request(), query: { ...query, basis, author }, headers })
   const timeout = new DeployTimeout(clock, timeoutMs)
-  const tasks = await tasksOfStack(api, name)
+  const tasks = await timeout.ask(() => tasksOfStack(api, name))
   const isWithholding = withheld.some(({ needsChoice }) => needsChoice)
   let stored: Stored | undefined
   try {
