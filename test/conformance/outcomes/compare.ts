@@ -31,6 +31,8 @@ interface Pair {
   readonly rival: Sight
   /** How many replicas Skep lacked before the step, compared with the rival. Negative if it had more. */
   readonly lacked: number
+  /** The replicas of a stack that was removed and deployed again, if the rival started none. Docker has that race. */
+  readonly owed: number
   readonly service: Service
   readonly turn: Turn
 }
@@ -38,9 +40,11 @@ interface Pair {
 /** Benchmarks measure smaller delays. */
 const slackSeconds = 10
 
+const removes = ({ commands }: Turn) => commands[0]?.line === 'remove'
+
 const states = {
   'runs fewer': ({ skep, rival }) => skep.running < rival.running,
-  'runs more': ({ skep, rival }) => skep.running > rival.running,
+  'runs more': ({ skep, rival, owed }) => skep.running > Math.max(rival.running, owed),
   'does not run': ({ skep, rival, service }) =>
     service.kind === 'setup' && skep.starts === 0 && rival.starts > 0,
   'sees other settings': ({ skep, rival }) =>
@@ -56,7 +60,8 @@ const states = {
 } satisfies Record<string, (pair: Pair) => boolean>
 
 const histories = {
-  'starts more often': ({ skep, rival, lacked }) =>
+  'starts more often': ({ skep, rival, lacked, owed, turn }) =>
+    skep.starts > (removes(turn) ? owed : 0) &&
     skep.starts > rival.starts + Math.max(0, lacked) + Math.max(0, skep.running - rival.running),
   'loses data': ({ skep, rival }) => (skep.dataFrom ?? 0) > (rival.dataFrom ?? Infinity),
   'runs twice at once': ({ skep, rival, service }) =>
@@ -96,14 +101,18 @@ export function compare(
         })
       }
 
+      const removal = round.steps
+        .slice(0, step + 1)
+        .findLastIndex((earlier) => earlier.turns.some((one) => one.scene === turn.scene && removes(one)))
       for (const service of turn.services) {
         const sightsIn = (at: number) =>
           [ofRival, ofSkep].map((outcomes) => outcomes[at]?.sights[`${turn.scene}_${service.kind}`])
         const [rival, skep] = sightsIn(step)
         if (rival === undefined || skep === undefined) continue
         const [rivalHad = 0, skepHad = 0] = sightsIn(step - 1).map((sight) => sight?.running)
+        const owed = sightsIn(removal)[0]?.starts === 0 ? service.replicas : 0
         for (const [name, isWorse] of Object.entries({ ...states, ...histories })) {
-          if (!isWorse({ skep, rival, lacked: rivalHad - skepHad, service, turn })) continue
+          if (!isWorse({ skep, rival, lacked: rivalHad - skepHad, owed, service, turn })) continue
           const text = describe(`${service.kind} ${name}`, skep, rival)
           differences.push({
             round,

@@ -3,7 +3,8 @@
 
 deploy() {
   case $TOOL in
-  compose) "$COMPOSE" up --detach ;;
+  # Compose returns while a set-up service still runs, and the next `up` would not start it again.
+  compose) "$COMPOSE" up --detach && until_none containers setup ;;
   skep) "$NODE" "$SKEP" deploy ;;
   stack) docker stack deploy --detach --compose-file compose.yaml "$SCENE" ;;
   esac

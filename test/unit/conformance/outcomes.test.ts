@@ -56,3 +56,21 @@ test('the comparison reports what is worse, and not what is better', () => {
   assert.equal(found({ answer: 's1_site s2_database' }), 'misses its database')
   assert.equal(found({ silentSeconds: 40 }), 'is silent for longer')
 })
+
+test('Skep may start once what the rival fails to start after a removal', () => {
+  const round = generateRound('swarm', 1, 1)
+  const step = round.steps.at(-1) ?? assert.fail()
+  const replicas = step.turns[0]?.services[0]?.replicas ?? assert.fail()
+  const outcomes = (running: number, starts: number) => [
+    { exits: {}, sights: { s1_site: { running, starts, sees: [] } } },
+  ]
+  const found = (running: number, starts: number) =>
+    compare({ ...round, steps: [step] }, outcomes(0, 0), outcomes(running, starts)).map(
+      ({ aspect }) => aspect,
+    )
+
+  assert.equal(step.turns[0]?.what, 'remove and deploy')
+  assert.deepEqual([found(replicas, replicas), found(0, replicas)], [[], []])
+  assert.deepEqual(found(replicas, replicas + 1), ['starts more often'])
+  assert.deepEqual(found(replicas + 1, replicas + 1), ['runs more'])
+})
