@@ -96,7 +96,8 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     '/skep/v1/deployments/:id',
     { schema: inspectDeployment },
     async ({ access, params }, reply) => {
-      const found = (await access.manager()).view.deployments.get(params.id)
+      const { view } = await access.manager()
+      const found = view.deployments.get(params.id)
       if (!isAttempted(found)) throw new SwarmError('NotFound', `deployment ${params.id} not found`)
       const { state, cause, isRepaired = false, pruned } = found.attempt
       return sendJson(reply, {
@@ -106,7 +107,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         state,
         cause,
         isRepaired,
-        rollbackTo: rollbackTarget(found),
+        rollbackTo: rollbackTarget(view, found)?.number,
         pruned: pruned.map(({ id: _, ...object }) => object),
       })
     },

@@ -143,7 +143,7 @@ class Administrator {
       if (command !== undefined) return { command, lost }
     }
     // An update that has met a full disk stays paused, as in Docker. The second advice undoes it.
-    const first = advice[/ is paused: .*no space left/.test(problem.text) ? 1 : 0]
+    const first = advice[/^service \S+ is paused: .*no space left/.test(problem.text) ? 1 : 0]
     const [, command = first?.command, node] =
       /^Run '(docker [^']+)' on (node-\d)/.exec(first?.text ?? '') ?? []
     if (command === undefined || onlyShows.test(command)) return undefined

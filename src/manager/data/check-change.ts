@@ -11,6 +11,8 @@ import {
   type StoredData,
 } from '../../model/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
+import type { View } from '../../store/schema.js'
+import { servicesWithData } from './services.js'
 
 /** A change of a stack, or of one service. */
 export interface DataChange {
@@ -26,17 +28,33 @@ export interface DataChange {
   readonly leaveData: readonly string[]
 }
 
+/** Describes a deployment that gives a stack these services. */
+export function stackChange(
+  view: View,
+  stack: string,
+  after: readonly ServiceSpec[],
+): Pick<DataChange, 'before' | 'after' | 'created'> {
+  const created = after.filter(({ Name = '' }) => view.services.countBy('name', Name.toLowerCase()) === 0)
+  return { before: servicesWithData(view, stack), after, created }
+}
+
 /**
  * Refuses a change after which a service runs without the data that it has written, or shares it with its former self.
  * @throws {SwarmError} FailedPrecondition, with each such mount and the ways out.
  */
 export function checkDataIsKept(change: DataChange): void {
-  const kept = change.before.map((service) => ({
-    ...service,
-    data: service.data.filter((data) => matters(service, data, change)),
-  }))
-  for (const service of kept) mustNotRunTwice(service, change)
-  const dropped = kept.flatMap((service) =>
+  for (const service of dataThatMatters(change)) mustNotRunTwice(service, change)
+  const dropped = droppedData(change)
+  if (dropped.length === 0) return
+  const flags = leaveDataFlags(dropped.map(({ name }) => name))
+  throw wrongState(
+    `${dropped.map(({ text }) => text).join('. ')}. To keep using the data, mount it as before. To go on without it, add ${flags}, which deletes nothing`,
+  )
+}
+
+/** Lists the mounts whose data a change takes from their services, each with its `mountName` and a sentence. */
+export function droppedData(change: DataChange): readonly { readonly name: string; readonly text: string }[] {
+  return dataThatMatters(change).flatMap((service) =>
     service.data.flatMap((data) => {
       const name = mountName(service.spec, data.target)
       const fate = change.leaveData.includes(name) ? undefined : fateOf(service, data, change)
@@ -45,11 +63,13 @@ export function checkDataIsKept(change: DataChange): void {
         : { name, text: `${service.spec.Name} has data in ${describe(data)}, but ${fate}` }
     }),
   )
-  if (dropped.length === 0) return
-  const flags = leaveDataFlags(dropped.map(({ name }) => name))
-  throw wrongState(
-    `${dropped.map(({ text }) => text).join('. ')}. To keep using the data, mount it as before. To go on without it, add ${flags}, which deletes nothing`,
-  )
+}
+
+function dataThatMatters(change: DataChange): readonly ServiceData[] {
+  return change.before.map((service) => ({
+    ...service,
+    data: service.data.filter((data) => matters(service, data, change)),
+  }))
 }
 
 /** Whether a mount is data before or after a change. The change may also declare it scratch. */

@@ -15,16 +15,22 @@ const judgeEveryMs = 100
 /** A failed deployment may be left alone for days. */
 const checkEveryMs = { running: 500, ended: 5000 }
 
+/** A deployment that is neither done nor repaired. Its times are in cluster time. */
+interface OpenAttempt {
+  readonly id: string
+  readonly startedAtMs: number
+  /** When the checks were first asked, and when they may be asked next. */
+  firstMs?: number
+  nextMs?: number
+}
+
 /** Decides the state of each stack's last deployment, and notices when a stack is repaired. Its keys are their IDs. */
 export function deploymentLoop(checks: readonly DeploymentCheck[] = []): LoopFactory {
   return ({ store, newQueue }) => {
     const { view, clock } = store
     const queue = newQueue()
-    /** The open deployments by stack, with the cluster times of their first and next check. */
-    const open = new Map<
-      string,
-      { readonly id: string; readonly startedAtMs: number; firstMs?: number; nextMs?: number }
-    >()
+    /** By stack. */
+    const open = new Map<string, OpenAttempt>()
 
     function track(stack: string): void {
       const [known, now] = [open.get(stack), openDeployment(view, stack)]
@@ -47,7 +53,8 @@ export function deploymentLoop(checks: readonly DeploymentCheck[] = []): LoopFac
         })
       const isRunning = deployment.attempt.state === 'running'
       const verdict = judge(view, deployment, clock.nowMs())
-      if (verdict.state === 'running' && verdict.isTimed) queue.addAfter(id, judgeEveryMs)
+      if (verdict.state === 'running' && verdict.isTimed)
+        queue.addAfter(id, isRunning ? judgeEveryMs : 10 * judgeEveryMs)
       if (verdict.state !== 'done') {
         if (!isRunning || (verdict.state === 'running' && deployment.attempt.pruned.length === 0)) return
         return write((tx, now) =>

@@ -16,7 +16,7 @@ export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
   const uses = dependencies.filter(({ dependsOn }) => dependsOn === culprit)
   const isOptional = uses.length > 0 && !uses.some(({ required }) => required)
   const isNew = attempt.services.some(({ name, isChanged }) => name === culprit && isChanged)
-  if (rollbackTarget(deployment) === undefined || isOptional || !isNew) return false
+  if (rollbackTarget(tx, deployment) === undefined || isOptional || !isNew) return false
   const message = `update paused because ${culprit} failed in deployment ${number}`
   for (const service of deployedServices(tx, deployment)) {
     if (service.spec.Name !== culprit && hasSlotsToAdmit(tx, service))

@@ -25,9 +25,12 @@ export function openDeployment(
   return isAttempted(last) && last.attempt.state !== 'done' && !last.attempt.isRepaired ? last : undefined
 }
 
-/** Returns the number of the deployment that would undo this one, if any has worked. */
-export function rollbackTarget({ number, attempt: { lastGood } }: Attempted): number | undefined {
-  return lastGood === number ? undefined : lastGood
+/** Returns the deployment that would undo this one, if any has worked. */
+export function rollbackTarget(
+  view: Pick<View, 'deployments'>,
+  { id, stack, attempt }: Attempted,
+): Deployment | undefined {
+  return view.deployments.by('stack', stack).find((one) => one.number === attempt.lastGood && one.id !== id)
 }
 
 /** Returns the services of a deployment that still exist. */

@@ -4,6 +4,7 @@ import { isJob } from '../../model/service-mode.js'
 import { argv } from '../../model/shell.js'
 import { hasCompleted, isRunning } from '../../model/task-predicates.js'
 import { isPaused } from '../../model/update-state.js'
+import { droppedData, stackChange } from '../data/check-change.js'
 import { hasNamedRelease } from '../orchestrator/dependencies/named-release.js'
 import { serviceState } from '../orchestrator/index.js'
 import { deployedServices, rollbackTarget, type Attempted } from '../policy/deployments.js'
@@ -35,16 +36,18 @@ export function withDeployment(
   }
   const culprit = cause.serviceName
   const held = services.filter((one) => nameOf(one) !== culprit && isOnlyHeld(facts, one)).map(nameOf)
-  if (state === 'superseded' && held.length === 0) return found
-  const rollback = rollbackAdvice(deployment)
+  const rollback = rollbackAdvice(facts, deployment)
   // The check that has failed the deployment may report the same fault by itself.
   const own = found.find((one) => isAbout(one, cause.kind, [culprit]))
   if (own !== undefined)
     return found.map((one) => (one === own ? { ...own, advice: [...own.advice, ...rollback] } : one))
 
+  const ofCulprit = found.find((one) => isAbout(one, 'service', [culprit]))
+  // Only the leader's check knows whether a site works again.
+  const lasts = state === 'failed' && (ofCulprit !== undefined || cause.kind === 'site')
+  if (!lasts && held.length === 0) return found
   const names = [culprit, ...held]
   const fresh = services.filter((one) => nameOf(one) !== culprit && isNew(facts, deployment, one)).map(nameOf)
-  const ofCulprit = found.find((one) => isAbout(one, 'service', [culprit]))
   const problem: Problem = {
     // An acknowledgement must not hide that the culprit has lost more replicas.
     id: problemId('deployment', id, startedAtMs, ofCulprit?.id),
@@ -65,11 +68,15 @@ export function withDeployment(
   return [...found.filter((one) => !isAbout(one, 'service', names)), problem]
 }
 
-function rollbackAdvice(deployment: Attempted): readonly Advice[] {
-  const target = rollbackTarget(deployment)
-  if (target === undefined) return []
-  const text = `Roll the stack back to deployment ${target}, the last that worked. Its data does not go back.`
-  return [{ text, command: argv('skep history', deployment.stack, { '--rollback': String(target) }) }]
+function rollbackAdvice({ view }: ProblemFacts, deployment: Attempted): readonly Advice[] {
+  const { stack } = deployment
+  const good = rollbackTarget(view, deployment)
+  if (good === undefined) return []
+  const dropped = droppedData({ ...stackChange(view, stack, good.services), prune: true, leaveData: [] })
+  const flags = dropped.map(({ name }) => ({ '--leave-data': name }))
+  const rest = dropped.length === 0 ? '' : ', and its new volumes stay on their nodes'
+  const text = `Roll the stack back to deployment ${good.number}, the last that worked. Its data does not go back${rest}.`
+  return [{ text, command: argv('skep history', stack, { '--rollback': String(good.number) }, ...flags) }]
 }
 
 /** Leaves out the culprit's own rollback or restart, because neither moves the rest of the stack. */
@@ -88,8 +95,8 @@ function isOnlyHeld({ view, nowMs }: ProblemFacts, service: Service): boolean {
 }
 
 /** Whether a release has run that the last good deployment did not have. */
-function isNew({ view }: ProblemFacts, { stack, attempt }: Attempted, service: Service): boolean {
-  const good = view.deployments.by('stack', stack).find(({ number }) => number === attempt.lastGood)
+function isNew({ view }: ProblemFacts, deployment: Attempted, service: Service): boolean {
+  const good = rollbackTarget(view, deployment)
   if (good === undefined || service.waitsFor !== undefined || hasNamedRelease(view, good, service))
     return false
   return view.tasks.by('service', service.id).some((task) => isRunning(task) || hasCompleted(task))

@@ -172,7 +172,7 @@ function writeTroubles(tx: Tx, name: string): void {
       Mode: { Replicated: { Replicas: 0 } },
       Labels: { 'com.docker.stack.namespace': stack },
     })
-    const cause = { kind: 'image-denied', serviceName: stack, text: name } as const
+    const cause = { kind: 'site', serviceName: stack, text: name } as const
     const attempt = {
       state,
       cause,
@@ -181,16 +181,9 @@ function writeTroubles(tx: Tx, name: string): void {
       pruned: [],
       lastGood: 1,
     }
-    tx.create('deployments', {
-      id: state,
-      stack,
-      number: 2,
-      setAtMs: 0,
-      networks: [],
-      services: [],
-      dependencies: [],
-      attempt,
-    })
+    const entry = { stack, setAtMs: 0, networks: [], services: [], dependencies: [] }
+    tx.create('deployments', { ...entry, id: `${state}.1`, number: 1 })
+    tx.create('deployments', { ...entry, id: `${state}.2`, number: 2, attempt })
   }
   addService('unsaved', { Labels: {} }, 'up')
   tx.create('backups', { ...job, id: `${name}unsaved.1` })

@@ -9,10 +9,10 @@ import { stackLabel } from '../../../model/stack.js'
 import { recordHomes } from '../../data/choices.js'
 import { deploymentsOf } from '../../policy/deployments.js'
 import { recordImages } from '../../policy/local-images.js'
-import { leaveDroppedData, servicesWithData } from '../../data/services.js'
+import { leaveDroppedData } from '../../data/services.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
-import { checkDataIsKept } from '../../data/check-change.js'
+import { checkDataIsKept, stackChange } from '../../data/check-change.js'
 import type { Control, StackChange, StackPlan } from '../interface.js'
 import { findNetwork } from '../lookup.js'
 import { dropUnusedFiles, placeFiles, type PlacedFiles } from './files.js'
@@ -64,10 +64,10 @@ function basisOf(changes: readonly StackChange[]): string {
 }
 
 function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<StackChange> {
-  const { name, stack } = args
+  const { name, stack, prune, leaveData = [] } = args
   checkLabelled(name, stack)
   checkVolumes(tx, name, stack.services)
-  checkData(tx, args)
+  checkDataIsKept({ ...stackChange(tx, name, stack.services), prune, leaveData })
   const lastGood = closeDeployment(tx, name)
   recordImages(tx, args.images)
   for (const spec of stack.networks) yield applyNetwork(context, tx, args, spec)
@@ -76,9 +76,9 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   yield* configs.changes
   yield* secrets.changes
   const specs = stack.services.map((spec) => withIds(tx, spec, configs, secrets))
-  const dropped = [...dropServices(tx, name, specs, args.prune)]
+  const dropped = [...dropServices(tx, name, specs, prune)]
   const listed = applyServices(context, tx, args, specs)
-  leaveDroppedData(tx, args.leaveData ?? [])
+  leaveDroppedData(tx, leaveData)
   recordHomes(tx, tx.services.by('stack', name), stack.homes ?? [])
   dropped.push(...dropNetworks(tx, args))
   beginDeployment(tx, name, { author: args.author, lastGood, listed, dropped })
@@ -144,16 +144,6 @@ function checkVolumes(view: View, stack: string, services: readonly ServiceSpec[
       `volume ${name} cannot get another driver or other driver_opts: give it a new \`name\`. Or remove its services, and then run ${inline(argv('docker volume rm', name))} on each node that has it`,
     )
   }
-}
-
-/** @throws {SwarmError} FailedPrecondition if a deployment separates a service from its data without the user's word. */
-function checkData(
-  view: View,
-  { name, stack, prune, leaveData = [] }: Parameters<Control['deployStack']>[0],
-): void {
-  const after = stack.services
-  const created = after.filter(({ Name = '' }) => view.services.countBy('name', Name.toLowerCase()) === 0)
-  checkDataIsKept({ before: servicesWithData(view, name), after, created, prune, leaveData })
 }
 
 function declaredVolumes({ TaskTemplate: task }: ServiceSpec): readonly DeclaredVolume[] {

@@ -43,7 +43,11 @@ export async function openStack(
   const attempt = () => deploymentsOf(h.store.view, 'shop').at(-1)?.attempt ?? assert.fail('no deployment')
   const history = () => stackHistory(h.store.view, 'shop')
 
-  function begin(services: readonly ServiceSpec[], dependencies: readonly Dependency[] = []) {
+  function begin(
+    services: readonly ServiceSpec[],
+    dependencies: readonly Dependency[] = [],
+    leaveData: readonly string[] = [],
+  ) {
     const composeServices = services.map(({ Name = '' }) => ({
       serviceName: Name,
       overlapsUpdates: true,
@@ -53,7 +57,7 @@ export async function openStack(
       .flatMap((one) => one.TaskTemplate?.Networks ?? [])
       .map(({ Target = '' }) => ({ Name: Target, Labels: { [stackLabel]: 'shop' } }))
     const stack = { networks, configs: [], secrets: [], services, dependencies, composeServices }
-    return written(control().deployStack({ name: 'shop', stack, prune: true, dryRun: false }))
+    return written(control().deployStack({ name: 'shop', stack, prune: true, leaveData, dryRun: false }))
   }
   /** Waits for the verdict, and returns it as `done` or `failed paused web`. */
   async function verdict() {
@@ -90,11 +94,11 @@ export async function openStack(
     followAdvice() {
       const [problem, ...others] = problems()
       assert.deepEqual(others, [])
-      const command = problem?.advice[0]?.command?.join(' ')
+      const [command, ...leaveData] = problem?.advice[0]?.command?.join(' ').split(' --leave-data ') ?? []
       const target =
         history().find(({ number }) => command === `skep history shop --rollback ${number}`) ??
         assert.fail(command)
-      return deploy(target.services, target.dependencies)
+      return deploy(target.services, target.dependencies, leaveData)
     },
   }
 }

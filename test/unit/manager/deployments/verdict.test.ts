@@ -228,3 +228,29 @@ test('a deployment refuses the constraint that would stop a global service, but 
   await update(agent('node.role==wroker'))
   await h.until('the stop', () => running().length === 0)
 })
+
+test('the advice also works if the failed deployment has added a volume', async (t) => {
+  const shop = await openStack(t, { 'web:2': fails })
+  const VolumeOptions = { DriverConfig: { Options: { type: 'nfs', o: 'addr=nas', device: ':/a' } } }
+  const Mounts = [{ Type: 'volume', Source: 'files', Target: '/data', VolumeOptions }]
+  await shop.deploy([service('web:1')])
+  await shop.deploy([service('web:2'), service('db:1', { TaskTemplate: { ContainerSpec: { Mounts } } })])
+  assert.equal(shop.problems()[0]?.advice[0]?.command?.at(-1), 'db:/data')
+  assert.deepEqual([await shop.followAdvice(), shop.running()], ['done', ['web:1']])
+  assert.deepEqual(
+    shop.history().map(({ attempt }) => attempt?.state),
+    ['done', 'failed', 'done'],
+  )
+})
+
+test("a failed deployment's problem ends with its cause, although another service is still pending", async (t) => {
+  const { h, deploy, update, problems } = await openStack(t, { 'web:1': fails })
+  const Placement = { Constraints: ['node.labels.gpu==true'] }
+  await deploy([service('web:1'), service('gpu:1', { TaskTemplate: { Placement } })])
+  await update(service('web:2'))
+  await h.run(20_000)
+  assert.deepEqual(
+    problems().map(({ services }) => services),
+    [['gpu']],
+  )
+})
