@@ -7,6 +7,8 @@ import {
   hasDialledPorts,
   isAssigned,
   isDead,
+  isDesired,
+  newestTask,
   runsOnlyOnce,
 } from '../../model/task-predicates.js'
 import { restartRules, statusTimeMs } from './spec.js'
@@ -66,6 +68,13 @@ export function hasEndedRound(task: Task, ranMs = 0): boolean {
   return (
     ranMs >= shortestRound.runMs || ranMs + restartRules(RestartPolicy).delayMs >= shortestRound.withRestMs
   )
+}
+
+/** Whether the task restarts a worker that has ended a round. @param tasks all tasks of its slot. */
+export function followsRound(tasks: readonly Task[], { restart, specVersion }: Task): boolean {
+  if (restart?.quickFailures !== 0) return false
+  const last = newestTask(tasks.filter((other) => !isDesired(other)))
+  return last !== undefined && last.specVersion === specVersion && mayHaveEndedRound(last)
 }
 
 export interface NextRestart {

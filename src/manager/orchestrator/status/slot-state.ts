@@ -17,7 +17,7 @@ import { TaskState, taskStateName } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { hasDoneItsWork } from '../completion.js'
 import type { NodeOf } from '../node.js'
-import { isUnstable, mayHaveEndedRound } from '../restart-policy.js'
+import { followsRound, isUnstable } from '../restart-policy.js'
 import { fillingTasks, type SlotContext } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { isTaskDirty } from '../dirty.js'
@@ -100,13 +100,6 @@ function isResting(tasks: readonly Task[], task: Task): boolean {
   const { desiredState, status } = task
   const isLate = desiredState > TaskState.Ready && status.state < TaskState.Ready
   return !isLate && status.state < TaskState.Running && !status.err && followsRound(tasks, task)
-}
-
-/** Whether the task restarts a worker that has ended a round. @param tasks all tasks of its slot. */
-export function followsRound(tasks: readonly Task[], { restart, specVersion }: Task): boolean {
-  if (restart?.quickFailures !== 0) return false
-  const last = newestTask(tasks.filter((other) => !isDesired(other)))
-  return last !== undefined && last.specVersion === specVersion && mayHaveEndedRound(last)
 }
 
 /** By how much a task must outlast its predecessor, because the same fault does not strike at exactly the same time. */

@@ -9,17 +9,10 @@ import {
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/store.js'
-import { isUnstable } from '../restart-policy.js'
+import { followsRound, isUnstable } from '../restart-policy.js'
 import { statusTimeMs } from '../spec.js'
 import { slotsOf, type ServiceState } from './service-state.js'
-import {
-  followsRound,
-  slotFacts,
-  isSeenRunning,
-  lifetimeMs,
-  slotState,
-  type SlotFacts,
-} from './slot-state.js'
+import { slotFacts, isSeenRunning, lifetimeMs, slotState, type SlotFacts } from './slot-state.js'
 
 /** Stability levels, ordered from best to worst. */
 export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting', 'given-up'] as const

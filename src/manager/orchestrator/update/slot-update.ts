@@ -8,7 +8,7 @@ import {
   isServing,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { movedRestart } from '../restart-policy.js'
+import { followsRound, movedRestart } from '../restart-policy.js'
 import {
   fillingTasks,
   isDrained,
@@ -142,6 +142,8 @@ export function progressOf(
   if (failedAtMs !== undefined) return { kind: 'settling', untilMs: failedAtMs + delayMs }
   if (filling.length === 0) return { kind: 'done' }
   if (updated === undefined) return { kind: 'dirty' }
+  // A worker has proved itself with a round, which may be too short to be seen running.
+  if (followsRound(tasks, updated)) return { kind: 'done' }
   if (!isLive(updated)) return { kind: 'done' }
   if (!isServing(updated)) return { kind: 'busy' }
   return { kind: 'settling', untilMs: statusTimeMs(updated) + delayMs }
