@@ -32,7 +32,7 @@ export function startedTaskIds(tasks: readonly TaskResponse[]): ReadonlySet<stri
 }
 
 /** Returns the tasks that have ended by themselves, the latest first. */
-export function endedTasks(tasks: readonly TaskResponse[]): readonly TaskResponse[] {
+function endedTasks(tasks: readonly TaskResponse[]): readonly TaskResponse[] {
   return tasks
     .filter(({ Status }) => ['failed', 'rejected', 'complete'].includes(Status.State))
     .sort((a, b) => (a.UpdatedAt < b.UpdatedAt ? 1 : -1))

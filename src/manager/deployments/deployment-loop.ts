@@ -7,7 +7,7 @@ import type { LoopFactory } from '../loop/loop.js'
 import { deployedServices, openDeployment, type Attempted } from '../policy/deployments.js'
 import type { DeploymentCheck, Objection } from './check.js'
 import { halt } from './halt.js'
-import type { Verdict } from './service-verdict.js'
+import type { ReleaseVerdict } from './service-verdict.js'
 import { judgeDeployment, judgeRepair } from './verdict.js'
 
 /** A verdict reads all tasks of its stack, so many commits share one. */
@@ -46,7 +46,7 @@ export function deploymentLoop(checks: readonly DeploymentCheck[] = []): LoopFac
       const times = deployment && open.get(deployment.stack)
       if (deployment === undefined || times === undefined) return
       /** Writes with a fresh verdict, unless another attempt has begun. */
-      const write = (change: (tx: Tx, verdict: Verdict) => void) =>
+      const write = (change: (tx: Tx, verdict: ReleaseVerdict) => void) =>
         store.update((tx) => {
           if (isDeepStrictEqual(openDeployment(tx, deployment.stack)?.attempt, deployment.attempt))
             change(tx, judge(tx, deployment, tx.clusterMs))
@@ -99,7 +99,7 @@ function stackIn({ table, before, after }: Change): string | undefined {
   return table === 'services' ? stackOf(before ?? after ?? { spec: {} }) : undefined
 }
 
-function judge(view: View, deployment: Attempted, nowMs: number): Verdict {
+function judge(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict {
   return (deployment.attempt.state === 'running' ? judgeDeployment : judgeRepair)(view, deployment, nowMs)
 }
 

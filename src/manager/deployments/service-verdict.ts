@@ -13,7 +13,7 @@ import { mustComplete } from '../policy/completion.js'
 import { revisionsOf } from '../policy/revisions.js'
 
 /** `isTimed` is true if the verdict may change merely because time passes. */
-export type Verdict =
+export type ReleaseVerdict =
   | { readonly state: 'done' }
   | { readonly state: 'running'; readonly isTimed: boolean }
   | { readonly state: 'failed' | 'superseded'; readonly cause: DeploymentCause }
@@ -26,12 +26,12 @@ const graceMs = 30_000
  * @param nowMs cluster time.
  * @param sinceMs earlier failures do not count.
  */
-export function judgeService(view: View, service: Service, nowMs: number, sinceMs = 0): Verdict {
+export function judgeService(view: View, service: Service, nowMs: number, sinceMs = 0): ReleaseVerdict {
   // Deploying a cron job does not run it.
   if (service.cron !== undefined) return { state: 'done' }
   const current = serviceState(view, service, nowMs)
   const { state, reason: text } = current
-  const failed = (kind: DeploymentCause['kind']): Verdict => ({
+  const failed = (kind: DeploymentCause['kind']): ReleaseVerdict => ({
     state: 'failed',
     cause: { kind, serviceName: service.spec.Name ?? '', text },
   })

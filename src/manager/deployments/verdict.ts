@@ -5,14 +5,14 @@ import type { View } from '../../store/schema.js'
 import { hasNamedRelease } from '../orchestrator/dependencies/named-release.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
 import { deployedServices, type Attempted } from '../policy/deployments.js'
-import { hasUndoneItself, judgeService, type Verdict } from './service-verdict.js'
+import { hasUndoneItself, judgeService, type ReleaseVerdict } from './service-verdict.js'
 
 /** Judges a running deployment by the store. `done` still needs the checks of the features. @param nowMs cluster time. */
-export function judgeDeployment(view: View, deployment: Attempted, nowMs: number): Verdict {
+export function judgeDeployment(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict {
   const { services: listed, startedAtMs } = deployment.attempt
   const services = new Map(deployedServices(view, deployment).map((one) => [one.spec.Name, one]))
   const verdict = worstOf(
-    listed.map(({ name: serviceName }): Verdict => {
+    listed.map(({ name: serviceName }): ReleaseVerdict => {
       const service = services.get(serviceName)
       if (service && (hasNamedRelease(view, deployment, service) || hasUndoneItself(view, service)))
         return judgeService(view, service, nowMs, startedAtMs)
@@ -28,11 +28,11 @@ export function judgeDeployment(view: View, deployment: Attempted, nowMs: number
 }
 
 /** Judges whether a stack works again after its deployment has ended badly, whichever releases it has by now. */
-export function judgeRepair(view: View, deployment: Attempted, nowMs: number): Verdict {
+export function judgeRepair(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict {
   return worstOf(deployedServices(view, deployment).map((service) => judgeService(view, service, nowMs)))
 }
 
-function worstOf(verdicts: readonly Verdict[]): Verdict {
+function worstOf(verdicts: readonly ReleaseVerdict[]): ReleaseVerdict {
   return (
     verdicts.find((one) => 'cause' in one) ??
     verdicts.find((one) => one.state === 'running' && one.isTimed) ??
