@@ -90,6 +90,8 @@ export interface DataPathEndpoint {
    * not yet listening for connections. Absent once it is `serving`.
    */
   readonly phase?: 'starting' | 'started'
+  /** The published ports of the task's release, if they are not its service's. Only in the ingress network. */
+  readonly ports?: readonly PortConfig[]
   /** The task's label `skep.http`. Only in the proxy network. */
   readonly routes?: readonly Route[]
   /** The protection that the task's labels demand. Only in the proxy network, and absent if there is none. */

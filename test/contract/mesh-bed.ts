@@ -44,6 +44,8 @@ export class MeshBed {
   readonly services = new Map<string, DataPathService>()
   /** IDs of the tasks that get no new connections. */
   readonly draining = new Set<string>()
+  /** The published ports of the tasks of another release, by task ID. */
+  readonly ownPorts = new Map<string, Pick<DataPathEndpoint, 'ports'>>()
   readonly #dataPaths: readonly CallProcess<DataPathCalls>[]
   readonly #gateways: readonly Gateway[]
 
@@ -97,12 +99,16 @@ export class MeshBed {
     return traffic
   }
 
-  /** Starts a task's container, which responds on port 80 with the task's ID. */
+  /** Starts a task's container, which responds with the task's ID. */
   async startTask(
     id: string,
     host: number,
     serviceId = 'web',
-    { listensAt = '::', ...more }: Partial<LocalEndpoint> & { readonly listensAt?: string } = {},
+    {
+      listensAt = '::',
+      port = 80,
+      ...more
+    }: Partial<LocalEndpoint> & { readonly listensAt?: string; readonly port?: number } = {},
   ): Promise<Task> {
     const number = this.tasks.length + 3
     const device = `skg${id}`
@@ -134,7 +140,7 @@ export class MeshBed {
       ...more,
     }
     const traffic = this.traffic(host, id, id)
-    await traffic.call('listen', 80, listensAt)
+    await traffic.call('listen', port, listensAt)
     const task = { id, host, serviceId, endpoint, traffic }
     this.tasks.push(task)
     await this.dataPath(host).call('attach', endpoint)
@@ -210,6 +216,7 @@ export class MeshBed {
       addresses: [`10.201.0.${index + 100}`],
       names: [],
       serving: !this.draining.has(id),
+      ...this.ownPorts.get(id),
     }))
     const network = {
       id: 'ingress',

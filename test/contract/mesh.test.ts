@@ -204,6 +204,27 @@ describe('published ports', { skip: needs('nftables') }, () => {
     }
   })
 
+  test("a published port leads to the port of each task's own release, in equal shares", async () => {
+    const mixed = service('mixed', 8099)
+    const ports = mixed.ports.map((port) => ({ ...port, TargetPort: 3000 }))
+    bed.services.set('mixed', mixed)
+    await bed.startTask('new2', 2, 'mixed')
+    for (const host of [1, 2]) {
+      await bed.startTask(`old${host}`, host, 'mixed', { port: 3000 })
+      bed.ownPorts.set(`old${host}`, { ports })
+    }
+    await bed.apply()
+    for (const address of [address4(1), address6(1)])
+      for (const protocol of ['tcp', 'udp'] as const) {
+        const names = (await ask('outside', protocol, address, 8099)).map(nameIn)
+        assert.deepEqual(names.sort(), ['new2', 'new2', 'old1', 'old1', 'old2', 'old2'])
+      }
+    bed.services.set('mixed', service('mixed', 8099, { balancing: 'sourcehash' }))
+    await bed.apply()
+    assert.match((await ask('outside', 'tcp', address4(1), 8099, 3)).map(nameIn).join(), /^(\w{3}\d),\1,\1$/)
+    assert.deepEqual(await bed.repair(1), [])
+  })
+
   test('a host-mode port reaches its container on that node only', async () => {
     await bed.startTask('game', 2, 'none', {
       hostPorts: [{ protocol: 'udp', hostPort: 9000, containerPort: 80 }],

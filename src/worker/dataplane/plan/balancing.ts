@@ -1,3 +1,4 @@
+import { groupBy } from '../../../env/group-by.js'
 import { isIpv6 } from '../addresses.js'
 import type { DataPathEndpoint, DataPathNode, ServiceNetworkOptions } from '../../../model/data-path.js'
 
@@ -34,25 +35,31 @@ const hashSeed = '0x5b'
 
 /**
  * Returns the rules that balance new connections across `targets`, or no rule if there are none. All targets must have
- * the same IP family. Without `port`, the destination port is unchanged.
+ * the same IP family. Without `portOf`, the destination port is unchanged.
  */
 export function balance(
   balancing: ServiceNetworkOptions['balancing'],
   targets: readonly string[],
-  port?: number,
+  portOf?: (target: string) => number,
 ): readonly string[] {
   const [first] = targets
   if (first === undefined) return []
   const family = isIpv6(first) ? 'ip6' : 'ip'
-  const suffix = port === undefined ? '' : ` : ${port}`
-  const target = port !== undefined && family === 'ip6' ? `[${first}]` : first
-  const toFirst = `dnat ${family} to ${target}${suffix.replaceAll(' ', '')}`
+  const bracketed = family === 'ip6' ? `[${first}]` : first
+  const toFirst = `dnat ${family} to ${portOf ? `${bracketed}:${portOf(first)}` : first}`
   if (targets.length === 1) return [toFirst]
-  const pick =
-    balancing === 'sourcehash'
-      ? `jhash ${family} saddr mod ${targets.length} seed ${hashSeed}`
-      : `numgen inc mod ${targets.length}`
-  const elements = targets.map((address, index) => `${index} : ${address}`)
+  // Each port has a rule. A packet that finds nothing in one map goes on to the next, which counts only such packets.
+  const rules: string[] = []
+  let taken = 0
+  for (const [suffix, group] of groupBy(targets, (target) => (portOf ? ` : ${portOf(target)}` : ''))) {
+    const [pick, offset] =
+      balancing === 'sourcehash'
+        ? [`jhash ${family} saddr mod ${targets.length} seed ${hashSeed}`, taken]
+        : [`numgen inc mod ${targets.length - taken}`, 0]
+    const elements = group.map((address, index) => `${offset + index} : ${address}`)
+    rules.push(`dnat ${family} to ${pick} map { ${elements.join(', ')} }${suffix}`)
+    taken += group.length
+  }
   // A packet that is in the chain while a transaction replaces it finds the old map empty. The last rule catches it.
-  return [`dnat ${family} to ${pick} map { ${elements.join(', ')} }${suffix}`, toFirst]
+  return [...rules, toFirst]
 }

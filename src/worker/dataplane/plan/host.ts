@@ -78,11 +78,13 @@ const portRules = memoize((ports: readonly PublishedPort[], held: HeldPorts, gat
 )
 
 /** Returns the host's view of a port of the routing mesh: it leads to the same port of the gateway namespace. */
-const towardsRouter = memoize((port: PublishedPort, gateway: Gateway): PublishedPort => ({
-  ...port,
-  targets: routersFor(gateway, port.targets),
-  targetPort: port.port,
-}))
+const towardsRouter = memoize(
+  ({ ownPorts: _ofTasks, ...port }: PublishedPort, gateway: Gateway): PublishedPort => ({
+    ...port,
+    targets: routersFor(gateway, port.targets),
+    targetPort: port.port,
+  }),
+)
 
 /** Returns the chains that depend only on the gateway network. */
 const translationRules = memoize((gateway: Gateway): string =>

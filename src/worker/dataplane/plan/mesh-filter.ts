@@ -95,14 +95,14 @@ function secondaryRules(tasks: readonly MeshTask[], { subnets }: Gateway): reado
 
 /** Returns a port's element of the map `sk_published`, and the chain that chooses a container. */
 const balancerOf = memoize(
-  ({ protocol, port, targetPort, targets, balancing, idleMs, hidesClient }: PublishedPort) => {
+  ({ protocol, port, targetPort, ownPorts, targets, balancing, idleMs, hidesClient }: PublishedPort) => {
     const name = `sk_to-${protocol}-${port}` as const
     const lines = families.flatMap(({ ip, nfproto, is }) =>
       targets.some(is)
         ? [
             ...(hidesClient ? [`ct mark set ${hiddenClientMark}`] : []),
             idleTimeout(idleMs, protocol, ip)?.statement ?? [],
-            ...balance(balancing, targets.filter(is), targetPort),
+            ...balance(balancing, targets.filter(is), (target) => ownPorts?.get(target) ?? targetPort),
           ]
             .flat()
             .map((statement) => `meta nfproto ${nfproto} meta l4proto ${protocol} ${statement}`)

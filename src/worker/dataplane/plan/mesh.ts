@@ -77,17 +77,20 @@ function publishedContainers(
   gatewayEndpoints: readonly GatewayEndpoint[],
 ): readonly PublishedContainer[] {
   return gatewayEndpoints.flatMap((endpoint) => {
-    const serviceId =
-      endpoint.taskId === undefined ? undefined : ingress?.endpoints.get(endpoint.taskId)?.serviceId
-    return publishedOf(endpoint, serviceId === undefined ? undefined : ingress?.services.get(serviceId))
+    const task = ingress?.endpoints.get(endpoint.taskId ?? '')
+    const service = ingress?.services.get(task?.serviceId ?? '')
+    return publishedOf(endpoint, service && (task?.ports ?? service.ports))
   })
 }
 
 const publishedOf = memoize(
-  (gatewayEndpoint: GatewayEndpoint, service: DataPathService | undefined): PublishedContainer | [] => {
+  (
+    gatewayEndpoint: GatewayEndpoint,
+    ofMesh: DataPathService['ports'] | undefined,
+  ): PublishedContainer | [] => {
     const ports = [
       ...gatewayEndpoint.hostPorts.map(({ protocol, containerPort: port }) => ({ protocol, port })),
-      ...(service?.ports ?? []).map(({ Protocol, TargetPort: port = 0 }) => ({
+      ...(ofMesh ?? []).map(({ Protocol, TargetPort: port = 0 }) => ({
         protocol: protocolOf(Protocol),
         port,
       })),

@@ -83,7 +83,7 @@ function translations(
         : [
             ...(family.ip === 'ip' ? [leaveLoopback(gateway)] : []),
             ...(timeout === undefined ? [] : [timeout.statement]),
-            ...balance('roundrobin', [address], targetPort),
+            ...balance('roundrobin', [address], () => targetPort),
           ]
     return [...onlyThrough(at, gateway), ...translation].map(
       (statement) => `${condition} meta l4proto ${protocol} ${statement}`,

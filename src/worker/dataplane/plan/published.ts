@@ -31,6 +31,8 @@ export interface HostPortClaim {
 /** A host port, and the containers to which its connections are sent. */
 export interface PublishedPort extends HostPortClaim {
   readonly targetPort: number
+  /** Replaces `targetPort` while the service's releases have different ports. By address. */
+  readonly ownPorts?: ReadonlyMap<string, number>
   /** The IPv4 and IPv6 addresses of the containers that accept new connections. If empty, connections are refused. */
   readonly targets: readonly string[]
   readonly balancing: ServiceNetworkOptions['balancing']
@@ -106,16 +108,37 @@ export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
   const byService = groupBy(ingress.endpoints.values(), ({ serviceId }) => serviceId)
   const localByTask = new Map(input.gatewayEndpoints.map((endpoint) => [endpoint.taskId, endpoint]))
   return [...ingress.services.values()].sort(byId).flatMap((service) => {
-    const targets = serviceTargets(
-      input,
-      localByTask,
-      ingress.network,
-      service,
-      byService.get(service.id) ?? [],
-    )
-    return servicePorts(service, targets.join(' '), input.router)
+    const endpoints = byService.get(service.id) ?? []
+    const addressesOf = (some: readonly DataPathEndpoint[]) =>
+      serviceTargets(input, localByTask, ingress.network, service, some)
+    const ports = servicePorts(service, addressesOf(endpoints).join(' '), input.router)
+    if (endpoints.every((endpoint) => endpoint.ports === undefined)) return ports
+    return ports.map((port) => {
+      const takers = endpoints.filter((endpoint) => isPort(ownPort(endpoint, port)))
+      const ownPorts = takers.flatMap((endpoint) =>
+        addressesOf([endpoint]).map((address) => [address, ownPort(endpoint, port)] as const),
+      )
+      return { ...port, targets: addressesOf(takers), ownPorts: new Map(ownPorts) }
+    })
   })
 }
+
+/**
+ * Returns the container's port to which a published port leads, or 0 if its release has none. If a release changes only
+ * the published number, both numbers lead to all tasks.
+ */
+function ownPort({ ports }: DataPathEndpoint, { protocol, port, targetPort }: PublishedPort): number {
+  if (ports === undefined) return targetPort
+  const { byPublished, byTarget } = indexOf(ports)
+  const candidates = [...(byPublished.get(port) ?? []), ...(byTarget.get(targetPort) ?? [])]
+  return candidates.find(({ Protocol }) => protocolOf(Protocol) === protocol)?.TargetPort ?? 0
+}
+
+/** A service may publish thousands of ports. */
+const indexOf = memoize((ports: DataPathService['ports']) => ({
+  byPublished: groupBy(ports, ({ PublishedPort }) => PublishedPort),
+  byTarget: groupBy(ports, ({ TargetPort }) => TargetPort),
+}))
 
 /** @param joined the target addresses as one space-separated string, so that it works as a memoization key. */
 const servicePorts = memoize(
