@@ -18,6 +18,7 @@ import { faults } from './faults.js'
 import { Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
 import { Operator } from './operator.js'
+import { obstacles } from './planned-stops.js'
 import * as program from './program.js'
 import { simulateHistory } from './simulation.js'
 import { pause } from './world.js'
@@ -212,6 +213,20 @@ history('a fault in any step ends the stop in time, and publishes no partial cop
     }
   }
   await shop.backUp()
+})
+
+history('a backup fails if its replica does not return, and keeps the snapshot', async (shop) => {
+  await shop.start([], { 'skep.backup': '@yearly' })
+  await shop.request()
+  await shop.until('the stop', () => shop.job?.run?.step === 'copying changes', 60_000, 1)
+  const { length } = shop.bucket.published(repository)
+  obstacles['refusing nodes']?.(shop.cluster, shop.home)
+  await shop.until('the end', () => shop.job?.run === undefined)
+  assert.deepEqual(shop.job?.failure, {
+    count: 1,
+    error: 'the data is saved, but shop_db.1 did not start again',
+  })
+  assert.equal(shop.bucket.published(repository).length, length + 1)
 })
 
 history('backups follow moves, and restores end under faults', async (shop) => {

@@ -11,9 +11,18 @@ import { existingCluster } from '../../../model/cluster-of.js'
 import { faultOf } from '../../../model/data-check.js'
 import { formatDuration, nanosPerMs } from '../../../model/duration.js'
 import { serviceNameIn, replicaName, volumeKey, volumeOn } from '../../../model/local-volumes.js'
-import type { BackupRun, BackupTarget, LocalVolume, SavedSnapshot, Task } from '../../../model/objects.js'
-import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
-import type { Store, Tx } from '../../../store/store.js'
+import {
+  madeAtMs,
+  type BackupRun,
+  type BackupTarget,
+  type LocalVolume,
+  type SavedSnapshot,
+  type Task,
+} from '../../../model/objects.js'
+import { hasFailed, isActiveTask, isRunning } from '../../../model/task-predicates.js'
+import { TaskState } from '../../../model/task-state.js'
+import { slotKey } from '../../../store/schema.js'
+import type { Store, Tx, View } from '../../../store/store.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import type { Callee } from '../../../wire/rpc/index.js'
 import { backupCalls, type Repository } from '../calls.js'
@@ -44,7 +53,7 @@ export interface AttemptResult {
   readonly stoppedMs?: number
   readonly snapshot?: SavedSnapshot
   readonly isAppendOnly?: boolean
-  /** Set if the snapshot was published, but lacks something. */
+  /** Set if the snapshot was published, but lacks something, or if a stopped replica has not returned. */
   readonly error?: string
 }
 
@@ -156,6 +165,7 @@ export class BackupAttempt {
     const stop = { tasks, nodeId: this.#nodeId, refusal: 'could not start again after a stop' }
     await prepareSuccessors(this.#context, stop, this.#signal)
     const held = copiesToHold(store.view, copies, this.#nodeId)
+    const stopped = tasks()
     const stoppedAtMs = env.monotonicMs()
     const draft = await this.#within(
       rules.maxStopMs,
@@ -173,7 +183,12 @@ export class BackupAttempt {
     await this.#update({ step: 'finishing' }, (tx) => releaseHolds(tx, plan.id))
     // The next replica of the service must not stop before this one is back.
     await this.#waitForReplica(plan)
-    return { ...draft, stoppedMs: Math.round(env.monotonicMs() - stoppedAtMs) }
+    const lost = stopped.filter((task) => failsToReturn(store.view, task)).map(replicaName)
+    return {
+      ...draft,
+      stoppedMs: Math.round(env.monotonicMs() - stoppedAtMs),
+      ...(lost.length > 0 && { error: `the data is saved, but ${lost.join(', ')} did not start again` }),
+    }
   }
 
   /** A replica that is scaled away needs no preparation, because nothing changes its files. */
@@ -261,7 +276,11 @@ export class BackupAttempt {
   }
 
   #waitForReplica(plan: DataPlan): Promise<void> {
-    return this.#waitAWhile(() => this.#activeTasks(plan).every(isRunning))
+    return this.#waitAWhile(() => {
+      // The task of a new release may wait beside the one that runs.
+      const tasks = this.#activeTasks(plan)
+      return tasks.length === 0 || tasks.some(isRunning)
+    })
   }
 
   async #waitAWhile(condition: () => boolean): Promise<void> {
@@ -289,6 +308,13 @@ export class BackupAttempt {
       tx.update('backups', this.#plan.id, { run: { ...run, ...change } })
     })
   }
+}
+
+/** A container that is only slow to become healthy is no failure, and neither is a replica that was scaled away. */
+function failsToReturn(view: View, stopped: Task): boolean {
+  const later = view.tasks.by('slot', slotKey(stopped)).filter((task) => madeAtMs(task) > madeAtMs(stopped))
+  const isStuck = (task: Task) => isActiveTask(task) && task.status.state < TaskState.Starting
+  return !later.some(isRunning) && later.some((task) => hasFailed(task) || isStuck(task))
 }
 
 function hold(tx: Tx, jobId: string, copies: readonly LocalVolume[]): void {

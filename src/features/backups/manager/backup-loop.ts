@@ -257,7 +257,7 @@ function succeed(tx: Tx, plan: BackupPlan, { error, ...result }: AttemptResult):
     successes: successes + 1,
     ...(error === undefined
       ? { failure: undefined, dueSinceMs: isRequested && tx.clusterMs }
-      : { failure: failureOf(tx, id, error, true) }),
+      : { failure: failureOf(tx, id, error, plan.kind !== 'data') }),
   })
   if (plan.kind !== 'check' && (successes + 1) % backupsPerCheck === 0)
     requestBackup(tx, checkPlan(repository))
