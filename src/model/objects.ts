@@ -78,6 +78,8 @@ export interface Service extends Meta, Release {
   readonly previousSpec?: ServiceSpec
   readonly previousSpecVersion?: number
   readonly endpoint?: Endpoint
+  /** The endpoint that `good` had, if the spec has another one. Not in the API. */
+  readonly goodEndpoint?: Endpoint
   readonly updateStatus?: UpdateStatus
   readonly jobStatus?: JobStatus
   /** Set for a job with the label `skep.cron`. Not in Docker's API. */

@@ -1,6 +1,7 @@
 import type { Env } from '../env/env.js'
 import { groupBy } from '../env/group-by.js'
 import { inTurns } from '../env/in-turns.js'
+import { keptPorts } from '../manager/policy/good-release.js'
 import { SwarmError } from '../model/errors.js'
 import { portText, publishedText, type TakenPort, type WantedPort } from '../model/host-ports.js'
 import { readValidLabel } from '../model/labels/index.js'
@@ -30,7 +31,10 @@ export async function checkPortsAreFree(
   specs: readonly ServiceSpec[],
 ): Promise<void> {
   const published = new Set(
-    view.services.by('stack', stack).flatMap(({ endpoint }) => endpoint?.ports.map(publishedText) ?? []),
+    [
+      ...view.services.by('stack', stack).flatMap(({ endpoint }) => endpoint?.ports ?? []),
+      ...view.services.unsorted().flatMap((service) => keptPorts(view, service)),
+    ].map(publishedText),
   )
   const wanted = specs.flatMap(portsOf).filter(({ port }) => port.port > 0 && !published.has(portText(port)))
   if (wanted.length === 0) return

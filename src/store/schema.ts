@@ -28,10 +28,23 @@ const byName = <T extends { readonly spec: { readonly Name?: string } }>() =>
 
 const byStack = <T extends Parameters<typeof stackOf>[0]>() => indexBy((object: T) => stackOf(object), itself)
 
-const targets = (spec: ServiceSpec) =>
-  [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])]
-    .flatMap(({ Target }) => Target ?? [])
-    .concat(joinsProxyNetwork(spec.Labels) ? proxyNetwork.id : [])
+/** Lists the IDs of the objects that a spec uses. */
+export const referencesOf = {
+  network: (spec: ServiceSpec) =>
+    [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])]
+      .flatMap(({ Target }) => Target ?? [])
+      .concat(joinsProxyNetwork(spec.Labels) ? proxyNetwork.id : []),
+  secret: ({ TaskTemplate: task }: ServiceSpec) =>
+    (task?.ContainerSpec?.Secrets ?? []).flatMap(({ SecretID }) => SecretID ?? []),
+  config: ({ TaskTemplate: task }: ServiceSpec) =>
+    (task?.ContainerSpec?.Configs ?? []).flatMap(({ ConfigID }) => ConfigID ?? []),
+}
+
+/** Finds a service by the keys of its spec, and by those of its last good release. */
+const byReleases = (keysOf: (spec: ServiceSpec) => readonly string[]): IndexRule<Service> => ({
+  hasSameKeys: (a, b) => a.spec === b.spec && a.good === b.good,
+  keysOf: ({ spec, good }) => [...new Set([...keysOf(spec), ...keysOf(good?.spec ?? {})])],
+})
 
 /** Returns a service's published ports, both those requested in its spec and those assigned by the allocator. */
 const publishedPorts = ({ spec, endpoint }: Service) =>
@@ -77,7 +90,7 @@ const indexes = {
     name: byName<Service>(),
     stack: byStack<Service>(),
     /** Finds the services that are attached to a network, by network ID. */
-    network: indexBy(({ spec }: Service) => spec, targets),
+    network: byReleases(referencesOf.network),
     /** Finds the services that keep data in a local volume or host path, by `volumeKey`. Templated mounts are not indexed. */
     localVolume: indexBy(({ spec }: Service) => spec, commonVolumeKeys),
     /** Finds the services with the label `skep.http` by the key `site`, and the proxies by `proxy`. */
@@ -87,15 +100,9 @@ const indexes = {
     ),
     /** Finds the services that publish a port, such as `8080/tcp`. */
     publishedPort: indexBy((service: Service) => service, publishedPorts),
-    /** Finds the services whose current spec uses a secret, by secret ID. */
-    secret: indexBy(
-      ({ spec }: Service) => spec.TaskTemplate?.ContainerSpec?.Secrets,
-      (refs) => refs?.flatMap(({ SecretID }) => SecretID ?? []),
-    ),
-    config: indexBy(
-      ({ spec }: Service) => spec.TaskTemplate?.ContainerSpec?.Configs,
-      (refs) => refs?.flatMap(({ ConfigID }) => ConfigID ?? []),
-    ),
+    /** Finds the services that use a secret, by secret ID. */
+    secret: byReleases(referencesOf.secret),
+    config: byReleases(referencesOf.config),
   },
   revisions: { service: indexBy(({ serviceId }: Revision) => serviceId, itself) },
   deployments: { stack: indexBy(({ stack }: Deployment) => stack, itself) },

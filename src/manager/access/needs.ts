@@ -1,3 +1,4 @@
+import { liveReleases } from '../../model/releases.js'
 import type { View } from '../../store/store.js'
 import { grantsFor, objectionsTo, objectionsToStored } from './admission.js'
 
@@ -7,7 +8,10 @@ export function stackNeeds(view: View, stack: string) {
     const scope = { view, stack, assumed }
     return [
       ...view.networks.by('stack', stack).flatMap(({ spec }) => objectionsTo(scope, 'network', spec, false)),
-      ...view.services.by('stack', stack).flatMap(({ spec }) => objectionsToStored(scope, spec)),
+      ...view.services
+        .by('stack', stack)
+        .flatMap(liveReleases)
+        .flatMap(({ spec }) => objectionsToStored(scope, spec)),
     ]
   }
   // A grant can reveal the next objection, or end several.

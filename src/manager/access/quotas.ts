@@ -166,9 +166,10 @@ export function tasksOf(view: View, { Mode: { Replicated, ReplicatedJob: job } =
   return Replicated?.Replicas ?? view.nodes.size
 }
 
-/** Returns a service's spec, and the one that an automatic rollback may still restore. Nobody checks that rollback. */
+/** Returns the specs from which a service may get tasks without another check: also its good one, or a rollback's. */
 function possibleSpecs(view: View, service: Service): readonly ServiceSpec[] {
-  const { id, spec, previousSpec } = service
+  const { id, spec, previousSpec, good } = service
+  if (good !== undefined) return [spec, { ...good.spec, Mode: spec.Mode ?? {} }]
   if (previousSpec === undefined || spec.UpdateConfig?.FailureAction !== 'rollback') return [spec]
   // A change of the registry login or of the placement may start an update only when a task ends.
   const mayNeedUpdate = (task: Task) =>

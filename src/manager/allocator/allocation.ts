@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { joinedNetworks } from '../../model/joined-networks.js'
 import type {
   Cluster,
@@ -9,7 +10,9 @@ import type {
   TaskNetwork,
   VirtualIP,
 } from '../../model/objects.js'
+import { releaseOf } from '../../model/releases.js'
 import { joinsProxyNetwork, proxyNetwork } from '../../model/sites.js'
+import type { EndpointSpec } from '../../model/spec/index.js'
 import { TaskState } from '../../model/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { View } from '../../store/store.js'
@@ -105,7 +108,8 @@ export class Allocation {
   }
 
   /**
-   * Allocates the VIPs and ports that a service's spec requires. The service keeps those that it still needs.
+   * Allocates the VIPs and ports that a service's spec requires. The service keeps those that it still needs, and the
+   * VIPs of its good release.
    * @returns the endpoint; the same object as before if nothing changes.
    * @throws {AllocationError} without changing the allocation.
    * Behaviour: moby/swarmkit manager/allocator/network.go, allocateService.
@@ -113,10 +117,14 @@ export class Allocation {
   allocateService(view: View, service: NewObject<Service>): Endpoint {
     const spec = service.spec.EndpointSpec ?? {}
     const current = service.endpoint
-    const desired = (spec.Mode || 'vip') === 'vip' ? serviceNetworkIds(view, service, this.#ingressId) : []
-    const virtualIPs = this.#assignVirtualIps(service.id, desired)
+    const desired = [service, service.good ?? []]
+      .flat()
+      .flatMap((release) => vipNetworkIds(view, release, this.#ingressId))
+    const virtualIPs = this.#assignVirtualIps(service.id, [...new Set(desired)])
     try {
-      const outcome = this.#ports.assign(service.id, spec.Ports ?? [], current?.ports ?? [])
+      // A rollback gets the numbers back that the swarm had chosen.
+      const { ports = [] } = endpointWith(service, spec) ?? current ?? {}
+      const outcome = this.#ports.assign(service.id, spec.Ports ?? [], ports)
       if (outcome === 'none left')
         throw new AllocationError(
           'all ports that the swarm can choose from are in use: name a published port, or remove one',
@@ -248,17 +256,18 @@ function except(virtualIps: readonly VirtualIP[], kept: readonly VirtualIP[]): r
 }
 
 /**
- * Returns the IDs of a service's networks: first the ingress network, if the service publishes a port on the routing
- * mesh, then those in its spec. Omits networks that do not exist.
+ * Returns the IDs of the networks in which a release needs a VIP: first the ingress network, if it publishes a port on
+ * the routing mesh, then those in its spec. Omits networks that do not exist.
  */
-function serviceNetworkIds(
+function vipNetworkIds(
   view: View,
   { spec }: Pick<Service, 'spec'>,
   ingressId: string | undefined,
 ): readonly string[] {
+  if ((spec.EndpointSpec?.Mode || 'vip') !== 'vip') return []
   const usesIngress = (spec.EndpointSpec?.Ports ?? []).some(isIngress)
   const targets = joinedNetworks(spec).flatMap(({ Target }) => Target ?? [])
-  return [...new Set([...(usesIngress && ingressId !== undefined ? [ingressId] : []), ...targets])].filter(
+  return [...(usesIngress && ingressId !== undefined ? [ingressId] : []), ...targets].filter(
     (networkId) => view.networks.get(networkId) !== undefined,
   )
 }
@@ -269,8 +278,8 @@ function taskNetworks(
   service: Service | undefined,
   ingressId: string | undefined,
 ): readonly { readonly networkId: string; readonly aliases: readonly string[] }[] {
-  const configs = joinedNetworks({ ...service?.spec, TaskTemplate: task.spec })
-  const usesIngress = (service?.endpoint?.ports ?? []).some(isIngress)
+  const configs = joinedNetworks({ ...(service && releaseOf(service, task).spec), TaskTemplate: task.spec })
+  const usesIngress = (endpointFor(task, service)?.ports ?? []).some(isIngress)
   const desired = new Map<string, readonly string[]>()
   if (usesIngress && ingressId !== undefined) desired.set(ingressId, [])
   const implied: typeof configs = joinsProxyNetwork(task.serviceAnnotations.labels)
@@ -281,6 +290,19 @@ function taskNetworks(
       desired.set(Target, Aliases ?? [])
   }
   return Array.from(desired, ([networkId, aliases]) => ({ networkId, aliases }))
+}
+
+/** Returns the service's endpoint that was allocated for this spec, if any. */
+export function endpointWith(
+  { endpoint, goodEndpoint }: NewObject<Service>,
+  spec: EndpointSpec = {},
+): Endpoint | undefined {
+  return [endpoint, goodEndpoint].find((one) => isDeepStrictEqual(one?.spec, spec))
+}
+
+/** Returns the endpoint of a new task's own release. */
+export function endpointFor(task: NewObject<Task>, service: Service | undefined): Endpoint | undefined {
+  return service && (endpointWith(service, task.endpoint?.spec) ?? service.endpoint)
 }
 
 function portTaken(view: View, port: number, serviceId: string): string {

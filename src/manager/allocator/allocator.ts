@@ -1,9 +1,11 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import type { Network, Node, Service, Task } from '../../model/objects.js'
 import { heldPorts } from '../../model/held-ports.js'
+import { isFallback } from '../../model/releases.js'
 import { proxyNetwork } from '../../model/sites.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import { isDead, isDesired } from '../../model/task-predicates.js'
@@ -13,7 +15,7 @@ import type { Change, TableChange } from '../../store/apply.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
 import type { Store, Tx, View } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
-import { Allocation, AllocationError } from './allocation.js'
+import { Allocation, AllocationError, endpointFor, endpointWith } from './allocation.js'
 import { isIngress, portKey } from './port-space.js'
 import { WaitingList } from './waiting-list.js'
 
@@ -231,7 +233,8 @@ class Allocator implements Loop {
       this.#forget('services', id)
       this.#allocation.removeService(id)
       this.#retry('services')
-    } else if (before?.spec !== after.spec && !isComplete) this.#dirty.services.add(id)
+    } else if ((before?.spec !== after.spec || before.good !== after.good) && !isComplete)
+      this.#dirty.services.add(id)
   }
 
   #onTask(id: string, task: Task | undefined): void {
@@ -395,6 +398,10 @@ class Allocator implements Loop {
     if (service === undefined) return
     const before = service.endpoint
     const endpoint = this.#allocation.allocateService(tx, service)
+    const { good } = service
+    const hasOwn = good !== undefined && !isDeepStrictEqual(good.spec.EndpointSpec ?? {}, endpoint.spec)
+    const goodEndpoint = hasOwn ? endpointWith(service, good.spec.EndpointSpec) : undefined
+    if (goodEndpoint !== service.goodEndpoint) tx.update('services', service.id, { goodEndpoint })
     if (endpoint !== before) {
       tx.update('services', service.id, { endpoint })
       // The endpoint changed, so retry the objects it may have unblocked: other services that need a port it released,
@@ -413,7 +420,9 @@ class Allocator implements Loop {
     // The orchestrator removes the tasks of a deleted service.
     if (task.serviceId !== undefined && service === undefined) return
     const reason = service && this.#obstacleOf(service.id)
-    if (service !== undefined && reason !== undefined) throw new AllocationError(reason, service.id)
+    // The good release has all that it needs, whatever the newest spec lacks.
+    if (service !== undefined && reason !== undefined && !isFallback(service, task))
+      throw new AllocationError(reason, service.id)
     tx.update('tasks', task.id, this.#grant(tx, task, service))
   }
 
@@ -425,9 +434,10 @@ class Allocator implements Loop {
     const networks = this.#allocation.allocateTask(tx, task, service)
     const lastAddress = networks.find(({ networkId }) => networkId === proxyNetwork.id)?.addresses[0]
     if (lastAddress !== undefined) tx.update('networks', proxyNetwork.id, { lastAddress })
+    const endpoint = endpointFor(task, service)
     return {
       networks,
-      ...(service?.endpoint === undefined ? {} : { endpoint: service.endpoint }),
+      ...(endpoint && { endpoint }),
       status: { ...nextStatus(task), timestampMs: tx.nowMs },
     }
   }

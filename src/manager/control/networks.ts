@@ -4,6 +4,7 @@ import { predefinedNetworkLabel, type Network } from '../../model/objects.js'
 import { proxyNetwork } from '../../model/sites.js'
 import { isDead, isLive } from '../../model/task-predicates.js'
 import type { Tx } from '../../store/store.js'
+import { servicesNeeding, goodSpecInUse } from '../policy/good-release.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findNetwork } from './lookup.js'
@@ -60,13 +61,15 @@ export async function removeNetwork(
 /** Returns Docker's error text if the network cannot be removed, otherwise undefined. */
 export function obstacleToRemoval(tx: Tx, { id, spec }: Network): string | undefined {
   if (spec.Ingress === true) {
-    const service = tx.services.list().find((candidate) => needsIngress(candidate.spec))
+    const service = tx.services
+      .list()
+      .find((one) => [one.spec, goodSpecInUse(tx, one) ?? {}].some(needsIngress))
     return service && `ingress network cannot be removed because service ${service.id} depends on it`
   }
   if (Object.hasOwn(spec.Labels ?? {}, predefinedNetworkLabel)) {
     return `network ${id} (${spec.Name}) is a swarm predefined network and cannot be removed`
   }
-  const [service] = tx.services.by('network', id)
+  const [service] = servicesNeeding(tx, 'network', id)
   if (service !== undefined) return `network ${id} is in use by service ${service.id}`
   // Ignores tasks of removed services. They are about to stop, even if their desired state does not show it yet.
   const task = tx.tasks

@@ -9,6 +9,7 @@ import {
   type ConfigSpec,
   type SecretSpec,
 } from '../../model/spec/index.js'
+import { servicesNeeding } from '../policy/good-release.js'
 import { checkVersion, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findConfig, findSecret } from './lookup.js'
@@ -104,7 +105,7 @@ export async function removeSecret(
   await store.update((tx) => {
     const { id, spec } = findSecret(tx, ref)
     checkUnused('secret', spec.Name ?? '', [
-      ...new Set([...tx.services.by('secret', id), ...sitesWithSecret(tx, spec.Name ?? '')]),
+      ...new Set([...servicesNeeding(tx, 'secret', id), ...sitesWithSecret(tx, spec.Name ?? '')]),
     ])
     // Refuses to remove a secret of a cluster volume, because the CSI plugin needs it to detach and delete the volume.
     const volume = tx.volumes.list().find((one) => one.spec.Secrets?.some(({ Secret }) => Secret === id))
@@ -120,7 +121,7 @@ export async function removeConfig(
 ): Promise<void> {
   await store.update((tx) => {
     const { id, spec } = findConfig(tx, ref)
-    checkUnused('config', spec.Name ?? '', tx.services.by('config', id))
+    checkUnused('config', spec.Name ?? '', servicesNeeding(tx, 'config', id))
     tx.remove('configs', id)
   })
 }

@@ -6,15 +6,18 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { isDesired, isRunning } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { View } from '../../store/schema.js'
+import { goodSpecInUse } from './good-release.js'
 import { usersInSecret } from './password-secret.js'
 
 /** Returns the labels that set a guard of a site. A guard begins with the spec that adds it, and ends with the last task that has it. */
-function labelsWith(guard: Guard, view: View, { id, spec }: Service) {
+function labelsWith(guard: Guard, view: View, service: Service) {
   const ofTasks = view.tasks
-    .by('service', id)
+    .by('service', service.id)
     .filter(isDesired)
     .map(({ serviceAnnotations }) => serviceAnnotations.labels)
-  return [spec.Labels, ...ofTasks].find((labels) => guardsOf(labels).includes(guard))
+  return [service.spec.Labels, ...ofTasks, goodSpecInUse(view, service)?.Labels].find((labels) =>
+    guardsOf(labels).includes(guard),
+  )
 }
 
 /** Returns a site's users, or the reason why it has none. Undefined if it needs no password. */

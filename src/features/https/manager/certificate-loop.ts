@@ -20,7 +20,7 @@ export function certificateLoop(web: Web): LoopFactory {
     const failedSites = newQueue()
     const sites = () => view.services.by('http', 'site')
     const wanted = () =>
-      sites().flatMap((site) => failedSites.errors.guard(site.id, () => orderedHosts(site)) ?? [])
+      sites().flatMap((site) => failedSites.errors.guard(site.id, () => orderedHosts(view, site)) ?? [])
     const addWanted = () => wanted().forEach((host) => hosts.add(host))
 
     function visit(host: string, isWanted: boolean): void {
@@ -47,7 +47,7 @@ export function certificateLoop(web: Web): LoopFactory {
         else if (change.table === 'clusters') addAll()
         else if (change.table === 'tasks' && isProxy(change.after?.serviceAnnotations.labels)) addWanted()
         else if (change.table === 'services')
-          for (const service of [change.before, change.after])
+          for (const service of [change.before, change.before?.good, change.after])
             for (const { host } of sitePlaces(service?.spec.Labels)) hosts.add(host)
       },
       tick() {

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { unguarded } from '../../../env/error-boundary.js'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
+import { goodSpecInUse } from '../../../manager/policy/good-release.js'
 import {
   nodeAddresses,
   trustedSubnets,
@@ -11,9 +12,11 @@ import { allowListOf, siteUsers } from '../../../manager/policy/site-guards.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
+import { liveReleases } from '../../../model/releases.js'
 import {
   closedSite,
   guards,
+  isSamePlace,
   maxProtections,
   routesOf,
   sitePlaces,
@@ -21,6 +24,7 @@ import {
   type ChainAndKey,
   type Guard,
   type ServedSite,
+  type SitePlace,
   type Sites,
 } from '../../../model/sites.js'
 import { servesAsDesired } from '../../../model/task-predicates.js'
@@ -49,9 +53,21 @@ export function proxyNodes(view: View): readonly Node[] {
   return [...new Set(nodes)].filter(({ status }) => status.state === 'ready')
 }
 
+/** Lists a site's places. Its good release keeps its own until its tasks are gone, or another site asks for them. */
+function placesOf(view: View, service: Service): readonly SitePlace[] {
+  const places = sitePlaces(service.spec.Labels)
+  const isFree = (place: SitePlace) =>
+    ![service, ...view.services.by('http', 'site')].some(({ spec }) =>
+      sitePlaces(spec.Labels).some((other) => isSamePlace(other, place)),
+    )
+  return [...places, ...sitePlaces(goodSpecInUse(view, service)?.Labels).filter(isFree)]
+}
+
 /** Lists the names of a site whose certificates the leader orders. */
-export const orderedHosts = ({ spec: { Labels } }: Service): readonly string[] =>
-  tlsOf(Labels).mode === 'auto' ? sitePlaces(Labels).map(({ host }) => host) : []
+export const orderedHosts = (view: View, service: Service): readonly string[] =>
+  [service.spec, goodSpecInUse(view, service) ?? {}].flatMap(({ Labels }) =>
+    tlsOf(Labels).mode === 'auto' ? sitePlaces(Labels).map(({ host }) => host) : [],
+  )
 
 function outlineOf({ id, spec: { Name = '', Labels } }: Service) {
   return { serviceId: id, name: Name, places: sitePlaces(Labels), tls: tlsOf(Labels).mode }
@@ -63,6 +79,7 @@ function servedSite(view: View, service: Service, nodes: readonly NodeAddress[])
   const users = siteUsers(view, service)
   return {
     ...outlineOf(service),
+    places: placesOf(view, service),
     balancing: awaitsVerdict(service) ? 'uneven' : readValidLabel(Labels, 'skep.lb'),
     ...(allow && { allow: withoutNodes(allow, nodes) }),
     ...(users !== undefined && { auth: typeof users === 'string' ? [] : users }),
@@ -100,7 +117,14 @@ export function sitesOf(view: View, guard = unguarded): Sites {
   }
 }
 
-function pairsOf(view: View, { spec: { Labels } }: Service): readonly ChainAndKey[] {
+/** Leaves out the good release's certificates unless it has a name of its own, because a proxy could prefer them. */
+function pairsOf(view: View, service: Service): readonly ChainAndKey[] {
+  const hosts = new Set(sitePlaces(service.spec.Labels).map(({ host }) => host))
+  const hasOwnName = placesOf(view, service).some(({ host }) => !hosts.has(host))
+  return (hasOwnName ? liveReleases(service) : [service]).flatMap(({ spec }) => pairsIn(view, spec))
+}
+
+function pairsIn(view: View, { Labels }: Service['spec']): readonly ChainAndKey[] {
   const tls = tlsOf(Labels)
   if (tls.mode === 'auto')
     return sitePlaces(Labels).flatMap(({ host }) => view.certificates.get(host)?.issued ?? [])

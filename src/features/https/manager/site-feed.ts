@@ -20,7 +20,10 @@ export class SiteFeed implements SiteSource {
   }
 
   onCommit({ changes }: Commit): readonly string[] {
-    return skipFailing(wholeCluster, () => changes.some(concernsSites)) === false ? [] : this.invalidate()
+    return skipFailing(wholeCluster, () => changes.some((change) => concernsSites(this.#view, change))) ===
+      false
+      ? []
+      : this.invalidate()
   }
 
   invalidate(): readonly string[] {
@@ -43,7 +46,7 @@ export class SiteFeed implements SiteSource {
   }
 }
 
-function concernsSites(change: Change): boolean {
+function concernsSites(view: View, change: Change): boolean {
   if (change.table === 'nodes') {
     const [before, after] = [change.before?.dataPath, change.after?.dataPath]
     return (
@@ -53,7 +56,10 @@ function concernsSites(change: Change): boolean {
   if (change.table === 'tasks') {
     const { before, after } = change
     const hasLeft = before !== undefined && isDesired(before) && (after === undefined || !isDesired(after))
-    return hasLeft && guardsOf(before.serviceAnnotations.labels).length > 0
+    if (!hasLeft) return false
+    const { labels } = before.serviceAnnotations
+    const routes = view.services.get(before.serviceId)?.spec.Labels?.['skep.http']
+    return guardsOf(labels).length > 0 || labels['skep.http'] !== routes
   }
   if (change.table !== 'services') return ['certificates', 'secrets', 'clusters'].includes(change.table)
   return [change.before, change.after].some((service) => joinsProxyNetwork(service?.spec.Labels))

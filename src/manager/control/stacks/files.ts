@@ -8,6 +8,7 @@ import type { Config, Secret } from '../../../model/objects.js'
 import { siteSecrets } from '../../../model/sites.js'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
+import { referencesOf } from '../../../store/schema.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
 import type { StackChange } from '../interface.js'
@@ -106,7 +107,7 @@ export function* dropUnusedFiles(
     ...tx.services.list().flatMap(({ previousSpec }) => previousSpec ?? []),
     ...tx.deployments.list().flatMap(({ services }) => services),
   ]
-  const kept = new Set(earlier.flatMap((spec) => filesOf(spec, kind)))
+  const kept = new Set(earlier.flatMap(referencesOf[kind]))
   const specs = [...earlier, ...tx.services.by('http', 'site').map(({ spec }) => spec)]
   const ofSites = new Set(
     specs.flatMap(({ Labels }) => siteSecrets(Labels)).map(({ name }) => name.toLowerCase()),
@@ -116,14 +117,6 @@ export function* dropUnusedFiles(
     tx.remove(table, id)
     yield { kind, name: spec.Name ?? '', action: 'remove' }
   }
-}
-
-function filesOf(
-  { TaskTemplate: task }: ServiceSpec,
-  kind: 'config' | 'secret',
-): readonly (string | undefined)[] {
-  const { Configs = [], Secrets = [] } = task?.ContainerSpec ?? {}
-  return kind === 'config' ? Configs.map(({ ConfigID }) => ConfigID) : Secrets.map(({ SecretID }) => SecretID)
 }
 
 function isVersionOf(name: string, base: string): boolean {

@@ -8,6 +8,7 @@ import type { Network, Node, Service, Task } from '../../../model/objects.js'
 import { peerAddress } from '../../../model/peer-checks.js'
 import { isDesired, isRunning, mayRun } from '../../../model/task-predicates.js'
 import type { Commit, View } from '../../../store/store.js'
+import { keptPorts } from '../../policy/good-release.js'
 import { ChangeLog } from './change-log.js'
 import { Claims, type Dispute } from './claims.js'
 import { endpointRow, networkRow, networksOfService, nodeRow, serviceRow } from './rows.js'
@@ -47,6 +48,8 @@ export class NetworkIndex {
   readonly #claims: Claims
   readonly #disputes = new Map<string, Dispute>()
   readonly #onLoopback = new Set<string>()
+  /** The IDs of the services that may have `keptPorts`. Those depend on all other services. */
+  readonly #withGoodEndpoint = new Set<string>()
   #effect = noEffect()
 
   /** @param guard leaves out an object whose row throws. Its old row could lead to another container by now. */
@@ -149,6 +152,8 @@ export class NetworkIndex {
         default:
       }
     }
+    if (changes.some(({ table }) => table === 'services'))
+      for (const id of this.#withGoodEndpoint) this.setService(id, this.#view.services.get(id))
     const effect = this.#effect
     this.#effect = noEffect()
     return effect
@@ -171,6 +176,8 @@ export class NetworkIndex {
   }
 
   setService(id: string, service: Service | undefined): void {
+    if (service?.goodEndpoint === undefined) this.#withGoodEndpoint.delete(id)
+    else this.#withGoodEndpoint.add(id)
     const before = this.#networksOf.get(id) ?? []
     const now = (service && this.#guard(id, () => [...networksOfService(service)])) ?? []
     for (const networkId of new Set([...before, ...now])) {
@@ -179,10 +186,13 @@ export class NetworkIndex {
       const wasPublishing = this.#isPublishing
       const row =
         service && now.includes(networkId)
-          ? this.#guard(id, () => serviceRow(service, table.network))
+          ? this.#guard(id, () => serviceRow(service, table.network, keptPorts(this.#view, service)))
           : undefined
+      const ports = table.portsOf(id)
       const isNew = table.setService(this.#revision, id, row)
       if (isNew) this.#markAffected(networkId)
+      if (row !== undefined && !isDeepStrictEqual(ports, row.ports))
+        for (const task of this.#view.tasks.by('service', id)) this.setTask(task.id, task)
       if (this.#isPublishing !== wasPublishing)
         for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)
     }
@@ -200,7 +210,10 @@ export class NetworkIndex {
       if (table === undefined) continue
       const known = table.endpoints.get(id)
       const attachment = task?.networks.find((network) => network.networkId === networkId)
-      const row = task && attachment && this.#guard(id, () => endpointRow(task, attachment, node))
+      const row =
+        task &&
+        attachment &&
+        this.#guard(id, () => endpointRow(task, attachment, node, table.portsOf(task.serviceId)))
       if (!table.setEndpoint(this.#revision, id, row)) continue
       hasServed ||= known?.serving === true
       if (known !== undefined) this.#joinOrLeave(known.nodeId, table)

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { keptHostname } from '../../../model/compose-service.js'
 import type {
   DataPathEndpoint,
@@ -6,8 +7,10 @@ import type {
   DataPathService,
 } from '../../../model/data-path.js'
 import { dataPathNetwork } from '../../../model/data-path-network.js'
+import { publishedText } from '../../../model/host-ports.js'
 import { withoutPrefix } from '../../../model/ip.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
+import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { networkLabelsOf } from '../../../model/network-labels.js'
 import { isOutOfService } from '../../../model/node-absence.js'
 import {
@@ -21,7 +24,9 @@ import {
 } from '../../../model/objects.js'
 import { statusAddress } from '../../../model/node-address.js'
 import { hostAddress } from '../../../model/peer-checks.js'
+import { liveReleases } from '../../../model/releases.js'
 import { guardsOf, isProxy, proxyNetwork, routesOf } from '../../../model/sites.js'
+import type { PortConfig } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { isDesired, isRunning, mayRun } from '../../../model/task-predicates.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
@@ -33,6 +38,8 @@ import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../.
 
 /** Accepts only a hex container ID. Otherwise a node could register any DNS name, such as `example.com`. */
 const shortId = /^[0-9a-f]{12}/
+
+const isOfMesh = ({ PublishMode }: PortConfig) => PublishMode !== 'host'
 
 /** Returns undefined if the network is not an overlay, or is not allocated yet. */
 export function networkRow(network: Network): DataPathNetwork | undefined {
@@ -78,16 +85,19 @@ export function seenAddress(node: Node): string | undefined {
 /**
  * Returns what agents need to know about a task on one network, such as its addresses and DNS names. Returns undefined
  * unless the task has addresses there and its state is between ASSIGNED and RUNNING.
+ * @param servicePorts the ports in its service's row of this network.
  */
 export function endpointRow(
   task: Task,
   { networkId, addresses, aliases }: TaskNetwork,
   node: Node | undefined,
+  servicePorts: readonly PortConfig[] = [],
 ): DataPathEndpoint | undefined {
   const { id, nodeId, serviceId, status } = task
   const { labels } = task.serviceAnnotations
   if (nodeId === undefined || addresses.length === 0 || !mayRun(task)) return undefined
   const guards = guardsOf(labels)
+  const ports = servicePorts.length > 0 && task.endpoint?.ports.filter(isOfMesh)
   const isWanted = isDesired(task) && status.isolated !== true && !isOutOfService(node)
   const serving = isWanted && isRunning(task) && status.serving !== false && status.portFault === undefined
   return {
@@ -99,6 +109,7 @@ export function endpointRow(
     names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
     serving,
     ...(isWanted && !serving && { phase: isRunning(task) ? 'started' : 'starting' }),
+    ...(ports && !isDeepStrictEqual(ports, servicePorts) && { ports }),
     ...(isProxy(labels) && { isProxy: true }),
     // All stacks share the proxy network, so it has no DNS names.
     ...(networkId === proxyNetwork.id && {
@@ -136,26 +147,31 @@ function hostnameOf(task: Task, node: Node | undefined): string {
   }
 }
 
+const attachmentsOf = (service: Service) => liveReleases(service).flatMap(({ spec }) => joinedNetworks(spec))
+
 /** Returns the IDs of the networks that a service is attached to or has a virtual IP in. */
-export function networksOfService({ spec, endpoint }: Service): ReadonlySet<string> {
+export function networksOfService(service: Service): ReadonlySet<string> {
   return new Set([
-    ...(endpoint?.virtualIPs ?? []).map(({ networkId }) => networkId),
-    ...joinedNetworks(spec).flatMap(({ Target }) => Target ?? []),
+    ...(service.endpoint?.virtualIPs ?? []).map(({ networkId }) => networkId),
+    ...attachmentsOf(service).flatMap(({ Target }) => Target ?? []),
   ])
 }
 
 /**
  * Returns what agents need to know about a service on one network. Returns undefined if the service is not allocated
  * yet, or if this is the ingress network and the service publishes no ports on it.
+ * @param kept the service's `keptPorts`.
  */
 export function serviceRow(
-  { id, spec, endpoint }: Service,
+  service: Service,
   { id: networkId, ingress }: DataPathNetwork,
+  kept: readonly PortConfig[] = [],
 ): DataPathService | undefined {
+  const { id, spec, endpoint } = service
   if (endpoint === undefined) return undefined
-  const ports = ingress ? endpoint.ports.filter(({ PublishMode }) => PublishMode !== 'host') : []
+  const ports = ingress ? [...endpoint.ports, ...kept].filter(isOfMesh) : []
   if (ingress && ports.length === 0) return undefined
-  const aliases = joinedNetworks(spec).flatMap(({ Target, Aliases = [] }) =>
+  const aliases = attachmentsOf(service).flatMap(({ Target, Aliases = [] }) =>
     Target === networkId ? Aliases : [],
   )
   const { drainDelayMs: _forManagers, containerName, ...options } = networkLabelsOf(spec.Labels)
@@ -174,6 +190,16 @@ export function serviceRow(
       virtualIp.networkId === networkId && virtualIp.addr !== '' ? [withoutPrefix(virtualIp.addr)] : [],
     ),
     ports,
-    options,
+    options: { ...options, publishAddr: [...options.publishAddr, ...keptAddresses(service, kept)] },
   }
+}
+
+/** Returns entries of `skep.publish-addr`. A spec that drops a private port drops its address too, which must not open it. */
+function keptAddresses({ good }: Service, kept: readonly PortConfig[]): readonly string[] {
+  const addressesOf = publishAddrsOfPorts(networkLabelsOf(good?.spec.Labels).publishAddr)
+  return kept.flatMap((port) =>
+    addressesOf(port.PublishedPort ?? 0, port.TargetPort ?? 0, port.Protocol || 'tcp').map(
+      (address) => `${publishedText(port)}=${address}`,
+    ),
+  )
 }

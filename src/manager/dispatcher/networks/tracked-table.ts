@@ -33,6 +33,10 @@ export class TrackedTable {
     return this.#services.size > 0
   }
 
+  portsOf(serviceId = ''): DataPathService['ports'] {
+    return this.#services.get(serviceId)?.ports ?? []
+  }
+
   /** Sets an endpoint, or removes it if `endpoint` is undefined. Returns whether anything changed. */
   setEndpoint(revision: number, id: string, endpoint: DataPathEndpoint | undefined): boolean {
     const before = this.#endpoints.get(id)
