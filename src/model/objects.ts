@@ -24,7 +24,7 @@ import type { Attempt } from './deployment.js'
 import type { KeyRotation } from './key-rotation.js'
 import type { ChainAndKey, orderFailures } from './sites.js'
 import type { TaskState } from './task-state.js'
-import type { MoveState } from './volume-move.js'
+import type { MoveState, recoverySteps } from './volume-move.js'
 import type { DiskPressure } from './disk.js'
 import type { Harm } from './harm.js'
 import type { Hold } from './hold.js'
@@ -312,6 +312,8 @@ export interface HeldVolume {
 export type DataWait =
   /** A move, a restore or a backup has the data. */
   | ({ readonly kind: 'held' } & HeldVolume)
+  /** The replica's former task may still write to this copy, which a user has given up. */
+  | { readonly kind: 'leased'; readonly copy: Copy }
   /** Another task shares a volume, and has yet to confirm where that is. */
   | { readonly kind: 'unrecorded'; readonly taskName: string }
   /** These nodes may have the volume, but did not answer. */
@@ -548,8 +550,18 @@ export interface LocalVolume extends Meta {
   /** The newest stamp that the node has reported. Absent if the data may never have existed. */
   readonly stamp?: Stamp
   readonly hold?: Hold
-  /** The node has confirmed that it ends the copy's tasks within this time after it loses the leader (`skep.failover`). */
-  readonly leaseMs?: number
+  readonly lease?: DataLease
+}
+
+/** A node's promise to end the tasks on a copy within `delayMs` after it loses the leader (`skep.failover`). */
+export interface DataLease {
+  readonly delayMs: number
+  /** The replicas that use the copy, or last did. They start on no other copy while the lease lasts. */
+  readonly holders: readonly string[]
+  /** When it expires (Unix ms), if its node is down or removed. Only for display. */
+  readonly endsAtMs?: number
+  /** Set from the moment at which the tasks must have ended, until the next renewal. */
+  readonly hasExpired?: true
 }
 
 /** A mount through which a task has used a copy. A service has one for each subpath. */
@@ -618,11 +630,34 @@ export interface VolumeMove extends Meta {
   readonly isCleanedUp: boolean
   /** Set if the files come from a backup. `volumes` may then be host paths, and `from` may be `to`, or gone. */
   readonly restore?: VolumeRestore
-  /**
-   * Set if `skep.failover` has begun the restore, until a person has acknowledged the lost writes. Both times say when
-   * `from` went down. `downSinceMs` is in cluster time.
-   */
-  readonly failover?: { readonly downSinceMs: number; readonly lostAtMs: number }
+  /** Set if `skep.failover` has begun the restore, until a person has acknowledged the lost writes. */
+  readonly failover?: true
+  /** Set if a restore has found `from` down or removed. */
+  readonly outage?: Outage
+  /** Set once a restore has handed its files to a replica. */
+  readonly recovery?: Recovery
+}
+
+export interface Outage {
+  /** The node's `status.sinceMs`, which changes when it returns. Absent for a removed node. */
+  readonly downSinceMs?: number
+  /** The same moment in Unix ms. Absent if a rebuilt swarm cannot know it. */
+  readonly lostAtMs?: number
+  /** Set if no lease ends the node's tasks, and it has not reported their end. */
+  readonly mayStillWrite?: true
+}
+
+/** The work that follows a restore: it brings the application up, and makes a new backup. */
+export interface Recovery {
+  readonly step: (typeof recoverySteps)[number]
+  /** The hand-over, in cluster time. */
+  readonly sinceMs: number
+  /** The names of the services that it has started again. */
+  readonly restarted: readonly string[]
+  /** The name of the service that it waits for, or that has failed. */
+  readonly awaited?: string
+  /** Set while the step probably needs a person. */
+  readonly obstacle?: string
 }
 
 export interface VolumeRestore {
@@ -633,6 +668,8 @@ export interface VolumeRestore {
     readonly generation?: number
     readonly id: string
     readonly atMs: number
+    /** `atMs` in cluster time, if the swarm knows that. */
+    readonly clusterMs?: number
     readonly bytes: number
   }
   /** The volumes and paths to fill, each with its path in the snapshot, and its labels in case it is new. */
@@ -644,6 +681,9 @@ export interface VolumeRestore {
   /** The replica that gets the files, and its names for them. Absent for a copy beside the original. */
   readonly replica?: string
   readonly names?: readonly string[]
+  /** The names of the awaited jobs whose work the snapshot lacks, as of the start. Absent if there are none. */
+  readonly jobs?: readonly string[]
+  readonly rerunsJobs?: true
 }
 
 /** The place of the swarm's backups, and the secrets that open it. */
@@ -692,6 +732,10 @@ export interface BackupJob extends Meta {
   readonly successes?: number
   /** Why the replica does not fail over, although its node is down. Only for display. */
   readonly failoverObstacle?: string
+  /** Why the replica could not fail over when its node was last up, and since when in cluster time. */
+  readonly unready?: { readonly reason: string; readonly sinceMs: number }
+  /** Why other nodes could not run the replica at their last trial, by node ID. */
+  readonly unfitNodes?: Readonly<Record<string, string>>
 }
 
 /** A published snapshot of a replica. It has all writes before `atMs`, which is `clusterMs` in cluster time. */

@@ -17,6 +17,9 @@ export const moveStates = [
 
 export type MoveState = (typeof moveStates)[number]
 
+/** The steps after a restore's hand-over. It is `deferred` while a rebuilt swarm makes no backups. */
+export const recoverySteps = ['starting', 'deferred', 'saving', 'ended'] as const
+
 export function hasEnded({ state }: { readonly state: string }): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled'
 }

@@ -45,7 +45,7 @@ export function restore({ name: replica, saved: names }: BackupState, { time: at
     verb: 'Replace the data',
     isDangerous: true,
     preview: async () => {
-      const { volumes, hostname, restoredFrom, stops } = await call<RestorePlan>(
+      const { volumes, hostname, restoredFrom, stops, warnings } = await call<RestorePlan>(
         'POST',
         `${path}/restore-plan`,
         request,
@@ -58,7 +58,7 @@ export function restore({ name: replica, saved: names }: BackupState, { time: at
             : [`Verifies the files first, and then restarts ${listText(stops)} on them.`]),
           'Keeps the replaced files under another name.',
         ],
-        warnings: [`${replica} will lack everything that it has written since that backup.`],
+        warnings,
       }
     },
     command: () => argv('skep volume restore', ...names, { '--replica': replica, '--at': at }),

@@ -82,6 +82,7 @@ export const routes = {
   'POST /skep/v1/backups/take-over': backupOperations.takeOver,
   'POST /skep/v1/backups/run': backupOperations.run,
   'GET /skep/v1/backups/snapshots': backupOperations.snapshots,
+  'POST /skep/v1/backups/restore-plan': backupOperations.planRestore,
   'POST /skep/v1/backups/restore-volumes': backupOperations.restoreVolumes,
   'POST /skep/v1/backups/restore-swarm': backupOperations.restoreSwarm,
   'POST /skep/v1/restore': recoveryOperations.restore,

@@ -143,7 +143,7 @@ function conclude(
       !['service', 'deploying', 'deployment'].includes(kind) || !names.some(isWatched),
   )
   // No deployment can repair a bucket or bring back lost writes, so these problems are only shown.
-  if (left.every(({ kind }) => kind === 'backup' || kind === 'failover')) {
+  if (left.every(({ kind }) => ['backup', 'failover', 'no-failover'].includes(kind))) {
     for (const problem of left) console.error(warningLine(problem))
     return 'converged'
   }

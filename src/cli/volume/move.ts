@@ -85,9 +85,14 @@ export async function followMove(
     () => undefined,
   )
   if (waits && format === 'text' && !hasEnded(started)) console.log(outcomeText(started, short))
+  const { warnings = [] } = started
+  for (const text of waits ? warnings : []) console.error(`! ${text}`)
   const show = format === 'text' ? statusLine(process.stdout) : () => undefined
   const response = waits ? await watchMove(client, started.id, show) : started
   const hasFailed = waits && response.state !== 'done'
+  // The old node may have gone down meanwhile.
+  for (const text of response.warnings ?? [])
+    if (!hasFailed && !warnings.includes(text)) console.error(`! ${text}`)
   if (format === 'json') console.log(JSON.stringify(response, undefined, 2))
   else if (hasFailed) console.error(outcomeText(response, short))
   else console.log(outcomeText(response, short))
@@ -114,7 +119,7 @@ export async function watchMove(
     if (hasEnded(response)) {
       doneAtMs ??= env.monotonicMs()
       const isStarting =
-        response.state === 'done' && response.waiting.length > 0 && response.lacking === undefined
+        response.state === 'done' && response.waiting.length > 0 && response.recovery === undefined
       if (!isStarting || env.monotonicMs() - doneAtMs > startTimeoutMs) {
         show('')
         return response

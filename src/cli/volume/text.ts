@@ -43,12 +43,16 @@ export function progressText({
   totalBytes,
   waiting,
   restoredFrom,
+  from,
+  leaseEndsAt,
 }: VolumeMoveResponse): string {
   if (error !== '') return `Retrying (${restoredFrom ? 'skep volume move ' : ''}--cancel gives up): ${error}`
   if (state === 'checking')
     return restoredFrom
       ? `Checking ${to.hostname}`
       : `Checking both nodes, and getting images to ${to.hostname}`
+  if (leaseEndsAt !== undefined)
+    return `Waiting until ${leaseEndsAt}, when ${from.hostname} must have stopped its tasks (skep.failover)`
   if (state === 'stopping') return 'Stopping the tasks'
   if (state === 'installing') return `Switching to ${to.hostname}`
   if (state === 'done') return `Starting ${waiting.join(', ')}`
@@ -66,7 +70,7 @@ export function outcomeText(response: VolumeMoveResponse, short: ShortPath): str
     ...backups.map(
       (name) => `The files that ${to.hostname} had before are in ${volumeKey(parseVolumeName(name))}.`,
     ),
-    ...(move.state === 'done' ? waiting : []).map(
+    ...(move.state === 'done' && move.recovery === undefined ? waiting : []).map(
       (replica) => `${replica} does not run yet: see \`skep status\`.`,
     ),
   ].join('\n')
@@ -83,7 +87,8 @@ function moveText({ volumes, from, to, state, error, totalBytes }: VolumeMoveRes
 function restoreText({ volumes, to, state, error, totalBytes, restoredFrom }: VolumeMoveResponse): string {
   const subject = `${volumes.join(', ')} on ${to.hostname}`
   if (state === 'failed') return `Could not restore ${subject}. Nothing was replaced.\n${error}`
-  if (state === 'cancelled') return `Cancelled the restore of ${subject}. Nothing was replaced.`
+  if (state === 'cancelled')
+    return `Cancelled the restore of ${subject}. Nothing was replaced.${error && `\n${error}`}`
   if (state !== 'done') return `Restoring ${subject} from the backup of ${restoredFrom}.`
   return `Restored ${subject}: ${byteText(totalBytes)}, verified.`
 }

@@ -3,6 +3,7 @@ import { parseUnlockKey } from '../../ca/index.js'
 import { skipFailing } from '../../env/error-boundary.js'
 import { memoize } from '../../env/memoize.js'
 import { hostnameOfCopy, isMissing, isRestorable, serviceOfReplica } from '../../manager/data/copies.js'
+import { restoreWarnings } from '../../manager/data/restore-warnings.js'
 import {
   accessTo,
   chooseSnapshot,
@@ -120,7 +121,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
 
   /** Chooses the snapshot of a restore, and makes the checks that need the target or the nodes. */
   async function prepareRestore({ access, body }: FastifyRequest<RestoreRequest>) {
-    const { at = '', node = '', as = '' } = body
+    const { at = '', node = '', as = '', rerunsJobs = false } = body
     const names = [...new Set(body.names?.map((name) => parseVolumeName(name).source))]
     if (names.length === 0 || (as !== '' && names.length > 1))
       throw badRequest('name the volumes to restore, and only one with --as')
@@ -147,7 +148,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     const { bytes } =
       found.pathCount === names.length ? found : await ownNode().call(backupCalls.measure, part)
     const snapshot = { repository, generation: found.generation, id: found.id, atMs: found.timeMs, bytes }
-    return { names, as: parseVolumeName(as).source, node: nodeId, replica, snapshot }
+    return { names, as: parseVolumeName(as).source, node: nodeId, replica, snapshot, rerunsJobs }
   }
 
   app.get(path, { schema: operations.list }, async ({ access }, reply) => {
@@ -230,7 +231,13 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
       const args = await prepareRestore(request)
       const { planRestore } = await import('./manager/writes.js')
       const { view } = await request.access.manager()
-      const { volumes, from, to } = planRestore(view, args)
+      const plan = planRestore(view, args)
+      const {
+        volumes,
+        from,
+        to,
+        restore: { jobs = [], rerunsJobs },
+      } = plan
       const tasks = volumes
         .flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
         .filter((task) => mayRun(task) && [from.nodeId, to.nodeId].includes(task.nodeId ?? ''))
@@ -240,6 +247,8 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
         hostname: to.hostname,
         restoredFrom: secondOf(args.snapshot.atMs),
         stops,
+        jobs: rerunsJobs ? [] : jobs,
+        warnings: restoreWarnings(view, plan),
       })
     },
   )

@@ -119,11 +119,21 @@ export const restrictedView = memoize((user: User, view: View): View => {
     // An error may name the target, and quote the output of a command.
     volumeMoves: table(view.volumeMoves, (move) => {
       if (!move.volumes.every(isNamed)) return undefined
+      if (move.recovery?.obstacle) return { ...move, recovery: { ...move.recovery, obstacle: hidden } }
       return move.restore && move.error !== undefined ? { ...move, error: hidden } : move
     }),
     backups: table(view.backups, (job) => {
       if (!isNamed(job.id)) return undefined
-      return job.failure ? { ...job, failure: { ...job.failure, error: hidden } } : job
+      const { failure, unfitNodes, failoverObstacle } = job
+      return {
+        ...job,
+        ...(failure && { failure: { ...failure, error: hidden } }),
+        // A node may be unfit because of another stack's task.
+        ...(unfitNodes && {
+          unfitNodes: Object.fromEntries(Object.keys(unfitNodes).map((id) => [id, hidden])),
+        }),
+        ...(unfitNodes && failoverObstacle && { failoverObstacle: hidden }),
+      }
     }),
     services: where(view.services, isOwn, ({ previousSpec, good, ...service }: Service) => ({
       ...withSpec(service),

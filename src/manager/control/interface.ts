@@ -364,6 +364,8 @@ export interface Control {
     readonly node: string
     readonly replica: string
     readonly snapshot: VolumeRestore['snapshot']
+    /** Runs the awaited jobs again whose work the snapshot lacks. A rebuild always does. */
+    readonly rerunsJobs?: boolean
   }): Promise<{ readonly id: string }>
 
   /**

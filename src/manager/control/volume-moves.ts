@@ -78,7 +78,7 @@ export const newMove = {
 
 export function createMove(
   tx: Tx,
-  move: Pick<VolumeMove, 'id' | 'volumes' | 'from' | 'to' | 'replace' | 'restore'>,
+  move: Pick<VolumeMove, 'id' | 'volumes' | 'from' | 'to' | 'replace' | 'restore' | 'outage'>,
 ): { id: string } {
   removeOldMoves(tx)
   return { id: tx.create('volumeMoves', { ...move, ...newMove }).id }
@@ -276,8 +276,8 @@ function obstacleOf({ spec }: Service, volume: VolumeName, target: Node): string
 }
 
 function removeOldMoves(tx: Tx): void {
-  const isUnread = ({ state, failover }: VolumeMove) => state === 'done' && failover !== undefined
-  const ended = tx.volumeMoves.list().filter((move) => move.isCleanedUp && !isUnread(move))
+  const isNeeded = ({ recovery, failover }: VolumeMove) => recovery && (failover || recovery.step !== 'ended')
+  const ended = tx.volumeMoves.list().filter((move) => move.isCleanedUp && !isNeeded(move))
   for (const { id } of ended.toSorted((a, b) => b.version - a.version).slice(keptMoves)) {
     tx.remove('volumeMoves', id)
   }

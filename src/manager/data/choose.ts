@@ -34,6 +34,7 @@ import {
   volumeGroupOf,
   type Home,
 } from './homes.js'
+import { leasesLeftBy } from './leases.js'
 import { mayAnswer } from './search.js'
 
 // `chooseByData` picks a task's node, and `expectedDataOn` says what that node must find. See DESIGN.md.
@@ -86,6 +87,10 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
     }),
   )
   if (held !== undefined) return wait({ kind: 'held', ...held })
+  const leased = localMountsOf(task)
+    .flatMap((mount) => leasesLeftBy(view, replicaName(task), mount))
+    .find(({ id }) => !homes.some(({ own }) => own?.id === id))
+  if (leased !== undefined) return wait({ kind: 'leased', copy: copyName(view, leased) })
   if (homes.length === 0)
     return nearScratch(task, { kind: 'anywhere', constraints: [], avoided: new Set() }, context)
 

@@ -1,14 +1,22 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
+import { groupBy } from '../../env/group-by.js'
 import { SwarmError, wrongState } from '../../model/errors.js'
 import { holdText, type Hold } from '../../model/hold.js'
-import { isWithin, parseVolumeName, volumeKey } from '../../model/local-volumes.js'
-import type { Task, VolumeMove } from '../../model/objects.js'
+import { isWithin, parseVolumeName, replicaName, volumeKey } from '../../model/local-volumes.js'
+import type { LocalVolume, Task, VolumeMove } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
-import { isActiveTask, isRunning } from '../../model/task-predicates.js'
+import {
+  endedByItself,
+  isActiveTask,
+  isMarkedForRemoval,
+  isRunning,
+  newestTask,
+} from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, ensureCopy, handOver, replaceTasks, tasksUsing, firstHold } from './copies.js'
+import { isDownOrRemoved, sourceCopies } from './leases.js'
 import { interruptTask } from '../policy/stop-task.js'
 
 /** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
@@ -42,17 +50,35 @@ export function mustNotBeMoving(view: View, name: string): void {
     )
 }
 
-/** Lists the running tasks that a move or restore must stop. Their successors start on its target. */
-export function tasksStoppedBy(view: View, { volumes, from, to }: VolumeMove): readonly Task[] {
+/** Lists the newest task of each replica that should run on these copies, whether it does or not. */
+export function tasksFollowing(view: View, copies: readonly LocalVolume[]): readonly Task[] {
+  const tasks = copies.flatMap((copy) =>
+    view.tasks.by('localVolume', volumeKey(copy)).filter((task) => copy.users.includes(replicaName(task))),
+  )
+  return [...groupBy(tasks, replicaName).values()]
+    .flatMap((own) => newestTask(own) ?? [])
+    .filter((task) => !isMarkedForRemoval(task) && (isActiveTask(task) || !endedByItself(task)))
+}
+
+/**
+ * Lists the tasks whose successors start on the target of a move or restore: the running ones that it must stop, and
+ * those that wait for a lost node.
+ */
+export function tasksStoppedBy(
+  view: View,
+  move: Pick<VolumeMove, 'volumes' | 'from' | 'to'>,
+): readonly Task[] {
+  const { volumes, from, to } = move
   const tasks = volumes.flatMap((name) =>
     [from, to].flatMap(({ nodeId }) => tasksUsing(view, parseVolumeName(name), nodeId)),
   )
   const readers = readersOf(view, to.nodeId, volumes).map(({ task }) => task)
-  // The last report of a node that is down says nothing, and its tasks serve nobody.
-  const isUp = ({ nodeId }: Task) => (view.nodes.get(nodeId)?.status.state ?? 'down') !== 'down'
-  return [...new Set([...tasks, ...readers])].filter(
-    (task) => isActiveTask(task) && isRunning(task) && isUp(task),
+  // The last report of a node that is down says nothing.
+  const running = [...new Set([...tasks, ...readers])].filter(
+    (task) => isActiveTask(task) && isRunning(task) && !isDownOrRemoved(view, task.nodeId ?? ''),
   )
+  const isLost = isDownOrRemoved(view, from.nodeId)
+  return [...running, ...(isLost ? tasksFollowing(view, sourceCopies(view, move)) : [])]
 }
 
 /**
@@ -83,6 +109,8 @@ export function completeMove(
     const target = ensureCopy(tx, volume, to.nodeId)
     const heirs = restore?.names?.includes(volume.source) === true ? [restore.replica ?? []].flat() : []
     if (from.nodeId !== to.nodeId) replaceTasks(tx, source, `${volumeKey(volume)} is now on ${to.hostname}`)
+    // The move has waited for the end of the old tasks.
+    if (from.nodeId !== to.nodeId) tx.update('localVolumes', source.id, { lease: undefined })
     // The stamp travels with the files. Restored files have none yet.
     const moved = handOver(tx, [source], target, restore ? { atMs: 0 } : source.stamp)
     const users = [...new Set([...moved.users, ...heirs])]
@@ -93,6 +121,8 @@ export function completeMove(
   for (const { task, path } of readersOf(tx, to.nodeId, volumes))
     interruptTask(tx, task, `path ${path} was ${restore ? 'restored' : 'replaced'}`)
   tx.update('volumeMoves', id, { state: 'done', backups, error: undefined })
+  if (restore?.replica !== undefined)
+    tx.update('volumeMoves', id, { recovery: { step: 'starting', sinceMs: tx.clusterMs, restarted: [] } })
 }
 
 /** No hold stops a task that mounts a path read-only. It would keep seeing the files that a restore has replaced. */

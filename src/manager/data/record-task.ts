@@ -31,6 +31,7 @@ import {
   withoutMounts,
 } from './copies.js'
 import { copiesToRead } from './homes.js'
+import { isDownOrRemoved, isLeased } from './leases.js'
 import {
   dataMountsOf,
   declaringSpec,
@@ -155,8 +156,11 @@ export function releaseScratch(tx: Tx, service: Service): void {
     )
     if (scratch.length === 0) continue
     const rest = withoutMounts(copy, scratch)
-    if (rest.users.length === 0 && copy.hold === undefined) tx.remove('localVolumes', copy.id)
-    else tx.update('localVolumes', copy.id, rest)
+    if (rest.users.length > 0 || copy.hold !== undefined) tx.update('localVolumes', copy.id, rest)
+    // The record has the lease, which the next task must wait out.
+    else if (isLeased(copy) && isDownOrRemoved(tx, copy.nodeId))
+      retireCopy(tx, tx.update('localVolumes', copy.id, rest))
+    else tx.remove('localVolumes', copy.id)
   }
 }
 

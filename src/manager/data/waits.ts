@@ -33,6 +33,10 @@ export function describeWait(view: View, wait: DataWait): readonly [cause: strin
   switch (wait.kind) {
     case 'held':
       return [holdText(volumeKey(wait.volume), wait.hold)]
+    case 'leased':
+      return [
+        `its former task may still write to ${volumeKey(wait.copy)} on ${wait.copy.hostname}, for up to the time of skep.failover`,
+      ]
     case 'unrecorded':
       return [`shares a volume with ${wait.taskName}, which has not started yet`]
     case 'unsearched':

@@ -25,6 +25,7 @@ export { isTaskDirty } from './dirty.js'
 export {
   isSettled,
   serviceState,
+  slotsOf,
   slotStates,
   unknownState,
   type ServiceState,

@@ -25,6 +25,7 @@ import { isRunning } from '../../model/task-predicates.js'
 import { isRollback } from '../../model/update-state.js'
 import { hasEnded } from '../../model/volume-move.js'
 import { homesOf, requiredCopies } from '../data/homes.js'
+import { hasReturned } from '../data/leases.js'
 import { dataMountsOf, declaringSpec, mayMount } from '../data/mounts.js'
 import { droppedMounts } from '../data/services.js'
 import { nodeArgument } from '../policy/node-argument.js'
@@ -228,7 +229,8 @@ export function moveProblems(view: View): readonly Problem[] {
     )
     const error = move.error ?? (lost && `node ${lost.hostname} is down`)
     const isStuck = !hasEnded(move) && error !== undefined
-    if (!isStuck && (state !== 'failed' || isRetried(move) || hasLostNode(move))) return []
+    if (!isStuck && (state !== 'failed' || isRetried(move) || hasLostNode(move) || hasReturned(view, move)))
+      return []
     const [name = ''] = volumes
     const replicas = volumes
       .flatMap((volume) => copiesOf(view, parseVolumeName(volume)))

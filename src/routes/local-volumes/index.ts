@@ -9,6 +9,8 @@ import { argv, inline } from '../../model/shell.js'
 import { TaskState } from '../../model/task-state.js'
 import { volumeNamePattern } from '../../model/volume-move.js'
 import { copiesOf, isMissing } from '../../manager/data/copies.js'
+import { isLeased, sourceCopies } from '../../manager/data/leases.js'
+import { restoreWarnings } from '../../manager/data/restore-warnings.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { RequestAccess } from '../access/request-access.js'
@@ -128,6 +130,7 @@ async function findUnrecorded(access: RequestAccess, view: View, name: string): 
 }
 
 export function moveResponse(view: View, ref: string): VolumeMoveResponse {
+  const move = findMove(view, ref)
   const {
     id,
     volumes,
@@ -139,7 +142,8 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
     error = '',
     backups,
     restore,
-  } = findMove(view, ref)
+    recovery,
+  } = move
   const tasks = volumes
     .flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
     .filter(
@@ -149,9 +153,23 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
   const lacking = view.localVolumes
     .by('replica', restore?.replica ?? '')
     .flatMap((copy) => (isMissing(view, copy) && !volumes.includes(copy.source) ? copy.source : []))
+  const leaseEnds = sourceCopies(view, move)
+    .filter(isLeased)
+    .flatMap(({ lease }) => lease?.endsAtMs ?? [])
   const restored = restore && {
     restoredFrom: secondOf(restore.snapshot.atMs),
     ...(lacking.length > 0 && { lacking }),
+    warnings: restoreWarnings(view, move),
+    ...(state === 'stopping' && leaseEnds.length > 0 && { leaseEndsAt: secondOf(Math.max(...leaseEnds)) }),
+    ...(recovery && {
+      recovery: {
+        replica: restore.replica ?? '',
+        step: recovery.step,
+        restarted: recovery.restarted,
+        awaited: recovery.awaited ?? '',
+        obstacle: recovery.obstacle ?? '',
+      },
+    }),
   }
   return { id, volumes, from, to, state, totalBytes, copiedBytes, error, backups, waiting, ...restored }
 }

@@ -43,6 +43,9 @@ export const VolumeRestoreRequestSchema = struct(
     as: text('Restores the only name into this new volume or path, and stops no task.'),
     replica,
     replace: flag('Restores lost data even if a node still has files of it.'),
+    rerunsJobs: flag(
+      'Runs the `jobs` of the plan again afterwards. A rebuilt swarm always does for lost data.',
+    ),
   },
   { description: 'What to restore, and where.' },
 )
@@ -105,6 +108,10 @@ const RestorePlanSchema = responseStruct(
     hostname: text('The node that gets them.'),
     restoredFrom: time('The time of the backup.'),
     stops: texts('The replicas that use these volumes now.'),
+    jobs: texts(
+      'The jobs that the stack waits for, whose work the backup lacks, and that would not run again.',
+    ),
+    warnings: texts('The lost writes and jobs, and an old task that may still write.'),
   },
   'What a restore would do.',
 )

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { example, flag, int64, list, text, type Spec } from '../../model/spec/schema.js'
-import { moveStates } from '../../model/volume-move.js'
+import { moveStates, recoverySteps } from '../../model/volume-move.js'
 import { responseStruct, oneOf, optional, time } from './response.js'
 import { nodeId } from './objects.js'
 import { flagArgument, operation } from './operation.js'
@@ -42,6 +42,21 @@ const NodeVolumeListSchema = responseStruct(
 )
 export type NodeVolumeList = Spec<typeof NodeVolumeListSchema>
 
+const RecoverySchema = responseStruct(
+  'Recovery',
+  {
+    replica: text('The replica that has got the files.'),
+    step: oneOf(
+      recoverySteps,
+      '`starting` brings the application up, and `saving` makes a new backup. That is `deferred` until a restored swarm takes over.',
+    ),
+    restarted: names('The jobs and stopped services that it has started again.'),
+    awaited: text('The service that `starting` waits for. Otherwise empty.'),
+    obstacle: text('Why that service does not come up, or why the new backup has failed. Otherwise empty.'),
+  },
+  'The work that follows a restore once it is `done`.',
+)
+
 export const VolumeMoveSchema = responseStruct(
   'VolumeMove',
   {
@@ -61,6 +76,11 @@ export const VolumeMoveSchema = responseStruct(
     restoredFrom: optional(
       time('Set for a restore: the time of the backup. `from` is the node that had the data.'),
     ),
+    warnings: optional(
+      names('For a restore: the lost writes and jobs, and an old task that may still write.'),
+    ),
+    leaseEndsAt: optional(time('Set while a restore waits until its lost node must have stopped the tasks.')),
+    recovery: optional(RecoverySchema),
   },
   'A move of volumes from one node to another.',
 )

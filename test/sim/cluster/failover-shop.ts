@@ -4,6 +4,7 @@ import { backupCalls } from '../../../src/features/backups/calls.js'
 import { accessTo, swarmRepository } from '../../../src/model/backups.js'
 import { existingCluster } from '../../../src/model/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import type { NodeSpec } from '../../../src/model/spec/index.js'
 import { SimulatedBucket } from './bucket.js'
 import type { Build } from './builds.js'
 import type { Cluster } from './cluster.js'
@@ -16,13 +17,17 @@ import { pause } from './world.js'
 
 export const delayMs = 60_000
 export const image = 'app:1'
-const target = {
+export const target = {
   url: 's3:https://s3/backups',
   credentials: '',
   key: formatUnlockKey(Buffer.alloc(32, 1)),
   image: 'restic',
 }
-const labels = { 'skep.backup': '@yearly', 'skep.backup.mode': 'pause', 'skep.failover': `${delayMs}ms` }
+export const labels = {
+  'skep.backup': '@yearly',
+  'skep.backup.mode': 'pause',
+  'skep.failover': `${delayMs}ms`,
+}
 
 /**
  * Three managers, a worker, and a database with `skep.failover`. The seed fails if the database has two writers, if it
@@ -127,6 +132,33 @@ export class FailoverShop {
     await this.wait(10_000)
   }
 
+  nodeOf({ name }: Machine) {
+    return this.manager.view.nodes.by('name', name)[0] ?? assert.fail(`${name} is no node`)
+  }
+
+  async updateNode(machine: Machine, change: NodeSpec): Promise<void> {
+    const { id, version, spec } = this.nodeOf(machine)
+    await this.manager.control.updateNode({ id, version, spec: { ...spec, ...change } })
+  }
+
+  /** Restores the last backup, as `skep volume restore` does. */
+  restore({ replica = 'db.1', node = '', rerunsJobs = false } = {}) {
+    const { repository, volumes: names, last } = this.manager.view.backups.get(replica) ?? assert.fail()
+    const { id, atMs } = last?.snapshot ?? assert.fail()
+    const snapshot = { repository, id, atMs, bytes: 1 }
+    return this.manager.control.restoreVolume({ names, as: '', node, replica, snapshot, rerunsJobs })
+  }
+
+  untilDown({ name }: Machine): Promise<void> {
+    const state = () => this.cluster.leader?.manager?.view.nodes.by('name', name)[0]?.status.state
+    return this.until(`${name} to be down`, () => state() === 'down')
+  }
+
+  /** Lets the database start anywhere without a restore, because a person has given its data up. */
+  allowEmptyStart(): void {
+    for (const { name } of this.cluster.machines) this.#restored.add(name)
+  }
+
   async requestBackup(): Promise<void> {
     await this.manager.control.startBackup({ name: 'db', check: false })
   }
@@ -161,6 +193,7 @@ export class FailoverShop {
 
   async settle(): Promise<void> {
     const isIdle = () =>
+      this.moves.every(({ recovery }) => (recovery?.step ?? 'ended') === 'ended') &&
       this.manager.view.backups.list().every(({ run, isRequested }) => !run && !isRequested)
     await this.until(
       'the swarm to rest',

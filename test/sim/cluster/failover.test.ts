@@ -1,37 +1,10 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
+import { TaskError } from '../../../src/worker/executor/interface.js'
 import { invented } from '../../lib/builds.js'
-import { seeds } from '../seeds.js'
-import { loadBuild, type Build } from './builds.js'
-import { delayMs, FailoverShop, image } from './failover-shop.js'
-import { faults } from './faults.js'
-import type { Machine } from './machine.js'
-import { simulateHistory } from './simulation.js'
-
-type Play = (shop: FailoverShop) => Promise<void>
-
-async function failureOf(seed: number, play: Play, build?: Build): Promise<string | undefined> {
-  const { failure } = await simulateHistory(seed, async (cluster) => {
-    const shop = new FailoverShop(cluster)
-    await shop.start(build)
-    await play(shop)
-  })
-  return failure
-}
-
-function history(name: string, play: Play): void {
-  test(name, async () => {
-    for (const seed of seeds(1, 3)) {
-      const failure = await failureOf(seed, play)
-      assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
-    }
-  })
-}
-
-/** @returns what repairs the fault. */
-function harm({ cluster }: FailoverShop, name: string, victim: Machine): () => unknown {
-  return name === 'suspension' ? victim.suspend() : (faults[name] ?? assert.fail(name))(cluster, victim)
-}
+import { loadBuild } from './builds.js'
+import { failureOf, harm, history, type Play } from './failover-history.js'
+import { delayMs, image, type FailoverShop } from './failover-shop.js'
 
 /** No host answers probes in the simulation, so each of these faults leads to a failover. */
 const outages = [
@@ -142,6 +115,72 @@ history(
     assert.deepEqual([shop.starts.length, shop.writers.length], [1, 1])
   },
 )
+
+history('with two managers, a reboot of the other one does not stop the database', async (shop) => {
+  const { home, cluster } = shop
+  const other = cluster.machines.find((machine) => machine !== home && machine.manager) ?? assert.fail()
+  for (const machine of [home, ...cluster.machines]) {
+    await shop.updateNode(machine, { Role: [home, other].includes(machine) ? 'manager' : 'worker' })
+    await shop.settle()
+  }
+  await shop.wait(10_000)
+  const repair = harm(shop, 'power loss', other)
+  await shop.wait(2 * delayMs)
+  assert.deepEqual([shop.starts.length, shop.writers.length], [1, 1])
+  await repair()
+  await shop.settle()
+  assert.equal(shop.problems('no-failover'), '')
+  await shop.wait(8 * delayMs)
+  assert.match(shop.problems('no-failover'), /^db.1 could not fail over now: .* too few managers/)
+  await shop.updateNode(cluster.machines.find(({ manager }) => !manager) ?? assert.fail(), {
+    Role: 'manager',
+  })
+  await failOver(shop, 'isolation')
+  assert.equal(shop.problems('no-failover'), '')
+})
+
+const futile: Readonly<Record<string, Play>> = {
+  'all other nodes are drained': async (shop) => {
+    for (const machine of shop.cluster.machines)
+      if (machine !== shop.home) await shop.updateNode(machine, { Availability: 'drain' })
+  },
+  'its backups hang': async (shop) => {
+    shop.bucket.isDown = true
+    await shop.relabel({ 'skep.backup': '* * * * *' })
+    await shop.wait(310_000)
+    assert.match(shop.problems('no-failover'), /^db.1 could not fail over now: it has missed 3/)
+  },
+}
+
+for (const [cause, play] of Object.entries(futile)) {
+  history(`a database that is cut off keeps running if ${cause}`, async (shop) => {
+    await play(shop)
+    await shop.wait(10_000)
+    harm(shop, 'isolation', shop.home)
+    await shop.wait(2 * delayMs)
+    assert.deepEqual([shop.starts.length, shop.writers.length], [1, 1])
+  })
+}
+
+history('a node that cannot start the database does not get its data', async (shop) => {
+  const { home, cluster } = shop
+  const others = cluster.machines.filter((machine) => machine !== home)
+  const pulls = others.map(({ engine }) =>
+    mock.method(engine.images, 'pull', () => Promise.reject(new TaskError('no image here'))),
+  )
+  const repair = harm(shop, 'power loss', home)
+  await shop.until(
+    'a trial of each node',
+    () => shop.moves.filter(({ state }) => state === 'failed').length === 3,
+  )
+  assert.match(shop.problems('move-failed'), /db.1 cannot run on .*no image here/)
+  await repair()
+  await shop.settle()
+  assert.deepEqual([shop.home.name, cluster.problems()], [home.name, []])
+  pulls.at(-1)?.mock.restore()
+  await failOver(shop, 'power loss')
+  assert.equal(shop.home.name, others.at(-1)?.name)
+})
 
 history('a shorter delay that the node has not heard of does not count', async (shop) => {
   await shop.relabel({ 'skep.failover': '4m' })

@@ -140,6 +140,7 @@ const creating = (spec: (name: string) => ServiceSpec, isDone = runs): Scene => 
 /** Plays one scene as the preparation of another. */
 const after = (first: Scene, begin: Scene['begin'], isDone: Scene['isDone']): Scene => ({
   async prepare(stage, name) {
+    await first.prepare?.(stage, name)
     await first.begin(stage, name)
     await stage.until(name, () => first.isDone(stage, name))
   },
@@ -173,9 +174,17 @@ const backedUp = creating(
     ...withData(name),
     Labels: { 'skep.backup': '@yearly', 'skep.backup.mode': 'pause', 'skep.failover': '60s' },
   }),
+  (stage, name) => stage.manager.view.backups.get(`${name}.1`)?.unready !== undefined,
+)
+const restored = after(
+  after(
+    backedUp,
+    (stage, name) => stage.manager.control.startBackup({ name, check: false }),
+    (stage, name) => stage.copies(name).some(({ lease }) => lease),
+  ),
+  (stage, name) => stage.restore({ replica: `${name}.1` }),
   (stage, name) =>
-    stage.manager.view.backups.get(`${name}.1`) !== undefined &&
-    stage.copies(name).some(({ leaseMs }) => leaseMs),
+    stage.moves.some(({ volumes, recovery }) => volumes.includes(name) && recovery?.step === 'ended'),
 )
 const certified = creating(
   (name) => ({ Labels: { 'skep.http': `${name}.test:80` } }),
@@ -369,6 +378,7 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'agent', at: 'worker/agent/task-manager remove(this.task)', scene: scaledDown },
   { loop: 'backups', at: 'features/backups/manager/plans dataPlan(service)', scene: backedUp },
   { loop: 'failover', at: 'features/backups/manager/failover-loop #tryFailover(plan)', scene: backedUp },
+  { loop: 'restores', at: 'features/backups/manager/restore-loop recover(restore)', scene: restored },
   { loop: 'cluster volumes', at: 'features/csi/manager/csi-loop #nextStep(volume)', scene: clusterVolume },
   { loop: 'local images', at: 'manager/policy/local-images awaitedImage(arguments[1])', scene: built },
   { loop: 'certificates', at: 'features/https/manager/certificate-loop visit(host)', scene: certified },

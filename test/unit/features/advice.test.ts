@@ -77,6 +77,7 @@ function writeTroubles(tx: Tx, name: string): void {
   const copy = { ...volume, ...up }
   const waits: { readonly [Kind in DataWait['kind']]: readonly (DataWait & { kind: Kind })[] } = {
     held: [{ kind: 'held', volume, hold: { kind: 'undo', ownerId: 'm', target: name, obstacle: name } }],
+    leased: [{ kind: 'leased', copy }],
     unrecorded: [{ kind: 'unrecorded', taskName }],
     unsearched: [{ kind: 'unsearched', volume, hostnames }],
     ambiguous: [{ kind: 'ambiguous', volume, hostnames }],
@@ -135,7 +136,7 @@ function writeTroubles(tx: Tx, name: string): void {
       backups: [],
       isCleanedUp: false,
       ...(state === 'done' && {
-        failover: { downSinceMs: 0, lostAtMs: 0 },
+        failover: true,
         restore: {
           snapshot: { repository: name, id: '', atMs: 0, bytes: 0 },
           sources: [],

@@ -1,9 +1,11 @@
 import { Command, Option } from 'commander'
 import { call } from '../../../cli/api/call.js'
+import { agrees } from '../../../cli/ask.js'
 import { mustKnowNodes, shortPaths } from '../../../cli/names/index.js'
 import { timeOrDay } from '../../../cli/times.js'
 import { volumeCommand } from '../../../cli/volume/command.js'
 import { followMove } from '../../../cli/volume/move.js'
+import { followRecoveries } from '../../../cli/volume/recovery.js'
 import { DaemonClient } from '../../../client/daemon-client.js'
 import { errorText } from '../../../model/errors.js'
 import { findSavedData } from './saved-data.js'
@@ -62,26 +64,41 @@ async function restoreNamed(wanted: readonly string[], options: RestoreOptions):
     throw new Error(
       `--as and --replica need the data of one replica: choose among ${groups.flat().map(short).join(', ')}`,
     )
+  const done: string[] = []
   for (const [at, names] of groups.entries()) {
     if (groups.length > 1) console.error(`Part ${at + 1} of ${groups.length}: ${names.map(short).join(', ')}`)
-    if ((await restore(names, { ...options, replica })) !== 0) return 1
+    if ((await restore(names, { ...options, replica }, done)) !== 0) return 1
   }
-  return 0
+  return followRecoveries(api, done, options.format)
 }
 
-/** Restores volumes of one replica. The leader does the work. @returns the exit code. */
+/**
+ * Restores volumes of one replica. The leader does the work.
+ * @param moveIds gets the ID of the restore.
+ * @returns the exit code.
+ */
 async function restore(
   names: readonly string[],
   { host, format, ...flags }: RestoreOptions,
+  moveIds: string[],
 ): Promise<number> {
   const client = new DaemonClient(host)
-  const started = await call(client, 'POST /skep/v1/backups/restore-volumes', { json: { names, ...flags } })
+  const request = { names, ...flags }
+  const { jobs = [] } =
+    process.stdin.isTTY && flags.as === ''
+      ? await call(client, 'POST /skep/v1/backups/restore-plan', { json: request })
+      : {}
+  const question = `The backup lacks the work of ${jobs.join(' and ')}. Answer no if that work is what you want to undo.\nRepeat it on the restored data?`
+  const json = { ...request, ...(jobs.length > 0 && { rerunsJobs: await agrees(question) }) }
+  const started = await call(client, 'POST /skep/v1/backups/restore-volumes', { json })
+  moveIds.push(started.id)
   return followMove(client, started, format)
 }
 
 /** Restores all data that was lost with its node, replica by replica. @returns the exit code. */
 export async function restoreLost(options: RestoreOptions): Promise<number> {
   const tried = new Set<string>()
+  const done: string[] = []
   for (;;) {
     // Replicas can share a volume, so each restore may shorten the list.
     const { backups } = await call(new DaemonClient(options.host), 'GET /skep/v1/backups')
@@ -95,11 +112,11 @@ export async function restoreLost(options: RestoreOptions): Promise<number> {
           `! ${replica} still lacks ${name}${isSaved ? '' : ', which has no backup'}: see 'skep status'`,
         )
       if (lost.length + tried.size === 0) console.error(nothingRestored)
-      return lost.length === 0 ? 0 : 1
+      return lost.length === 0 ? followRecoveries(new DaemonClient(options.host), done, options.format) : 1
     }
     tried.add(next)
     const names = lost.flatMap(({ replica, name, isSaved }) => (replica === next && isSaved ? name : []))
-    await restore(names, { ...options, replica: next }).catch((error: unknown) =>
+    await restore(names, { ...options, replica: next }, done).catch((error: unknown) =>
       console.error(`${next}: ${errorText(error)}`),
     )
   }

@@ -1,22 +1,23 @@
+import { isDeepStrictEqual } from 'node:util'
 import { withDeadline } from '../../../env/deadline.js'
 import { sleep } from '../../../env/env.js'
 import type { WorkQueue } from '../../../env/work-queue.js'
-import { abandonMove, activeMoveOf } from '../../../manager/data/moves.js'
+import { activeMoveOf } from '../../../manager/data/moves.js'
 import { probeIntervalMs } from '../../../manager/dispatcher/absence.js'
 import { wholeCluster, type Loop, type LoopContext } from '../../../manager/loop/loop.js'
 import type { Work } from '../../../manager/loop/work.js'
 import type { ManagerContext } from '../../../manager/part.js'
-import { clusterOf } from '../../../model/cluster-of.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
-import type { Node } from '../../../model/objects.js'
-import { hasEnded } from '../../../model/volume-move.js'
+import type { BackupJob, Node } from '../../../model/objects.js'
 import type { Change, Tx } from '../../../store/store.js'
 import { backupCalls } from '../calls.js'
-import { lostWritesId } from './failover-problems.js'
-import { attemptsOf, failoverPlans, obstacleOf, wantedLeases, type FailoverPlan } from './failover.js'
-import { createRestore } from './writes.js'
+import { failoverPlans, obstacleOf, sparesOf, unreadiness, type FailoverPlan } from './failover.js'
+import { wantedLeases } from './leases.js'
+import { trySpares } from './spares.js'
+import { attemptsOf, createRestore } from './writes.js'
 
 const recheckMs = 5000
+const trialEveryMs = 30_000
 const retryMs = 60_000
 /** A host that has answered within this time counts as alive in the status. */
 const aliveMs = 10_000
@@ -31,7 +32,7 @@ interface Outage {
   readonly triedAtMs: Map<string, number>
 }
 
-/** Restores the data of replicas with `skep.failover` on another node, when theirs has been silent for long enough. */
+/** The timer of `skep.failover`: keeps replicas ready, and begins a restore when a node has been silent for long enough. */
 export class FailoverLoop implements Loop {
   readonly name = 'failover'
   readonly #manager: ManagerContext
@@ -39,6 +40,8 @@ export class FailoverLoop implements Loop {
   /** The running probes and offers, by node ID. */
   readonly #probes: WorkQueue
   readonly #offers: WorkQueue
+  /** The trials of other nodes, by replica. */
+  readonly #trials: WorkQueue
   readonly #outages = new Map<string, Outage>()
   /** The `status.sinceMs` of each node at its last offer. A node that returns may have lost its leases with its disk. */
   readonly #offeredAt = new Map<string, number | undefined>()
@@ -48,6 +51,7 @@ export class FailoverLoop implements Loop {
     this.#queue = newQueue()
     this.#probes = newQueue()
     this.#offers = newQueue()
+    this.#trials = newQueue()
   }
 
   onChange({ table, id, before, after }: Change): void {
@@ -55,6 +59,7 @@ export class FailoverLoop implements Loop {
     const isRelevant =
       (table === 'nodes' && before?.status.state !== after?.status.state) ||
       (table === 'volumeMoves' && before?.state !== after?.state) ||
+      (table === 'backups' && before?.last !== after?.last) ||
       (table === 'localVolumes' && before?.users !== after?.users) ||
       (table === 'services' &&
         before?.spec !== after?.spec &&
@@ -65,32 +70,59 @@ export class FailoverLoop implements Loop {
 
   async tick(work: Work): Promise<void> {
     const { store, view } = this.#manager
-    for (const queue of [this.#queue, this.#probes, this.#offers]) queue.take()
+    for (const queue of [this.#queue, this.#probes, this.#offers, this.#trials]) queue.take()
     if (view.backups.size === 0) return
     const plans = failoverPlans(view, this.#queue.errors.guard)
     if (plans.length > 0) this.#queue.addAfter(wholeCluster, recheckMs)
     const nodes = plans.flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
     this.#watchOutages(nodes.filter(({ status }) => status.state === 'down'))
     this.#offerLeases(plans)
-    const moves = view.volumeMoves.list().flatMap(({ id, failover }) => (failover === undefined ? [] : id))
-    await work.updateInChunks(this.#queue, 1, settleMove, new Set(moves))
+    for (const plan of plans) this.#trySpares(plan)
+    const former = view.backups
+      .list()
+      .filter(
+        ({ id, unready, unfitNodes }) => (unready ?? unfitNodes) && !plans.some((plan) => plan.id === id),
+      )
+    const forget = (tx: Tx, id: string) =>
+      tx.backups.get(id) && tx.update('backups', id, { unready: undefined, unfitNodes: undefined })
+    await work.updateInChunks(this.#queue, 1, forget, new Set(former.map(({ id }) => id)))
     await work.end()
     for (const plan of plans)
       await work.guard(this.#queue, plan.id, async () => {
         const failoverObstacle = await this.#tryFailover(plan)
         const job = view.backups.get(plan.id)
-        if (job !== undefined && job.failoverObstacle !== failoverObstacle)
-          await store.update((tx) => tx.update('backups', plan.id, { failoverObstacle }))
+        if (job === undefined) return
+        const unready = this.#unready(plan, job)
+        if (job.failoverObstacle !== failoverObstacle || !isDeepStrictEqual(job.unready, unready))
+          await store.update((tx) => tx.update('backups', plan.id, { failoverObstacle, unready }))
       })
   }
 
+  #trySpares(plan: FailoverPlan): void {
+    const isBusy = this.#trials.isRunning(plan.id) || this.#trials.isWaiting(plan.id)
+    if (isBusy || this.#manager.view.nodes.get(plan.nodeId)?.status.state !== 'ready') return
+    this.#trials.run(plan.id, async (signal) => {
+      await trySpares(this.#manager, plan, signal)
+      this.#trials.addAfter(plan.id, trialEveryMs)
+    })
+  }
+
+  #unready(plan: FailoverPlan, { unready }: BackupJob): BackupJob['unready'] {
+    const { view, clock } = this.#manager.store
+    if (view.nodes.get(plan.nodeId)?.status.state !== 'ready') return unready
+    const reason = unreadiness(view, plan, clock.nowMs())
+    return reason === undefined ? undefined : { reason, sinceMs: unready?.sinceMs ?? clock.nowMs() }
+  }
+
   #offerLeases(plans: readonly FailoverPlan[]): void {
-    const { view, calleeOf } = this.#manager
-    const wanted = wantedLeases(plans)
-    for (const { id, nodeId, leaseMs } of plans.flatMap(({ copies }) => copies)) {
+    const { store, view, calleeOf } = this.#manager
+    const wanted = wantedLeases(view, store.clock.nowMs(), plans)
+    for (const { id, nodeId, lease } of view.localVolumes
+      .unsorted()
+      .filter((copy) => copy.lease ?? wanted.has(copy.id))) {
       const { state, sinceMs } = view.nodes.get(nodeId)?.status ?? {}
-      const hasLease = leaseMs === wanted.get(id) && this.#offeredAt.get(nodeId) === sinceMs
-      if (hasLease || !wanted.has(id) || state !== 'ready' || this.#offers.isRunning(nodeId)) continue
+      const isCurrent = isDeepStrictEqual(lease, wanted.get(id)) && this.#offeredAt.get(nodeId) === sinceMs
+      if (isCurrent || state !== 'ready' || this.#offers.isRunning(nodeId)) continue
       this.#offers.run(nodeId, async (signal) => {
         await calleeOf(nodeId).call(backupCalls.offerLeases, null, { signal })
         this.#offeredAt.set(nodeId, sinceMs)
@@ -139,11 +171,11 @@ export class FailoverLoop implements Loop {
       return `the host of ${plan.hostname} still answers, so check its skepd, its engine and its firewall`
     const obstacle = obstacleOf(view, plan, node)
     if (obstacle !== undefined) return obstacle
-    // The node may not have heard of a shorter delay.
-    const delayMs = Math.max(plan.delayMs, ...plan.copies.map(({ leaseMs = 0 }) => leaseMs))
+    const tried = plan.copies.flatMap((copy) => attemptsOf(view, copy)).map(({ to }) => to.nodeId)
+    const hasUntried = sparesOf(view, plan).some(({ id }) => !tried.includes(id))
     const dueAtMs = Math.max(
-      Math.max(outage.seenAtMs, outage.answeredAtMs) + delayMs,
-      (outage.triedAtMs.get(plan.id) ?? -Infinity) + retryMs,
+      Math.max(outage.seenAtMs, outage.answeredAtMs) + plan.delayMs,
+      (outage.triedAtMs.get(plan.id) ?? -Infinity) + (hasUntried ? recheckMs : retryMs),
     )
     if (nowMs < dueAtMs) {
       this.#queue.addAfter(wholeCluster, dueAtMs - nowMs)
@@ -168,30 +200,15 @@ export class FailoverLoop implements Loop {
     const { id: replica, copies, nodeId } = plan
     const { repository = '', last } = tx.backups.get(replica) ?? {}
     const { sinceMs: downSinceMs = 0 } = tx.nodes.get(nodeId)?.status ?? {}
-    const hasChanged = copies.some((copy) => tx.localVolumes.get(copy.id)?.version !== copy.version)
+    const hasChanged = copies.some(
+      ({ id }) => !tx.localVolumes.get(id)?.users.includes(replica) || !tx.localVolumes.get(id)?.lease,
+    )
     if (downSinceMs !== outage.id || hasChanged || last?.snapshot === undefined)
       throw wrongState('its node or its data has just changed')
-    const { id, generation, atMs } = last.snapshot
-    const snapshot = { repository, generation, id, atMs, bytes: last.bytes }
+    const { id, generation, atMs, clusterMs } = last.snapshot
+    const snapshot = { repository, generation, id, atMs, clusterMs, bytes: last.bytes }
     const args = { names: copies.map(({ source }) => source), as: '', node: '', replica, snapshot }
-    const failedOn = attemptsOf(tx, plan).map(({ to }) => to.nodeId)
-    const move = createRestore(this.#manager.env, tx, args, failedOn)
-    const lostAtMs = tx.nowMs - (tx.clusterMs - downSinceMs)
-    tx.update('volumeMoves', move.id, { failover: { downSinceMs, lostAtMs } })
+    const move = createRestore(this.#manager.env, tx, { ...args, rerunsJobs: true })
+    tx.update('volumeMoves', move.id, { failover: true })
   }
-}
-
-/** Gives up a failover whose old node is back or whose new one is lost, and closes one that a person has read. */
-function settleMove(tx: Tx, id: string): void {
-  const move = tx.volumeMoves.get(id)
-  if (move?.failover === undefined) return
-  const { failover, from, to, state, isCleanedUp } = move
-  const acknowledged = new Set(clusterOf(tx)?.acknowledgements?.map((one) => one.id))
-  const isBack = (tx.nodes.get(from.nodeId)?.status.sinceMs ?? failover.downSinceMs) !== failover.downSinceMs
-  if (state === 'done') {
-    if (acknowledged.has(lostWritesId(move))) tx.update('volumeMoves', id, { failover: undefined })
-  } else if (hasEnded(move)) {
-    if (isBack && isCleanedUp) tx.remove('volumeMoves', id)
-  } else if (isBack) abandonMove(tx, move)
-  else if (tx.nodes.get(to.nodeId)?.status.state === 'down') abandonMove(tx, move, `${to.hostname} went down`)
 }

@@ -1,5 +1,7 @@
 import { copyOn } from '../../../manager/data/copies.js'
+import { hasReturned, sourceCopies } from '../../../manager/data/leases.js'
 import { activeMoveOf } from '../../../manager/data/moves.js'
+import { oldWriterText } from '../../../manager/data/restore-warnings.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import {
   problemId,
@@ -7,14 +9,25 @@ import {
   type Findings,
   type Problem,
   type ProblemFacts,
+  type Warning,
 } from '../../../manager/problems/problem.js'
 import { secondOf } from '../../../model/data-check.js'
 import { parseVolumeName, serviceNameIn } from '../../../model/local-volumes.js'
 import type { MoveEnd, VolumeMove } from '../../../model/objects.js'
 import { argv, commandLine } from '../../../model/shell.js'
 import type { View } from '../../../store/schema.js'
-import { delayText, failoverPlans, unreadiness, type FailoverPlan } from './failover.js'
-import { fittingNodes } from './writes.js'
+import {
+  delayText,
+  failoverPlans,
+  hasMissedBackups,
+  lackOfBackup,
+  unreadiness,
+  type FailoverPlan,
+} from './failover.js'
+import { isRebuilding } from './plans.js'
+
+/** A replica may be unable to fail over for this long, as while another node reboots, before that is a problem. */
+const toleratedMs = 10 * 60_000
 
 export const lostWritesId = ({ id }: VolumeMove): string => problemId('failover', id)
 
@@ -26,18 +39,37 @@ export function failoverFindings({ view, nowMs }: ProblemFacts): Required<Findin
       ...view.volumeMoves.unsorted().flatMap((move) => lostWrites(view, move)),
       ...findings.flatMap(({ problems = [] }) => problems),
     ],
-    warnings: findings.flatMap(({ warnings = [] }) => warnings),
+    warnings: [
+      ...view.volumeMoves.unsorted().flatMap((move) => restoreNotes(view, move)),
+      ...findings.flatMap(({ warnings = [] }) => warnings),
+    ],
   }
 }
 
+function restoreNotes(view: View, move: VolumeMove): readonly Warning[] {
+  const { restore: { replica = '' } = {}, outage, recovery, from, state } = move
+  const [endsAtMs] =
+    state === 'stopping' ? sourceCopies(view, move).flatMap(({ lease }) => lease?.endsAtMs ?? []) : []
+  const isStillDown = view.nodes.get(from.nodeId) !== undefined && !hasReturned(view, move)
+  return [
+    ...(replica && endsAtMs
+      ? [
+          `the restore of ${replica} waits until ${secondOf(endsAtMs)}, when ${from.hostname} must have stopped its tasks`,
+        ]
+      : []),
+    ...(recovery && outage?.mayStillWrite && isStillDown ? [oldWriterText(move)] : []),
+    ...(recovery?.awaited ? [`the restore of ${replica} still waits for ${recovery.awaited}`] : []),
+  ].map((text) => ({ text, services: [serviceNameIn(replica)] }))
+}
+
 function lostWrites(view: View, move: VolumeMove): Problem | readonly [] {
-  const { failover, restore, state, from, to } = move
+  const { failover, outage: { lostAtMs = 0 } = {}, restore, state, from, to } = move
   if (failover === undefined || restore === undefined || state !== 'done') return []
   const { replica = '', names = [], snapshot } = restore
   return {
     id: lostWritesId(move),
     kind: 'failover',
-    text: `${replica} has failed over from ${from.hostname} to ${to.hostname}, with its backup of ${secondOf(snapshot.atMs)}. It lacks the later writes on ${from.hostname}, which went down at ${secondOf(failover.lostAtMs)}`,
+    text: `${replica} has failed over from ${from.hostname} to ${to.hostname}, with its backup of ${secondOf(snapshot.atMs)}. It lacks the later writes on ${from.hostname}, which went down at ${secondOf(lostAtMs)}`,
     advice: [recoveryAdvice(view, from, names)],
     services: [serviceNameIn(replica)],
   }
@@ -58,16 +90,38 @@ function recoveryAdvice(view: View, from: MoveEnd, names: readonly string[]): Ad
   }
 }
 
+function readinessOf(view: View, plan: FailoverPlan, nowMs: number): Findings {
+  const reason = unreadiness(view, plan, nowMs)
+  if (reason === undefined) return {}
+  const name = serviceNameIn(plan.id)
+  const finding = { text: `${plan.id} could not fail over now: ${reason}`, services: [name] }
+  const { unready, run, failure } = view.backups.get(plan.id) ?? {}
+  const needsBackup = lackOfBackup(view, plan, nowMs) !== undefined
+  const isLate = hasMissedBackups(view, plan, nowMs)
+  // The first copy of much data takes long, and a rebuild has its own problem.
+  const isExcused =
+    isRebuilding(view) || (needsBackup && !isLate && run !== undefined && failure === undefined)
+  if (unready === undefined || isExcused || (!isLate && nowMs - unready.sinceMs < toleratedMs))
+    return { warnings: [finding] }
+  const advice = [
+    needsBackup
+      ? { text: 'Make a backup.', command: argv('skep backup now', name) }
+      : { text: 'Remove the cause.' },
+    { text: 'If it need not fail over, remove its label skep.failover.' },
+  ]
+  return {
+    problems: [
+      { ...finding, id: problemId('unready', plan.id, unready.sinceMs), kind: 'no-failover', advice },
+    ],
+  }
+}
+
 function prospectsOf(view: View, plan: FailoverPlan, nowMs: number): Findings {
   const { id, nodeId, hostname, delayMs } = plan
   const [services, names] = [[serviceNameIn(id)], plan.copies.map(({ source }) => source)]
   const warn = (text: string) => ({ warnings: [{ text, services }] })
   const { state = 'down', sinceMs } = view.nodes.get(nodeId)?.status ?? {}
-  if (state !== 'down') {
-    const hasSpare = fittingNodes(view, id, names).some((node) => node.id !== nodeId)
-    const reason = unreadiness(view, plan, nowMs) ?? (hasSpare ? undefined : 'no other node can take it')
-    return reason === undefined ? {} : warn(`${id} could not fail over now: ${reason}`)
-  }
+  if (state !== 'down') return readinessOf(view, plan, nowMs)
   const move = activeMoveOf(view, names[0] ?? '')
   if (move?.restore) return move.failover ? warn(`${id} is failing over to ${move.to.hostname}`) : {}
   const obstacle = view.backups.get(id)?.failoverObstacle

@@ -1,17 +1,15 @@
 import { skipFailing } from '../../../env/error-boundary.js'
+import { ownValue } from '../../../env/own.js'
 import { hostnameOfCopy, serviceOfReplica } from '../../../manager/data/copies.js'
 import { mayMount } from '../../../manager/data/mounts.js'
-import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
 import { formatDuration, nanosPerMs } from '../../../model/duration.js'
-import { SwarmError } from '../../../model/errors.js'
-import { overlaps, slotIn, volumeKey } from '../../../model/local-volumes.js'
+import { overlaps, slotIn } from '../../../model/local-volumes.js'
 import { restartGraceMs } from '../../../model/node-absence.js'
-import type { LocalVolume, Node, VolumeMove } from '../../../model/objects.js'
+import type { LocalVolume, Node } from '../../../model/objects.js'
 import { timetableOf } from '../../../model/timetable.js'
-import { hasEnded } from '../../../model/volume-move.js'
-import type { Store, View } from '../../../store/store.js'
-import type { Lease } from '../calls.js'
+import type { View } from '../../../store/store.js'
 import { backupPlans, isRebuilding, subjectOf, type BackupPlan, type DataPlan } from './plans.js'
+import { attemptsOf, fittingNodes } from './writes.js'
 
 /** The rules of `skep.failover`. `../DESIGN.md` shows why they allow no second writer. */
 
@@ -21,8 +19,6 @@ const maxMissedRuns = 3
 /** A replica with the label `skep.failover`. */
 export interface FailoverPlan extends DataPlan {
   readonly delayMs: number
-  /** Says what ties it to its node, if anything does. It then gets no lease, which could only stop it in vain. */
-  readonly tie: string | undefined
   readonly nodeId: string
   readonly hostname: string
 }
@@ -38,22 +34,14 @@ export function failoverPlans(view: View, guard = skipFailing): readonly Failove
     const { Replicas = Infinity } = serviceOfReplica(view, plan.id)?.spec.Mode?.Replicated ?? {}
     if (first === undefined || (slotIn(plan.id) ?? 0) > Replicas) return []
     const { nodeId } = first
-    const [hostname, tie] = [hostnameOfCopy(view, first), tieOf(view, plan, nodeId)]
-    return { ...plan, delayMs: plan.rules.failoverMs, nodeId, hostname, tie }
+    return { ...plan, delayMs: plan.rules.failoverMs, nodeId, hostname: hostnameOfCopy(view, first) }
   }
   const plans = backupPlans(view, guard).flatMap((plan) => guard(plan.id, () => extend(plan)) ?? [])
   return plans.toSorted((a, b) => savedAtMs(b) - savedAtMs(a))
 }
 
 /** A restore takes along all replicas that share the data. It must not tear them from their other data. */
-function tieOf(view: View, { id, copies }: DataPlan, nodeId: string): string | undefined {
-  const constraints = constraintsIn(serviceOfReplica(view, id)?.spec.TaskTemplate?.Placement)
-  if (
-    !view.nodes
-      .unsorted()
-      .some((node) => node.id !== nodeId && !node.witness && nodeMatches(constraints, node))
-  )
-    return 'no other node meets its constraints'
+function tieOf(view: View, { copies, nodeId }: FailoverPlan): string | undefined {
   const isShared = (copy: LocalVolume) =>
     copy.nodeId === nodeId && copies.some((own) => own.id === copy.id || overlaps(own, copy))
   const left = view.localVolumes
@@ -68,90 +56,81 @@ function tieOf(view: View, { id, copies }: DataPlan, nodeId: string): string | u
   return left && 'another service shares its data, and has a data mount that this one lacks'
 }
 
-/** Returns the delay of each copy that needs a lease, by its ID. If services share a copy, the shortest one counts. */
-export function wantedLeases(plans: readonly FailoverPlan[]): ReadonlyMap<string, number> {
-  const longestFirst = plans.filter(({ tie }) => tie === undefined).toSorted((a, b) => b.delayMs - a.delayMs)
-  return new Map(
-    longestFirst.flatMap(({ copies, delayMs }) => copies.map(({ id }) => [id, delayMs] as const)),
-  )
+/** Lists the other nodes that could take a replica, as far as the store shows. */
+export function sparesOf(view: View, { id, copies, nodeId }: FailoverPlan): readonly Node[] {
+  const names = copies.map(({ source }) => source)
+  return fittingNodes(view, id, names).filter((node) => node.id !== nodeId)
 }
 
-function failoversFrom(view: View, nodeId: string): readonly VolumeMove[] {
-  return view.volumeMoves.list().filter(({ failover, from }) => failover && from.nodeId === nodeId)
-}
-
-/**
- * Renews a node's leases, and records which of them it has secured. Call it after a read barrier, so that each
- * renewal precedes the commit that marks the node as down.
- * @throws {SwarmError} Unavailable while the node is down, or its data is failing over.
- */
-export async function renewLeases(
-  store: Store,
-  nodeId: string,
-  secured: readonly Lease[],
-): Promise<readonly Lease[]> {
-  const { view } = store
-  if (
-    (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down' ||
-    !failoversFrom(view, nodeId).every(hasEnded)
-  )
-    throw new SwarmError('Unavailable', 'this node counts as down')
-  const wanted = wantedLeases(failoverPlans(view))
-  const reported = new Map(secured.map(({ key, delayMs }) => [key, delayMs]))
-  const copies = view.localVolumes.list().filter((copy) => copy.nodeId === nodeId)
-  const leaseMsOf = (copy: LocalVolume) =>
-    reported.get(volumeKey(copy)) === wanted.get(copy.id) ? wanted.get(copy.id) : undefined
-  const changed = copies.filter((copy) => copy.leaseMs !== leaseMsOf(copy))
-  // The store must forget a lease before the node learns that it has changed.
-  if (changed.length > 0) {
-    await store.update((tx) => {
-      for (const copy of changed.filter(({ id }) => tx.localVolumes.get(id)))
-        tx.update('localVolumes', copy.id, { leaseMs: leaseMsOf(copy) })
-    })
-  }
-  return copies.flatMap((copy) => {
-    const delayMs = wanted.get(copy.id)
-    return delayMs === undefined ? [] : { key: volumeKey(copy), delayMs }
-  })
-}
-
-/** Says why a replica could not fail over if its node went down at `lostAtMs`, in cluster time. */
-export function unreadiness(view: View, plan: FailoverPlan, lostAtMs: number): string | undefined {
-  const { id, copies, schedule, hostname, tie } = plan
-  if (tie !== undefined) return tie
-  if (isRebuilding(view) || copies.some(({ isUnconfirmed }) => isUnconfirmed))
-    return 'the swarm is being rebuilt'
+/** Whether a replica's last backup is too old for a failover at `lostAtMs`, in cluster time. */
+export function hasMissedBackups(view: View, plan: FailoverPlan, lostAtMs: number): boolean {
+  const { id, schedule } = plan
   const snapshot = view.backups.get(id)?.last?.snapshot
-  if (snapshot?.subject !== subjectOf(plan)) return 'it has no backup of its present data in this mode yet'
+  if (snapshot?.subject !== subjectOf(plan)) return false
   const timetable = timetableOf({ schedule, timezone: 'UTC' })
   let staleAtMs = snapshot.atMs
   for (let runs = 0; runs < maxMissedRuns; runs++) staleAtMs = timetable.after(staleAtMs)
   // A node may have been away for this long before it is marked as down.
-  if (lostAtMs - restartGraceMs - snapshot.clusterMs > staleAtMs - snapshot.atMs)
-    return `it has missed ${maxMissedRuns} or more backups in a row`
-  if (copies.some(({ leaseMs }) => leaseMs === undefined))
-    return `${hostname} has not confirmed that it stops the tasks when it is cut off`
-  return undefined
+  return lostAtMs - restartGraceMs - snapshot.clusterMs > staleAtMs - snapshot.atMs
+}
+
+/** Says why a replica has no backup for a failover at `lostAtMs`, in cluster time. */
+export function lackOfBackup(view: View, plan: FailoverPlan, lostAtMs: number): string | undefined {
+  if (isRebuilding(view) || plan.copies.some(({ isUnconfirmed }) => isUnconfirmed))
+    return 'the swarm is being rebuilt'
+  if (view.backups.get(plan.id)?.last?.snapshot?.subject !== subjectOf(plan))
+    return 'it has no backup of its present data in this mode yet'
+  return hasMissedBackups(view, plan, lostAtMs)
+    ? `it has missed ${maxMissedRuns} or more backups in a row`
+    : undefined
+}
+
+/** Says why the rest of the swarm could not take a replica. */
+function lackOfNodes(view: View, plan: FailoverPlan): string | undefined {
+  const { unfitNodes = {} } = view.backups.get(plan.id) ?? {}
+  const faults = sparesOf(view, plan).map(({ id }) => ownValue(unfitNodes, id))
+  if (!faults.includes(undefined)) return faults[0] ?? 'no other node can take it'
+  const managers = view.nodes.unsorted().filter(({ role }) => role === 'manager')
+  const left = managers.filter(({ id, status }) => id !== plan.nodeId && status.state !== 'down')
+  if (2 * left.length > managers.length || !managers.some(({ id }) => id === plan.nodeId)) return undefined
+  return `without ${plan.hostname}, too few managers would be left to elect a leader`
+}
+
+/**
+ * Says why a replica could not fail over if its node were lost now. It then gets no lease, which could only stop it in
+ * vain. @param nowMs cluster time.
+ */
+export function futility(view: View, plan: FailoverPlan, nowMs: number): string | undefined {
+  return lackOfBackup(view, plan, nowMs) ?? tieOf(view, plan) ?? lackOfNodes(view, plan)
+}
+
+function lackOfLease({ copies, hostname }: FailoverPlan): string | undefined {
+  if (copies.every(({ lease }) => lease !== undefined)) return undefined
+  return `${hostname} has not confirmed that it stops the tasks when it is cut off`
+}
+
+/** Like `futility`, but the node must also have confirmed its lease. */
+export function unreadiness(view: View, plan: FailoverPlan, nowMs: number): string | undefined {
+  return futility(view, plan, nowMs) ?? lackOfLease(plan)
 }
 
 /** Says why a replica must not leave its node, which is down. The loop also asks the host itself. */
 export function obstacleOf(view: View, plan: FailoverPlan, { status, spec }: Node): string | undefined {
-  const { hostname } = plan
+  const { id, hostname, copies } = plan
   if (status.wasAnnounced)
     return `${hostname} has reported its own stop, so it probably still has the newest data`
   if (spec.Availability === 'drain') return `${hostname} is drained`
   if (status.tasksHeldUntilMs !== undefined) return 'many nodes have vanished at once (skep.brake.delay)'
-  if (attemptsOf(view, plan).some(({ state }) => state === 'cancelled')) return 'its restore was cancelled'
-  return unreadiness(view, plan, status.sinceMs ?? Infinity)
-}
-
-/** Lists the restores of a replica's data since its node last went down, oldest first. */
-export function attemptsOf(view: View, { nodeId, copies }: FailoverPlan): readonly VolumeMove[] {
-  const { sinceMs } = view.nodes.get(nodeId)?.status ?? {}
-  return failoversFrom(view, nodeId)
-    .filter(
-      ({ failover, volumes }) =>
-        failover?.downSinceMs === sinceMs && copies.some(({ source }) => volumes.includes(source)),
-    )
-    .toSorted((a, b) => a.version - b.version)
+  if (
+    copies
+      .flatMap((copy) => attemptsOf(view, copy))
+      .some(({ state, failover }) => failover && state === 'cancelled')
+  )
+    return 'its restore was cancelled'
+  const [noLease, earlier] = [lackOfLease(plan), view.backups.get(id)?.unready?.reason]
+  return (
+    tieOf(view, plan) ??
+    lackOfBackup(view, plan, status.sinceMs ?? Infinity) ??
+    (noLease && earlier ? `it was not ready when ${hostname} went down (${earlier})` : noLease)
+  )
 }

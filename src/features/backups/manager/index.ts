@@ -6,10 +6,11 @@ import { renewLeasesCall } from '../calls.js'
 import { backupLoop } from './backup-loop.js'
 import { FailoverLoop } from './failover-loop.js'
 import { failoverFindings } from './failover-problems.js'
-import { renewLeases } from './failover.js'
 import { fetchFiles } from './fetch-files.js'
 import { backupKeyPart } from './keys.js'
+import { leaseLoop, renewLeases } from './leases.js'
 import { backupProblems, growthWarnings } from './problems.js'
+import { restoreLoop } from './restore-loop.js'
 import { resticWarnings } from './unsafe-restic.js'
 import { createRestore, setBackupTarget, startBackup } from './writes.js'
 
@@ -17,6 +18,8 @@ export const backupsOnManager: ManagerPart = {
   loops: (manager) => [
     backupLoop(obstaclesOn, manager.calleeOf, manager.nodeId),
     (context) => new FailoverLoop(manager, context),
+    leaseLoop,
+    restoreLoop,
   ],
   calls: ({ onLeader }) => [
     onLeader(renewLeasesCall, async (secured, manager, caller) => {

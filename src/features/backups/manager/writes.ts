@@ -13,6 +13,7 @@ import {
   isRestorable,
   serviceOfReplica,
 } from '../../../manager/data/copies.js'
+import { hasReturned, outageOf } from '../../../manager/data/leases.js'
 import { activeMoveOf, mustNotBeMoving } from '../../../manager/data/moves.js'
 import { cutOffNodeIds } from '../../../manager/policy/broken-networks.js'
 import { isLeftOut, snapshotPath } from '../../../model/backups.js'
@@ -29,7 +30,7 @@ import {
   volumeKey,
 } from '../../../model/local-volumes.js'
 import { acceptsTasks } from '../../../model/node-absence.js'
-import { hostnameOf, type LocalVolume, type Node } from '../../../model/objects.js'
+import { hostnameOf, type LocalVolume, type Node, type VolumeMove } from '../../../model/objects.js'
 import { stackOf } from '../../../model/stack.js'
 import { restoredNamePattern } from '../../../model/volume-move.js'
 import type { View } from '../../../store/schema.js'
@@ -46,6 +47,7 @@ import {
   requiredTarget,
   swarmPlan,
 } from './plans.js'
+import { jobsUndoneBy } from './reruns.js'
 
 type RestoreArgs = Parameters<Control['restoreVolume']>[0]
 type TargetArgs = Parameters<Control['setBackupTarget']>[0]
@@ -104,16 +106,10 @@ export function startBackup(
 }
 
 /**
- * Creates the volume move of a restore.
- * @param failedOn the nodes on which it has failed before.
+ * Begins a restore, whether a user, a rebuild or `skep.failover` asks for it.
  * @throws {SwarmError} if the store shows an obstacle.
  */
-export function createRestore(
-  env: Env,
-  tx: Tx,
-  args: RestoreArgs,
-  failedOn: readonly string[] = [],
-): { id: string } {
+export function createRestore(env: Env, tx: Tx, args: RestoreArgs): { id: string } {
   const { names, as, node, snapshot } = args
   const [first = ''] = names
   const running = activeMoveOf(tx, as || first)
@@ -122,15 +118,13 @@ export function createRestore(
     (node === '' || findNode(tx, node).id === running.to.nodeId)
   )
     return { id: running.id }
-  return createMove(tx, { id: newId(env), ...planRestore(tx, args, failedOn) })
+  const move = planRestore(tx, args)
+  const outage = outageOf(tx, move)
+  return createMove(tx, { id: newId(env), ...move, ...(outage && { outage }) })
 }
 
 /** Decides what a restore replaces, and where. @throws {SwarmError} if the store shows an obstacle. */
-export function planRestore(
-  view: View,
-  { names, as, node, replica, snapshot }: RestoreArgs,
-  failedOn: readonly string[] = [],
-) {
+export function planRestore(view: View, { names, as, node, replica, snapshot, rerunsJobs }: RestoreArgs) {
   const bad = (as === '' ? names : [as]).find((name) => !restoredNamePattern.test(name))
   if (bad !== undefined)
     throw badRequest(`"${bad}" is neither a volume's name nor a plain absolute path: set --as`)
@@ -146,7 +140,7 @@ export function planRestore(
     throw wrongState(
       `skep.backup.paths leaves out ${volumeKey(unsaved)}, so ${replica} must not start on an earlier backup of it: restore that with --as`,
     )
-  const target = node === '' ? chooseNode(view, replica, replaced, used[0], failedOn) : findNode(view, node)
+  const target = node === '' ? chooseNode(view, replica, replaced, used[0]) : findNode(view, node)
   checkTarget(view, target)
   const to = { nodeId: target.id, hostname: hostnameOf(target) }
   const [source] = as === '' ? used : []
@@ -166,12 +160,21 @@ export function planRestore(
     path: snapshotPath(parseVolumeName(name)),
     labels: labelsOfPlainVolume(view, replica, as || name),
   }))
+  const jobs = jobsUndoneBy(view, replica, snapshot).map(({ spec }) => spec.Name ?? '')
+  const heir = {
+    replica,
+    names,
+    ...(jobs.length > 0 && { jobs }),
+    ...((rerunsJobs === true || used.some(({ isUnconfirmed }) => isUnconfirmed)) && {
+      rerunsJobs: true as const,
+    }),
+  }
   return {
     volumes,
     from: source === undefined ? to : { nodeId: source.nodeId, hostname: hostnameOfCopy(view, source) },
     to,
     replace: as === '',
-    restore: { snapshot, sources, ...(as === '' && { replica, names }) },
+    restore: { snapshot, sources, ...(as === '' && heir) },
   }
 }
 
@@ -225,12 +228,28 @@ function residentOn(view: View, replica: string, names: readonly string[], node:
   })[0]
 }
 
-/** Lists the nodes that could take a replica and its data. */
+/** Lists the restores of a copy since its node last went down. */
+export function attemptsOf(view: View, { nodeId, source }: LocalVolume): readonly VolumeMove[] {
+  return view.volumeMoves
+    .list()
+    .filter(
+      (move) =>
+        move.outage &&
+        move.from.nodeId === nodeId &&
+        move.volumes.includes(source) &&
+        !hasReturned(view, move),
+    )
+}
+
+/** Lists the nodes that could take a replica and its data. Some may be reconnecting. */
 export function fittingNodes(view: View, replica: string, names: readonly string[]): readonly Node[] {
   const constraints = constraintsIn(serviceOfReplica(view, replica)?.spec?.TaskTemplate?.Placement)
   return view.nodes
     .list()
-    .filter(acceptsTasks)
+    .filter(
+      ({ status, spec, witness }) =>
+        status.state !== 'down' && (spec.Availability ?? 'active') === 'active' && !witness,
+    )
     .filter((node) => nodeMatches(constraints, node) && residentOn(view, replica, names, node) === undefined)
 }
 
@@ -244,11 +263,14 @@ function chooseNode(
   replica: string,
   names: readonly string[],
   used: LocalVolume | undefined,
-  failedOn: readonly string[],
 ): Node {
   const own = view.nodes.get(used?.nodeId)
   if (own !== undefined && own.status.state !== 'down') return own
-  const all = fittingNodes(view, replica, names)
+  const all = fittingNodes(view, replica, names).filter(acceptsTasks)
+  const failedOn = [
+    ...Object.keys(view.backups.get(replica)?.unfitNodes ?? {}),
+    ...(used ? attemptsOf(view, used) : []).flatMap(({ state, to }) => (state === 'failed' ? to.nodeId : [])),
+  ]
   const failures = ({ id }: Node) => failedOn.filter((other) => other === id).length
   const fewest = Math.min(...all.map(failures))
   const fitting = all.filter((node) => failures(node) === fewest)

@@ -16,7 +16,8 @@ import type { CopyProgress, MoveEnd, VolumeMove, VolumeRestore } from '../../../
 import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
-import { copyOn, tasksUsing } from '../../data/copies.js'
+import { copyOn, isMissing, tasksUsing } from '../../data/copies.js'
+import { hasReturned, isDownOrRemoved, isLeased, outageOf, sourceCopies } from '../../data/leases.js'
 import type { Store, Tx, View } from '../../../store/store.js'
 import {
   abandonMove,
@@ -124,13 +125,10 @@ export class MoveStep {
    * @returns the bytes that the target needs.
    */
   async check(dryRun?: { readonly reservedBytes: number }): Promise<number> {
-    const { id: moveId, volumes, from, replace } = this.#move
+    const { id: moveId, from, replace } = this.#move
     let size = { bytes: dryRun?.reservedBytes ?? 0, inodes: 0 }
     const checks: ArgsOf<'checkTarget'>[] = []
-    for (const name of volumes) {
-      await this.#checkUsersFit(name)
-      await this.#checkPaths(name)
-    }
+    await this.checkFit()
     for (const name of this.#filled) {
       const facts = await this.#call(from, volumeCalls.checkSource, { name })
       size = { bytes: size.bytes + facts.size.bytes, inodes: size.inodes + facts.size.inodes }
@@ -198,13 +196,29 @@ export class MoveStep {
   #prepareSuccessors(): Promise<void> {
     const { volumes, to } = this.#move
     this.#mustBeReady(to)
+    const { view } = this.#context.store
+    // A task may also mount lost data that a later restore brings.
+    const lost = view.localVolumes
+      .unsorted()
+      .flatMap((copy) => (copy.users.length > 0 && isMissing(view, copy) ? copy.source : []))
     const stop = {
-      tasks: () => tasksStoppedBy(this.#context.store.view, this.#move),
+      tasks: () => tasksStoppedBy(view, this.#move),
       nodeId: to.nodeId,
-      restoredPaths: volumes.filter((name) => name.startsWith('/')),
+      restoredPaths: [...volumes, ...(this.#move.outage ? lost : [])].filter((name) => name.startsWith('/')),
       refusal: `cannot run on ${to.hostname}`,
     }
     return prepareSuccessors(this.#context, stop, this.#signal)
+  }
+
+  /**
+   * Checks that the services could run on the target. It writes and pulls nothing, so the move need not be stored.
+   * @throws {SwarmError} FailedPrecondition if they could not; other codes if a node cannot tell now.
+   */
+  async checkFit(): Promise<void> {
+    for (const name of this.#move.volumes) {
+      await this.#checkUsersFit(name)
+      await this.#checkPaths(name)
+    }
   }
 
   /**
@@ -253,18 +267,25 @@ export class MoveStep {
   async #awaitStop(): Promise<void> {
     const { env, store } = this.#context
     const { id, volumes, from, to, restore } = this.#move
-    // A restore reads nothing from the old node, so it does not wait for a dead one.
-    const isGone =
-      restore !== undefined && (store.view.nodes.get(from.nodeId)?.status.state ?? 'down') === 'down'
-    for (const end of isGone ? [to] : [from, to]) {
+    const isGone = (view: View) => restore !== undefined && isDownOrRemoved(view, from.nodeId)
+    const wasGone = isGone(store.view)
+    for (const end of wasGone ? [to] : [from, to]) {
       while (volumes.some((name) => tasksUsing(store.view, parseVolumeName(name), end.nodeId).length > 0)) {
         this.#mustBeReady(end)
         await sleep(env, stopPollMs, this.#signal)
       }
     }
-    await this.#write((tx) =>
-      tx.update('volumeMoves', id, { state: restore ? 'installing' : 'copying', error: undefined }),
-    )
+    // A lost node cannot report that its tasks have stopped, so a restore waits until they must have.
+    const mayWrite = (view: View) =>
+      wasGone && (!isGone(view) || sourceCopies(view, this.#move).some(isLeased))
+    if (mayWrite(store.view)) await this.#write((tx) => tx.update('volumeMoves', id, { error: undefined }))
+    while (mayWrite(store.view)) await sleep(env, stopPollMs, this.#signal)
+    await this.#write((tx) => {
+      if (mayWrite(tx) || hasReturned(tx, this.#move))
+        throw new SwarmError('Unavailable', `${from.hostname} has just returned`)
+      const outage = wasGone ? { ...this.#move.outage, ...outageOf(tx, this.#move) } : undefined
+      tx.update('volumeMoves', id, { state: restore ? 'installing' : 'copying', outage, error: undefined })
+    })
   }
 
   async #copy(): Promise<void> {

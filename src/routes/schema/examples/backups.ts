@@ -40,6 +40,8 @@ export const backupExamples: Examples = {
       hostname: aMove.from.hostname,
       restoredFrom: at('09:30:02'),
       stops: ['db.1'],
+      jobs: [],
+      warnings: [`db.1 loses what it wrote after ${at('09:30:02')}`],
     },
   },
   BackupRestoreVolumes: {

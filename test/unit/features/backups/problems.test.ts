@@ -37,7 +37,8 @@ test('the advice after a failover promises no old copy, and names none that a us
         from: { nodeId: 'old', hostname: 'old' },
         to: { nodeId: 'new', hostname: 'new' },
         restore: { snapshot, sources: [], replica: 'db.1', names: ['data'] },
-        failover: { lostAtMs: 0, downSinceMs: 0 },
+        failover: true,
+        outage: { lostAtMs: 0, downSinceMs: 0 },
       })
       if (isRemoved) noteRemoval(tx, 'old', { name: 'data', atMs: 2 })
     })

@@ -1,0 +1,57 @@
+import type { DaemonClient } from '../../client/daemon-client.js'
+import { sleep } from '../../env/env.js'
+import { silentLog } from '../../env/log.js'
+import { systemEnv } from '../../env/system.js'
+import { call } from '../api/call.js'
+import { readPatiently, statusLine } from './move.js'
+
+const env = systemEnv(silentLog)
+const pollMs = 200
+
+/**
+ * Waits until the applications run on their restored data, and have a new backup. Call it after the last restore,
+ * because an application may need several.
+ * @param patienceMs the time for an obstacle to pass by itself, as when a task waits for its next restart.
+ * @returns the exit code.
+ */
+export async function followRecoveries(
+  client: DaemonClient,
+  moveIds: readonly string[],
+  format: 'text' | 'json',
+  patienceMs = 60_000,
+): Promise<number> {
+  const show = format === 'text' ? statusLine(process.stdout) : () => undefined
+  let [code, blockedMs] = [0, 0]
+  for (const id of moveIds) {
+    for (; ; await sleep(env, pollMs)) {
+      const { recovery, lacking } = await readPatiently(
+        () => call(client, 'GET /skep/v1/volume-moves/{id}', { id }),
+        show,
+      )
+      if (recovery === undefined) break
+      const { replica, step, restarted, awaited, obstacle } = recovery
+      // The user has left that data out, for example in order to load a dump.
+      if (lacking !== undefined) {
+        console.error(
+          `! ${replica} does not run yet, because it lacks ${lacking.join(' and ')}: see 'skep status'`,
+        )
+        break
+      }
+      if (obstacle !== '') blockedMs += pollMs
+      const isBlocked = obstacle !== '' && blockedMs > patienceMs
+      if (step === 'saving') show(`Making a new backup of ${replica}`)
+      else if (step === 'starting' && !isBlocked)
+        show(awaited && `Waiting for ${awaited}${obstacle && `: ${obstacle}`}`)
+      else {
+        show('')
+        if (format === 'text' && restarted.length > 0) console.log(`Started ${restarted.join(', ')} again.`)
+        if (obstacle === '') break
+        const fault = step === 'starting' ? `${awaited} does not work yet` : 'its new backup has failed'
+        console.error(`! ${replica} has its data, but ${fault}: ${obstacle}. See 'skep status'`)
+        code = 1
+        break
+      }
+    }
+  }
+  return code
+}

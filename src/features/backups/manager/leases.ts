@@ -1,0 +1,126 @@
+// The leader grants the leases of `skep.failover`, and records when they have expired.
+import { isDeepStrictEqual } from 'node:util'
+import { serviceOfReplica, tasksUsing } from '../../../manager/data/copies.js'
+import { isDownOrRemoved, isLeased } from '../../../manager/data/leases.js'
+import { activeMoveOf } from '../../../manager/data/moves.js'
+import type { LoopFactory } from '../../../manager/loop/loop.js'
+import { SwarmError } from '../../../model/errors.js'
+import { volumeKey } from '../../../model/local-volumes.js'
+import type { DataLease, LocalVolume } from '../../../model/objects.js'
+import { hasEnded } from '../../../model/volume-move.js'
+import type { Store, Tx, View } from '../../../store/store.js'
+import type { Lease } from '../calls.js'
+import { failoverPlans, futility } from './failover.js'
+
+/**
+ * Returns the lease that each copy needs, by its ID. If services share a copy, the shortest delay counts.
+ * @param nowMs cluster time.
+ */
+export function wantedLeases(
+  view: View,
+  nowMs: number,
+  plans = failoverPlans(view),
+): ReadonlyMap<string, DataLease> {
+  const wanted = new Map<string, DataLease>()
+  for (const copy of view.localVolumes.unsorted()) {
+    const { id, lease, users, source, nodeId } = copy
+    if (lease === undefined || lease.hasExpired) continue
+    // Data that leaves its node keeps its lease until the old tasks have stopped.
+    const isLeaving = users.length === 0 || activeMoveOf(view, source) !== undefined
+    if (isLeaving && tasksUsing(view, copy, nodeId).length > 0)
+      wanted.set(id, { delayMs: lease.delayMs, holders: lease.holders })
+  }
+  const ready = plans.filter((plan) => futility(view, plan, nowMs) === undefined)
+  for (const { copies, delayMs } of ready.toSorted((a, b) => b.delayMs - a.delayMs))
+    for (const { id, users } of copies) wanted.set(id, { delayMs, holders: users })
+  return wanted
+}
+
+/**
+ * Renews a node's leases, and records which of them it has secured. Call it after a read barrier, so that each
+ * renewal precedes the commit that marks the node as down.
+ * @throws {SwarmError} Unavailable while the node is down, or a restore still takes it to be.
+ */
+export async function renewLeases(
+  store: Store,
+  nodeId: string,
+  secured: readonly Lease[],
+): Promise<readonly Lease[]> {
+  const reported = new Map(secured.map(({ key, delayMs }) => [key, delayMs]))
+  const decide = (view: View) => {
+    const isLeft = view.volumeMoves
+      .list()
+      .some((move) => move.outage && move.from.nodeId === nodeId && !hasEnded(move))
+    if (isLeft || isDownOrRemoved(view, nodeId))
+      throw new SwarmError('Unavailable', 'this node counts as down')
+    const wanted = wantedLeases(view, store.clock.nowMs())
+    const copies = view.localVolumes.list().filter((copy) => copy.nodeId === nodeId)
+    return {
+      granted: copies.flatMap((copy) => {
+        const lease = wanted.get(copy.id)
+        return lease === undefined ? [] : { key: volumeKey(copy), delayMs: lease.delayMs }
+      }),
+      changes: copies.flatMap((copy) => {
+        const isSecured = reported.get(volumeKey(copy)) === wanted.get(copy.id)?.delayMs
+        const lease = isSecured ? wanted.get(copy.id) : undefined
+        return isDeepStrictEqual(lease, copy.lease) ? [] : { id: copy.id, lease }
+      }),
+    }
+  }
+  const usual = decide(store.view)
+  if (usual.changes.length === 0) return usual.granted
+  // The store must know of a change before the node does.
+  return store.update((tx) => {
+    const { granted, changes } = decide(tx)
+    for (const { id, lease } of changes) tx.update('localVolumes', id, { lease })
+    return granted
+  })
+}
+
+/** Marks a lease as expired once its node has been down or removed for the whole delay, by this leader's own clock. */
+export const leaseLoop: LoopFactory = ({ env, store: { view }, newQueue }) => {
+  const copies = newQueue()
+  /** By copy ID: when this leader first saw its node lost, in monotonic time, and that node's `status.sinceMs`. */
+  const losses = new Map<string, { readonly seenAtMs: number; readonly sinceMs: number | undefined }>()
+  const note = (some: readonly LocalVolume[]) => {
+    for (const copy of some) {
+      const { id, nodeId } = copy
+      if (!isLeased(copy) || !isDownOrRemoved(view, nodeId)) continue
+      const { sinceMs } = view.nodes.get(nodeId)?.status ?? {}
+      if (!losses.has(id)) losses.set(id, { seenAtMs: env.monotonicMs(), sinceMs })
+      copies.add(id)
+    }
+  }
+
+  function countDown(tx: Tx, id: string): void {
+    const [copy, loss] = [tx.localVolumes.get(id), losses.get(id)]
+    if (copy?.lease === undefined || loss === undefined) return
+    const { lease, nodeId } = copy
+    if ((tx.nodes.get(nodeId)?.status.sinceMs ?? loss.sinceMs) !== loss.sinceMs) return
+    const leftMs = loss.seenAtMs + lease.delayMs - env.monotonicMs()
+    if (leftMs > 0) copies.addAfter(id, leftMs)
+    const end = leftMs > 0 ? { endsAtMs: Math.ceil(tx.nowMs + leftMs) } : { hasExpired: true as const }
+    tx.update('localVolumes', id, { lease: isWaived(tx, lease) ? undefined : { ...lease, ...end } })
+  }
+
+  note(view.localVolumes.unsorted())
+  return {
+    name: 'leases',
+    onChange({ table, id, before, after }) {
+      if (table === 'localVolumes' && (after === undefined || !isLeased(after))) losses.delete(id)
+      if (table === 'services' && before?.spec !== after?.spec)
+        for (const key of losses.keys()) copies.add(key)
+      if (table !== 'nodes' || before?.status.state === after?.status.state) return
+      const own = view.localVolumes.unsorted().filter(({ nodeId }) => nodeId === id)
+      if (after !== undefined) for (const copy of own) losses.delete(copy.id)
+      note(own)
+    },
+    tick: (work) => work.updateInChunks(copies, 1, countDown),
+  }
+}
+
+/** Whether a user has removed `skep.failover`. That is the way to skip the wait for a host that is surely off. */
+function isWaived(view: View, { holders }: DataLease): boolean {
+  const services = holders.flatMap((replica) => serviceOfReplica(view, replica) ?? [])
+  return services.length > 0 && services.every(({ spec }) => spec.Labels?.['skep.failover'] === undefined)
+}

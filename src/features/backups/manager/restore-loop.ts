@@ -1,0 +1,119 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { Env } from '../../../env/env.js'
+import { skipFailing } from '../../../env/error-boundary.js'
+import { newId } from '../../../env/id.js'
+import { serviceOfReplica } from '../../../manager/data/copies.js'
+import { hasReturned } from '../../../manager/data/leases.js'
+import { abandonMove } from '../../../manager/data/moves.js'
+import type { LoopFactory } from '../../../manager/loop/loop.js'
+import { clusterOf } from '../../../model/cluster-of.js'
+import { SwarmError } from '../../../model/errors.js'
+import type { Recovery, VolumeMove, VolumeRestore } from '../../../model/objects.js'
+import { hasEnded } from '../../../model/volume-move.js'
+import type { Tx } from '../../../store/store.js'
+import { lostWritesId } from './failover-problems.js'
+import { backupFault, backupPlans, isRebuilding, requestBackup } from './plans.js'
+import { nextStep } from './recovery.js'
+import { removeStandIn, rerun, stackAround } from './reruns.js'
+
+const recheckMs = 500
+
+/** Does what a restore needs besides its volume move: it gives way to the old node, and later runs the `Recovery`. */
+export const restoreLoop: LoopFactory = ({ env, store: { view }, newQueue }) => {
+  const moves = newQueue()
+  const addAll = () => moves.addAll(view.volumeMoves.list().filter(({ restore }) => restore))
+
+  function advance(tx: Tx, id: string): void {
+    const move = tx.volumeMoves.get(id)
+    if (move?.restore === undefined) return
+    const { recovery, failover } = move
+    if (recovery === undefined) return giveWay(tx, move)
+    if (failover && clusterOf(tx)?.acknowledgements?.some((one) => one.id === lostWritesId(move)))
+      tx.update('volumeMoves', id, { failover: undefined })
+    if (recovery.step === 'ended') return
+    const restore = { ...move.restore, replica: presentUser(tx, move.restore) }
+    const next = recover(env, tx, restore, recovery)
+    if (!isDeepStrictEqual(next, recovery)) tx.update('volumeMoves', id, { recovery: next })
+    if (next.step !== recovery.step) removeStandIns(tx, restore)
+    if (next.step !== 'deferred') moves.addAfter(id, recheckMs)
+  }
+
+  addAll()
+  return {
+    name: 'restores',
+    onChange({ table, id, before, after }) {
+      if (table === 'volumeMoves' && after?.restore && before?.recovery === undefined) moves.add(id)
+      if (table === 'clusters' || (table === 'nodes' && before?.status.state !== after?.status.state))
+        addAll()
+    },
+    tick: (work) => work.updateInChunks(moves, 1, advance),
+  }
+}
+
+/** Cancels a restore whose lost node is back. A failover also gives up a lost target. */
+function giveWay(tx: Tx, move: VolumeMove): void {
+  const { id, from, to, failover } = move
+  if (hasEnded(move)) return
+  if (hasReturned(tx, move)) {
+    abandonMove(tx, move)
+    const error = `${from.hostname} is back, and its data may be newer than the backup. To replace it anyway, restore it again`
+    tx.update('volumeMoves', id, { error })
+  } else if (failover && tx.nodes.get(to.nodeId)?.status.state === 'down')
+    abandonMove(tx, move, `${to.hostname} went down`)
+}
+
+/** Returns the replica that uses the restored files. The backup may be from before its service was renamed. */
+function presentUser(tx: Tx, { replica = '' }: VolumeRestore): string {
+  const users = tx.localVolumes.by('replica', replica).flatMap((copy) => copy.users)
+  return [replica, ...users].find((user) => serviceOfReplica(tx, user)) ?? replica
+}
+
+/** The restores of one stack share the stand-ins for its jobs, so the last one removes them. */
+function removeStandIns(tx: Tx, { replica = '' }: VolumeRestore): void {
+  const needed = tx.volumeMoves
+    .list()
+    .flatMap(({ restore, recovery }) =>
+      recovery?.step === 'starting' ? stackAround(tx, restore?.replica ?? '') : [],
+    )
+  for (const service of stackAround(tx, replica)) if (!needed.includes(service)) removeStandIn(tx, service)
+}
+
+/** Takes the next step of a recovery. @returns its new state. */
+function recover(env: Env, tx: Tx, restore: VolumeRestore, recovery: Recovery): Recovery {
+  const { step, sinceMs, restarted } = recovery
+  const now = { step, sinceMs, restarted }
+  // A user who has restored the data again, and without the jobs, must not get them from the earlier restore.
+  const overrules = (other: VolumeMove) =>
+    other.restore?.replica === restore.replica &&
+    !other.restore?.rerunsJobs &&
+    (other.recovery?.sinceMs ?? 0) > sinceMs
+  if (tx.volumeMoves.list().some(overrules)) return { ...now, step: 'ended' }
+
+  const next =
+    step === 'starting' ? nextStep({ ...restore, ...recovery, view: tx, nowMs: tx.clusterMs }) : undefined
+  if (next !== undefined) {
+    const awaited = next.service.spec.Name ?? ''
+    if (next.kind === 'wait') return { ...now, awaited, ...(next.obstacle && { obstacle: next.obstacle }) }
+    try {
+      if (next.kind === 'rerun') rerun(tx, next.service, newId(env))
+      else for (const { id } of next.tasks) tx.update('tasks', id, { retry: true })
+    } catch (error) {
+      if (!(error instanceof SwarmError)) throw error
+      return { ...now, awaited, obstacle: error.message }
+    }
+    return { ...now, awaited, restarted: [...restarted, awaited] }
+  }
+
+  const backup = backupPlans(tx, skipFailing).find(({ id }) => id === restore.replica)
+  if (backup === undefined) return { ...now, step: 'ended' }
+  if (isRebuilding(tx)) return { ...now, step: 'deferred' }
+  if (step !== 'saving') {
+    requestBackup(tx, backup)
+    // The failures of the outage say nothing about the restored data.
+    tx.update('backups', backup.id, { failure: undefined, dueSinceMs: tx.clusterMs })
+    return { ...now, step: 'saving' }
+  }
+  if ((tx.backups.get(backup.id)?.last?.snapshot?.clusterMs ?? 0) >= sinceMs) return { ...now, step: 'ended' }
+  const obstacle = backupFault(tx, backup, tx.clusterMs)
+  return obstacle === undefined ? now : { ...now, step: 'ended', obstacle }
+}

@@ -1,0 +1,48 @@
+import { isDeepStrictEqual } from 'node:util'
+import { newMove } from '../../../manager/control/volume-moves.js'
+import type { ManagerContext } from '../../../manager/part.js'
+import { obstaclesOn } from '../../../manager/scheduler/explain-task.js'
+import { MoveStep } from '../../../manager/transfer/volumes/move-step.js'
+import { errorText, hasCode } from '../../../model/errors.js'
+import { hostnameOf } from '../../../model/objects.js'
+import { sparesOf, type FailoverPlan } from './failover.js'
+
+/** Further nodes count as fit. The restore itself still tries its target. */
+const maxTrials = 16
+
+/**
+ * Looks for a node with the room, ports and host paths that a replica needs, and records those that lack them.
+ * @throws {SwarmError} if a node cannot tell now.
+ */
+export async function trySpares(
+  { env, store, view, calleeOf }: ManagerContext,
+  plan: FailoverPlan,
+  signal: AbortSignal,
+): Promise<void> {
+  const { id, copies, nodeId, hostname } = plan
+  const faults = new Map<string, string>()
+  const meta = { id, version: 0, createdAtMs: 0, updatedAtMs: 0 }
+  const move = {
+    ...newMove,
+    ...meta,
+    volumes: copies.map(({ source }) => source),
+    from: { nodeId, hostname },
+    replace: true,
+  }
+  for (const node of sparesOf(view, plan).slice(0, maxTrials)) {
+    const to = { nodeId: node.id, hostname: hostnameOf(node) }
+    try {
+      await new MoveStep({ env, store, obstaclesOn, calleeOf }, { ...move, to }, signal).checkFit()
+      break
+    } catch (error) {
+      if (!hasCode(error, 'FailedPrecondition')) throw error
+      faults.set(node.id, errorText(error))
+    }
+  }
+  const unfitNodes = faults.size === 0 ? undefined : Object.fromEntries(faults)
+  await store.update((tx) => {
+    const job = tx.backups.get(id)
+    if (job !== undefined && !isDeepStrictEqual(job.unfitNodes, unfitNodes))
+      tx.update('backups', id, { unfitNodes })
+  })
+}

@@ -1,0 +1,28 @@
+import { secondOf } from '../../model/data-check.js'
+import type { VolumeMove } from '../../model/objects.js'
+import { argv, inline } from '../../model/shell.js'
+import type { View } from '../../store/store.js'
+import { mayStillWrite } from './leases.js'
+
+type Restore = Pick<VolumeMove, 'volumes' | 'from' | 'restore' | 'outage'>
+
+export function oldWriterText({ from, restore }: Restore): string {
+  return `the old task of ${restore?.replica} may still run and write on ${from.hostname}, because no lease of skep.failover stops it: make sure that this host is off`
+}
+
+/** Tells a user what a planned or running restore costs. */
+export function restoreWarnings(view: View, move: Restore): readonly string[] {
+  const { restore, outage, from } = move
+  if (restore?.replica === undefined) return []
+  const { replica, snapshot, jobs = [], rerunsJobs } = restore
+  const until = outage?.lostAtMs && `, until ${from.hostname} went down at ${secondOf(outage.lostAtMs)}`
+  const remedy = (job: string) =>
+    rerunsJobs
+      ? 'It runs again'
+      : `To repeat it after the restore, run ${inline(argv('docker service update --detach --force', job))}`
+  return [
+    `${replica} loses what it wrote after ${secondOf(snapshot.atMs)}${until ?? ''}`,
+    ...((outage?.mayStillWrite ?? mayStillWrite(view, move)) ? [oldWriterText(move)] : []),
+    ...jobs.map((job) => `the backup lacks the work of ${job}, which finished later. ${remedy(job)}`),
+  ]
+}
