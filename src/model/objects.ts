@@ -92,8 +92,8 @@ export interface Service extends Meta, Release {
   /** The `depends_on` entries from the service's Compose file. Not in the API. */
   readonly dependsOn?: readonly Dependency[]
   /**
-   * Describes the `depends_on` condition that the service is waiting for, if any. Until it is met, new tasks are not
-   * scheduled, and tasks with the previous spec keep running.
+   * Describes the `depends_on` condition that the service is waiting for, if any. Until it is met, only tasks of
+   * the last good release are scheduled.
    */
   readonly waitsFor?: string
 }
@@ -133,10 +133,10 @@ export interface UpdateStatus {
   readonly completedAtMs?: number
   readonly message: string
   /**
-   * Counters for the rolling update. Not in the API. `slots` is the number of slots to update, `idle` is how many slots
-   * had no running task when it began, and `failures` is how many have failed.
+   * Counters for the rolling update. Not in the API. `slots` is the number of slots to update, and `failures` is
+   * how many have failed.
    */
-  readonly rollout?: { readonly slots: number; readonly idle?: number; readonly failures: number }
+  readonly rollout?: { readonly slots: number; readonly failures: number }
   /** Why the update was rolled back, if no task has ended: it timed out, or failed requests. Not in the API. */
   readonly stall?: string
   /** Set if the update timed out and was paused: the reason why its task waited then. Not in the API. */

@@ -28,3 +28,12 @@ export function releaseOf(service: Service, task: Omit<Task, 'version'>): Releas
 export function isHeldBack(service: Service): boolean {
   return isPaused(service) || service.waitsFor !== undefined
 }
+
+/** Returns the `depends_on` condition that keeps a task from being scheduled. The good release has met its own. */
+export function dependencyWaitOf(
+  service: Service | undefined,
+  task: Omit<Task, 'version'>,
+): string | undefined {
+  if (service?.waitsFor === undefined || isFallback(service, task)) return undefined
+  return task.specVersion === service.good?.specVersion ? undefined : service.waitsFor
+}

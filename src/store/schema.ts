@@ -19,7 +19,7 @@ import type {
 import { isProxy, isSite, joinsProxyNetwork, proxyNetwork } from '../model/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { stackOf } from '../model/stack.js'
-import { isStopping } from '../model/task-predicates.js'
+import { isLive, isServing, isStopping } from '../model/task-predicates.js'
 import { indexBy, Table, type IndexRule, type ReadTable } from './table.js'
 
 const lowerCase = (value: string | undefined) => value?.toLowerCase()
@@ -115,6 +115,11 @@ const indexes = {
     node: indexBy(({ nodeId }: Task) => nodeId, itself),
     /** Finds the tasks that were told to stop and may still run, by the key `stopping`. */
     phase: indexBy((task: Task) => (isStopping(task) ? 'stopping' : undefined), itself),
+    /** Finds the tasks that are meant to serve and do not, by service ID. */
+    notServing: indexBy(
+      (task: Task) => (isLive(task) && !isServing(task) ? task.serviceId : undefined),
+      itself,
+    ),
     /** Finds the tasks of one replica, by `slotKey`. */
     slot: {
       hasSameKeys: (a: Task, b: Task) =>

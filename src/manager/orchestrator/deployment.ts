@@ -1,17 +1,15 @@
 import { isDeepStrictEqual } from 'node:util'
-import { monitorPeriodMs } from '../../model/monitor-period.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isGlobal, isJob, modeOf } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { isActiveTask, isDead, isDesired, isLive, isRunning } from '../../model/task-predicates.js'
+import { isDead, isDesired, isLive } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { isPaused, isRolledBack } from '../../model/update-state.js'
+import { isPaused } from '../../model/update-state.js'
 import type { View } from '../../store/schema.js'
 import { hasDoneItsWork } from './completion.js'
 import { planReplicated } from './replicated/plan.js'
 import { replicatedView } from './replicated/view.js'
 import { fillingTasks, groupBySlot, placeOf } from './slot.js'
-import { statusTimeMs } from './spec.js'
 import { slotsOf } from './status/service-state.js'
 import { isPausedNode, needOf, type RolloutSlot } from './update/slot-update.js'
 import { mustComplete } from '../policy/completion.js'
@@ -36,52 +34,19 @@ export function effectOfSpec(view: View, service: Service, spec: ServiceSpec): S
   return { replaced: replaced.length, kept: slots.length - replaced.length }
 }
 
-/** The work that a deployment must do for a service besides storing its spec. */
-export interface RetryPlan {
-  /** The tasks to replace now (see `Task.retry`). None of them runs. */
-  readonly tasks: readonly Task[]
-  /** True if the status of a failed update must be cleared. A paused update then continues. */
-  readonly clearsFailure: boolean
-}
-
 /**
- * Plans how to start the slots that are down and would stay down, as `docker compose up` does. Other slots keep their
- * tasks. Deployments leave the runs of a cron job alone.
- * @param nowMs cluster time.
+ * Returns the tasks to replace now (see `Task.retry`): those of slots that are down and would stay down, as
+ * `docker compose up` does, and those that a paused update waits to restart. The runs of a cron job are left alone.
  */
-export function planRetry(view: View, service: Service, nowMs: number): RetryPlan {
-  if (service.cron !== undefined) return { tasks: [], clearsFailure: false }
-  const slots = slotsToKeep(view, service)
-  const resumed = withoutUpdateStatus(service)
-  const { rollout: { slots: total = 1, idle = 0 } = {} } = service.updateStatus ?? {}
+export function planRetry(view: View, service: Service): readonly Task[] {
+  if (service.cron !== undefined) return []
   // A program that is not declared to end may be a server that has quit. So it starts again, even if it counts as done.
   const isDown = (task: Task) =>
     !isDesired(task) && !(mustComplete(view, service) && hasDoneItsWork(view, service, task))
-  // If a paused update continued while its new tasks fail, each deployment would stop one more healthy task. So it is
-  // retried only if no old task is left to stop.
-  const retriesUpdate =
-    isPaused(service) &&
-    (idle >= total || slots.some(({ filling }) => filling.some(isDown))) &&
-    !slots.some((slot) => slot.filling.some(isActiveTask) && needsUpdate(view, resumed, slot))
-  const hasRecovered = (task: Task) =>
-    task.specVersion !== service.specVersion ||
-    runsStably(service, task, nowMs) ||
-    hasDoneItsWork(view, service, task)
-  const clearsFailure = isPaused(service)
-    ? retriesUpdate || slots.every(({ filling }) => filling.every(hasRecovered))
-    : isRolledBack(service)
-  const tasks = slots
-    .filter(
-      (slot) => slot.filling.length === 1 && !needsUpdate(view, clearsFailure ? resumed : service, slot),
-    )
+  return slotsToKeep(view, service)
+    .filter((slot) => slot.filling.length === 1 && !needsUpdate(view, withoutUpdateStatus(service), slot))
     .flatMap(({ filling }) => filling)
-    .filter((task) => task.retry !== true && (isDown(task) || (retriesUpdate && awaitsRestart(task))))
-  return { tasks, clearsFailure }
-}
-
-/** Whether the task has been running for its service's monitor period. @param nowMs cluster time. */
-function runsStably({ spec }: Service, task: Task, nowMs: number): boolean {
-  return isRunning(task) && nowMs - statusTimeMs(task) >= monitorPeriodMs(spec.UpdateConfig)
+    .filter((task) => task.retry !== true && (isDown(task) || (isPaused(service) && awaitsRestart(task))))
 }
 
 function withoutUpdateStatus(service: Service): Service {

@@ -1,6 +1,7 @@
 import type { WorkQueue } from '../../env/work-queue.js'
 import { isLostNode } from '../../model/node-absence.js'
 import type { Node, Service, Task } from '../../model/objects.js'
+import { isHeldBack } from '../../model/releases.js'
 import { modeOf } from '../../model/service-mode.js'
 import {
   isDead,
@@ -11,7 +12,7 @@ import {
   standsBy,
 } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { isPaused, isUpdating } from '../../model/update-state.js'
+import { isUpdating } from '../../model/update-state.js'
 import { slotKey, type View } from '../../store/schema.js'
 import type { Change } from '../../store/store.js'
 import type { LoopContext } from '../loop/loop.js'
@@ -87,11 +88,10 @@ export class DirtySet {
     const isNewState = before?.updateStatus?.state !== after.updateStatus?.state
     const begun = isNewState && isUpdating(after) && this.#underWay.get(id)?.matches(after) !== true
     const cleared = after.updateStatus === undefined && before?.updateStatus !== undefined
-    // When an update is paused, reconcile the whole service, because node drains and task moves must still continue.
-    const paused = isPaused(after) && before !== undefined && !isPaused(before)
-    const unblocked = before?.waitsFor !== undefined && after.waitsFor === undefined
+    // Drains and moves go on while an update is held back.
+    const held = before !== undefined && isHeldBack(before) !== isHeldBack(after)
     const judged = before?.updateStatus?.verdict !== after.updateStatus?.verdict
-    if (specChanged || begun || judged || cleared || paused || unblocked) this.services.add(id)
+    if (specChanged || begun || judged || cleared || held) this.services.add(id)
   }
 
   #noteTask(before: Task | undefined, after: Task | undefined): void {
@@ -127,9 +127,11 @@ export class DirtySet {
   #concernsSlot(before: Task, after: Task, serviceId: string): boolean {
     if (isDead(after) !== isDead(before) || after.retry !== before.retry) return true
     if (after.insteadOf !== before.insteadOf || after.overlap !== before.overlap) return true
-    if (standsBy(after) && !standsBy(before)) return this.#sharesSlot(after)
+    if (standsBy(after) && !standsBy(before))
+      return this.#sharesSlot(after) || this.#view.services.get(serviceId)?.good !== undefined
     if (isLive(before) && !isLive(after)) return !isMarkedForRemoval(after)
-    if (before.nodeId !== after.nodeId && this.#isOnInvalidNode(after)) return true
+    if (before.nodeId !== after.nodeId && (this.#underWay.has(serviceId) || this.#isOnInvalidNode(after)))
+      return true
     if (isServing(after) && !isServing(before)) {
       return this.#underWay.has(serviceId) || this.#sharesSlot(after)
     }
@@ -138,12 +140,10 @@ export class DirtySet {
     return this.#isKeptOut(before, after, serviceId)
   }
 
-  /**
-   * Whether a task has just become unschedulable during a rollout. The cause may be the old task of a queued slot.
-   */
+  /** Whether a task has begun or ceased to wait for something, such as a node or its data, during a rollout. */
   #isKeptOut(before: Task | undefined, { status }: Task, serviceId: string): boolean {
     const hasNewError = before?.status.err !== status.err
-    return status.state <= TaskState.Pending && hasNewError && this.#underWay.has(serviceId)
+    return status.state < TaskState.Running && hasNewError && this.#underWay.has(serviceId)
   }
 
   #noteNode(id: string, before: Node | undefined, after: Node | undefined): void {

@@ -2,9 +2,9 @@ import { memoize } from '../../env/memoize.js'
 import { byText } from '../../env/order.js'
 import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { labelsReplaceTasks } from '../../model/labels/index.js'
-import type { Node, Service, Task } from '../../model/objects.js'
+import type { Node, Release, Service, Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/platform.js'
-import type { EndpointSpec, TaskSpec } from '../../model/spec/index.js'
+import type { EndpointSpec, ServiceSpec, TaskSpec } from '../../model/spec/index.js'
 import { isLive } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { isMidUpdate } from '../../model/update-state.js'
@@ -22,7 +22,6 @@ type DirtyTask = Pick<
   | 'registryAuth'
   | 'nodeId'
 >
-type DirtyService = Pick<Service, 'spec' | 'specVersion' | 'registryAuth'>
 
 /**
  * Whether a task must be replaced to match its service's spec. `node` is the task's node, or undefined if it has none.
@@ -31,7 +30,7 @@ type DirtyService = Pick<Service, 'spec' | 'specVersion' | 'registryAuth'>
  * node still meets them. It also replaces a task whose node has none of the new platforms.
  * Behaviour: moby/swarmkit manager/orchestrator/task.go.
  */
-export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node | undefined): boolean {
+export function isTaskDirty(service: Release, task: DirtyTask, node: Node | undefined): boolean {
   if (task.specVersion === service.specVersion) return false
   if (task.endpoint !== undefined && !sameEndpoint(service.spec.EndpointSpec, task.endpoint.spec)) return true
   if (labelsReplaceTasks(task.serviceAnnotations.labels, service.spec.Labels)) return true
@@ -53,20 +52,26 @@ export function hasUnfinishedUpdate(view: View, service: Service): boolean {
 }
 
 /** Whether new registry credentials require replacing the task. They do not if it has already pulled its image. */
-function authDiffers(service: DirtyService, task: DirtyTask): boolean {
+function authDiffers(service: Release, task: DirtyTask): boolean {
   if (service.registryAuth === task.registryAuth) return false
   const { state } = task.status
   const hasImage = state >= TaskState.Ready && state <= TaskState.Running
   return !(isLive(task) && hasImage)
 }
 
-/** Whether two templates describe the same tasks. */
-export function sameTemplate(a: TaskSpec = {}, b: TaskSpec = {}): boolean {
-  return sameButPlacement(a, b) && sameValue(a.Placement, b.Placement)
+/** Whether two specs describe the same tasks. */
+export function sameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
+  const [one, other] = [a.TaskTemplate ?? {}, b.TaskTemplate ?? {}]
+  return (
+    sameButPlacement(one, other) &&
+    sameValue(one.Placement, other.Placement) &&
+    sameEndpoint(a.EndpointSpec, b.EndpointSpec ?? {}) &&
+    !labelsReplaceTasks(a.Labels, b.Labels)
+  )
 }
 
 /** Caches comparisons, because every task of a service compares the same two spec objects. */
-const sameButPlacement = memoize((old: TaskSpec, current: TaskSpec) =>
+export const sameButPlacement = memoize((old: TaskSpec, current: TaskSpec) =>
   sameValue(comparable(old), comparable(current)),
 )
 

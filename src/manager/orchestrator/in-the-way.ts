@@ -13,6 +13,6 @@ export function isInTheWay(old: Task, successor: Task, fitsInsteadOf: FitsInstea
 }
 
 /** Whether the scheduler has tried to place the task and found no node. */
-export function isRefused({ status }: Task): boolean {
+function isRefused({ status }: Task): boolean {
   return status.state === TaskState.Pending && status.err !== undefined && status.err !== ''
 }

@@ -1,7 +1,7 @@
 import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { isOnDataPath } from '../../model/data-path.js'
 import { isLostNode } from '../../model/node-absence.js'
-import type { Node, Service } from '../../model/objects.js'
+import type { Node, Release, Service } from '../../model/objects.js'
 import { sameValue } from './equal.js'
 
 /** Looks up a node. Returns undefined for a removed node, and for a task that has none. */
@@ -17,7 +17,7 @@ export function belongsOn(service: Service, node: Node | undefined): boolean {
   return node !== undefined && !isInvalidNode(node) && meetsConstraints(service, node)
 }
 
-export function meetsConstraints({ spec }: Service, node: Node): boolean {
+export function meetsConstraints({ spec }: Release, node: Node): boolean {
   return nodeMatches(constraintsIn(spec.TaskTemplate?.Placement), node)
 }
 

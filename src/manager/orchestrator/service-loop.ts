@@ -4,9 +4,10 @@ import type { Service, Task } from '../../model/objects.js'
 import { isJob, modeOf } from '../../model/service-mode.js'
 import { isDead, isLive, isMarkedForRemoval } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { awaitsVerdict, isRollingBack, isUpdating } from '../../model/update-state.js'
+import { isRollingBack, isUpdating } from '../../model/update-state.js'
 import { isTiedToNode } from '../data/mounts.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
+import { newerTasks } from '../policy/admission.js'
 import { mustComplete } from '../policy/completion.js'
 import { keepRevision } from '../policy/revisions.js'
 import { predecessorOf } from '../policy/successors.js'
@@ -18,10 +19,19 @@ import { belongsOn, isInvalidNode, type NodeOf } from './node.js'
 import { planReplicated } from './replicated/plan.js'
 import { replicatedView } from './replicated/view.js'
 import { isDue, planSlot, type SlotView } from './restart/plan-slot.js'
-import { fillingTasks, groupByNode, groupBySlot, blocksSuccessor, parsePlaceKey, placeKey } from './slot.js'
+import {
+  blocksSuccessor,
+  fillingTasks,
+  groupByNode,
+  groupBySlot,
+  originOfNext,
+  parsePlaceKey,
+  placeKey,
+} from './slot.js'
 import { updateRules } from './spec.js'
 import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from './steps.js'
 import type { Place } from './task.js'
+import { mayStopAnother } from './update/budget.js'
 import { canaries } from './update/canary.js'
 import { enforceDeadline } from './update/deadline.js'
 import { afterUpdateFailure, isUpdateFailure } from './update/failure.js'
@@ -153,7 +163,10 @@ class ServiceLoop implements Loop {
       ...this.#planRollout(service, places),
       ...plan.removeTaskIds.map((taskId) => ifCurrent((_, write) => write.raise([taskId], TaskState.Remove))),
       ...plan.createSlots.map((slot) =>
-        ifCurrent((now, write) => fillSlot(now, write, service.id, { slot })),
+        ifCurrent((now, write) => {
+          fillSlot(now, write, service.id, { slot })
+          this.#rollouts.get(service.id)?.touch(placeKey(service.id, { slot }))
+        }),
       ),
     ]
   }
@@ -177,7 +190,7 @@ class ServiceLoop implements Loop {
    */
   #planRollout(planned: Service, places: readonly Place[]): readonly PlanStep[] {
     const { id } = planned
-    if (places.length === 0 && !isUpdating(planned)) {
+    if (places.length === 0 && !isUpdating(planned) && planned.good === undefined) {
       this.#rollouts.delete(id)
       return []
     }
@@ -200,8 +213,8 @@ class ServiceLoop implements Loop {
     const conclude = (tx: Tx) => {
       const service = current(tx)
       if (service === undefined) return
-      if (isUpdating(service) || rollout.isNeeded) {
-        rollout.enqueue(service)
+      if (isUpdating(service) || service.good !== undefined || rollout.isNeeded) {
+        rollout.endScan(service)
         this.#rollouts.set(id, rollout)
         this.#marks.rollouts.add(id)
       } else this.#rollouts.delete(id)
@@ -213,7 +226,10 @@ class ServiceLoop implements Loop {
     const slots = places.map((place) => ({ place, tasks: tx.tasks.by('slot', placeKey(service.id, place)) }))
     for (const { place, tasks } of slots) {
       // Mark only replicated slots as dirty, because `#planGlobal` has already marked all slots of a global service.
-      if ('slot' in place && needsAttention(fillingTasks(service, tasks), tx))
+      if (
+        'slot' in place &&
+        (newerTasks(service, tasks).length > 0 || needsAttention(fillingTasks(service, tasks), tx))
+      )
         this.#marks.markSlot(service.id, place)
     }
     rollout.scan(this.#viewOf(tx, service), slots)
@@ -244,27 +260,28 @@ class ServiceLoop implements Loop {
     }
     if (isJob(found.spec)) return
     const { service, failed } = this.#countFailures(tx, found, key, tasks)
+    const rollout = this.#rollouts.get(serviceId)
     const plan = this.#planSlot(place, {
       ...this.#viewOf(tx, service),
       tasks,
       isTied: (task) => isTiedToNode(tx, task),
       ranMs: (task) => this.#marks.ranMs(task),
       failedUpdate: failed,
+      mayStop: () => mayStopAnother(tx, service, (other) => rollout?.skipped.has(other) === true),
+      fitsInsteadOf: (task, old) => this.#fitsInsteadOf(tx, task, old),
     })
     write.raise(plan.removeTaskIds, TaskState.Remove)
     write.raise(plan.shutdownTaskIds, TaskState.Shutdown)
     write.raise(plan.promoteTaskIds, TaskState.Running)
     for (const id of plan.preparedTaskIds) tx.update('tasks', id, { notBeforeMs: tx.clusterMs })
     write.setWaitsToLeave(plan.stayingTaskIds, false)
-    const create = plan.replacement ?? plan.create
-    if (create !== undefined) write.create(service, place, create)
+    for (const create of [plan.replacement, plan.create, plan.fallback])
+      if (create !== undefined) write.create(service, place, create)
     for (const id of plan.shutdownTaskIds) this.#marks.forgetRun(id)
     if (plan.relieved.length > 0) noteStopFirst(tx, service, place, tx.tasks.get(plan.preparedTaskIds[0]))
-    if (create !== undefined && awaitsVerdict(service))
-      this.#rollouts.get(serviceId)?.reopen(key, place, tx.clusterMs)
     if (plan.empty) this.#marks.services.add(serviceId)
-    if (this.#rollouts.get(serviceId)?.touch(key) === true || awaitsVerdict(service))
-      this.#marks.rollouts.add(serviceId)
+    rollout?.touch(key)
+    if (rollout !== undefined) this.#marks.rollouts.add(serviceId)
     if (plan.recheckAtMs !== undefined) this.#marks.slots.addAfter(key, plan.recheckAtMs - tx.clusterMs)
   }
 
@@ -306,7 +323,6 @@ class ServiceLoop implements Loop {
       ...this.#viewOf(tx, service),
       hasCanary: canaries(tx, service).length > 0,
       tasksOf: (key) => tx.tasks.by('slot', key),
-      fitsInsteadOf: (task, old) => this.#fitsInsteadOf(tx, task, old),
     }
     const step = rollout.advance(view, tasksPerTransaction(service))
     const write = new TaskWriter(this.#env, tx)
@@ -318,7 +334,12 @@ class ServiceLoop implements Loop {
       else this.#marks.markSlot(id, place)
     }
     write.setWaitsToLeave(step.waitingTaskIds, true)
-    if (step.updateStatus !== undefined) tx.update('services', id, { updateStatus: step.updateStatus })
+    const { updateStatus, hasWorked } = step
+    const patch = {
+      ...(updateStatus && { updateStatus }),
+      ...(hasWorked && service.good && { good: undefined }),
+    }
+    if (Object.keys(patch).length > 0) tx.update('services', id, patch)
     if (step.done) this.#rollouts.delete(id)
     if (step.more) this.#marks.rollouts.add(id)
     const recheckAtMs = Math.min(step.recheckAtMs ?? Infinity, enforceDeadline(tx, id, rollout))
@@ -350,7 +371,10 @@ function fillSlot(tx: Tx, write: TaskWriter, serviceId: string, place: Place): v
   const tasks = tx.tasks.by('slot', placeKey(serviceId, place))
   if (fillingTasks(service, tasks).length > 0) return
   const waits = tasks.some((task) => blocksSuccessor(task, (id) => tx.nodes.get(id)))
-  write.create(service, place, { desiredState: waits ? TaskState.Ready : TaskState.Running })
+  write.create(service, place, {
+    ...originOfNext(service, tasks),
+    desiredState: waits ? TaskState.Ready : TaskState.Running,
+  })
 }
 
 /**

@@ -1,6 +1,7 @@
 import { groupBy } from '../../env/group-by.js'
 import { isLostNode } from '../../model/node-absence.js'
-import { type Service, type Task } from '../../model/objects.js'
+import type { Release, Service, Task } from '../../model/objects.js'
+import { fallbackOf, isFallback } from '../../model/releases.js'
 import {
   isDesired,
   isMarkedForRemoval,
@@ -10,15 +11,33 @@ import {
   runsOnlyOnce,
 } from '../../model/task-predicates.js'
 import { isRollback, isUpdating } from '../../model/update-state.js'
+import { mayFallBack, releaseFor } from '../policy/admission.js'
 import { canConnect, isDraining, type NodeOf } from './node.js'
 import { isFinal } from './restart-policy.js'
 import { checksOverlap, updateRules, type UpdateRules } from './spec.js'
 import { isTaskDirty } from './dirty.js'
-import type { Place } from './task.js'
+import type { NewTaskOptions, Place } from './task.js'
 
 export interface SlotContext {
   readonly service: Service
   readonly nodeOf: NodeOf
+}
+
+/** Whether a task differs from `release`, which is the service itself or its last good release. */
+export function isOutdated(task: Task, release: Release, { service, nodeOf }: SlotContext): boolean {
+  return release === service ? isTaskDirty(service, task, nodeOf(task.nodeId)) : !isFallback(service, task)
+}
+
+/** Returns the release of a slot's next task. That task records a final admission, because history gets deleted. */
+export function originOfNext(
+  service: Service,
+  tasks: readonly Task[],
+  release = releaseFor(service, tasks),
+): Pick<NewTaskOptions, 'release' | 'admitted'> {
+  if (release !== service) return { release }
+  // A program that has had its last run, such as an old migration, must not return either.
+  const isOver = fillingTasks(service, tasks).some((task) => isFallback(service, task) && !isDesired(task))
+  return fallbackOf(service) && (isOver || !mayFallBack(service, tasks)) ? { admitted: true } : {}
 }
 
 /** Returns the key of a slot in indexes and work queues. */

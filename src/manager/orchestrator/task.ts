@@ -1,7 +1,7 @@
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { logLimitBytes } from '../../model/disk.js'
-import type { Cluster, Service, Task, TaskRestart } from '../../model/objects.js'
+import type { Cluster, Release, Service, Task, TaskRestart } from '../../model/objects.js'
 import type { NewObject } from '../../store/action.js'
 import { TaskState } from '../../model/task-state.js'
 
@@ -10,6 +10,9 @@ export type Place = { readonly slot: number } | { readonly nodeId: string }
 
 export interface NewTaskOptions {
   readonly desiredState: TaskState
+  /** By default, the service's newest release. */
+  readonly release?: Release
+  readonly admitted?: true
   readonly jobIteration?: number
   readonly restart?: TaskRestart
   readonly notBeforeMs?: number
@@ -31,9 +34,9 @@ export function newTask(
   cluster: Pick<Cluster, 'spec'> | undefined,
   service: Service,
   place: Place,
-  options: NewTaskOptions,
+  { release = service, ...options }: NewTaskOptions,
 ): NewTask {
-  const { spec } = service
+  const { spec, specVersion, registryAuth } = release
   const template = spec.TaskTemplate ?? {}
   const logDriver = template.LogDriver ?? cluster?.spec.TaskDefaults?.LogDriver
   const logLimit = logLimitBytes(cluster?.spec.Labels)
@@ -41,7 +44,7 @@ export function newTask(
     id: newId(env),
     serviceId: service.id,
     spec: template,
-    specVersion: service.specVersion,
+    specVersion,
     ...('slot' in place ? { slot: place.slot } : { slot: 0, nodeId: place.nodeId }),
     serviceAnnotations: { name: spec.Name ?? '', labels: spec.Labels ?? {} },
     status: { state: TaskState.New, timestampMs: env.nowMs(), message: 'created' },
@@ -49,7 +52,7 @@ export function newTask(
     endpoint: { spec: spec.EndpointSpec ?? {}, ports: [], virtualIPs: [] },
     ...(logDriver === undefined ? {} : { logDriver }),
     ...(logLimit === undefined ? {} : { logLimitBytes: logLimit }),
-    ...(service.registryAuth === undefined ? {} : { registryAuth: service.registryAuth }),
+    ...(registryAuth === undefined ? {} : { registryAuth }),
     ...(service.compose && { fromCompose: true }),
     ...options,
   }

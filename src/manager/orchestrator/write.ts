@@ -1,7 +1,8 @@
 import { memoize } from '../../env/memoize.js'
 import type { Env } from '../../env/env.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import type { Service, TaskStatus } from '../../model/objects.js'
+import type { Release, Service, TaskStatus } from '../../model/objects.js'
+import { liveReleases } from '../../model/releases.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { TaskState } from '../../model/task-state.js'
 import type { Tx } from '../../store/transaction.js'
@@ -18,14 +19,20 @@ const copiedBytes = memoize(
   ({ Name, Labels, EndpointSpec }: ServiceSpec) => JSON.stringify([Name, Labels, EndpointSpec]).length,
 )
 
-/** Estimates a new task's size in the Raft log. A task copies its service's labels and endpoint, but not the spec. */
-function newTaskBytes({ spec, registryAuth }: Service): number {
-  return taskOverheadBytes + copiedBytes(spec) + (registryAuth ?? '').length
+const specBytes = memoize((spec: ServiceSpec) => JSON.stringify(spec).length)
+
+/**
+ * Estimates a new task's size in the Raft log. A task copies its service's labels and endpoint. Only a task of the last
+ * good release copies the template too.
+ */
+function newTaskBytes(service: Service, { spec, registryAuth = '' }: Release): number {
+  return taskOverheadBytes + (spec === service.spec ? copiedBytes : specBytes)(spec) + registryAuth.length
 }
 
 /** Returns how many new tasks of the service fit in one transaction, at least one. */
 export function tasksPerTransaction(service: Service): number {
-  return Math.max(1, Math.min(maxChanges, Math.floor(maxBytes / newTaskBytes(service))))
+  const bytes = Math.max(...liveReleases(service).map((release) => newTaskBytes(service, release)))
+  return Math.max(1, Math.min(maxChanges, Math.floor(maxBytes / bytes)))
 }
 
 /** Writes tasks in one transaction, and counts the writes so that the transaction stays small. */
@@ -50,7 +57,7 @@ export class TaskWriter {
     const task = newTask(this.#env, cluster, service, place, options)
     this.#tx.create('tasks', { madeAtMs: this.#tx.clusterMs, ...task })
     this.changes++
-    this.#bytes += newTaskBytes(service)
+    this.#bytes += newTaskBytes(service, options.release ?? service)
   }
 
   remove(taskId: string): void {

@@ -2,10 +2,12 @@ import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
 import { madeAtMs, type Service, type Task } from '../../model/objects.js'
 import type { Strategy } from '../../model/placement.js'
+import { dependencyWaitOf } from '../../model/releases.js'
 import { isGlobal } from '../../model/service-mode.js'
 import { isDesired, isRunning } from '../../model/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/task-state.js'
 import type { View } from '../../store/schema.js'
+import { releaseAfter } from '../policy/admission.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { homesOf, locationText, missingOn, requiredCopies } from '../data/homes.js'
 import { NodeSet } from './node-set.js'
@@ -94,11 +96,11 @@ export async function obstaclesOn(
 }
 
 /**
- * Returns a copy of a running task with its service's current `Placement`. A placement change does not restart the
+ * Returns a copy of a running task with the `Placement` of its successor. A placement change does not restart the
  * task, but the new placement decides where it could move.
  */
 function withCurrentPlacement(view: View, task: Task): Task {
-  const template = view.services.get(task.serviceId)?.spec.TaskTemplate
+  const template = releaseAfter(view, task)?.spec.TaskTemplate
   if (template === undefined || !isRunning(task)) return task
   return { ...task, spec: { ...task.spec, Placement: template.Placement ?? {} } }
 }
@@ -118,11 +120,12 @@ function summaryOf(task: Task, view: View, nowMs: number): string {
   const node = view.nodes.get(nodeId)
   const where = nodeId === undefined ? '' : ` on ${node?.description?.Hostname || nodeId}`
   const why = status.err ?? ''
-  const { waitsFor, specVersion } = view.services.get(task.serviceId) ?? {}
+  const service = view.services.get(task.serviceId)
+  const { waitsFor, specVersion } = service ?? {}
   if (status.state === TaskState.New) return `waits for its addresses and ports${why && `: ${why}`}`
   if (status.state === TaskState.Pending) {
     if (!isDesired(task)) return 'is not to run any more'
-    return waitsFor ?? `waits for a node${why && `: ${why}`}`
+    return dependencyWaitOf(service, task) ?? `waits for a node${why && `: ${why}`}`
   }
   const what = isRunning(task) ? 'runs' : `is ${taskStateName(status.state)}`
   if (desiredState === TaskState.Ready && why === '') return `${what}${where} ${startOf(task, view, nowMs)}`

@@ -5,6 +5,7 @@ import { isExclusive, pluginOn, reclaimed } from '../../model/cluster-volumes.js
 import { hasLocalMounts } from '../../model/local-volumes.js'
 import { acceptsTasks } from '../../model/node-absence.js'
 import type { Node, Task, TaskVolume, Volume } from '../../model/objects.js'
+import { dependencyWaitOf } from '../../model/releases.js'
 import { awaitsScheduling, hasFailed, isActiveTask, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { NewObject } from '../../store/action.js'
@@ -54,7 +55,7 @@ class Scheduler implements Loop {
 
   completeTask(tx: Tx, task: NewObject<Task>): NewObject<Task> {
     if (!awaitsScheduling(task) || this.#unread !== undefined) return task
-    const { waitsFor } = tx.services.get(task.serviceId) ?? {}
+    const waitsFor = dependencyWaitOf(tx.services.get(task.serviceId), task)
     if (waitsFor !== undefined) return { ...task, status: { ...task.status, err: waitsFor } }
     const decision = this.#planner.decideAtOnce({ version: 0, ...task }, this.#env.monotonicMs())
     if (decision?.kind === 'explain') return { ...task, status: { ...task.status, err: decision.reason } }
@@ -168,8 +169,9 @@ class Scheduler implements Loop {
     const { errors } = this.#failed
     // The planner must learn of a task's end also during its backoff, to free its resources.
     try {
-      if (service?.waitsFor === undefined) this.#planner.setTask(task)
-      else this.#planner.holdTask(task, service.waitsFor)
+      const waitsFor = dependencyWaitOf(service, task)
+      if (waitsFor === undefined) this.#planner.setTask(task)
+      else this.#planner.holdTask(task, waitsFor)
     } catch (error) {
       errors.fail(taskId, error)
     }

@@ -5,7 +5,7 @@ import type { AssignedTask } from '../../model/assigned-task.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import { errorText, hasCode, wrongState } from '../../model/errors.js'
 import { isWithin, localMountsIn, replicaName } from '../../model/local-volumes.js'
-import type { Service, Task } from '../../model/objects.js'
+import type { Release, Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { secretAction } from '../../model/template.js'
 import { isPaused } from '../../model/update-state.js'
@@ -14,6 +14,7 @@ import { rehearseCall } from '../../wire/calls/rehearse-call.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
 import { holdsData } from '../data/mounts.js'
 import type { ObstaclesOn } from '../data/moves.js'
+import { releaseAfter } from '../policy/admission.js'
 
 /**
  * The rule of `policy/successors.ts` for the stops of moves, restores and backups. Their successors cannot exist before
@@ -48,7 +49,7 @@ export async function prepareSuccessors(
   signal: AbortSignal,
 ): Promise<void> {
   const rehearsed = new Set<string>()
-  const keyOf = ({ serviceId }: Task) => `${serviceId} ${view.services.get(serviceId)?.specVersion}`
+  const keyOf = (task: Task) => `${task.serviceId} ${releaseAfter(view, task)?.specVersion}`
   // A pull takes time. Meanwhile, a service or the node may change, so this ends only after a round without rehearsals.
   for (;;) {
     for (const task of tasks()) {
@@ -62,9 +63,9 @@ export async function prepareSuccessors(
     if (due.length === 0) return
     for (const [key, [task]] of due) {
       rehearsed.add(key)
-      const service = view.services.get(task?.serviceId)
-      if (task === undefined || service === undefined) continue
-      const successor = { ...standIn(view, service, task, restoredPaths), id: newId(env), nodeId }
+      const release = task && releaseAfter(view, task)
+      if (task === undefined || release === undefined) continue
+      const successor = { ...standIn(view, release, task, restoredPaths), id: newId(env), nodeId }
       await calleeOf(nodeId)
         .call(rehearseCall, successor, { signal })
         .catch((cause: unknown) => {
@@ -78,7 +79,12 @@ export async function prepareSuccessors(
 function knownObstacles(view: View, task: Task, nodeId: string): readonly string[] {
   const availability = view.nodes.get(nodeId)?.spec.Availability ?? 'active'
   const service = view.services.get(task.serviceId)
-  const isOutdated = service !== undefined && isPaused(service) && task.specVersion !== service.specVersion
+  // With start-first, a failed release may have started on the data beside this task.
+  const isOutdated =
+    service !== undefined &&
+    isPaused(service) &&
+    releaseAfter(view, task) === service &&
+    task.specVersion !== service.specVersion
   return [
     ...(availability === 'active' ? [] : [`its node's availability is ${availability}`]),
     ...(isOutdated ? ['it would get the spec of a failed update: fix the service, or roll it back'] : []),
@@ -88,8 +94,8 @@ function knownObstacles(view: View, task: Task, nodeId: string): readonly string
 /** Returns a successor without the things that only a stored task gets: addresses, ports, secrets and configs. */
 function standIn(
   view: View,
-  { id: serviceId, spec: { Name = '', Labels = {}, TaskTemplate = {} }, registryAuth }: Service,
-  { slot, status }: Task,
+  { spec: { Name = '', Labels = {}, TaskTemplate = {} }, registryAuth }: Release,
+  { serviceId = '', slot, status }: Task,
   restoredPaths: readonly string[],
 ): Omit<AssignedTask, 'id'> {
   const { Secrets: _secrets, Configs: _configs, Mounts = [], ...container } = TaskTemplate.ContainerSpec ?? {}

@@ -20,8 +20,8 @@ import { Disruptions } from './disruptions.js'
 
 /** How the simulated containers of an image behave. Times in ms. */
 export interface Behaviour {
-  /** Makes the task fail before it runs: `rejected` while preparing, `failed` while starting. */
-  readonly refuses?: 'rejected' | 'failed'
+  /** Makes the task fail before it runs: `rejected` while preparing, `failed` while starting, `start` in the engine. */
+  readonly refuses?: 'rejected' | 'failed' | 'start'
   readonly pullMs?: number
   readonly startMs?: number
   /** How long the running container takes to accept connections. */
@@ -426,6 +426,7 @@ export class Harness {
             this.env.after(500, () => this.#planNextStep(this.store.view.tasks.get(task.id) ?? task))
             return
           }
+          const { refuses } = this.behaviours.get(now.spec.ContainerSpec?.Image ?? '') ?? {}
           const { localMounts } =
             next.state === TaskState.Starting
               ? (this.behaviours.get(now.spec.ContainerSpec?.Image ?? '') ?? {})
@@ -434,6 +435,7 @@ export class Harness {
             status: {
               ...(localMounts !== undefined && { localMounts }),
               ...this.#status(next.state),
+              ...(refuses === 'start' && next.state === TaskState.Failed && { failure: 'start' }),
               ...(next.serving === false && { serving: false }),
               ...(now.status.isolated === true && { isolated: true }),
             },
@@ -477,7 +479,10 @@ export class Harness {
         return desired > TaskState.Ready ? { state: TaskState.Starting, delayMs: jitter() } : undefined
       case TaskState.Starting:
         return {
-          state: behaviour.refuses === 'failed' ? TaskState.Failed : TaskState.Running,
+          state:
+            behaviour.refuses === 'failed' || behaviour.refuses === 'start'
+              ? TaskState.Failed
+              : TaskState.Running,
           delayMs: behaviour.startMs ?? jitter(),
           serving: behaviour.listenMs === undefined,
         }

@@ -4,10 +4,8 @@ import { SwarmError, clusterError } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
-import { isMidUpdate, isPaused, lacksVerdict } from '../../../model/update-state.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
-import { hasUnfinishedUpdate, sameTemplate } from '../../orchestrator/dirty.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, revisionsOf } from '../../policy/revisions.js'
 import { dataOf, leaveDroppedData } from '../../data/services.js'
@@ -18,6 +16,7 @@ import type { Control } from '../interface.js'
 import { findService } from '../lookup.js'
 import { scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
+import { rollBackTo, updateTo } from './release.js'
 import { resolveNetworks } from './resolve-networks.js'
 import { admitSite } from './http-label.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
@@ -103,7 +102,8 @@ export async function rollbackService({ store }: ControlContext, args: RollbackA
     const before = [{ spec: service.spec, isRemoved: false, data: dataOf(tx, service) }]
     checkDataIsKept({ before, after: [spec], created: [], prune: false, leaveData: args.leaveData ?? [] })
     const message = `manually requested rollback to revision ${args.revision}`
-    replace(tx, service, { ...rolledBack(tx, service, message), spec, specVersion }, 'rollback')
+    const next = { spec, specVersion, registryAuth: service.registryAuth }
+    replace(tx, service, rollBackTo(tx, service, next, message), 'rollback')
     admitSite(tx, service.id, service.spec)
     leaveDroppedData(tx, args.leaveData ?? [])
   })
@@ -131,50 +131,19 @@ function registryAuthOf(service: Service, args: Args): string | undefined {
 }
 
 function replacement(tx: Tx, service: Service, spec: ServiceSpec, args: Args): Patch<Service> {
-  const next = {
-    spec,
-    specVersion: args.version,
-    registryAuth: registryAuthOf(service, args),
+  return {
+    ...updateTo(tx, service, {
+      spec,
+      specVersion: args.version,
+      registryAuth: registryAuthOf(service, args),
+    }),
     // With `--force`, the service starts right away instead of waiting for the services that it depends on.
     ...(forceOf(spec) !== forceOf(service.spec) && { waitsFor: undefined }),
-  }
-  // A release that has not passed its trial must not become the target of a rollback, which nothing judges.
-  if (lacksVerdict(service) && service.previousSpec !== undefined && hasUnfinishedUpdate(tx, service)) {
-    if (!sameTemplate(spec.TaskTemplate, service.spec.TaskTemplate))
-      return { ...next, updateStatus: undefined }
-    // The release keeps its canary. A new update would replace another old task first.
-    if (!isPaused(service)) return next
-    return {
-      ...next,
-      updateStatus: { state: 'updating', startedAtMs: tx.nowMs, message: 'update in progress' },
-    }
-  }
-  // When an update is retried, keep `previousSpec`, so that a rollback still returns to the spec from before the first
-  // attempt. Docker overwrites it.
-  if (isTriedAgain(service, spec)) return { ...next, updateStatus: undefined }
-  return {
-    ...next,
-    previousSpec: service.spec,
-    previousSpecVersion: service.specVersion,
-    previousRegistryAuth: service.registryAuth,
-    updateStatus: undefined,
   }
 }
 
 function forceOf({ TaskTemplate: task }: ServiceSpec): number {
   return task?.ForceUpdate ?? 0
-}
-
-/** Whether `next` merely retries an unfinished update: it equals the current spec, ignoring `ForceUpdate`. */
-function isTriedAgain(service: Service, next: ServiceSpec): boolean {
-  const { spec: current, previousSpec } = service
-  const { TaskTemplate = {} } = current
-  return (
-    previousSpec !== undefined &&
-    isMidUpdate(service) &&
-    isDeepStrictEqual({ ...next, TaskTemplate }, current) &&
-    sameTemplate({ ...next.TaskTemplate, ForceUpdate: 0 }, { ...TaskTemplate, ForceUpdate: 0 })
-  )
 }
 
 /** Swaps the current spec and the previous spec. */
@@ -187,21 +156,8 @@ function rollback(tx: Tx, service: Service): Patch<Service> {
   // the new tasks waiting forever.
   checkReferencesExist(tx, spec)
   checkPortConflicts(tx, spec, service.id)
-  return {
-    ...rolledBack(tx, service, 'manually requested rollback'),
-    spec,
-    specVersion: service.previousSpecVersion ?? 0,
-    registryAuth: service.previousRegistryAuth,
-  }
-}
-
-function rolledBack(tx: Tx, service: Service, message: string): Patch<Service> {
-  return {
-    previousSpec: service.spec,
-    previousSpecVersion: service.specVersion,
-    previousRegistryAuth: service.registryAuth,
-    updateStatus: { state: 'rollback_started', startedAtMs: tx.nowMs, message },
-  }
+  const { previousSpecVersion: specVersion = 0, previousRegistryAuth: registryAuth } = service
+  return rollBackTo(tx, service, { spec, specVersion, registryAuth }, 'manually requested rollback')
 }
 
 /** Starts a job's next iteration. Updating a job runs it again, unless it is a cron job. */

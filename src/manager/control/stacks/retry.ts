@@ -1,20 +1,21 @@
 import { waitingText } from '../../../model/dependencies.js'
 import type { Service } from '../../../model/objects.js'
-import { isPaused } from '../../../model/update-state.js'
+import { isPaused, isRolledBack } from '../../../model/update-state.js'
 import type { Tx } from '../../../store/store.js'
 import { planRetry } from '../../orchestrator/index.js'
 import type { StackChange } from '../interface.js'
+import { resumeUpdate } from '../services/release.js'
 
 /**
- * Has the orchestrator start the service's slots that are down, and ends a failed update if it can. The spec stays as
+ * Has the orchestrator start the service's slots that are down, and resumes a paused update. The spec stays as
  * it is, so the other slots keep their tasks.
  * @returns how this shows in the deployment's plan.
  */
 export function retrySlots(tx: Tx, service: Service): Partial<StackChange> {
-  const { tasks, clearsFailure } = planRetry(tx, service, tx.clusterMs)
-  if (clearsFailure) tx.update('services', service.id, { updateStatus: undefined })
+  const tasks = planRetry(tx, service)
+  if (isPaused(service) || isRolledBack(service)) tx.update('services', service.id, resumeUpdate(tx, service))
   if (tasks.length === 0)
-    return clearsFailure && isPaused(service) ? { action: 'update', note: 'continues its paused update' } : {}
+    return isPaused(service) ? { action: 'update', note: 'continues its paused update' } : {}
   for (const { id } of tasks) tx.update('tasks', id, { retry: true })
   const waitsFor = waitingText(service.dependsOn ?? [])
   if (waitsFor !== undefined) tx.update('services', service.id, { waitsFor })

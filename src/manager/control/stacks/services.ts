@@ -216,14 +216,20 @@ function applyService(
   }
   const { replaced, kept } = effectOfSpec(tx, existing, spec)
   changeService(tx, { id, version, spec, ...auth, registryAuthFrom: 'spec', rollback: 'none' }, checkedLater)
-  tx.update('services', id, waits)
+  const keepsTasks = replaced === 0 && kept > 0
+  // A wait would only keep the release that already runs from restarting.
+  tx.update(
+    'services',
+    id,
+    keepsTasks && existing.cron === undefined ? { dependsOn: waits.dependsOn } : waits,
+  )
   return {
     kind: 'service',
     name,
     action: 'update',
     before,
     after: spec,
-    ...(replaced === 0 && kept > 0 && { keepsTasks: true }),
+    ...(keepsTasks && { keepsTasks }),
   }
 }
 

@@ -1,9 +1,9 @@
 import type { Node, Task } from '../../../model/objects.js'
 import { isDead, isLive, isMarkedForRemoval } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { belongsOn } from '../node.js'
+import { belongsOn, meetsConstraints } from '../node.js'
 import { planSlot, type SlotPlan, type SlotView } from '../restart/plan-slot.js'
-import { fillingTasks, blocksSuccessor } from '../slot.js'
+import { blocksSuccessor, fillingTasks, originOfNext } from '../slot.js'
 import type { NewTaskOptions } from '../task.js'
 
 export interface GlobalPlan extends SlotPlan {
@@ -42,7 +42,10 @@ export function planGlobalSlot(view: SlotView, node: Node | undefined): GlobalPl
   // Skip a disconnected node. If it went down, Docker's CLI would be stuck waiting for the new task to start.
   if (node.status.state === 'disconnected') return nothing
   const waits = tasks.some((task) => blocksSuccessor(task, nodeOf))
-  return { ...nothing, create: { desiredState: waits ? TaskState.Ready : TaskState.Running } }
+  const origin = originOfNext(service, tasks)
+  // Only the newest release may want this node.
+  const fitting = meetsConstraints(origin.release ?? service, node) ? origin : ({ admitted: true } as const)
+  return { ...nothing, create: { ...fitting, desiredState: waits ? TaskState.Ready : TaskState.Running } }
 }
 
 const nothing: GlobalPlan = {

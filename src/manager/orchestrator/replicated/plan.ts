@@ -2,6 +2,7 @@ import { groupBy } from '../../../env/group-by.js'
 import { acceptsTasks } from '../../../model/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { spreadDescriptors, spreadValue, type Strategy } from '../../../model/placement.js'
+import { isFallback } from '../../../model/releases.js'
 import { isMarkedForRemoval, runsAsDesired } from '../../../model/task-predicates.js'
 import type { NodeOf } from '../node.js'
 import { fillingTasks } from '../slot.js'
@@ -84,12 +85,12 @@ function freeSlots(filled: readonly Slot[], count: number): readonly number[] {
 /**
  * Sorts slots for scaling down, so that the ones to remove come last. Removal picks slots with several tasks or no node
  * first. Next it takes from the spread group (such as a zone) and node with the most replicas, or with `binpack`, from
- * the node with the fewest. Ties go to slots that are not running, then to those on nodes that accept no tasks, then to
- * the highest slot number.
+ * the node with the fewest. Ties go to slots that are not running, then to those of an unfinished release, then to
+ * those on nodes that accept no tasks, then to the highest slot number.
  */
 function inOrderOfKeeping(
   slots: readonly Slot[],
-  { spec }: Service,
+  service: Service,
   { nodeOf, strategy, hasLocalData }: ReplicatedView,
 ): readonly Slot[] {
   if (hasLocalData === true) return slots.toSorted((a, b) => a.slot - b.slot)
@@ -99,14 +100,16 @@ function inOrderOfKeeping(
   })
   const onNode = countByNode(placed)
   const packs = strategy === 'binpack'
+  const isProven = ({ filling }: Slot) => filling.some((task) => isFallback(service, task))
   const ranked = placed.toSorted(
     (a, b) =>
       Number(b.slot.filling.some(runsAsDesired)) - Number(a.slot.filling.some(runsAsDesired)) ||
+      Number(isProven(b.slot)) - Number(isProven(a.slot)) ||
       Number(takesTasks(b.node)) - Number(takesTasks(a.node)) ||
       (packs ? (onNode.get(b.nodeId) ?? 0) - (onNode.get(a.nodeId) ?? 0) : 0) ||
       a.slot.slot - b.slot.slot,
   )
-  const levels = spreadDescriptors(spec.TaskTemplate?.Placement?.Preferences).map(
+  const levels = spreadDescriptors(service.spec.TaskTemplate?.Placement?.Preferences).map(
     (descriptor) =>
       ({ node }: PlacedSlot) =>
         node === undefined ? '' : spreadValue(descriptor, node),

@@ -1,5 +1,6 @@
 import { nanosPerMs } from '../../../model/duration.js'
-import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
+import { madeAtMs, type Node, type Release, type Service, type Task } from '../../../model/objects.js'
+import { isFallback } from '../../../model/releases.js'
 import { isSite } from '../../../model/sites.js'
 import {
   endedByItself,
@@ -8,15 +9,26 @@ import {
   isRunning,
   isServing,
   newestTask,
+  standsBy,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { awaitsVerdict, isPaused } from '../../../model/update-state.js'
+import { mayFallBack, releaseFor } from '../../policy/admission.js'
 import { isPrepared } from '../../policy/successors.js'
+import { isInTheWay, type FitsInsteadOf } from '../in-the-way.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
-import { fillingTasks, isDrained, isLeaving, blocksSuccessor, orderOf } from '../slot.js'
+import {
+  blocksSuccessor,
+  fillingTasks,
+  isDrained,
+  isLeaving,
+  isOutdated,
+  orderOf,
+  originOfNext,
+} from '../slot.js'
 import type { NewTaskOptions } from '../task.js'
-import { isTaskDirty } from '../dirty.js'
 import { isFinal, movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
+import { planFallback } from './fallback.js'
 
 export interface SlotView {
   readonly service: Service
@@ -29,13 +41,23 @@ export interface SlotView {
   readonly ranMs: (task: Task) => number | undefined
   /** IDs of the tasks whose failure has just been counted against the service's rolling update. */
   readonly failedUpdate: ReadonlySet<string>
+  /** See `mayStopAnother`. */
+  readonly mayStop: () => boolean
+  readonly fitsInsteadOf: FitsInsteadOf
+}
+
+interface ReleaseView extends SlotView {
+  /** See `releaseFor`. */
+  readonly release: Release
 }
 
 export interface SlotPlan {
   readonly shutdownTaskIds: readonly string[]
   readonly promoteTaskIds: readonly string[]
-  /** Set if the slot needs a replacement task, which is created from the service's current spec. */
+  /** Set if the slot needs a replacement task. */
   readonly replacement?: NewTaskOptions
+  /** Set if the slot needs a task of the last good release, until the newer one can take over. */
+  readonly fallback?: NewTaskOptions
   /** Cluster time at which to plan the slot again, even if nothing changes. */
   readonly recheckAtMs?: number
   /** The tasks in `shutdownTaskIds` that stop because their successor is prepared. */
@@ -51,6 +73,8 @@ export interface SlotPlan {
 /** How long a new task waits for its predecessor to stop. A longer stop grace period extends this. */
 const oldTaskTimeoutMs = 60_000
 const stopMarginMs = 10_000
+/** How often a prepared task asks again whether enough other slots serve. */
+const budgetCheckMs = 500
 
 /**
  * Decides what should happen in one slot, without writing anything. It replaces tasks that have ended or lost their
@@ -61,13 +85,14 @@ const stopMarginMs = 10_000
  * replacements, a new task waits at least for the old task's grace period, and a serving task on a draining node stays
  * until its slot is moved (see `Rollout`).
  */
-export function planSlot(view: SlotView): SlotPlan {
-  const { tasks, nowMs } = view
+export function planSlot(slot: SlotView): SlotPlan {
+  const { service, tasks, nowMs } = slot
+  const view = { ...slot, release: releaseFor(service, tasks) }
   const live = tasks.filter(isLive)
   const due: number[] = []
   const ended: Task[] = []
   for (const task of live) {
-    if (task.retry === true) {
+    if (task.retry === true || isWithdrawn(task, view)) {
       ended.push(task)
       continue
     }
@@ -80,25 +105,36 @@ export function planSlot(view: SlotView): SlotPlan {
   }
   const left = live.filter((task) => !ended.includes(task))
   const replacement = replacementFor(ended, left, view)
+  const { fallback, dueMs } = view.release === service ? planFallback(ended, left, view) : {}
+  if (dueMs !== undefined) due.push(dueMs)
   const winner = left.find((task) => !isDead(task) && isSettled(task, view))
   // A canary is compared with the old version, of which its predecessor may be the only task.
   const isBaseline = (task: Task) => awaitsVerdict(view.service) && isServing(task) && isDirtyTask(task, view)
   const superseded =
-    winner === undefined ? [] : left.filter((task) => task !== winner && !isDead(task) && !isBaseline(task))
+    winner === undefined
+      ? left.filter((task) => givesWay(task, left, view))
+      : left.filter((task) => task !== winner && !isDead(task) && !isBaseline(task))
   const promoted: string[] = []
   const relieved: Task[] = []
   const prepared: string[] = []
   for (const task of left) {
-    if (task.desiredState !== TaskState.Ready || isDead(task) || superseded.includes(task)) continue
-    const running = left.filter((old) => old !== task && isRunning(old))
+    if (task.desiredState !== TaskState.Ready || isDead(task)) continue
+    // A task that gives way may have begun to start.
+    if (superseded.length > 0 || awaitsPreparation(task, view)) continue
+    const isBesideNewer = isFallback(service, task) && isDirtyTask(task, view)
+    const running = isBesideNewer ? [] : left.filter((old) => old !== task && isRunning(old))
     if (running.some((old) => orderOf(old, view, task) === undefined)) continue
     const first = running.filter((old) => orderOf(old, view, task) === 'stop-first')
     const waitsMs = first.length > 0 ? remainingMs(task.notBeforeMs, nowMs) : promotionDelayMs(task, view)
     if (waitsMs > 0) due.push(nowMs + waitsMs)
     else if (first.length === 0 && task.insteadOf === undefined) promoted.push(task.id)
     else if (isPrepared(task, view.nodeOf(task.nodeId)) && !isDirtyTask(task, view)) {
-      relieved.push(...first)
-      prepared.push(task.id)
+      const isOptional = first.some((old) => isServing(old) && !isLeaving(old, view.nodeOf))
+      if (isOptional && !view.mayStop()) due.push(nowMs + budgetCheckMs)
+      else {
+        relieved.push(...first)
+        prepared.push(task.id)
+      }
     }
   }
   return {
@@ -107,10 +143,32 @@ export function planSlot(view: SlotView): SlotPlan {
     stayingTaskIds: left.filter((task) => isStaying(task, view)).map(({ id }) => id),
     shutdownTaskIds: [...ended, ...superseded, ...relieved].map(({ id }) => id),
     promoteTaskIds: promoted,
-    ...(replacement === undefined ? {} : { replacement }),
+    ...(replacement === undefined
+      ? {}
+      : { replacement: { ...replacement, ...originOfNext(service, tasks) } }),
+    ...(fallback && { fallback }),
     ...(due.length === 0 ? {} : { recheckAtMs: Math.min(...due) }),
-    empty: left.length === 0 && replacement === undefined && !staysFilled(ended, view),
+    empty: left.length === 0 && (replacement ?? fallback) === undefined && !staysFilled(ended, view),
   }
+}
+
+/** Whether the slot has changed its release before this task could serve: it has gone back, or can no longer do so. */
+function isWithdrawn(task: Task, view: ReleaseView): boolean {
+  const { service, release, tasks } = view
+  if (release !== service) return !isFallback(service, task) && !isServing(task)
+  return isFallback(service, task) && task.status.state < TaskState.Starting && !mayFallBack(service, tasks)
+}
+
+/** Whether an outdated task that does not run must stop, because its successor is prepared or needs its room. */
+function givesWay(old: Task, left: readonly Task[], view: ReleaseView): boolean {
+  const takesOver = (task: Task) => standsBy(task) || isInTheWay(old, task, view.fitsInsteadOf)
+  if (isRunning(old) || isDead(old) || !isDirtyTask(old, view)) return false
+  return left.some((task) => !isDirtyTask(task, view) && takesOver(task))
+}
+
+/** Whether a task of an unproven release must not be told to run yet, because the good one may need the slot. */
+function awaitsPreparation(task: Task, { service, tasks }: SlotView): boolean {
+  return !standsBy(task) && !isFallback(service, task) && mayFallBack(service, tasks)
 }
 
 /** Whether the slot still counts as filled, and so needs no new task, once the `ended` tasks are shut down. */
@@ -131,7 +189,7 @@ function awaitsMove(task: Task, view: SlotView): boolean {
 }
 
 /** Whether the task is serving, is up to date, and is staying on its node. If so, the slot's other tasks can stop. */
-function isSettled(task: Task, view: SlotView): boolean {
+function isSettled(task: Task, view: ReleaseView): boolean {
   if (!isServing(task) || task.desiredState !== TaskState.Running) return false
   return !isLeaving(task, view.nodeOf) && !isDirtyTask(task, view)
 }
@@ -140,33 +198,35 @@ function isStaying(task: Task, { nodeOf }: SlotView): boolean {
   return task.status.waitsToLeave === true && !isDead(task) && !isLeaving(task, nodeOf)
 }
 
-function isDirtyTask(task: Task, { service, nodeOf }: SlotView): boolean {
-  return isTaskDirty(service, task, nodeOf(task.nodeId))
+function isDirtyTask(task: Task, view: ReleaseView): boolean {
+  return isOutdated(task, view.release, view)
 }
 
 function replacementFor(
   ended: readonly Task[],
   left: readonly Task[],
-  view: SlotView,
+  view: ReleaseView,
 ): NewTaskOptions | undefined {
-  const { service, tasks, nowMs } = view
+  const { service, release, tasks, nowMs } = view
   const desiredState = TaskState.Ready
   if (left.length === 0 && fillingTasks(service, tasks).some(({ retry }) => retry)) return { desiredState }
-  const last = newestTask(ended)
+  const last = newestTask(ended.filter((task) => !isDirtyTask(task, view))) ?? newestTask(ended)
   if (last === undefined) return undefined
   const upToDate = left.some((task) => !isLeaving(task, view.nodeOf) && !isDirtyTask(task, view))
   if (upToDate) return undefined
   // An attempt with an earlier spec has failed. A retry would update or move this slot out of its turn.
   if (left.some(isServing) && isDirtyTask(last, view)) return undefined
+  // The old task was stopped for one that never started. So it returns at once, whatever the restart policy says.
+  if (release !== service && isDirtyTask(last, view)) return { desiredState }
   // A task that must leave its node needs a successor, whatever the update's state and the restart policy say.
   const isNeeded = left.some((task) => isLeaving(task, view.nodeOf))
   if (left.length > 0 && isPaused(service) && !isNeeded) return undefined
   const inherited: NewTaskOptions = { desiredState, ...(last.mustListen && { mustListen: last.mustListen }) }
   // A task that has only stood by has not had its run.
   if (!endedByItself(last) && isFinal(last) && last.desiredState !== TaskState.Ready) return undefined
-  if (!endedByItself(last)) return { ...inherited, ...movedRestart(service, last) }
+  if (!endedByItself(last)) return { ...inherited, ...movedRestart(release, last) }
   if (!shouldRestart(last) && !isNeeded) return undefined
-  const next = nextRestart(service, last, view.ranMs(last), nowMs, view.failedUpdate.has(last.id))
+  const next = nextRestart(release, last, view.ranMs(last), nowMs, view.failedUpdate.has(last.id))
   return { ...inherited, restart: next.restart, notBeforeMs: nowMs + next.delayMs }
 }
 

@@ -1,4 +1,5 @@
 import type { Service, Task } from '../../../model/objects.js'
+import { isFallback } from '../../../model/releases.js'
 import { imageWaitText } from '../../policy/local-images.js'
 import { readLabel } from '../../../model/labels/index.js'
 import { hasDialledPorts, newestTask } from '../../../model/task-predicates.js'
@@ -22,7 +23,7 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
   const service = tx.services.get(serviceId)
   if (service?.updateStatus === undefined || !isUpdating(service)) return Infinity
   const slot = rollout.stalledSlot
-  const task = slot && newestTask(tx.tasks.by('slot', slot.key))
+  const task = slot && newestTask(tx.tasks.by('slot', slot.key).filter((one) => !isFallback(service, one)))
   if (slot === undefined || task === undefined) return Infinity
   const deadline = deadlineOf(service, task, slot.sinceMs)
   if (deadline === undefined) return Infinity
@@ -35,6 +36,7 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
       : `${service.spec.Name} ${imageWait}`
   const stall = `after ${deadline.duration} without progress: ${cause}${wayOut(task)}`
   if (updateRules(service).failureAction === 'continue') {
+    rollout.skipped.add(slot.key)
     rollout.noteFailure(slot.key, tx.clusterMs)
     tx.update('services', serviceId, {
       updateStatus: { ...service.updateStatus, message: `continuing ${stall}` },

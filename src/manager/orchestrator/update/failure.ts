@@ -38,7 +38,7 @@ export function afterUpdateFailure(view: View, service: Service, task: Task): Pa
   const { failureAction, maxFailureRatio } = updateRules(service)
   const slots = status.rollout?.slots ?? 1
   const failures = (status.rollout?.failures ?? 0) + 1
-  const counted: UpdateStatus = { ...status, rollout: { ...status.rollout, slots, failures } }
+  const counted: UpdateStatus = { ...status, rollout: { slots, failures } }
   if (failureAction === 'continue' || failures / slots <= maxFailureRatio) return { updateStatus: counted }
   return stopUpdate(view, service, counted, `due to failure or early termination of task ${task.id}`)
 }

@@ -1,12 +1,15 @@
 import { madeAtMs, type Service, type Task, type UpdateStatus } from '../../../model/objects.js'
+import { isFallback, isHeldBack } from '../../../model/releases.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { isLive, servesAsDesired } from '../../../model/task-predicates.js'
+import { isLive, servesAsDesired, standsBy } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { awaitsVerdict, isPaused, isRollingBack, isUpdating } from '../../../model/update-state.js'
-import { isReconnecting, placeKey, type SlotContext } from '../slot.js'
+import { awaitsVerdict, isRollingBack, isUpdating } from '../../../model/update-state.js'
+import { newerTasks } from '../../policy/admission.js'
+import { isUnstable } from '../restart-policy.js'
+import { isOutdated, isReconnecting, parsePlaceKey, placeKey, type SlotContext } from '../slot.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 import type { Place } from '../task.js'
-import { isInTheWay, isRefused, type FitsInsteadOf } from '../in-the-way.js'
+import { isUnplaceable } from './budget.js'
 import {
   isPausedNode,
   firstFailureMs,
@@ -16,14 +19,12 @@ import {
   planEviction,
   planSlotUpdate,
   progressOf,
-  wasBegun,
   type RolloutSlot,
   type SlotUpdate,
 } from './slot-update.js'
 
 export interface RolloutView extends SlotContext {
   readonly tasksOf: (key: string) => readonly Task[]
-  readonly fitsInsteadOf: FitsInsteadOf
   /** Whether a new task serves, and its verdict is still open. */
   readonly hasCanary?: boolean
   readonly nowMs: number
@@ -39,15 +40,14 @@ export interface RolloutStep {
   readonly updateStatus?: UpdateStatus
   /** True if the rollout is finished. */
   readonly done: boolean
+  /** True if the service no longer needs its last good release. */
+  readonly hasWorked?: boolean
   /** True if more slots can be updated immediately, in another transaction. */
   readonly more: boolean
   readonly recheckAtMs?: number
 }
 
 interface Found {
-  /** Slots without a running task. They are updated first. */
-  readonly idle: RolloutSlot[]
-  readonly running: RolloutSlot[]
   /**
    * `updates` counts the slots that need an update. `needs` counts those plus the slots that only have to move or
    * rejoin their overlay networks. Both include slots in progress.
@@ -61,13 +61,17 @@ interface Found {
 }
 
 const nothingFound = (): Found => ({
-  idle: [],
-  running: [],
   updates: 0,
   needs: 0,
   slots: 0,
   isReconnecting: false,
 })
+
+/** The order in which slots get their turn. An `unproven` slot serves a release that was abandoned halfway. */
+const turns = ['unplaceable', 'down', 'leaving', 'unproven', 'unstable', 'serving'] as const
+type Turn = (typeof turns)[number]
+
+type ScanView = Omit<RolloutView, 'tasksOf'>
 
 /** Maximum number of slot updates that one `advance` call starts. Each takes at least two store writes. */
 const maxUpdates = 80
@@ -79,7 +83,7 @@ const startPatienceMs = 300_000
 
 /**
  * Replaces a service's tasks a few slots at a time, after a spec change or during a drain. It tracks which slots are
- * queued and which are in progress. That state is only a cache: a new leader rebuilds it from the tasks and continues.
+ * queued and which are in progress. That state is only a cache of what `#sort` reads from each slot's tasks.
  *
  * Behaviour: moby/swarmkit manager/orchestrator/update/updater.go. Unlike in swarmkit, slots with no running task are
  * updated first. A drain uses the service's update order and parallelism, whereas Docker stops all tasks at once.
@@ -87,20 +91,21 @@ const startPatienceMs = 300_000
 export class Rollout {
   readonly #spec: ServiceSpec
   readonly #rollback: boolean
-  readonly #paused: boolean
+  readonly #isHeldBack: boolean
   /** Number of slots that needed an update when the rollout began. 0 if slots only need to move. */
   #total = 0
-  /** Number of slots that had no running task when the rollout began. */
-  #idle = 0
-  #queue: RolloutSlot[] = []
-  /** Keys of the queued slots that had no running task when they were queued. */
-  #idleInQueue = new Set<string>()
-  /** The slots that are being updated or moved, by slot key, oldest first. */
+  /** The slots that wait for their turn, by slot key. */
+  readonly #queues = new Map(turns.map((turn) => [turn, new Map<string, Place>()]))
+  /** The slots whose new task no node can take. They do not count against the parallelism. */
+  readonly #unplaceable = new Map<string, { readonly place: Place; readonly begunAtMs: number }>()
+  /** The slots whose up-to-date task does not serve yet, whatever the reason, by slot key. */
   readonly #active = new Map<string, { readonly place: Place; readonly begunAtMs: number }>()
-  /** Keys of the slots in progress that must be checked again, for example because their tasks changed. */
+  /** Keys of the slots that must be checked again, for example because their tasks changed. */
   readonly #touched = new Set<string>()
   /** For each updated slot that is now only waiting out the update delay, the time at which the delay ends. */
   readonly #doneAtMs = new Map<string, number>()
+  /** Keeps those times, so that a slot's later restarts do not prolong the update forever. */
+  readonly #firstDoneAtMs = new Map<string, number>()
   /** When each slot's new task first failed. After a failure, the rollout moves on to another slot. */
   readonly #failedAtMs = new Map<string, number>()
   /** Slots on nodes that are being drained. */
@@ -113,9 +118,11 @@ export class Rollout {
   readonly #notified = new Set<string>()
   /** When the latest new task began to serve. */
   #lastStartMs = -Infinity
+  /** Whether some slot has served or finished with an up-to-date task. */
+  #hasServed = false
+  /** Keys of the slots that the update has left behind after its deadline. */
+  readonly skipped = new Set<string>()
 
-  /** True until the first scan, which also picks up slot updates that a previous leader started. */
-  #isNew = true
   /** Slots that `scan` has found since `beginScan`. */
   #found = nothingFound()
   /** Caps the number of slots in progress, in addition to the service's update parallelism. */
@@ -124,54 +131,41 @@ export class Rollout {
   constructor(service: Service) {
     this.#spec = service.spec
     this.#rollback = isRollingBack(service)
-    this.#paused = isPaused(service)
+    this.#isHeldBack = isHeldBack(service)
   }
 
   /** Whether this rollout is still valid: the service's spec, rollback state and paused state are unchanged. */
   matches(service: Service): boolean {
     const isSameWay = isRollingBack(service) === this.#rollback || !isUpdating(service)
-    return service.spec === this.#spec && isSameWay && isPaused(service) === this.#paused
+    return service.spec === this.#spec && isSameWay && isHeldBack(service) === this.#isHeldBack
   }
 
-  /** Records that a slot has changed. @returns whether the change affects this rollout. */
-  touch(key: string): boolean {
-    if (!this.#active.has(key)) return this.#idleInQueue.has(key) || this.#leaving.has(key)
+  /** Records that a slot has changed. */
+  touch(key: string): void {
     this.#touched.add(key)
-    return true
   }
 
-  /** Takes a slot up again whose task is being replaced, so that the loss of a canary does not let the update go on. */
-  reopen(key: string, place: Place, nowMs: number): void {
-    this.#activate(key, place, nowMs)
-  }
-
-  /** Starts a new scan of the service's slots. Call `scan` for each batch of slots, then `enqueue`. */
+  /** Starts a new scan of the service's slots. Call `scan` for each batch of slots, then `endScan`. */
   beginScan(): void {
     this.#found = nothingFound()
   }
 
   /** Scans a batch of slots for those that need an update or a move (see `needOf`). */
-  scan(view: Omit<RolloutView, 'tasksOf' | 'fitsInsteadOf'>, slots: readonly RolloutSlot[]): void {
+  scan(view: ScanView, slots: readonly RolloutSlot[]): void {
+    const { service } = view
     for (const slot of slots) {
-      const key = placeKey(view.service.id, slot.place)
-      const need = needOf(slot, view)
-      if (this.#isNew) {
-        this.#noteStarts(slot.tasks, view)
-        if (need === 'update' || isUpdating(view.service)) this.#recallFailure(key, slot, view)
-        if (wasBegun(slot, view, this.#failedAtMs.get(key)))
-          this.#activate(key, slot.place, Math.max(...slot.tasks.map(madeAtMs)))
-      }
+      const key = placeKey(service.id, slot.place)
+      // A slot may have got the release before its update began, which must still monitor it.
+      const isAhead = service.updateStatus === undefined && newerTasks(service, slot.tasks).some(isLive)
+      const need = isAhead && !this.#isHeldBack ? 'update' : needOf(slot, view)
+      if (need === 'update') this.#recallFailure(key, slot, view)
+      this.#sort(key, slot, view)
       this.#found.slots++
       if (need === undefined) continue
       this.#found.isReconnecting ||= slot.tasks.some((task) => isReconnecting(task, view.nodeOf))
       this.#found.needs++
       if (leavingTasks(slot, view).length > 0) this.#leaving.set(key, slot.place)
       if (need === 'update') this.#found.updates++
-      // `planSlot` keeps retrying a failed slot.
-      if (this.#active.has(key) || this.#failedAtMs.has(key)) continue
-      const { idle, running } = this.#found
-      if (slot.tasks.some(servesAsDesired)) running.push(slot)
-      else idle.push(slot)
     }
   }
 
@@ -180,21 +174,13 @@ export class Rollout {
     return this.#found.needs > 0
   }
 
-  /** Queues the slots that the scan found, except those already in progress. */
-  enqueue(service: Service): void {
-    const { idle, running, updates, slots, isReconnecting } = this.#found
+  endScan(service: Service): void {
+    const { updates, slots, isReconnecting } = this.#found
     this.beginScan()
     // When Skep restarts tasks just to reconnect them to overlay networks, no user asked for the disruption, so restart
     // at most half of the slots at a time.
     this.#mostActive = isReconnecting && !isUpdating(service) ? Math.max(1, Math.floor(slots / 2)) : Infinity
-    this.#isNew = false
-    if (!isUpdating(service) || this.#total === 0) {
-      this.#total = updates
-      this.#idle = idle.length
-    }
-    const stays = ({ place }: RolloutSlot) => Number(!this.#leaving.has(placeKey(service.id, place)))
-    this.#queue = [...idle, ...running.sort((a, b) => stays(a) - stays(b))]
-    this.#idleInQueue = new Set(idle.map(({ place }) => placeKey(service.id, place)))
+    if (!isUpdating(service) || this.#total === 0) this.#total = updates
   }
 
   /** Records that one of the slot's new tasks failed. */
@@ -209,10 +195,16 @@ export class Rollout {
    * slot's update began or when any new task last started, whichever is later.
    */
   get stalledSlot(): { readonly key: string; readonly sinceMs: number } | undefined {
-    for (const [key, { begunAtMs }] of this.#active) {
+    if (this.#isHeldBack) return undefined
+    for (const [key, { begunAtMs }] of [...this.#active, ...this.#awaited]) {
       if (!this.#doneAtMs.has(key)) return { key, sinceMs: Math.max(begunAtMs, this.#lastStartMs) }
     }
     return undefined
+  }
+
+  /** The unplaceable slots, for as long as the release itself may be the cause. */
+  get #awaited() {
+    return this.#hasServed ? [] : [...this.#unplaceable]
   }
 
   /**
@@ -238,38 +230,55 @@ export class Rollout {
     const limit = view.hasCanary ? 0 : Math.min(isOnTrial ? 1 : parallelism || Infinity, this.#mostActive)
     const updates: SlotUpdate[] = []
     while (updates.length < most) {
-      const slot = this.#takeNext(view, limit)
-      if (slot === undefined) break
-      const key = placeKey(service.id, slot.place)
-      this.#idleInQueue.delete(key)
-      if (this.#active.has(key)) continue
-      const now = { place: slot.place, tasks: view.tasksOf(key) }
-      if (needOf(now, view) === undefined || isPausedNode(slot.place, view)) continue
-      updates.push(planSlotUpdate(now, view))
-      this.#activate(key, slot.place, nowMs)
+      const next = this.#takeNext(view, limit)
+      if (next === undefined) break
+      const [key, place] = next
+      const slot = { place, tasks: view.tasksOf(key) }
+      if (needOf(slot, view) === undefined || isPausedNode(place, view)) continue
+      updates.push(planSlotUpdate(slot, view))
+      this.#activate(key, place, nowMs)
     }
-    const isFull = updates.length >= most && this.#queue.length > 0
+    const isFull = updates.length >= most
     // A slot update that only stops old tasks may finish right away, so ask the caller to call `advance` again.
     const tidied = updates.some(({ create }) => create === undefined)
     const more = tidied || isFull
     const waitingTaskIds = this.#newlyWaiting(view, most - updates.length)
-    if (this.#active.size + this.#leaving.size > 0 || more || view.hasCanary) {
+    const isBusy = this.#active.size + this.#leaving.size + this.#awaited.length > 0 || view.hasCanary
+    // All slots may have the release already. Its monitor period follows once the status is stored.
+    const onlyMonitors =
+      !isBusy && updateStatus !== undefined && this.#hasServed && this.#failedAtMs.size === 0
+    if (isBusy || more || onlyMonitors) {
       return {
         updates,
         waitingTaskIds,
         done: false,
-        more,
+        more: more || onlyMonitors,
         ...(updateStatus === undefined ? {} : { updateStatus }),
         ...(dueMs === Infinity ? {} : { recheckAtMs: dueMs }),
       }
     }
     const nothing = { updates, waitingTaskIds, more: false }
-    if (!isUpdating(service)) return { ...nothing, done: true }
+    if (this.#isHeldBack) return { ...nothing, done: true }
+    if (!isUpdating(service)) return { ...nothing, done: true, hasWorked: service.updateStatus === undefined }
     // The update is not complete until every new task has run for the `--update-monitor` period.
     const stableAtMs = this.#lastStartMs + monitorMs
     if (nowMs < stableAtMs) return { ...nothing, done: false, recheckAtMs: stableAtMs }
     this.#total = 0
-    return { ...nothing, done: true, updateStatus: completed(service, view.wallMs) }
+    const { slots = 1, failures = 0 } = service.updateStatus?.rollout ?? {}
+    return {
+      ...nothing,
+      // These slots may still have a task of the old release that waits too.
+      updates: [...this.#unplaceable].map(([key, { place }]) => ({
+        place,
+        shutdownTaskIds: view
+          .tasksOf(key)
+          .flatMap((task) => (isFallback(service, task) && isOutdated(task, service, view) ? task.id : [])),
+      })),
+      done: true,
+      // With `continue`, an update completes even if all its slots have failed.
+      hasWorked: failures < slots,
+      updateStatus: completed(service, view.wallMs),
+    }
   }
 
   /**
@@ -301,29 +310,27 @@ export class Rollout {
     })
   }
 
-  /**
-   * Dequeues the next slot, if the update parallelism allows it.
-   *
-   * One exception prevents a deadlock. A slot that was already down before the update may get a new task that cannot be
-   * scheduled until a queued slot's old task stops. In that case the queued slot may start despite the limit.
-   */
-  #takeNext(view: RolloutView, limit: number): RolloutSlot | undefined {
-    if (this.#active.size < limit) return this.#queue.shift()
-    const idle = view.service.updateStatus?.rollout?.idle ?? 0
-    if (idle === 0) return undefined
-    const refused = [...this.#active.keys()].flatMap((key) =>
-      view.tasksOf(key).filter((task) => isLive(task) && isRefused(task)),
-    )
-    if (refused.length === 0) return undefined
-    // Estimate how many of the unschedulable slots were already down before the update: take all slots that were down
-    // then, and subtract those that are still queued and so have no new task yet.
-    const queuedIdle = [...this.#idleInQueue].filter((key) => !view.tasksOf(key).some(servesAsDesired)).length
-    const refusedIdle = Math.min(refused.length, Math.max(1, idle - queuedIdle))
-    if (this.#active.size - refusedIdle >= limit) return undefined
-    const at = this.#queue
-      .slice(0, maxUpdates)
-      .findIndex(({ place }) => makesRoom(view.tasksOf(placeKey(view.service.id, place)), refused, view))
-    return at < 0 ? undefined : this.#queue.splice(at, 1)[0]
+  /** Dequeues the next slot, if the update parallelism allows it. */
+  #takeNext(view: RolloutView, limit: number): readonly [string, Place] | undefined {
+    for (const [turn, queue] of this.#queues) {
+      const [next] = queue
+      if (next === undefined || !this.#hasRoom(turn, view, limit)) continue
+      queue.delete(next[0])
+      return next
+    }
+    return undefined
+  }
+
+  #hasRoom(turn: Turn, { service, tasksOf }: RolloutView, limit: number): boolean {
+    // Otherwise, a node's return would start an untried release in all its slots.
+    if (turn === 'unplaceable') return this.#active.size + this.#awaited.length < limit
+    if (this.#active.size < limit) return true
+    // A repair waits neither for a prepared task, which itself waits for it (`mayStopAnother`), nor for more proof.
+    const yields = (key: string) =>
+      this.#doneAtMs.has(key)
+        ? updateRules(service).delayMs === 0
+        : tasksOf(key).some(standsBy) && tasksOf(key).some(servesAsDesired)
+    return turn === 'down' && [...this.#active.keys()].filter((key) => !yields(key)).length < limit
   }
 
   /** Recovers a slot's failure time from its tasks, in case this rollout missed the failure (after a leader change). */
@@ -340,11 +347,8 @@ export class Rollout {
   /** Returns the tasks that are queued to leave a draining node but lack the status message "waits to be moved". */
   #newlyWaiting(view: RolloutView, most: number): readonly string[] {
     const ids: string[] = []
-    if (this.#leaving.size === 0) return ids
-    const queued = this.#queue.map(({ place }) => placeKey(view.service.id, place))
-    for (const key of queued) {
-      const place = this.#leaving.get(key)
-      if (place === undefined) continue
+    for (const [key, place] of this.#leaving) {
+      if (this.#active.has(key)) continue
       for (const { id } of leavingTasks({ place, tasks: view.tasksOf(key) }, view)) {
         if (ids.length >= most || this.#notified.has(id)) continue
         this.#notified.add(id)
@@ -354,32 +358,41 @@ export class Rollout {
     return ids
   }
 
-  /** Removes finished slots from the active set. Returns the time at which the next update delay ends, or Infinity. */
+  /** Sorts the slots that have changed. Returns the time at which the next update delay ends, or Infinity. */
   #settle(view: RolloutView): number {
     for (const [key, doneAtMs] of this.#doneAtMs) if (doneAtMs <= view.nowMs) this.#touched.add(key)
-    for (const key of this.#touched) {
-      const place = this.#active.get(key)?.place
-      if (place !== undefined) this.#settleSlot(key, place, view)
-    }
+    for (const key of this.#touched)
+      this.#sort(key, { place: parsePlaceKey(key).place, tasks: view.tasksOf(key) }, view)
     this.#touched.clear()
     return [...this.#doneAtMs.values()].reduce((a, b) => Math.min(a, b), Infinity)
   }
 
-  #settleSlot(key: string, place: Place, view: RolloutView): void {
-    const slot = { place, tasks: view.tasksOf(key) }
-    if (isUpdating(view.service)) this.#recallFailure(key, slot, view)
+  /** Files a slot as queued, in progress, unplaceable or finished. */
+  #sort(key: string, slot: RolloutSlot, view: ScanView): void {
+    const { place, tasks } = slot
+    const { service, nowMs } = view
+    if (isUpdating(service)) this.#recallFailure(key, slot, view)
     const progress = progressOf(slot, view, this.#failedAtMs.get(key))
-    this.#doneAtMs.delete(key)
-    if (progress.kind === 'busy') return
-    if (progress.kind === 'settling') {
-      this.#noteStarts(slot.tasks, view)
-      if (progress.untilMs > view.nowMs) {
-        this.#doneAtMs.set(key, progress.untilMs)
-        return
-      }
+    const own = progress.kind === 'dirty' ? turnOf(slot, view) : undefined
+    for (const [turn, queue] of this.#queues) {
+      if (turn === own) queue.set(key, place)
+      else queue.delete(key)
     }
-    this.#active.delete(key)
-    if (progress.kind === 'dirty') this.#queue.push(slot)
+    this.#doneAtMs.delete(key)
+    this.#hasServed ||= ['settling', 'done'].includes(progress.kind) && !this.#failedAtMs.has(key)
+    if (progress.kind === 'settling') {
+      const known = this.#firstDoneAtMs.get(key)
+      const untilMs = known ?? progress.untilMs
+      if (known === undefined) this.#noteStarts(tasks, view)
+      // The delay applies only once the update has begun.
+      if (isUpdating(service)) this.#firstDoneAtMs.set(key, untilMs)
+      if (untilMs > nowMs) this.#doneAtMs.set(key, untilMs)
+    } else if (progress.kind === 'dirty') this.#firstDoneAtMs.delete(key)
+    const begun = this.#active.get(key) ?? { place, begunAtMs: Math.max(...tasks.map(madeAtMs)) }
+    if (progress.kind === 'busy' || this.#doneAtMs.has(key)) this.#active.set(key, begun)
+    else this.#active.delete(key)
+    if (progress.kind === 'unplaceable') this.#unplaceable.set(key, this.#unplaceable.get(key) ?? begun)
+    else this.#unplaceable.delete(key)
   }
 
   #noteStarts(tasks: readonly Task[], { service }: Pick<RolloutView, 'service'>): void {
@@ -391,12 +404,11 @@ export class Rollout {
 
   #begun({ service, wallMs }: RolloutView): UpdateStatus | undefined {
     const status = service.updateStatus
-    const idle = this.#idle
-    const rollout = { slots: Math.max(1, this.#total), failures: 0, ...(idle > 0 && { idle }) }
+    const rollout = { slots: Math.max(1, this.#total), failures: 0 }
     if (status !== undefined && isUpdating(service)) {
       return status.rollout === undefined ? { ...status, rollout } : undefined
     }
-    if (this.#total === 0 || this.#paused) return undefined
+    if (this.#total === 0 || this.#isHeldBack) return undefined
     return { state: 'updating', startedAtMs: wallMs, message: 'update in progress', rollout }
   }
 }
@@ -414,7 +426,13 @@ function completed(service: Service, wallMs: number): UpdateStatus {
   }
 }
 
-/** Whether stopping the `old` tasks would let one of the unschedulable tasks fit. */
-function makesRoom(old: readonly Task[], refused: readonly Task[], { fitsInsteadOf }: RolloutView): boolean {
-  return old.some((task) => refused.some((successor) => isInTheWay(task, successor, fitsInsteadOf)))
+function turnOf(slot: RolloutSlot, view: ScanView): Turn {
+  const { tasks } = slot
+  if (isUnplaceable(tasks)) return 'unplaceable'
+  const serving = tasks.filter(servesAsDesired)
+  if (serving.length === 0) return 'down'
+  if (leavingTasks(slot, view).length > 0) return 'leaving'
+  const hasJustFailed = serving.some((task) => isUnstable(task, view.nowMs))
+  if (newerTasks(view.service, serving).length > 0) return 'unproven'
+  return hasJustFailed ? 'unstable' : 'serving'
 }

@@ -1,4 +1,5 @@
-import { madeAtMs, type Task } from '../../../model/objects.js'
+import { madeAtMs, type Release, type Task } from '../../../model/objects.js'
+import { isHeldBack } from '../../../model/releases.js'
 import {
   endedByItself,
   hasPlacementError,
@@ -8,31 +9,31 @@ import {
   isServing,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
+import { mayFallBack, newerTasks, releaseFor } from '../../policy/admission.js'
+import { isInvalidNode, meetsConstraints } from '../node.js'
 import { followsRound, movedRestart } from '../restart-policy.js'
 import {
+  blocksSuccessor,
   fillingTasks,
   isDrained,
   isLeaving,
+  isOutdated,
   isReconnecting,
-  blocksSuccessor,
   moveTargetOf,
   orderOf,
+  originOfNext,
   type SlotContext,
 } from '../slot.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 import type { NewTaskOptions, Place } from '../task.js'
-import { isTaskDirty } from '../dirty.js'
 import { isSite } from '../../../model/sites.js'
-import { isPaused, isUpdating } from '../../../model/update-state.js'
+import { isUpdating } from '../../../model/update-state.js'
+import { isBetweenRounds, isUnplaceable } from './budget.js'
 
 /** A slot and all its tasks. */
 export interface RolloutSlot {
   readonly place: Place
   readonly tasks: readonly Task[]
-}
-
-interface TimedContext extends SlotContext {
-  readonly nowMs: number
 }
 
 /** The next steps that bring one slot up to date, or move it off a draining node. */
@@ -43,12 +44,15 @@ export interface SlotUpdate {
 }
 
 export type SlotProgress =
-  | { readonly kind: 'dirty' | 'busy' | 'done' }
+  | { readonly kind: 'dirty' | 'busy' | 'done' | 'gone' }
+  /** The slot waits for a node or for its data, and has no old task left to replace. */
+  | { readonly kind: 'unplaceable' }
   /** The slot is updated, but still counts as in progress until the update delay ends. */
   | { readonly kind: 'settling'; readonly untilMs: number }
 
-function isDirty(task: Task, { service, nodeOf }: SlotContext): boolean {
-  return isTaskDirty(service, task, nodeOf(task.nodeId))
+/** Returns the release that a rollout gives a slot. While the update is held back, it only moves slots. */
+function targetOf(tasks: readonly Task[], { service }: SlotContext): Release {
+  return isHeldBack(service) ? releaseFor(service, tasks) : service
 }
 
 /**
@@ -72,35 +76,16 @@ export function leavingTasks({ place, tasks }: RolloutSlot, { nodeOf }: SlotCont
 /**
  * Returns the work that a slot needs, if any:
  * - `update`: it has an outdated task, or several tasks that are meant to run.
- * - `move`: its task is up to date, but must leave its node or restart to join its overlay networks.
- *
- * While the service's update is paused or waiting for other services, this returns undefined unless the task must move
- * or restart.
+ * - `move`: its task must leave its node, or restart to join its overlay networks.
  */
 export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'move' | undefined {
   const { service } = context
   const filling = fillingTasks(service, slot.tasks)
   const mustLeave = filling.some((task) => leaves(slot.place, task, context))
-  if ((isPaused(service) || service.waitsFor !== undefined) && !mustLeave) return undefined
-  if (filling.some((task) => isDirty(task, context))) return 'update'
+  if (isHeldBack(service)) return mustLeave ? 'move' : undefined
+  if (filling.some((task) => isOutdated(task, service, context))) return 'update'
   if (mustLeave) return 'move'
   return filling.length > 1 ? 'update' : undefined
-}
-
-/** Whether the slot is partway through an update or a move, perhaps one that an earlier leader began. */
-export function wasBegun(slot: RolloutSlot, context: TimedContext, failedAtMs: number | undefined): boolean {
-  const { service, nowMs, nodeOf } = context
-  const isNew = (task: Task) => task.specVersion === service.specVersion
-  const isUpdated = slot.tasks.some(isNew) && !slot.tasks.every(isNew)
-  const isMoved = slot.tasks.some(
-    (task) =>
-      task.status.isolated === true ||
-      isLeaving(task, nodeOf) ||
-      (task.nodeId !== undefined && isStoppedByDrain(task, nodeOf)),
-  )
-  if (!isUpdated && !isMoved) return false
-  const progress = progressOf(slot, context, failedAtMs)
-  return progress.kind === 'busy' || (progress.kind === 'settling' && progress.untilMs > nowMs)
 }
 
 /**
@@ -122,60 +107,77 @@ function listeningOf(task: Task): Task['mustListen'] {
   return port === undefined ? {} : { port }
 }
 
-/** Whether the task is stopping or has stopped, and its node's availability is still `drain`. */
-function isStoppedByDrain(task: Task, nodeOf: SlotContext['nodeOf']): boolean {
-  const stopped = blocksSuccessor(task, nodeOf) || task.status.state === TaskState.Shutdown
-  return stopped && nodeOf(task.nodeId)?.spec.Availability === 'drain'
-}
-
 /** Returns the progress of a slot's update or move. */
 export function progressOf(
   { place, tasks }: RolloutSlot,
-  context: TimedContext,
+  context: SlotContext,
   failedAtMs: number | undefined,
 ): SlotProgress {
   const { service } = context
   // The update delay does not apply to node drains, because an operator is waiting for the drain to finish.
-  const delayMs = isUpdating(service) ? updateRules(service).delayMs : 0
+  const { delayMs = 0, monitorMs = 0 } = isUpdating(service) ? updateRules(service) : {}
+  if ('nodeId' in place) {
+    const node = context.nodeOf(place.nodeId)
+    if (node === undefined || !meetsConstraints(service, node)) return { kind: 'gone' }
+    if (isInvalidNode(node)) return { kind: 'unplaceable' }
+  }
   const filling = fillingTasks(service, tasks)
-  const updated = filling.find((task) => !isDirty(task, context) && !leaves(place, task, context))
+  const release = targetOf(tasks, context)
+  const updated = filling.find((task) => !isOutdated(task, release, context) && !leaves(place, task, context))
   if (failedAtMs !== undefined) return { kind: 'settling', untilMs: failedAtMs + delayMs }
-  if (filling.length === 0) return { kind: 'done' }
+  if (filling.length === 0) return { kind: 'gone' }
   if (updated === undefined) return { kind: 'dirty' }
   // A worker has proved itself with a round, which may be too short to be seen running.
   if (followsRound(tasks, updated)) return { kind: 'done' }
-  if (!isLive(updated)) return { kind: 'done' }
-  if (!isServing(updated)) return { kind: 'busy' }
-  return { kind: 'settling', untilMs: statusTimeMs(updated) + delayMs }
+  if (!isLive(updated)) return { kind: updated.retry ? 'busy' : 'done' }
+  const hasFailed = (updated.restart?.quickFailures ?? 0) > 0
+  // A crash loop serves now and then. Without more proof, each further attempt would cost one more good task.
+  const needsProof =
+    hasFailed || newerTasks(service, tasks).some(({ status }) => status.state === TaskState.Failed)
+  if (isServing(updated))
+    return {
+      kind: 'settling',
+      untilMs: statusTimeMs(updated) + Math.max(delayMs, needsProof ? monitorMs : 0),
+    }
+  if (isUnplaceable(tasks) && !tasks.some((task) => blocksSuccessor(task, context.nodeOf)))
+    return { kind: 'unplaceable' }
+  // A drain does not wait for a slot that may never serve.
+  const isBroken = !isUpdating(service) && hasFailed
+  return { kind: filling.length === 1 && (isBroken || isBetweenRounds(tasks)) ? 'done' : 'busy' }
 }
 
 /**
  * Decides which tasks to stop and create in order to start updating a slot, or moving it to another node. A running
  * task stays until `planSlot` sees that its successor is prepared or runs.
  */
-export function planSlotUpdate({ place, tasks }: RolloutSlot, context: SlotContext): SlotUpdate {
+export function planSlotUpdate(
+  { place, tasks }: RolloutSlot,
+  context: SlotContext,
+  release = targetOf(tasks, context),
+): SlotUpdate {
   const { service, nodeOf } = context
   const live = tasks.filter(isLive)
-  const isGood = (task: Task) => !isDirty(task, context)
+  const isCurrent = (task: Task) => !isOutdated(task, release, context)
   const allBut = (...kept: readonly Task[]) => live.filter((task) => !kept.includes(task)).map(({ id }) => id)
   const serving = live.filter(isServing)
   // The slot's other tasks, such as one that is still starting from an earlier update, can stop now.
   const working = serving.length > 0 ? serving : live.filter(isRunning)
   const updated = [...working, ...live].find(
-    (task) => !isDead(task) && isGood(task) && !leaves(place, task, context),
+    (task) => !isDead(task) && isCurrent(task) && !leaves(place, task, context),
   )
   if (updated !== undefined)
     return { place, shutdownTaskIds: isServing(updated) ? allBut(updated) : allBut(updated, ...working) }
-  const moved = live.find((task) => isGood(task) && leaves(place, task, context))
+  const moved = live.find((task) => isCurrent(task) && leaves(place, task, context))
   const nodeId = moved && moveTargetOf(moved, context)
   // An update normally waits for the new task to listen on a port. Skip that wait if the old tasks never listened,
   // unless the service has ports or routes. It is then a server, and its node may just be late to notice that it listens.
-  const isServer = (service.spec.EndpointSpec?.Ports ?? []).length > 0 || isSite(service.spec.Labels)
+  const isServer = (release.spec.EndpointSpec?.Ports ?? []).length > 0 || isSite(release.spec.Labels)
   const [mustListen] = live.flatMap((task) => listeningOf(task) ?? [])
   const isPortless = !isServer && live.length > 0 && live.every(({ status }) => status.portless === true)
   const past: Omit<NewTaskOptions, 'desiredState'> = {
     ...(mustListen ? { mustListen } : isPortless && { replacesPortless: true }),
-    ...(moved !== undefined && movedRestart(service, moved)),
+    ...(moved !== undefined && movedRestart(release, moved)),
+    ...originOfNext(service, tasks, release),
     ...(nodeId !== undefined && { nodeId }),
   }
   const waits =
@@ -203,13 +205,17 @@ export function hasNoSuccessor(tasks: readonly Task[], begunAtMs: number): boole
 
 /** Like `planSlotUpdate`, but stops the slot's task on a drained node without waiting for its successor. */
 export function planEviction(slot: RolloutSlot, context: SlotContext): SlotUpdate {
-  const { place, shutdownTaskIds, create } = planSlotUpdate(slot, context)
+  const { service } = context
+  // An eviction is out of turn, so it admits no slot.
+  const release = (mayFallBack(service, slot.tasks) && service.good) || service
+  const { place, shutdownTaskIds, create } = planSlotUpdate(slot, context, release)
   const evicted = leavingTasks(slot, context).map(({ id }) => id)
   // `planSlot` must count and replace an attempt that has just failed.
-  if (slot.tasks.some((task) => isLive(task) && isDead(task))) return { place, shutdownTaskIds: evicted }
+  if (slot.tasks.some((task) => isLive(task) && isDead(task) && !isOutdated(task, release, context)))
+    return { place, shutdownTaskIds: evicted }
   return {
     place,
-    shutdownTaskIds: [...shutdownTaskIds, ...evicted],
+    shutdownTaskIds: release === service ? [...shutdownTaskIds, ...evicted] : evicted,
     ...(create && { create: { ...create, desiredState: TaskState.Ready } }),
   }
 }

@@ -55,7 +55,7 @@ test('6.20 an unfinished update that is sent again can still be rolled back', as
     const { previousSpec, previousRegistryAuth, updateStatus: now } = fixture.service(before.id)
     assert.deepEqual(previousSpec, before.spec)
     assert.equal(previousRegistryAuth, 'auth1')
-    assert.equal(now, undefined)
+    assert.equal(now?.state, ForceUpdate === 0 ? 'updating' : undefined)
     await fixture.update(fixture.service(before.id), again, { rollback: 'previous' })
     assert.deepEqual(fixture.service(before.id).spec, before.spec)
   }

@@ -371,7 +371,7 @@ test('a deployment of the same spec clears the status of a failed update', async
     const { id } = webOf(fixture)
     await fixture.write((tx) => tx.update('services', id, { updateStatus: { state, message: '' } }))
     await fixture.deploy(stack())
-    assert.equal(webOf(fixture).updateStatus, undefined)
+    assert.equal(webOf(fixture).updateStatus?.state, state === 'paused' ? 'updating' : undefined)
   }
 })
 

@@ -126,7 +126,7 @@ test('a program that exits with 0 is done, also in an update, until the next dep
     }))
     await s.h.run(60_000)
     assert.deepEqual([s.state(id), s.h.tasks(id).length], ['complete', 2])
-    assert.equal(planRetry(s.h.store.view, s.h.service(id), 0).tasks.length, 1)
+    assert.equal(planRetry(s.h.store.view, s.h.service(id)).length, 1)
   }
 })
 

@@ -200,8 +200,6 @@ test('retrying a paused update leaves the healthy old tasks running', async () =
 
   shop.h.behaviours.delete('web:2')
   await deploy('2')
-  await shop.h.run(60_000)
-  assert.deepEqual(await deploy('2'), ['update web: continues its paused update'])
   await shop.becomes('web', 'converged')
   assert.deepEqual(shop.running('web'), ['web:2', 'web:2', 'web:2'])
   await shop.h.stop()

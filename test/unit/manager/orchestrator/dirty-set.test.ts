@@ -55,7 +55,7 @@ test('a service is marked when its spec, update status or dependencies change', 
   ])
   assert.deepEqual(await marksAfter(change(update('paused'))), ['web'])
   assert.deepEqual(await marksAfter(change(update('paused')), change(update('paused'))), [])
-  assert.deepEqual(await marksAfter(change({ waitsFor: 'db' })), [])
+  assert.deepEqual(await marksAfter(change({ waitsFor: 'db' })), ['web'])
   assert.deepEqual(await marksAfter(change({ waitsFor: 'db' }), change({ waitsFor: undefined })), ['web'])
   assert.deepEqual(await marksAfter((tx) => tx.remove('services', 'web')), ['web'])
 })

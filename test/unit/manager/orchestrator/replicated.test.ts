@@ -106,7 +106,7 @@ test('3.4 scale up does not wait for an update', async () => {
   await h.updateService(id, withImage('app:2', { Mode: { Replicated: { Replicas: 10 } } }))
   await h.run(1000)
   const starting = h.live(id).filter(({ status }) => status.state === TaskState.Starting)
-  assert.equal(starting.length, 10)
+  assert.deepEqual([starting.length, h.running(id).length], [9, 1])
   await h.stop()
 })
 

@@ -270,6 +270,8 @@ test('7.10 an old task that ends while its successor starts gets no second succe
   const view = {
     service,
     nodeOf: () => aNode(),
+    mayStop: () => true,
+    fitsInsteadOf: () => false,
     isTied: () => false,
     nowMs: 0,
     ranMs: () => 0,

@@ -101,13 +101,16 @@ test('6.27 a prepared task on a node that is out of reach relieves the old one o
   await h.stop()
 })
 
-test('6.27 if the old task ends meanwhile, the slot gets no further task', async () => {
+test('6.27 if the old task ends meanwhile, the new one keeps its port and takes over', async () => {
   const { h, id, old } = await running({ EndpointSpec })
   await h.updateService(id, withImage('slow:1'))
   await h.run(1000)
   await h.report(old, TaskState.Failed)
   await h.until('the new task', () => h.running(id).length === 1, 600_000)
-  assert.equal(h.tasks(id).length, 2)
+  assert.deepEqual(
+    h.live(id).map(({ spec }) => spec.ContainerSpec?.Image),
+    ['slow:1'],
+  )
   await h.stop()
 })
 

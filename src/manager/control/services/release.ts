@@ -1,0 +1,83 @@
+// What a write of a service's spec means for its last good release, its previous spec and its update.
+import type { Release, Service } from '../../../model/objects.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+import { hasFailed, isLive } from '../../../model/task-predicates.js'
+import { isPaused, isRollback } from '../../../model/update-state.js'
+import type { Patch } from '../../../store/action.js'
+import type { Tx } from '../../../store/store.js'
+import { sameRelease } from '../../orchestrator/dirty.js'
+import { sameValue } from '../../orchestrator/equal.js'
+import { fillingTasks } from '../../orchestrator/slot.js'
+import { slotsOf } from '../../orchestrator/status/service-state.js'
+import { isUnfinished, lastGoodRelease } from '../../orchestrator/update/good-release.js'
+
+type Written = Pick<Release, 'spec' | 'specVersion'> & { readonly registryAuth: string | undefined }
+
+/** Returns the changes for an update. A write that leaves an unfinished release as it is does not start it again. */
+export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service> {
+  const { spec, registryAuth } = next
+  if (!sameRelease(spec, service.spec) || !isUnfinished(tx, service, tx.clusterMs))
+    return { ...switchTo(tx, service, next), updateStatus: undefined }
+  const good = lastGoodRelease(tx, service, tx.clusterMs)
+  const { previousSpec } = service
+  const { Mode = {} } = spec
+  const scaled = (other: ServiceSpec) => (sameValue(Mode, service.spec.Mode) ? other : { ...other, Mode })
+  const resumes = (isPaused(service) || isRollback(service)) && asksForRetry(service.spec, spec)
+  return {
+    spec,
+    // A task that has yet to pull its image needs the new login.
+    ...(registryAuth !== service.registryAuth && { ...next, updateStatus: undefined }),
+    good: good && { ...good, spec: scaled(good.spec) },
+    previousSpec: previousSpec && scaled(previousSpec),
+    ...(resumes && resumeUpdate(tx, service)),
+  }
+}
+
+/** Returns the changes for a rollback that a user has asked for. As in Docker, a second one undoes it. */
+export function rollBackTo(tx: Tx, service: Service, next: Written, message: string): Patch<Service> {
+  const patch = switchTo(tx, service, next)
+  return {
+    ...patch,
+    ...((patch.good === undefined || patch.good.specVersion === patch.specVersion) && asPrevious(service)),
+    updateStatus: { state: 'rollback_started', startedAtMs: tx.nowMs, message },
+  }
+}
+
+function switchTo(tx: Tx, service: Service, next: Written): Patch<Service> {
+  const good = lastGoodRelease(tx, service, tx.clusterMs)
+  // A failed release is no target for a rollback, even if none has worked yet.
+  const keepsPrevious =
+    good === undefined && service.previousSpec && isPaused(service) && !isRollback(service)
+  const patch = { ...next, good, ...(!keepsPrevious && asPrevious(good ?? service)) }
+  if (good === undefined || !sameRelease(next.spec, good.spec)) return patch
+  if (good.specVersion === service.specVersion) return { ...patch, good: undefined }
+  // The good release has met its dependencies before.
+  return { ...patch, specVersion: good.specVersion, waitsFor: undefined }
+}
+
+function asPrevious({ spec, specVersion, registryAuth }: Release): Patch<Service> {
+  return { previousSpec: spec, previousSpecVersion: specVersion, previousRegistryAuth: registryAuth }
+}
+
+/** Whether a write of the same release repeats the spec, or changes settings that may have made its update fail. */
+function asksForRetry(before: ServiceSpec, after: ServiceSpec): boolean {
+  const settingsOf = ({ UpdateConfig, RollbackConfig, Labels = {} }: ServiceSpec) => ({
+    UpdateConfig,
+    RollbackConfig,
+    Labels: Object.fromEntries(Object.entries(Labels).filter(([name]) => name.startsWith('skep.'))),
+  })
+  const isRepeated = sameValue(before.Mode, after.Mode) && sameValue(before.Labels, after.Labels)
+  return isRepeated || !sameValue(settingsOf(before), settingsOf(after))
+}
+
+/** Has the failed slots of an update try again, so that it waits for them. @returns the service's changes. */
+export function resumeUpdate(tx: Tx, service: Service): Patch<Service> {
+  if (!isUnfinished(tx, service, tx.clusterMs)) return { good: undefined, updateStatus: undefined }
+  for (const task of slotsOf(tx, service).flatMap((tasks) => fillingTasks(service, tasks))) {
+    const { id, restart, specVersion } = task
+    if (restart?.failedUpdate) tx.update('tasks', id, { restart: { ...restart, failedUpdate: false } })
+    if (specVersion === service.specVersion && hasFailed(task) && !isLive(task))
+      tx.update('tasks', id, { retry: true })
+  }
+  return { updateStatus: { state: 'updating', startedAtMs: tx.nowMs, message: 'update in progress' } }
+}

@@ -1,0 +1,53 @@
+import type { Service, Task } from '../../../model/objects.js'
+import {
+  endedByItself,
+  hasCompleted,
+  hasPlacementError,
+  isDead,
+  isLive,
+  isServing,
+  isStopping,
+} from '../../../model/task-predicates.js'
+import { slotKey, type View } from '../../../store/schema.js'
+import { statusTimeMs, updateRules } from '../spec.js'
+
+/**
+ * Whether an update may stop one more serving task: fewer slots than its parallelism are down, whatever the reason.
+ * @param isSkipped whether the update has stopped waiting for the slot with this key, after its deadline.
+ */
+export function mayStopAnother(view: View, service: Service, isSkipped: (key: string) => boolean): boolean {
+  const { parallelism } = updateRules(service)
+  if (parallelism === 0) return true
+  const keys = new Set(view.tasks.by('notServing', service.id).flatMap((task) => slotKey(task) ?? []))
+  // The slot that asks is among these, because its successor does not serve yet.
+  if (keys.size <= parallelism) return true
+  const down = [...keys].filter((key) => !isSkipped(key) && isDown(service, view.tasks.by('slot', key)))
+  return down.length < parallelism
+}
+
+/** Whether a slot should serve and does not. A failure that the update's settings have tolerated no longer counts. */
+function isDown({ specVersion }: Service, tasks: readonly Task[]): boolean {
+  const live = tasks.filter(isLive)
+  if (live.some(isServing) || isUnplaceable(tasks) || isBetweenRounds(tasks)) return false
+  const hasFailed = live.some((task) => task.specVersion === specVersion && task.restart?.failedUpdate)
+  const last = lastEnded(tasks)
+  return !hasFailed || tasks.some(isStopping) || (last !== undefined && !endedByItself(last))
+}
+
+/** Whether a slot waits for a node or for its data. That can last for days, so an update goes on without it. */
+export function isUnplaceable(tasks: readonly Task[]): boolean {
+  const live = tasks.filter(isLive)
+  const waits = (task: Task) => hasPlacementError(task) || task.status.dataFault !== undefined
+  return live.length > 0 && live.every(waits)
+}
+
+/** Whether a slot's program has exited with code 0, and is being restarted. */
+export function isBetweenRounds(tasks: readonly Task[]): boolean {
+  const last = lastEnded(tasks)
+  const restartsIt = (task: Task) => task === last || task.restart !== undefined
+  return last !== undefined && hasCompleted(last) && tasks.filter(isLive).every(restartsIt)
+}
+
+function lastEnded(tasks: readonly Task[]): Task | undefined {
+  return tasks.filter(isDead).sort((a, b) => statusTimeMs(b) - statusTimeMs(a))[0]
+}

@@ -1,0 +1,62 @@
+import { monitorPeriodMs } from '../../../model/monitor-period.js'
+import type { GoodRelease, Service, Task } from '../../../model/objects.js'
+import { fallbackOf } from '../../../model/releases.js'
+import { isJob } from '../../../model/service-mode.js'
+import { neverStarted } from '../../../model/task-failure.js'
+import { isDead, isRunning, isServing } from '../../../model/task-predicates.js'
+import { taskStateName } from '../../../model/task-state.js'
+import { lacksVerdict } from '../../../model/update-state.js'
+import type { View } from '../../../store/schema.js'
+import { hasTouchedData, newerTasks } from '../../policy/admission.js'
+import { hasDoneItsWork } from '../completion.js'
+import { hasUnfinishedUpdate, isTaskDirty, sameButPlacement } from '../dirty.js'
+import { isUnstable } from '../restart-policy.js'
+import { fillingTasks } from '../slot.js'
+import { statusTimeMs } from '../spec.js'
+import { slotsOf } from '../status/service-state.js'
+import { lifetimeMs } from '../status/slot-state.js'
+
+/**
+ * Returns the last release that has worked, for a write that replaces the service's spec. A job has none, because each
+ * of its updates asks for a new run.
+ * @param nowMs cluster time.
+ */
+export function lastGoodRelease(view: View, service: Service, nowMs: number): GoodRelease | undefined {
+  const { id, spec, specVersion, registryAuth, good } = service
+  if (isJob(spec)) return undefined
+  const tasks = view.tasks.by('service', id)
+  const hasWorked = isUnfinished(view, service, nowMs)
+    ? good?.specVersion === specVersion
+    : tasks.some((task) => showsSuccess(view, service, task))
+  if (hasWorked)
+    return { spec, specVersion, ...(registryAuth !== undefined && { registryAuth }), untilMs: nowMs }
+  return good && newerTasks(service, tasks).some(hasTouchedData) ? { ...good, isBehindData: true } : good
+}
+
+/**
+ * Whether the service's release has yet to work in some slot. An update that was paused by a passing fault is finished
+ * once all slots run it stably.
+ * @param nowMs cluster time.
+ */
+export function isUnfinished(view: View, service: Service, nowMs: number): boolean {
+  if (isJob(service.spec) || (fallbackOf(service) === undefined && !hasUnfinishedUpdate(view, service)))
+    return false
+  const monitorMs = monitorPeriodMs(service.spec.UpdateConfig)
+  const isStable = (task: Task) =>
+    isServing(task) && !isUnstable(task, nowMs) && nowMs - statusTimeMs(task) >= monitorMs
+  const works = (task: Task) =>
+    !isTaskDirty(service, task, view.nodes.get(task.nodeId)) &&
+    (isStable(task) || hasDoneItsWork(view, service, task))
+  const tasks = slotsOf(view, service).flatMap((slot) => fillingTasks(service, slot))
+  return lacksVerdict(service) || tasks.length === 0 || !tasks.every(works)
+}
+
+/** Whether a task shows that its service has worked, even if it is down now. */
+function showsSuccess(view: View, service: Service, task: Task): boolean {
+  const { status, restart: { attempts = 0, quickFailures = 0 } = {} } = task
+  // The history may hold tasks of earlier releases.
+  if (!sameButPlacement(task.spec, service.spec.TaskTemplate ?? {})) return false
+  if (isRunning(task) || attempts > quickFailures || hasDoneItsWork(view, service, task)) return true
+  const hasRun = isDead(task) && !neverStarted(taskStateName(status.state), status.failure)
+  return hasRun && lifetimeMs(task) >= monitorPeriodMs(service.spec.UpdateConfig)
+}

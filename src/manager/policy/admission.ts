@@ -1,0 +1,63 @@
+import { madeAtMs, type Release, type Service, type Task } from '../../model/objects.js'
+import { fallbackOf, isFallback, isHeldBack } from '../../model/releases.js'
+import { neverStarted } from '../../model/task-failure.js'
+import { isLive, isMarkedForRemoval } from '../../model/task-predicates.js'
+import { TaskState, taskStateName } from '../../model/task-state.js'
+import { isUpdating } from '../../model/update-state.js'
+import { slotKey, type View } from '../../store/schema.js'
+
+/**
+ * Returns the release that a slot runs: the service itself, or its last good release. The rollout admits a slot by
+ * giving it a task of the newest release. If the update is held back before that task has taken over, the slot returns.
+ * @param tasks all tasks of the slot.
+ */
+export function releaseFor(service: Service, tasks: readonly Task[]): Release {
+  const good = fallbackOf(service)
+  if (good === undefined || !mayFallBack(service, tasks)) return service
+  if (isHeldBack(service)) return good
+  const live = tasks.filter(isLive)
+  // Replicas that come in the same write as a release start with it.
+  if (live.length === 0 && !isUpdating(service)) return service
+  return live.some(({ specVersion }) => specVersion === service.specVersion) ? service : good
+}
+
+/** Returns the release of the task that would follow this one, or undefined if it has no service. */
+export function releaseAfter(view: View, task: Task): Release | undefined {
+  const service = view.services.get(task.serviceId)
+  return service && releaseFor(service, view.tasks.by('slot', slotKey(task)))
+}
+
+/**
+ * Whether a slot can still run the last good release. It cannot once a newer task has started on its data, or in place
+ * of its old task. That task may have upgraded files or a database, so only a rollback goes back.
+ */
+export function mayFallBack(service: Service, tasks: readonly Task[]): boolean {
+  const good = fallbackOf(service)
+  if (good === undefined || (good.isBehindData && tasks.every(isMarkedForRemoval))) return false
+  const hasOldTask = tasks.some((task) => isLive(task) && isFallback(service, task))
+  return !newerTasks(service, tasks).some(
+    (task) =>
+      hasTouchedData(task) ||
+      (task.admitted && !isMarkedForRemoval(task)) ||
+      (!hasOldTask && isLive(task) && mayHaveStarted(task)),
+  )
+}
+
+/** Returns the tasks of the releases that have followed the last good one. */
+export function newerTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
+  const { untilMs = Infinity } = fallbackOf(service) ?? {}
+  return tasks.filter((task) => madeAtMs(task) >= untilMs && !isFallback(service, task))
+}
+
+/** Whether the task's program may have run with local data or a cluster volume. */
+export function hasTouchedData(task: Task): boolean {
+  const { expectedData = [], volumes = [] } = task
+  return expectedData.length + volumes.length > 0 && mayHaveStarted(task)
+}
+
+/** A task that is prepared and told to run counts, because its node may be lost before it reports the start. */
+function mayHaveStarted({ desiredState, status: { state, failure, localMounts } }: Task): boolean {
+  if (neverStarted(taskStateName(state), failure)) return false
+  if (desiredState === TaskState.Running) return state >= TaskState.Ready
+  return localMounts !== undefined || (state >= TaskState.Starting && state <= TaskState.Complete)
+}

@@ -1,0 +1,148 @@
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { dataSearchLoop } from '../../../../src/manager/data/search-loop.js'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { replicated, withImage } from '../../../sim/orchestrator/harness.js'
+import { imageOf, release, releaseHarness, scaledTo } from '../../../sim/orchestrator/releases.js'
+
+/** Starts a service with `app:1` on three nodes. Each action is followed by enough time for its effects. */
+async function start(t: TestContext, replicas: number, more: Partial<ServiceSpec> = {}) {
+  const h = releaseHarness(1, [
+    dataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false }))),
+  ])
+  t.after(async () => {
+    await h.stop()
+    assert.deepEqual(h.violations, [])
+  })
+  for (const image of ['app:1', 'app:2', 'exits', 'no-user'])
+    h.behaviours.set(image, { ...h.behaviours.get(image), localMounts: [0] })
+  await h.cluster()
+  await h.addNodes(3)
+  const id = await h.createService(replicated('web', replicas, more))
+  const act = (action: Promise<void>) => action.then(() => h.run(20_000))
+  await h.run(6000)
+  return {
+    h,
+    id,
+    act,
+    release: (image: string) => act(release(h, id, image)),
+    update: (change: (spec: ServiceSpec) => ServiceSpec) => act(h.updateService(id, change)),
+    crash: async () => {
+      for (const task of h.running(id)) await h.report(task.id, TaskState.Failed)
+      await h.run(20_000)
+    },
+    serving: () => h.running(id).map(imageOf).sort(),
+    state: () => h.service(id).updateStatus?.state,
+  }
+}
+
+const old = (count: number) => Array<string>(count).fill('app:1')
+const withData = {
+  Labels: { 'skep.data': 'all' },
+  TaskTemplate: {
+    ContainerSpec: {
+      Image: 'app:1',
+      Mounts: [{ Type: 'volume', Source: 'data-{{.Task.Slot}}', Target: '/data' }],
+    },
+  },
+}
+
+for (const Order of ['stop-first', 'start-first']) {
+  for (const image of ['waits', 'missing', 'unplaceable', 'no-user', 'exits', 'hangs']) {
+    test(`6.28 the good release heals, moves and scales: ${image}, ${Order}`, async (t) => {
+      const s = await start(t, 2, { UpdateConfig: { Parallelism: 1, Order } })
+      const lost = Order === 'stop-first' && ['exits', 'hangs'].includes(image) ? 1 : 0
+      await s.release(image)
+      const state = s.state()
+      await s.crash()
+      assert.deepEqual(s.serving(), old(2 - lost))
+      const { nodeId = '' } = s.h.running(s.id)[0] ?? {}
+      await s.h.setAvailability(nodeId, 'drain')
+      await s.act(
+        s.h.until('the drain', () => s.h.running(s.id).every((task) => task.nodeId !== nodeId), 310_000),
+      )
+      assert.deepEqual(s.serving(), old(2 - lost))
+      await s.update(scaledTo(3))
+      assert.deepEqual([s.serving(), s.state()], [old(3 - lost), state])
+      await s.release('app:2')
+      assert.deepEqual([s.serving(), s.state()], [['app:2', 'app:2', 'app:2'], 'completed'])
+    })
+  }
+}
+
+test('6.20 after two bad releases, a retry and a scale, a rollback returns to the good release', async (t) => {
+  const s = await start(t, 2)
+  await s.release('hangs')
+  await s.release('exits')
+  await s.update((spec) => ({ ...spec }))
+  await s.update(scaledTo(3))
+  assert.deepEqual([s.serving(), s.state()], [old(2), 'paused'])
+  await s.act(s.h.rollbackService(s.id))
+  assert.deepEqual(s.serving(), old(3))
+})
+
+test('a paused release that has since worked in all slots is the good one', async (t) => {
+  const s = await start(t, 1)
+  await s.release('exits')
+  s.h.behaviours.delete('exits')
+  await s.h.run(90_000)
+  await s.release('waits')
+  await s.crash()
+  assert.deepEqual(s.serving(), ['exits'])
+})
+
+test('replicas that come with a release start with it', async (t) => {
+  const s = await start(t, 1)
+  await s.update((spec) => withImage('app:2')(scaledTo(3)(spec)))
+  assert.deepEqual(s.h.tasks(s.id).map(imageOf).sort(), ['app:1', 'app:2', 'app:2', 'app:2'])
+})
+
+test('6.29 a slot returns after a task that could not start, but not once a newer one had its data', async (t) => {
+  const s = await start(t, 1, withData)
+  await s.release('no-user')
+  assert.deepEqual(s.serving(), old(1))
+  await s.release('exits')
+  await s.release('missing')
+  assert.deepEqual(s.serving(), [])
+  await s.update(scaledTo(0))
+  await s.update(scaledTo(1))
+  assert.deepEqual(s.serving(), [])
+  await s.act(s.h.rollbackService(s.id))
+  assert.deepEqual(s.serving(), old(1))
+})
+
+test('6.26 an update completes without a replica that waits for its data', async (t) => {
+  const s = await start(t, 3, withData)
+  const { nodeId = '' } = s.h.running(s.id)[0] ?? {}
+  await s.act(s.h.setNodeState(nodeId, 'down'))
+  await s.release('app:2')
+  assert.deepEqual([s.serving(), s.state()], [['app:2', 'app:2'], 'completed'])
+  await s.act(s.h.setNodeState(nodeId, 'ready'))
+  assert.deepEqual(s.serving(), ['app:2', 'app:2', 'app:2'])
+})
+
+test('6.7 a prepared task waits while another slot is down, and that slot goes first', async (t) => {
+  const s = await start(t, 2)
+  s.h.behaviours.set('app:2', { pullMs: 3000 })
+  s.h.behaviours.set('app:1', { refuses: 'failed' })
+  await release(s.h, s.id, 'app:2')
+  await s.h.report(s.h.running(s.id).find(({ slot }) => slot === 2)?.id ?? '', TaskState.Failed)
+  await s.h.watch(
+    'the update',
+    () => s.state() === 'completed',
+    () => assert.notDeepEqual(s.serving(), []),
+  )
+})
+
+test('a constraint that no node meets stops a global service, also after a failed release', async (t) => {
+  const s = await start(t, 0, { Mode: { Global: {} } })
+  await s.release('missing')
+  await s.update((spec) => ({
+    ...spec,
+    TaskTemplate: { ...spec.TaskTemplate, Placement: { Constraints: ['node.labels.off==1'] } },
+  }))
+  assert.deepEqual(s.h.live(s.id), [])
+  await s.act(s.h.rollbackService(s.id))
+  assert.deepEqual(s.serving(), old(3))
+})
