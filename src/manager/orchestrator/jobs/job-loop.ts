@@ -2,6 +2,7 @@ import type { Env } from '../../../env/env.js'
 import type { WorkQueue } from '../../../env/work-queue.js'
 import { isLostNode } from '../../../model/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
+import { fallbackOf } from '../../../model/releases.js'
 import { isJob, modeOf } from '../../../model/service-mode.js'
 import { isDead, isDesired } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
@@ -56,8 +57,8 @@ class JobLoop implements Loop {
     if (!isJob(after.spec)) return
     this.#jobs.add(after.id)
     if (modeOf(after.spec) === 'global-job') this.#globalJobs.add(after.id)
-    if (before?.spec !== after.spec || before.jobStatus !== after.jobStatus || before.cron !== after.cron)
-      this.#dirty.add(after.id)
+    const fields = ['spec', 'jobStatus', 'cron', 'waitsFor'] as const
+    if (fields.some((field) => before?.[field] !== after[field])) this.#dirty.add(after.id)
   }
 
   #noteTask(before: Task | undefined, after: Task | undefined): void {
@@ -105,6 +106,9 @@ class JobLoop implements Loop {
       historyLimit: limitFor(service, historyLimit(tx)),
     }
     const plan = planJob(view)
+    const keepsGood = service.cron !== undefined && service.waitsFor !== undefined
+    if (service.good !== undefined && !keepsGood) tx.update('services', id, { good: undefined })
+    const release = (keepsGood && fallbackOf(service)) || service
     const write = new TaskWriter(this.#env, tx)
     const raise = (ids: readonly string[], state: TaskState) =>
       ids.map((id) => () => write.raise([id], state))
@@ -115,12 +119,12 @@ class JobLoop implements Loop {
       ...plan.forgetTaskIds.map((taskId) => () => write.remove(taskId)),
       ...plan.replacements.map(({ taskIds, place, options }) => () => {
         write.raise(taskIds, TaskState.Shutdown)
-        write.create(service, place, options)
+        write.create(service, place, { ...options, release })
       }),
       ...plan.create.map(
         ({ place, options }) =>
           () =>
-            write.create(service, place, options),
+            write.create(service, place, { ...options, release }),
       ),
     ]
     for (const step of steps) {

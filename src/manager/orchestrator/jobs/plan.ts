@@ -2,6 +2,7 @@ import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
 import { acceptsTasks } from '../../../model/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { isOneOff } from '../../../model/one-off.js'
+import { isFallback } from '../../../model/releases.js'
 import { modeOf } from '../../../model/service-mode.js'
 import {
   endedByItself,
@@ -202,6 +203,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
  */
 function needsNewSpec(task: Task, service: Service): boolean {
   if (service.cron === undefined || task.specVersion === service.specVersion) return false
+  if (service.waitsFor !== undefined && isFallback(service, task)) return false
   // Replace a task that no node accepts even if its own spec is unchanged, because the update may have fixed a service
   // label that prevented its placement.
   return hasPlacementError(task) || (!isAssigned(task) && isTaskDirty(service, task, undefined))

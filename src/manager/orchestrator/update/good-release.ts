@@ -18,18 +18,19 @@ import { lifetimeMs } from '../status/slot-state.js'
 
 /**
  * Returns the last release that has worked, for a write that replaces the service's spec. A job has none, because each
- * of its updates asks for a new run.
+ * of its updates asks for a new run. A cron job's release is good once it has met its dependencies.
  * @param nowMs cluster time.
  */
 export function lastGoodRelease(view: View, service: Service, nowMs: number): GoodRelease | undefined {
   const { id, spec, specVersion, registryAuth, good } = service
+  const current = { spec, specVersion, ...(registryAuth !== undefined && { registryAuth }), untilMs: nowMs }
+  if (service.cron !== undefined) return service.waitsFor === undefined ? current : good
   if (isJob(spec)) return undefined
   const tasks = view.tasks.by('service', id)
   const hasWorked = isUnfinished(view, service, nowMs)
     ? good?.specVersion === specVersion
     : tasks.some((task) => showsSuccess(view, service, task))
-  if (hasWorked)
-    return { spec, specVersion, ...(registryAuth !== undefined && { registryAuth }), untilMs: nowMs }
+  if (hasWorked) return current
   return good && newerTasks(service, tasks).some(hasTouchedData) ? { ...good, isBehindData: true } : good
 }
 

@@ -2,9 +2,11 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { dataSearchLoop } from '../../../../src/manager/data/search-loop.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { isRunning } from '../../../../src/model/task-predicates.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { replicated, withImage } from '../../../sim/orchestrator/harness.js'
 import { imageOf, release, releaseHarness, scaledTo } from '../../../sim/orchestrator/releases.js'
+import { Shop, succeeds } from './shop.js'
 
 /** Starts a service with `app:1` on three nodes. Each action is followed by enough time for its effects. */
 async function start(t: TestContext, replicas: number, more: Partial<ServiceSpec> = {}) {
@@ -145,4 +147,24 @@ test('a constraint that no node meets stops a global service, also after a faile
   assert.deepEqual(s.h.live(s.id), [])
   await s.act(s.h.rollbackService(s.id))
   assert.deepEqual(s.serving(), old(3))
+})
+
+test('a cron job runs its old release while the new one waits for a dependency', async () => {
+  const shop = await Shop.open({ 'db:2': { refuses: 'failed' }, 'web:1': succeeds, 'web:2': succeeds })
+  const cron = {
+    Labels: { 'com.docker.stack.namespace': 'shop', 'skep.cron': '* * * * *' },
+    Mode: { ReplicatedJob: {} },
+  }
+  const runs = (image: string) =>
+    shop.h.until(image, () => shop.h.tasks(shop.id('web')).filter(isRunning).map(imageOf).includes(image))
+  await shop.deploy('1', '1', {}, cron)
+  await runs('web:1')
+  await shop.deploy('2', '2', {}, cron)
+  await shop.h.run(10_000)
+  await runs('web:1')
+  await shop.deploy('3', '2', {}, cron)
+  await shop.h.run(10_000)
+  assert.equal(shop.h.service(shop.id('web')).good, undefined)
+  await runs('web:2')
+  await shop.h.stop()
 })
