@@ -99,7 +99,7 @@ interface EntryProps {
   readonly isOldest: boolean
 }
 
-const marks = { running: 'busy', done: 'done', failed: 'fail', superseded: 'off' } as const
+const marks = { running: 'busy', failed: 'fail', superseded: 'off' } as const
 
 function Entry({ stack, of, isOldest }: EntryProps) {
   const { deployment, current, state, cause, returnsTo, setAt, author, changes } = of
@@ -109,7 +109,7 @@ function Entry({ stack, of, isOldest }: EntryProps) {
     <li aria-current={current}>
       <div class="head">
         <b>Deployment {deployment}</b>
-        {state && <State mark={marks[state]}>{state}</State>}
+        {state && state !== 'done' && <State mark={marks[state]}>{state}</State>}
         {current && <span class="tag">current</span>}
         {!current && mayAct && (
           <ActionButton look="quiet" action={rollBackStack(stack, of)}>

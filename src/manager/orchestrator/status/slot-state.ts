@@ -17,7 +17,7 @@ import { TaskState, taskStateName } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { hasDoneItsWork } from '../completion.js'
 import type { NodeOf } from '../node.js'
-import { followsRound, isUnstable } from '../restart-policy.js'
+import { followsRound, isUnstable, mayHaveEndedRound } from '../restart-policy.js'
 import { fillingTasks, type SlotContext } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { isTaskDirty } from '../dirty.js'
@@ -99,7 +99,8 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
 function isResting(tasks: readonly Task[], task: Task): boolean {
   const { desiredState, status } = task
   const isLate = desiredState > TaskState.Ready && status.state < TaskState.Ready
-  return !isLate && status.state < TaskState.Running && !status.err && followsRound(tasks, task)
+  const isBetweenRuns = status.state < TaskState.Running || mayHaveEndedRound(task)
+  return !isLate && isBetweenRuns && !status.err && followsRound(tasks, task)
 }
 
 /** By how much a task must outlast its predecessor, because the same fault does not strike at exactly the same time. */
