@@ -21,8 +21,6 @@ export interface DeploymentCause {
   readonly serviceName: string
   /** For people. It follows the service's name and a colon. */
   readonly text: string
-  /** The task whose log may say more. */
-  readonly taskId?: string
 }
 
 /** An object that a deployment removes once it is done. */

@@ -108,7 +108,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         cause,
         isRepaired,
         rollbackTo: rollbackTarget(view, found)?.number,
-        pruned: pruned.map(({ id: _, ...object }) => object),
+        pruned: pruned.map(({ kind, name, obstacle }) => ({ kind, name, obstacle })),
       })
     },
   )

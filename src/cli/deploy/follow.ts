@@ -25,6 +25,7 @@ export interface Followed {
   readonly formerTasks?: ReadonlySet<string>
 }
 
+const noStatus: Status = { services: [], problems: [], warnings: [] }
 /** A check often needs a moment to pass, which is not worth a line. */
 const quietMs = 3000
 
@@ -48,10 +49,10 @@ export async function follow(
   }
   let quietUntilMs: number | undefined
   let patientUntilMs: number | undefined
-  let status: Status
+  let status = noStatus
   /** The verdicts of other services are from earlier deployments. */
   const updated = new Set<string>()
-  do {
+  for (let isLate = false; !isLate; isLate = timeout.isOver) {
     await timeout.pause()
     const { verdict, ...rest } = await timeout.ask(() => poll(api, followed), warn)
     status = rest
@@ -85,7 +86,7 @@ export async function follow(
     const conclusion = conclude(followed, status)
     if (!isServed) return 'failed'
     return isPruned ? conclusion : 'troubled'
-  } while (!timeout.isOver)
+  }
   for (const { serviceName, reason } of status.services)
     if (reason !== '') warn(`! ${serviceName}: ${reason}`)
   warn(`${name} has not converged in time; see ${inline(argv('skep status', name))}`)
@@ -168,7 +169,7 @@ async function poll(api: Api, { name, deploymentId: id }: Followed): Promise<Sta
 async function statusOf(api: Pick<DaemonClient, 'json'>, name: string): Promise<Status> {
   const signal = AbortSignal.timeout(readTimeoutMs)
   const state = await tolerating([404], call(api, 'GET /skep/v1/status', { query: { name }, signal }))
-  if (state === undefined) return { services: [], problems: [], warnings: [] }
+  if (state === undefined) return noStatus
   // Without a leader, the response holds only the manager's last known state, which may be stale.
   if (!state.hasLeader) throw new Error('the swarm has no leader')
   return state

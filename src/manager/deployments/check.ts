@@ -2,14 +2,14 @@ import type { DeploymentCause } from '../../model/deployment.js'
 import type { Deployment, Service } from '../../model/objects.js'
 
 /** A deployment whose services are all stable. */
-export interface Trial {
+export interface StableDeployment {
   readonly deployment: Deployment
   readonly services: readonly Service[]
   /** How long this leader has been asking the checks about it. */
   readonly checkedForMs: number
 }
 
-export interface Objection {
+export interface CheckFailure {
   readonly cause: DeploymentCause
   /** True fails the deployment. Otherwise it keeps running, and the leader asks again. */
   readonly isFinal: boolean
@@ -19,4 +19,7 @@ export interface Objection {
  * A feature's part in the verdict. A deployment is done when no check objects. After a failure, the leader keeps asking
  * to learn when the stack is repaired. A check must limit its own time.
  */
-export type DeploymentCheck = (trial: Trial, signal: AbortSignal) => Promise<Objection | undefined>
+export type DeploymentCheck = (
+  trial: StableDeployment,
+  signal: AbortSignal,
+) => Promise<CheckFailure | undefined>

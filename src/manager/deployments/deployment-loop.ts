@@ -5,7 +5,7 @@ import type { Change, Tx, View } from '../../store/store.js'
 import { prune, pruneForRoom } from '../control/stacks/prune.js'
 import type { LoopFactory } from '../loop/loop.js'
 import { deployedServices, openDeployment, type Attempted } from '../policy/deployments.js'
-import type { DeploymentCheck, Objection } from './check.js'
+import type { DeploymentCheck, CheckFailure } from './check.js'
 import { halt } from './halt.js'
 import type { ReleaseVerdict } from './service-verdict.js'
 import { judgeDeployment, judgeRepair } from './verdict.js'
@@ -104,7 +104,7 @@ function judge(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict
 }
 
 /** Stores what the checks have said of a deployment whose services are stable. */
-function conclude(tx: Tx, deployment: Attempted, objection: Objection | undefined): void {
+function conclude(tx: Tx, deployment: Attempted, objection: CheckFailure | undefined): void {
   const { id, attempt } = deployment
   const { cause, ...rest } = attempt
   if (attempt.state !== 'running') {

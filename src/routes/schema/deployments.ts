@@ -17,7 +17,6 @@ export const CauseSchema = responseStruct(
     ),
     serviceName: example('shop_web', text('Name of the service.')),
     text: text('What has happened, for people.'),
-    taskId: optional(text('A task whose log may say more.')),
   },
   'Why a deployment is not done. While it is running: what it still waits for, although its services are stable.',
 )
