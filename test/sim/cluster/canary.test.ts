@@ -18,7 +18,6 @@ import { simulateHistory } from './simulation.js'
 import { pause } from './world.js'
 
 const build = { ...program, clusterVersion: latestClusterVersion }
-const requestGapMs = 20
 /** How long nodes need to notice that another is silent. */
 const silenceMs = 3000
 
@@ -27,6 +26,7 @@ class Shop {
   /** Whether a request fails whichever version gets it. */
   fails: (number: number) => boolean = () => false
   failed = 0
+  requestGapMs = 20
   /** Further labels of the next releases. */
   labels: Readonly<Record<string, string>> = {}
   readonly operator: Operator
@@ -164,7 +164,7 @@ class Shop {
       return container.spec.image.includes('bad') || this.fails(number) ? 500 : 200
     })
     if (status !== 200) this.failed++
-    world.clock.after(requestGapMs, () => this.#request(number + 1))
+    world.clock.after(this.requestGapMs, () => this.#request(number + 1))
   }
 }
 
@@ -282,4 +282,12 @@ scene('a rollback keeps a new allow list, and a drain ends a long trial', [1], a
     assert.ok(await cluster.until(15_000, () => shop.serving.every((task) => task.nodeId !== nodeId)))
   })
   assert.match(outcome, /^update completed not judged: a drain has ended the trial early \(0 of/)
+})
+
+scene('a quiet site keeps no bad release', [1], async (shop) => {
+  shop.requestGapMs = 333
+  assert.match(await shop.release('bad'), rolledBack)
+  const ebb = () => Promise.resolve(void (shop.requestGapMs = 15_000))
+  assert.match(await shop.release('bad', { Monitor: 50e9 }, ebb), /^update paused because its canary stays in doubt/)
+  assert.deepEqual(shop.images, ['good'])
 })

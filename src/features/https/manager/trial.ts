@@ -7,6 +7,10 @@ const minErrors = 10
 const minRequests = 20
 /** How many standard deviations the new version must be worse. It is high, because each report is another chance to err. */
 const minDeviations = 4
+/** The same for the one look at the end of a trial, if the old version has errors too. */
+const doubtDeviations = 2.5
+/** How long a trial with excess errors may go on beyond the monitor period. */
+const watchMs = 120_000
 /** Longer than a node needs to notice that another is silent. Only then does an unanswered request count. */
 const settleMs = 6000
 /** How long a verdict may wait beyond the monitor period, for open requests or a lost host. */
@@ -83,6 +87,7 @@ export class Trial {
       source.totals = undefined
       source.samples = source.samples.slice(0, 1)
       source.next = noPair
+      source.seen = sumPairs(source.samples)
       this.#fault = report
       if (this.#sources.has(nodeId)) this.#missedAtMs = nowMs
       return
@@ -126,9 +131,12 @@ export class Trial {
     const isLost = sources.some(({ silentAtMs }) => nowMs - silentAtMs < settleMs + monitorMs)
     const hasGap = fresh.requests < minRequests && nowMs - this.#missedAtMs < monitorMs
     const hangs = answered(seen.fresh) + 1 < minAnswered * sentToCanaries(answered(seen.old), facts)
-    const isInDoubt = isLost || hasGap || hangs || isBad(compared.fresh)
+    const isUnclear = isLost || hasGap || hangs || isBad(compared.fresh)
+    // Without an old task, nothing tells the usual errors from new ones, and the update may be a repair.
+    const isSuspect = controls.length > 0 ? mayExceed(seen, this.#limit) : errorShare(seen.fresh) > 1 / 2
     const ageMs = nowMs - this.#beganAtMs
-    if (ageMs < monitorMs + (isInDoubt ? patienceMs : 0)) return undefined
+    if (ageMs < monitorMs + (isSuspect ? watchMs : isUnclear ? patienceMs : 0)) return undefined
+    if (isSuspect && staysInDoubt(seen, this.#limit)) return { kind: 'in doubt', reason: inWords(seen) }
 
     const numbers = inWords({ fresh, old })
     if (sources.length === 0 || hasGap) return notJudged(this.#fault)
@@ -187,10 +195,27 @@ const answered = ({ requests, unanswered }: Counts) => requests - unanswered
 const errorShare = ({ requests, errors }: Counts) => errors / (requests || 1)
 const excess = (fresh: Counts, old: Counts) => errorShare(fresh) - errorShare(old)
 
-/** Whether the excess reaches the limit, and is too large for chance by the z-test for two proportions. */
+/** Returns the standard deviation of the excess between equal versions, as in the z-test for two proportions. */
+function deviation(fresh: Counts, old: Counts): number {
+  const pooled = errorShare(sumCounts([fresh, old]))
+  return Math.sqrt(pooled * (1 - pooled) * (1 / fresh.requests + 1 / old.requests))
+}
+
+/** Whether the excess reaches the limit, and is too large for chance. */
 function isWorse(fresh: Counts, old: Counts, limit: number): boolean {
   if (fresh.errors < minErrors || old.requests === 0) return false
-  const pooled = errorShare(sumCounts([fresh, old]))
-  const deviation = Math.sqrt(pooled * (1 - pooled) * (1 / fresh.requests + 1 / old.requests))
-  return excess(fresh, old) >= Math.max(limit, minDeviations * deviation)
+  return excess(fresh, old) >= Math.max(limit, minDeviations * deviation(fresh, old))
+}
+
+/** Whether the excess reaches the limit, or may be below it only by luck. The margin shrinks with more requests. */
+function mayExceed({ fresh, old }: Pair, limit: number): boolean {
+  const margin = Math.min(limit / 2, 2 * Math.sqrt(limit / fresh.requests))
+  return excess(fresh, old) > limit - margin
+}
+
+/** Whether the excess reaches the limit, and neither one stray error nor the old version's own errors explain it. */
+function staysInDoubt({ fresh, old }: Pair, limit: number): boolean {
+  if (fresh.errors === 1 && fresh.requests > 1) return false
+  const chance = old.errors > 0 ? doubtDeviations * deviation(fresh, old) : 0
+  return excess(fresh, old) >= Math.max(limit, chance)
 }

@@ -11,7 +11,8 @@ import { updateRules } from '../spec.js'
 import { stopUpdate } from './failure.js'
 
 export interface CanaryVerdict {
-  readonly kind: 'passed' | 'failed' | 'not judged'
+  /** `in doubt`: the canary has excess errors, but too few to prove it bad. A person must decide. */
+  readonly kind: 'passed' | 'failed' | 'in doubt' | 'not judged'
   readonly reason: string
 }
 
@@ -23,11 +24,11 @@ export function canaries(view: View, service: Service): readonly Task[] {
     .filter((task) => servesAsDesired(task) && !isTaskDirty(service, task, view.nodes.get(task.nodeId)))
 }
 
-/** Lets the update go on, or applies its failure action. */
+/** Lets the update go on, pauses it, or applies its failure action. */
 export function applyVerdict(tx: Tx, service: Service, { kind, reason }: CanaryVerdict): void {
   const { id, updateStatus: status } = service
   if (status === undefined || !awaitsVerdict(service)) return
-  if (kind !== 'failed' || updateRules(service).failureAction === 'continue') {
+  if (kind === 'passed' || kind === 'not judged' || updateRules(service).failureAction === 'continue') {
     tx.update('services', id, { updateStatus: { ...status, verdict: `${kind}: ${reason}` } })
     return
   }
@@ -35,6 +36,11 @@ export function applyVerdict(tx: Tx, service: Service, { kind, reason }: CanaryV
   for (const task of canaries(tx, service))
     if (tx.tasks.by('slot', slotKey(task)).filter(servesAsDesired).length > 1)
       tx.update('tasks', task.id, { desiredState: TaskState.Shutdown })
+  if (kind === 'in doubt') {
+    const message = `update paused because its canary stays in doubt: ${reason}`
+    tx.update('services', id, { updateStatus: { ...status, state: 'paused', message } })
+    return
+  }
   const stall = `because ${reason}`
   const patch = stopUpdate(tx, service, status, stall, { stall })
   if (patch.spec !== undefined) keepRevision(tx, service, 'failure')

@@ -14,7 +14,7 @@ type Second = Partial<TrialFacts & { fresh: Counts; old: Counts; silent: string[
 function play(script: (second: number) => Second): string {
   const trial = new Trial(0.05, 5000)
   let totals = { fresh: noCounts, old: noCounts }
-  for (let second = 0; second < 100; second++) {
+  for (let second = 0; second < 200; second++) {
     const { fresh = noCounts, old = counts(0, 20), silent = [], fault, ...more } = script(second)
     totals = { fresh: sumCounts([totals.fresh, fresh]), old: sumCounts([totals.old, old]) }
     const tasks = Object.entries(totals).map(([id, total]) => ({
@@ -52,8 +52,8 @@ test('only an excess beyond the limit and beyond chance fails an update', () => 
     /^5s passed/,
   )
   assert.match(
-    play(() => ({ fresh: counts(6, 10), old: counts(5, 10) })),
-    /^5s not judged: too little traffic/,
+    play((second) => ({ fresh: counts(second < 6 ? 6 : 5, 10), old: counts(5, 10) })),
+    /^2\ds passed/,
   )
   assert.match(
     play(() => ({ fresh: counts(0, 1), old: counts(0, 1) })),
@@ -94,7 +94,7 @@ test('errors count against a release only while an old task answers', () => {
   )
   assert.match(
     fromSecond3(() => ({ controls: [] })),
-    /^5s not judged: no old task .*60 of 100/,
+    /^125s in doubt/,
   )
   // The host of the old task and the database is cut off for a while.
   assert.match(
@@ -131,4 +131,35 @@ test('long requests fail no update, although those that clients abandon end firs
     fresh: counts(10, second < 25 ? 10 : 100, 10),
   }))
   assert.match(verdict, /^\d+s (passed|not judged)/)
+})
+
+test('excess errors on a quiet site prolong the trial until they prove the release bad', () => {
+  const failingEach = (nth: number) =>
+    play((second) => ({ fresh: counts(Number((second - 1) % nth === 0), 1), old: counts(0, 2) }))
+  assert.equal(failingEach(1), '10s failed: 10 of 10 requests failed; before, 0 of 20')
+  assert.equal(failingEach(9), '82s failed: 10 of 82 requests failed; before, 0 of 164')
+  assert.match(failingEach(1000), /^40s passed: 1 of 40/)
+})
+
+test('doubt that remains is a verdict', () => {
+  // The old version's WebSockets stay open, so no proxy counts them.
+  assert.equal(
+    play(() => ({ fresh: counts(1, 1), old: noCounts })),
+    '125s in doubt: 125 of 125 requests failed; before, 0 of 0',
+  )
+  assert.equal(
+    play((second) => (second === 2 ? { fresh: counts(3, 3), old: counts(0, 4) } : { old: noCounts })),
+    '125s in doubt: 3 of 3 requests failed; before, 0 of 4',
+  )
+})
+
+test('a stray error, or errors that both versions have, leave no doubt', () => {
+  const once = (only: Second) => play((second) => (second === 2 ? only : { old: noCounts }))
+  assert.match(once({ fresh: counts(1, 8), old: counts(0, 8) }), /^125s not judged/)
+  assert.match(once({ fresh: counts(4, 8), old: counts(2, 8) }), /^125s not judged/)
+  assert.match(once({ fresh: counts(8, 8), old: counts(8, 8) }), /^5s not judged/)
+  assert.match(
+    play(() => ({ fresh: counts(4, 20), controls: [] })),
+    /^5s not judged: no old task/,
+  )
 })
