@@ -279,7 +279,7 @@ export interface TaskStatus {
   /** The indexes of the `Mounts` that keep data on the node's disks. Set from STARTING on. Not in the API. */
   readonly localMounts?: readonly number[]
   /** The newest stamps of the task's data, by index. Not in the API. */
-  readonly stamps?: readonly { readonly index: number; readonly stamp: Stamp }[]
+  readonly stamps?: readonly MountStamp[]
   /**
    * Set while the mount with this index has the wrong data, which keeps the task from starting, or while the container
    * `writer` also writes there. Not in the API.
@@ -293,6 +293,16 @@ export interface TaskStatus {
   /** When (in cluster time) and by which manager this status was recorded. */
   readonly appliedAtMs?: number
   readonly appliedBy?: string
+}
+
+export interface MountStamp {
+  readonly index: number
+  readonly stamp: Stamp
+  /**
+   * Only with `skep.start.protect`. `begun`: the task has found no file there. `failed`: it has then written some, and
+   * failed before it served.
+   */
+  readonly init?: 'begun' | 'failed'
 }
 
 /** Names one node's copy of a volume or path. */
@@ -549,6 +559,8 @@ export interface LocalVolume extends Meta {
   readonly seenOn?: Sighting
   /** The newest stamp that the node has reported. Absent if the data may never have existed. */
   readonly stamp?: Stamp
+  /** The task whose failed first start has left these files half written. Set until they are replaced or accepted. */
+  readonly failedInit?: { readonly taskId: string; readonly replica: string }
   readonly hold?: Hold
   readonly lease?: DataLease
 }

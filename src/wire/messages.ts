@@ -66,6 +66,7 @@ const TaskStatusSchema = Type.Unsafe<TaskStatus>(
       Type.Array(
         Type.Object({
           index: Type.Integer({ minimum: 0 }),
+          init: Type.Optional(Type.Enum(['begun', 'failed'])),
           stamp: Type.Object({
             id: Type.Optional(Id),
             ...stampFields,

@@ -30,6 +30,7 @@ import {
   shows,
   withoutMounts,
 } from './copies.js'
+import { recordInit } from './failed-init.js'
 import { copiesToRead } from './homes.js'
 import { isDownOrRemoved, isLeased } from './leases.js'
 import {
@@ -62,6 +63,7 @@ export function recordTask(tx: Tx, task: Task): void {
   if (!hasStarted(task) && !isLostNode(tx.nodes.get(nodeId))) return
   for (const mount of mountsToRecord(tx, task)) bind(tx, task, mount, nodeId)
   recordStamps(tx, task)
+  recordInit(tx, task)
   if (tx.tasks.get(task.id) !== undefined) tx.update('tasks', task.id, { volumesRecorded: true })
 }
 

@@ -12,6 +12,7 @@ import { TaskState } from '../../model/task-state.js'
 import type { TableChange } from '../../store/apply.js'
 import type { View } from '../../store/schema.js'
 import { recordStamps } from '../data/copies.js'
+import { recordInit } from '../data/failed-init.js'
 import type { Change, Commit, Store, Tx } from '../../store/store.js'
 import {
   CloseCode,
@@ -475,6 +476,7 @@ class Term implements SessionHost {
     if (status === undefined) return
     const updated = tx.update('tasks', taskId, { status })
     if (!isDeepStrictEqual(task?.status.stamps, status.stamps)) recordStamps(tx, updated)
+    recordInit(tx, updated, task)
   }
 
   #onCommit(commit: Commit): void {

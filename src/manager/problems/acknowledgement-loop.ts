@@ -1,6 +1,7 @@
 import { clusterOf } from '../../model/cluster-of.js'
 import { wholeCluster, type LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
+import { failedInitId } from './data.js'
 import { findProblems } from './index.js'
 import { acknowledgedForMs, leaderFacts, worseningKinds, type ProblemSource } from './problem.js'
 
@@ -30,6 +31,10 @@ export function acknowledgementLoop(manager: ProblemSource): LoopFactory {
 function dropEnded(tx: Tx, manager: ProblemSource): void {
   const cluster = clusterOf(tx)
   if (cluster?.acknowledgements === undefined) return
+  // Nothing else would end this problem, because only a person can tell that the data is complete.
+  for (const copy of tx.localVolumes.unsorted())
+    if (copy.failedInit && cluster.acknowledgements.some(({ id }) => id === failedInitId(copy)))
+      tx.update('localVolumes', copy.id, { failedInit: undefined })
   const names = new Set(cluster.acknowledgements.flatMap(({ services }) => services))
   const { acknowledged } = findProblems(leaderFacts(manager, tx, { nowMs: tx.clusterMs, unixMs: tx.nowMs }), {
     hasService: (name) => names.has(name),

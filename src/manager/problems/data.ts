@@ -14,6 +14,7 @@ import {
   hostnameOf,
   type Copy,
   type DataWait,
+  type LocalVolume,
   type Service,
   type Task,
   type VolumeMove,
@@ -66,6 +67,39 @@ export function droppedDataProblems(view: View): readonly Problem[] {
       },
     ),
   )
+}
+
+export const failedInitId = ({ source, failedInit }: LocalVolume): string =>
+  problemId('init', source, failedInit?.taskId)
+
+/** Finds the data in use that a failed first start has left half written. A running successor proves nothing. */
+export function failedInitProblems(view: View): readonly Problem[] {
+  return view.localVolumes.unsorted().flatMap((copy): Problem | readonly [] => {
+    if (copy.failedInit === undefined) return []
+    const users = copy.users.filter((replica) => serviceOfReplica(view, replica) && mayMount(view, replica, copy))
+    const services = [...new Set(users.map(serviceNameIn))]
+    if (services.length === 0) return []
+    const { taskId, replica } = copy.failedInit
+    const erase =
+      copy.type === 'volume'
+        ? `run ${inline(argv('docker volume rm', copy.source))}`
+        : `delete all files in ${commandLine([copy.source])}`
+    return {
+      id: failedInitId(copy),
+      kind: 'half-initialized',
+      text: `the first start of ${replica} failed after it had written to ${volumeKey(copy)} on ${hostnameOfCopy(view, copy)}, so later starts may skip the rest of its init scripts`,
+      advice: [
+        {
+          text: 'See what has failed. If you complete the data by hand, accept this problem.',
+          ...(view.tasks.get(taskId) && { command: argv('docker service logs', taskId) }),
+        },
+        {
+          text: `To start afresh without this data, run ${inline(argv('docker service rm', ...services))}. Then ${erase} on ${nodeArgument(view, copy)}, and deploy a correction.`,
+        },
+      ],
+      services,
+    }
+  })
 }
 
 /** Notes the data of each removed stack. It takes room, and a new deployment finds it again. */

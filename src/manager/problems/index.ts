@@ -3,7 +3,7 @@ import { errorText } from '../../model/errors.js'
 import { stackOf } from '../../model/stack.js'
 import { openDeployment } from '../policy/deployments.js'
 import { wholeCluster } from '../loop/loop.js'
-import { droppedDataProblems, keptDataWarnings, moveProblems } from './data.js'
+import { droppedDataProblems, failedInitProblems, keptDataWarnings, moveProblems } from './data.js'
 import { withDeployment } from './deployments.js'
 import { harmFindings } from './harms.js'
 import { keyProblems } from './keys.js'
@@ -68,7 +68,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ...[loopProblems, nodeProblems, networkProblems].flatMap((find) =>
       check(wholeCluster, () => find(facts)),
     ),
-    ...[simulatedNodeProblems, droppedDataProblems, moveProblems, keyProblems].flatMap((find) =>
+    ...[simulatedNodeProblems, droppedDataProblems, failedInitProblems, moveProblems, keyProblems].flatMap((find) =>
       check(wholeCluster, () => find(view)),
     ),
     ...findings.flatMap(({ problems = [] }) => problems),

@@ -17,6 +17,7 @@ export const problemKinds = [
   'second-writer',
   'failover',
   'no-failover',
+  'half-initialized',
   'data-left-behind',
   'data-unreachable',
   'move-stuck',

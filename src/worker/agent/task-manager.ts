@@ -452,7 +452,7 @@ export class TaskManager {
       message: this.#status.message,
       err: errorText(error),
       ...(failure && { failure }),
-      ...(await this.#data?.finish(this.#status)),
+      ...(await this.#data?.finish(this.#status, { hasFailed: true })),
       ...(container === undefined ? {} : { container }),
     })
   }

@@ -3,9 +3,11 @@ import { abortable } from '../../env/abortable.js'
 import { inTime } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { mismatchText, writerText } from '../../model/data-check.js'
+import { isDatabaseFolder } from '../../model/database-folders.js'
 import { errorText } from '../../model/errors.js'
 import { localMountsOf, volumeOn, type LocalMount } from '../../model/local-volumes.js'
 import { taskName, type ExpectedData, type TaskStatus } from '../../model/objects.js'
+import { protectsStart } from '../../model/protected-start.js'
 import { TaskState } from '../../model/task-state.js'
 import { TaskError, type AssignedTask, type Dependencies } from '../executor/interface.js'
 import type { DataInspector, InspectedData } from './inspector.js'
@@ -26,7 +28,7 @@ export class DataError extends TaskError {
   }
 }
 
-export type Inspector = Pick<DataInspector, 'inspect' | 'createFolder' | 'stamp' | 'renew'>
+export type Inspector = Pick<DataInspector, 'inspect' | 'isBlank' | 'createFolder' | 'stamp' | 'renew'>
 
 /**
  * Each stamp costs a log entry, so the interval grows with the time that the task has run. It is also the age below
@@ -35,6 +37,8 @@ export type Inspector = Pick<DataInspector, 'inspect' | 'createFolder' | 'stamp'
 const stampInterval = { firstMs: 5000, maxMs: 300_000, shareOfRun: 1 / 8 }
 /** Limits how long a hanging disk delays the report that a task has ended. */
 const lastStampMs = 5000
+/** A database that has no port after this time probably serves on a Unix socket. */
+const longestInitMs = 3600_000
 
 /** Keeps one task from starting on the wrong data, and stamps its data while it runs. See DESIGN.md. */
 export class DataGuard {
@@ -104,7 +108,7 @@ export class DataGuard {
     for (const { mount } of missing)
       await this.#step(signal, this.#inspector.createFolder(volumeOn(mount, this.#node).source))
     if (missing.length > 0) found = await this.#inspect(signal)
-    const stamps = await this.#step(signal, this.#stamps(found, []))
+    const stamps = await this.#step(signal, this.#firstStamps(found))
     this.#used = found
     const localMounts = this.#mounts.flatMap(({ index }, at) => (found[at]?.isLocal ? index : []))
     return { localMounts, ...(expectedData.length > 0 && { stamps }) }
@@ -154,11 +158,12 @@ export class DataGuard {
   }
 
   /** Returns the last stamps of a task that has ended, if this process has seen it use its data. */
-  async finish(status: TaskStatus): Promise<DataReport> {
+  async finish(status: TaskStatus, { hasFailed = false } = {}): Promise<DataReport> {
     this.stop()
     const { stamps: known = [] } = status
     if (this.#used.length === 0 || known.length === 0) return {}
-    const stamps = await inTime(this.#env, lastStampMs, this.#logged(this.#stamps(this.#used, known)))
+    const last = hasFailed ? this.#stampsAfterFailure(status) : this.#stamps(this.#used, known)
+    const stamps = await inTime(this.#env, lastStampMs, this.#logged(last))
     return stamps === undefined ? {} : { stamps }
   }
 
@@ -237,12 +242,35 @@ export class DataGuard {
       data,
       expected,
     } of this.#data(found)) {
-      const last = known.find((one) => one.index === index)?.stamp
-      if (last !== undefined) stamps.push({ index, stamp: await this.#inspector.renew(data, last) })
+      const last = known.find((one) => one.index === index)
+      if (last !== undefined) stamps.push({ ...last, stamp: await this.#inspector.renew(data, last.stamp) })
       // A path that only the engine can see gets no stamp, or it would count as missing at the next start.
       else if (data.exists) stamps.push({ index, stamp: await this.#inspector.stamp(data, expected.stamp) })
     }
     return stamps
+  }
+
+  async #firstStamps(found: readonly InspectedData[]): Promise<Stamps> {
+    const blank = new Set<number>()
+    if (protectsStart(this.#task.serviceAnnotations.labels))
+      for (const { mount, data } of this.#data(found))
+        if (!mount.isReadOnly && (await this.#inspector.isBlank(data))) blank.add(mount.index)
+    const stamps = await this.#stamps(found, [])
+    return stamps.map((one) => (blank.has(one.index) ? { ...one, init: 'begun' } : one))
+  }
+
+  /** Takes the task's last status before its failure. */
+  async #stampsAfterFailure({ state, serving, portless, timestampMs, stamps: known = [] }: TaskStatus): Promise<Stamps> {
+    const isStarting = state < TaskState.Running || serving === false
+    // Init scripts may outlast the agent's wait for a port.
+    const mayRunScripts = portless === true && this.#env.nowMs() - timestampMs < longestInitMs
+    const written = new Set<number>()
+    for (const { mount, data } of this.#data(this.#used)) {
+      const isEarly = isStarting || (mayRunScripts && isDatabaseFolder(mount.target))
+      if (isEarly && (await this.#inspector.isBlank(data)) === false) written.add(mount.index)
+    }
+    const stamps = await this.#stamps(this.#used, known)
+    return stamps.map((one) => (one.init && written.has(one.index) ? { ...one, init: 'failed' } : one))
   }
 
   /** Makes a step abortable, because a path on a dead file server can block forever. A failure delays the task. */

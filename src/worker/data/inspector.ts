@@ -1,5 +1,5 @@
-import { chown, mkdir, realpath, stat } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { chown, mkdir, opendir, realpath, stat } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { fileSystemOf, readMountInfo } from '../../env/mount-table.js'
@@ -98,6 +98,11 @@ export class DataInspector {
     if ((await followPath(path, await this.#volumes.deployerFolders())).exposedIn !== undefined) return
     if ((await ifVisible(mkdir(path, { recursive: true, mode: 0o755 }))) !== undefined)
       await chown(path, owner.uid, owner.gid)
+  }
+
+  /** Whether the data has no file, but at most a few empty folders. Undefined if skepd cannot see it. */
+  async isBlank({ folder }: InspectedData): Promise<boolean | undefined> {
+    return folder === undefined ? undefined : ifVisible(hasOnlyFolders(folder))
   }
 
   /** Writes into the stamp of a folder with files that it is an old copy. The next start on it removes that. */
@@ -211,6 +216,19 @@ async function inspectFolder(path: string): Promise<Partial<InspectedData>> {
   if (folder === undefined || isEmpty === undefined) return {}
   const stamp = await readStamp(folder)
   return { folder, hasFiles: !isEmpty, ...(stamp !== undefined && { stamp }) }
+}
+
+/** Bounds the search in a tree that a container has made. */
+const maxBlankFolders = 32
+
+async function hasOnlyFolders(root: string): Promise<boolean> {
+  const folders = [root]
+  for (const folder of folders)
+    for await (const entry of await opendir(folder)) {
+      if (!entry.isDirectory() || folders.length > maxBlankFolders) return false
+      folders.push(join(folder, entry.name))
+    }
+  return true
 }
 
 /** Resolves with undefined if the path is missing or closed to skepd, which may run without root or in a container. */

@@ -1,0 +1,50 @@
+// Remembers the data that a failed first start has left half written. See DESIGN.md.
+import { isDatabaseFolder } from '../../model/database-folders.js'
+import { localMountsOf, replicaName, type LocalMount } from '../../model/local-volumes.js'
+import type { LocalVolume, Task } from '../../model/objects.js'
+import { stackOf } from '../../model/stack.js'
+import { isDead, isServing } from '../../model/task-predicates.js'
+import type { Tx, View } from '../../store/store.js'
+import { copyOn } from './copies.js'
+
+/** Higher exit codes mean that a signal has ended the program. */
+const maxOwnExitCode = 127
+
+/**
+ * Sets or clears `LocalVolume.failedInit` after a report of the task's node.
+ * @param before the task before that report, unless its data had no record until now.
+ */
+export function recordInit(tx: Tx, task: Task, before?: Task): void {
+  if (task.status.stamps === undefined || (before !== undefined && isDead(before))) return
+  const beginsToServe = isServing(task) && !(before !== undefined && isServing(before))
+  const predecessor = beginsToServe ? unexplainedFailure(tx, task) : undefined
+  for (const mount of localMountsOf(task)) {
+    const copy = copyOn(tx, mount, task.nodeId ?? '')
+    if (!copy?.users.includes(replicaName(task))) continue
+    const suspect = isDatabaseFolder(mount.target) ? task : predecessor
+    if (suspect !== undefined && initOf(suspect, mount) === 'failed')
+      tx.update('localVolumes', copy.id, { failedInit: describe(suspect) })
+    else if (copy.failedInit?.replica === replicaName(task) && initOf(task, mount) === 'begun')
+      tx.update('localVolumes', copy.id, { failedInit: undefined })
+  }
+}
+
+const initOf = ({ status }: Task, mount: LocalMount) =>
+  status.stamps?.find(({ index }) => index === mount.index)?.init
+
+const describe = (task: Task): LocalVolume['failedInit'] => ({ taskId: task.id, replica: replicaName(task) })
+
+/**
+ * Returns the task that has failed just before this one, if only their files can have made the difference: both have
+ * the same spec, nothing has killed the first, and it cannot have waited for another service of its stack.
+ */
+function unexplainedFailure(view: View, { restart, serviceId }: Task): Task | undefined {
+  const failed = restart?.attempts === 1 ? view.tasks.get(restart.firstFailureId) : undefined
+  const service = view.services.get(serviceId)
+  const exitCode = failed?.status.container?.exitCode ?? 0
+  if (service === undefined || exitCode <= 0 || exitCode > maxOwnExitCode) return undefined
+  const startsFirst = view.services
+    .by('stack', stackOf(service) ?? '')
+    .every(({ id, dependsOn = [] }) => id === serviceId || dependsOn.some((one) => one.dependsOn === service.spec.Name))
+  return startsFirst ? failed : undefined
+}
