@@ -112,7 +112,8 @@ export function handOver(
     users: [...new Set(all.flatMap(({ users }) => users))],
     mountedBy: [...new Map(mounts.map((one) => [`${one.serviceName} ${one.subpath}`, one])).values()],
     stamp,
-    failedInit: all.find((copy) => stamp?.id !== undefined && copy.stamp?.id === stamp.id && copy.failedInit)?.failedInit,
+    failedInit: all.find((copy) => stamp?.id !== undefined && copy.stamp?.id === stamp.id && copy.failedInit)
+      ?.failedInit,
     ...inUse,
     ...confirmed,
     hold: undefined,

@@ -45,6 +45,9 @@ function unexplainedFailure(view: View, { restart, serviceId }: Task): Task | un
   if (service === undefined || exitCode <= 0 || exitCode > maxOwnExitCode) return undefined
   const startsFirst = view.services
     .by('stack', stackOf(service) ?? '')
-    .every(({ id, dependsOn = [] }) => id === serviceId || dependsOn.some((one) => one.dependsOn === service.spec.Name))
+    .every(
+      ({ id, dependsOn = [] }) =>
+        id === serviceId || dependsOn.some((one) => one.dependsOn === service.spec.Name),
+    )
   return startsFirst ? failed : undefined
 }

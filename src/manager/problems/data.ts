@@ -76,14 +76,14 @@ export const failedInitId = ({ source, failedInit }: LocalVolume): string =>
 export function failedInitProblems(view: View): readonly Problem[] {
   return view.localVolumes.unsorted().flatMap((copy): Problem | readonly [] => {
     if (copy.failedInit === undefined) return []
-    const users = copy.users.filter((replica) => serviceOfReplica(view, replica) && mayMount(view, replica, copy))
+    const users = copy.users.filter(
+      (replica) => serviceOfReplica(view, replica) && mayMount(view, replica, copy),
+    )
     const services = [...new Set(users.map(serviceNameIn))]
     if (services.length === 0) return []
     const { taskId, replica } = copy.failedInit
     const erase =
-      copy.type === 'volume'
-        ? `run ${inline(argv('docker volume rm', copy.source))}`
-        : `delete all files in ${commandLine([copy.source])}`
+      copy.type === 'volume' ? `run ${inline(argv('docker volume rm', copy.source))}` : 'empty that folder'
     return {
       id: failedInitId(copy),
       kind: 'half-initialized',

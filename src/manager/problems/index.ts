@@ -68,8 +68,8 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ...[loopProblems, nodeProblems, networkProblems].flatMap((find) =>
       check(wholeCluster, () => find(facts)),
     ),
-    ...[simulatedNodeProblems, droppedDataProblems, failedInitProblems, moveProblems, keyProblems].flatMap((find) =>
-      check(wholeCluster, () => find(view)),
+    ...[simulatedNodeProblems, droppedDataProblems, failedInitProblems, moveProblems, keyProblems].flatMap(
+      (find) => check(wholeCluster, () => find(view)),
     ),
     ...findings.flatMap(({ problems = [] }) => problems),
     ...services.flatMap((service) => check(service.id, () => serviceProblems(facts, service))),

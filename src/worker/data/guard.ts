@@ -260,7 +260,13 @@ export class DataGuard {
   }
 
   /** Takes the task's last status before its failure. */
-  async #stampsAfterFailure({ state, serving, portless, timestampMs, stamps: known = [] }: TaskStatus): Promise<Stamps> {
+  async #stampsAfterFailure({
+    state,
+    serving,
+    portless,
+    timestampMs,
+    stamps: known = [],
+  }: TaskStatus): Promise<Stamps> {
     const isStarting = state < TaskState.Running || serving === false
     // Init scripts may outlast the agent's wait for a port.
     const mayRunScripts = portless === true && this.#env.nowMs() - timestampMs < longestInitMs

@@ -6,8 +6,8 @@ import { DataGuard, type Inspector } from '../../../../src/worker/data/guard.js'
 import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
 import type { AssignedTask } from '../../../../src/worker/executor/interface.js'
 import type { InspectedData } from '../../../../src/worker/data/inspector.js'
-import { aTask } from '../../../lib/builders.js'
-import { FakeExecutor } from '../../../lib/fake-executor.js'
+import { aNetwork, aTask } from '../../../lib/builders.js'
+import { FakeExecutor, type Behaviour } from '../../../lib/fake-executor.js'
 import { runFor } from '../../../lib/run-for.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
@@ -17,9 +17,10 @@ const right: InspectedData = { isLocal: true, exists: true, hasFiles: true, stam
 const missing: InspectedData = { isLocal: true, exists: false }
 
 /** A task that mounts a path on NFS, and a volume with the facts in `disk.data`. Each stamp adds 1 to `disk.atMs`. */
-function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}) {
+function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}, ofDb: Behaviour = {}) {
   const env = new SimulatedEnv(1)
   const executor = new FakeExecutor(env)
+  executor.behaviours.set('db', ofDb)
   const disk = { data, atMs: recorded.atMs, asked: '' }
   const stamp = () => Promise.resolve({ id: 'a', atMs: ++disk.atMs })
   const inspector: Inspector = {
@@ -30,6 +31,7 @@ function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}) {
     async createFolder() {
       disk.data = { isLocal: true, exists: true, hasFiles: false }
     },
+    isBlank: () => Promise.resolve(disk.data.hasFiles === false),
     stamp,
     renew: stamp,
   }
@@ -219,4 +221,39 @@ test('a running task has an error while its container is paused, whatever its st
   executor.paused.clear()
   assert.deepEqual(await statusLater(), [TaskState.Running, timestampMs, undefined])
   await manager.close()
+})
+
+test('an init has failed only if the task has written the first files, and has failed before it listened', async () => {
+  const initAfter = async ({
+    hadFiles = false,
+    hasFiles = true,
+    listenMs = 1e9,
+    afterMs = 6000,
+    Target = '/srv',
+  }) => {
+    const Mounts = [
+      { Type: 'bind', Source: '/nfs' },
+      { Type: 'volume', Source: 'db', Target },
+    ]
+    const { env, disk, manager } = setUp(
+      { ...right, hasFiles: hadFiles },
+      {
+        spec: { ContainerSpec: { Image: 'db', Mounts } },
+        serviceAnnotations: { name: 'db', labels: { 'skep.start.protect': 'true' } },
+        networks: [{ network: aNetwork({ id: 'n' }), addresses: ['10.0.0.2/24'], aliases: [] }],
+      },
+      { listenMs, exit: { code: 3, afterMs } },
+    )
+    await runFor(env, 1000)
+    disk.data = { ...right, hasFiles }
+    await runFor(env, afterMs)
+    assert.equal(manager.status.state, TaskState.Failed)
+    return manager.status.stamps?.[0]?.init
+  }
+  assert.equal(await initAfter({}), 'failed')
+  assert.equal(await initAfter({ hadFiles: true }), undefined)
+  assert.equal(await initAfter({ hasFiles: false }), 'begun')
+  assert.equal(await initAfter({ listenMs: 2000 }), 'begun')
+  assert.equal(await initAfter({ afterMs: 600_000 }), 'begun')
+  assert.equal(await initAfter({ afterMs: 600_000, Target: '/var/lib/mysql' }), 'failed')
 })
