@@ -15,6 +15,7 @@ import {
   isSettled,
   serviceState,
   serviceStateNames,
+  shownState,
   unknownState,
   type ServiceState,
 } from '../manager/orchestrator/status/service-state.js'
@@ -61,7 +62,7 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
       const cron = cronStateOf(service, env.nowMs())
       const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
       return {
-        ...describe(view, service, state),
+        ...describe(view, service, shownState(service, state)),
         ...stability,
         ...((name !== '' || state.state === 'failing') && describeFirstFailure(view, service)),
         ...(dataMounts.length > 0 && { dataMounts }),

@@ -2,7 +2,7 @@ import type { Env } from '../../env/env.js'
 import { skipFailing } from '../../env/error-boundary.js'
 import { inSlices } from '../../env/turns.js'
 import { stackOf } from '../../model/stack.js'
-import { serviceState, unknownState } from '../../manager/orchestrator/index.js'
+import { serviceState, shownState, unknownState } from '../../manager/orchestrator/index.js'
 import type { ManagerBackend } from '../../routes/backend.js'
 
 /**
@@ -21,7 +21,9 @@ export async function serviceSeries(
   await inSlices(env, manager?.view.services.list() ?? [], (service) => {
     if (manager === undefined) return
     const labels = `service="${escaped(service.spec.Name)}",stack="${escaped(stackOf(service))}"`
-    const current = skipFailing(service.id, () => serviceState(manager.view, service, nowMs)) ?? unknownState
+    const current =
+      skipFailing(service.id, () => shownState(service, serviceState(manager.view, service, nowMs))) ??
+      unknownState
     states.push(`skep_service_state{${labels},state="${current.state}"} 1`)
     running.push(`skep_service_running_tasks{${labels}} ${current.running}`)
     desired.push(`skep_service_desired_tasks{${labels}} ${current.desired}`)

@@ -13,11 +13,19 @@ const SiteProbeSchema = Type.Object({
 })
 export type SiteProbe = Spec<typeof SiteProbeSchema>
 
-/** Sends one request for a route through the node's proxy. `fault` follows the words "the proxy". */
+const ProbeResultSchema = Type.Object({
+  /** Why no wanted task has answered. It follows the words "the proxy". */
+  fault: Type.Optional(Type.String()),
+  /** Absent without a response. */
+  status: Type.Optional(Type.Integer({ minimum: 0, maximum: 999 })),
+})
+export type ProbeResult = Spec<typeof ProbeResultSchema>
+
+/** Sends one request for a route through the node's proxy. */
 export const probeCall = defineNodeCall({
   name: 'probe-site',
   request: SiteProbeSchema,
-  reply: Type.Object({ fault: Type.Optional(Type.String()) }),
+  reply: ProbeResultSchema,
   limits: { requestBytes: megabytes, replyBytes: kilobytes, timeoutMs: probeTimeoutMs + 3000, perPeer: 8 },
 })
 

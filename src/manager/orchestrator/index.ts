@@ -27,6 +27,7 @@ export {
   serviceState,
   slotsOf,
   slotStates,
+  shownState,
   unknownState,
   type ServiceState,
 } from './status/service-state.js'

@@ -288,6 +288,9 @@ scene('a quiet site keeps no bad release', [1], async (shop) => {
   shop.requestGapMs = 333
   assert.match(await shop.release('bad'), rolledBack)
   const ebb = () => Promise.resolve(void (shop.requestGapMs = 15_000))
-  assert.match(await shop.release('bad', { Monitor: 50e9 }, ebb), /^update paused because its canary stays in doubt/)
+  assert.match(
+    await shop.release('bad', { Monitor: 50e9 }, ebb),
+    /^update paused because its canary stays in doubt/,
+  )
   assert.deepEqual(shop.images, ['good'])
 })

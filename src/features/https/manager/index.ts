@@ -3,14 +3,22 @@ import { canaryLoop } from './canary-loop.js'
 import { certificateLoop } from './certificate-loop.js'
 import { siteKeyPart } from './keys.js'
 import { missingProtections, trustedNodes } from './open-sites.js'
-import { proxyProblems, siteProblems, siteStates } from './problems.js'
+import { outageLoop } from './outage-loop.js'
+import { outageProblems, proxyProblems, siteProblems, siteStates } from './problems.js'
 import { retirementLoop } from './retirement-loop.js'
+import { siteCheck } from './site-check.js'
 import { SiteFeed } from './site-feed.js'
 import { readTraffic } from './traffic.js'
 import { proxyWarnings } from './unsafe-proxy.js'
 
 export const httpsOnManager: ManagerPart = {
-  loops: ({ web, calleeOf }) => [certificateLoop(web), retirementLoop(web), canaryLoop(calleeOf)],
+  loops: ({ web, calleeOf }) => [
+    certificateLoop(web),
+    retirementLoop(web),
+    canaryLoop(calleeOf),
+    outageLoop(calleeOf),
+  ],
+  deploymentCheck: siteCheck,
   readTraffic,
   siteSource: (view, guard) => new SiteFeed(view, guard),
   findInSwarm: (facts) => ({
@@ -18,7 +26,10 @@ export const httpsOnManager: ManagerPart = {
   }),
   findInService(facts, service) {
     const { problems, warnings } = siteProblems(facts, service)
-    return { problems, warnings: [...warnings, ...proxyWarnings(facts.view, service)] }
+    return {
+      problems: [...problems, ...outageProblems(service)],
+      warnings: [...warnings, ...proxyWarnings(facts.view, service)],
+    }
   },
   siteStates,
   ...siteKeyPart,

@@ -14,6 +14,7 @@ import {
   challengePath,
   isSamePlace,
   isSite,
+  outageText,
   routesOf,
   sitePlaces,
   tlsOf,
@@ -25,6 +26,7 @@ import {
 import { runsAsDesired, servesAsDesired } from '../../../model/task-predicates.js'
 import { formatTime } from '../../../model/time.js'
 import type { View } from '../../../store/schema.js'
+import { outageId } from './outage.js'
 import { hasServingProxy, proxyTasks } from './proxy-state.js'
 
 /** A renewal is a problem once it has failed for this part of the certificate's lifetime: a day of 90. */
@@ -169,6 +171,25 @@ function adviceFor(cause: (typeof siteFailures)[number], host: string, service: 
     ],
   }
   return advice[cause]
+}
+
+export function outageProblems(service: Service): readonly Problem[] {
+  const {
+    id,
+    outage,
+    spec: { Name: name = '' },
+  } = service
+  if (outage === undefined) return []
+  const advice = [
+    {
+      text: 'Read its logs. The cause may be in a service that it uses, such as its database.',
+      command: argv('skep logs --tail 50', name),
+    },
+  ]
+  const text = `the site ${name} keeps failing: ${outageText(outage)}`
+  return [
+    { id: outageId(service), topic: problemId('outage', id), kind: 'site', text, advice, services: [name] },
+  ]
 }
 
 /** Finds the proxies that do not work, and the nodes that do not lead to them. */

@@ -9,10 +9,7 @@ export function httpsOnWorker({
   sink,
 }: WorkerContext): WorkerPart & { readonly proxies: Proxies } {
   const proxies = new Proxies(env, tasks, sink)
-  const probe = handle(probeCall, async (request) => {
-    const fault = await proxies.probe(request)
-    return fault === undefined ? {} : { fault }
-  })
+  const probe = handle(probeCall, (request) => proxies.probe(request))
   const traffic = handle(trafficCall, ({ serviceIds }) => proxies.traffic(serviceIds))
   const hour = handle(trafficHourCall, ({ serviceIds }) => proxies.meter.reportHour(serviceIds))
   return { calls: () => [probe, traffic, hour], proxies, shared: proxies.meter }

@@ -14,7 +14,7 @@ import { TaskState } from '../../../model/task-state.js'
 import type { ProxyRoutes } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 import { TaskError, type ProxyContainer, type ProxyLink } from '../../../worker/executor/interface.js'
-import { probeTimeoutMs, type SiteProbe, type TrafficReport } from '../calls.js'
+import { probeTimeoutMs, type ProbeResult, type SiteProbe, type TrafficReport } from '../calls.js'
 import { TraefikLink } from './proxy-link.js'
 import { isGuarded, placeTargets } from './site-config.js'
 import { traefikConfig, type ProxyConfig } from './traefik-config.js'
@@ -106,22 +106,21 @@ export class Proxies implements ProxyRoutes {
     return { tasks: await this.meter.report(serviceIds), silent: [...this.#silent] }
   }
 
-  /**
-   * Sends a request for a route through one of this node's proxies.
-   * @returns why none of these tasks has answered it, as words that follow "the proxy". Undefined if one has.
-   */
-  async probe({ taskIds, ...place }: SiteProbe): Promise<string | undefined> {
+  /** Sends a request for a route through one of this node's proxies. */
+  async probe({ taskIds, ...place }: SiteProbe): Promise<ProbeResult> {
     const site = this.#sites?.services.find(({ places }) => places.some((one) => isSamePlace(one, place)))
     const table = this.#tables?.networks.get(proxyNetwork.id)
     const [proxy] = this.#running().values()
-    if (proxy === undefined) return 'is not running'
-    if (site === undefined || this.#tables === undefined || table === undefined) return 'has no such route'
+    if (proxy === undefined) return { fault: 'is not running' }
+    if (site === undefined || this.#tables === undefined || table === undefined)
+      return { fault: 'has no such route' }
     const peers = { nodes: this.#tables.nodes, silent: this.#silent }
     const targets = placeTargets(site, place, { endpoints: [...table.endpoints.values()], peers })
     const [first] = targets
     // Without a target, the proxy itself would answer with 503, which an application may do too.
-    if (first === undefined) return 'knows no task of the route'
-    if (targets.some(({ task }) => !taskIds.includes(task.id))) return 'still sends requests to an old task'
+    if (first === undefined) return { fault: 'knows no task of the route' }
+    if (targets.some(({ task }) => !taskIds.includes(task.id)))
+      return { fault: 'still sends requests to an old task' }
     const url = new URL(
       `${site.tls === 'off' ? 'http' : 'https'}://${place.host.replace('*', 'skep-probe')}${place.path}`,
     )
@@ -133,14 +132,13 @@ export class Proxies implements ProxyRoutes {
           ? await proxy.schemesAt(first.task.addresses[0] ?? '', first.route.port)
           : []
         const isUnanswered = status === 502 || status === 504
-        return (
+        const fault =
           schemeFault(first.route, spoken) ??
-          (isUnanswered ? `answers with ${status} ${STATUS_CODES[status]}` : undefined)
-        )
+          (isUnanswered && `answers with ${status} ${STATUS_CODES[status]}`)
+        return { status, ...(fault && { fault }) }
       } catch (error) {
-        return late.aborted
-          ? `gives no answer within ${probeTimeoutMs / 1000} seconds`
-          : `gives no answer: ${errorText(error)}`
+        const why = late.aborted ? ` within ${probeTimeoutMs / 1000} seconds` : `: ${errorText(error)}`
+        return { fault: `gives no answer${why}` }
       }
     })
   }

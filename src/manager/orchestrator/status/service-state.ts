@@ -3,6 +3,7 @@ import type { CronStatus } from '../../../model/cron.js'
 import { localDigestOf } from '../../../model/local-images.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
+import { outageText } from '../../../model/sites.js'
 import { isActiveTask, isDesired, isRunning, isServing } from '../../../model/task-predicates.js'
 import { counted } from '../../../model/units.js'
 import {
@@ -85,6 +86,12 @@ export function serviceState(view: View, service: Service, nowMs: number): Servi
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
   if (cache.state === undefined || cache.state.state === 'failing') cache.state = determine(view, facts)
   return cache.state
+}
+
+/** Returns the state that users see: a site with an outage is failing, although its tasks run as they should. */
+export function shownState({ outage }: Service, current: ServiceState): ServiceState {
+  if (outage === undefined || current.state !== 'converged') return current
+  return { ...current, state: 'failing', reason: outageText(outage) }
 }
 
 /** Lists show this state if computing a service's state throws. Its problem has the error. */

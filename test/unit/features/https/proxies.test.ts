@@ -120,14 +120,15 @@ test('a probe succeeds only if a task that it names has answered', async () => {
     const { proxies, loads } = node(httpStatus)
     proxies.setSites(sites)
     proxies.setTables(tablesOf(...tasks), () => undefined)
-    const fault = proxies.probe({ ...route, taskIds: ['t1'] })
+    const result = proxies.probe({ ...route, taskIds: ['t1'] })
     for (const load of loads) load()
-    return fault
+    return result
   }
-  for (const httpStatus of [200, 404, 503]) assert.equal(await probe(httpStatus, task(1)), undefined)
-  assert.equal(await probe(502, task(1)), 'answers with 502 Bad Gateway')
-  assert.equal(await probe(503), 'knows no task of the route')
-  assert.equal(await probe(200, task(1), task(2)), 'still sends requests to an old task')
+  for (const httpStatus of [200, 404, 503])
+    assert.deepEqual(await probe(httpStatus, task(1)), { status: httpStatus })
+  assert.deepEqual(await probe(502, task(1)), { status: 502, fault: 'answers with 502 Bad Gateway' })
+  assert.deepEqual(await probe(503), { fault: 'knows no task of the route' })
+  assert.deepEqual(await probe(200, task(1), task(2)), { fault: 'still sends requests to an old task' })
 })
 
 test('a probe names the scheme that a task speaks, if its route has another', async () => {
@@ -135,9 +136,9 @@ test('a probe names the scheme that a task speaks, if its route has another', as
     const { proxies, loads } = node(httpStatus, schemes)
     proxies.setSites(sites)
     proxies.setTables(tablesOf(task(1)), () => undefined)
-    const fault = proxies.probe({ ...route, taskIds: ['t1'] })
+    const result = proxies.probe({ ...route, taskIds: ['t1'] })
     for (const load of loads) load()
-    return fault
+    return result.then(({ fault }) => fault)
   }
   assert.equal(
     await probe(400, 'https'),

@@ -1,0 +1,83 @@
+import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
+import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
+import type { Service } from '../../../model/objects.js'
+import { isSite, routesOf } from '../../../model/sites.js'
+import { isLive, newestTask, servesAsDesired } from '../../../model/task-predicates.js'
+import { isUpdating } from '../../../model/update-state.js'
+import type { CalleeOf } from '../../../wire/rpc/index.js'
+import { OutageWatch, pollMs } from './outage.js'
+import { mustWork, probe, recordAnswers, urlsOf, type Answer } from './probe.js'
+import { readTraffic } from './traffic.js'
+
+/** The gaps between the probes of a route that has never worked. They grow with the age of its newest task. */
+const learning = { firstMs: 1000, maxMs: 600_000, shareOfAge: 1 / 2 }
+/** A node takes only a few probes at once, and deployments need some. */
+const probesAtOnce = 4
+
+/**
+ * Control loop that keeps `Service.workingUrls` and `Service.outage`. It probes a site only until each route has
+ * worked, and while the site fails.
+ */
+export function outageLoop(calleeOf: CalleeOf): LoopFactory {
+  return ({ store, newQueue, readEach }) => {
+    const { view, clock } = store
+    const [polls, sites] = [newQueue(), newQueue()]
+    /** By service ID. */
+    const watches = new Map<string, OutageWatch>()
+    const isProven = (service: Service) => urlsOf(service).every((url) => mustWork(service, url))
+
+    function track(service: Service): void {
+      if (!watches.has(service.id)) watches.set(service.id, new OutageWatch())
+      if (!isProven(service)) sites.addAfter(service.id, learning.firstMs)
+      polls.addAfter(wholeCluster, pollMs)
+    }
+
+    async function poll(): Promise<void> {
+      if (watches.size > 0) polls.addAfter(wholeCluster, pollMs)
+      for (const [id, lastMinute] of (await readTraffic(view, calleeOf, [...watches.keys()])).sites) {
+        const service = view.services.get(id)
+        if (service !== undefined && watches.get(id)?.hear(lastMinute, service)) sites.add(id)
+      }
+    }
+
+    async function examine(id: string, signal: AbortSignal): Promise<void> {
+      const [service, watch] = [view.services.get(id), watches.get(id)]
+      if (service === undefined) return
+      const tasks = view.tasks.by('service', id)
+      if (watch === undefined || !tasks.some(isLive))
+        return store.update((tx) => recordAnswers(tx, service, [], undefined))
+      const newest = newestTask(tasks.filter(servesAsDesired))
+      // Probes would count for or against a canary.
+      if (newest === undefined || isUpdating(service)) return watch.restart()
+      const answers: Answer[] = []
+      for (const route of routesOf(service.spec.Labels))
+        answers.push(await probe(view, calleeOf, service, route, 1))
+      signal.throwIfAborted()
+      const outage = watch.judge(service, answers, clock.nowMs())
+      await store.update((tx) => recordAnswers(tx, service, answers, outage))
+      const gapMs = learning.firstMs + (clock.nowMs() - statusTimeMs(newest)) * learning.shareOfAge
+      if (!isProven(view.services.get(id) ?? service)) sites.addAfter(id, Math.min(gapMs, learning.maxMs))
+    }
+
+    readEach('services', view.services.by('http', 'site'), track)
+    return {
+      name: 'outages',
+      onChange({ table, id, before, after }) {
+        if (table === 'services') {
+          if (after !== undefined && isSite(after.spec.Labels)) track(after)
+          else if (watches.delete(id)) sites.add(id)
+        } else if (table === 'tasks' && after !== undefined && watches.has(after.serviceId ?? '')) {
+          const service = view.services.get(after.serviceId)
+          if (service && servesAsDesired(after) && !(before && servesAsDesired(before))) track(service)
+        }
+      },
+      tick() {
+        for (const key of polls.take()) polls.run(key, poll)
+        for (const id of sites.take()) {
+          if (sites.startedWithin(pollMs) >= probesAtOnce) sites.addAfter(id, learning.firstMs)
+          else sites.run(id, (signal) => examine(id, signal))
+        }
+      },
+    }
+  }
+}

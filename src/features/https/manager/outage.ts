@@ -1,0 +1,91 @@
+// Decides whether a site is out of order. Pure.
+import { problemId } from '../../../manager/problems/problem.js'
+import type { Service } from '../../../model/objects.js'
+import type { Outage, Traffic } from '../../../model/sites.js'
+import { isError, mustWork, type Answer } from './probe.js'
+
+export const pollMs = 15_000
+/** How long a site may fail before it has an outage. */
+const patienceMs = 120_000
+/** The same for 503, with which applications say that they are starting. */
+export const warmUpMs = 180_000
+/** While most requests fail, one lucky probe ends nothing. */
+const healingMs = 2.5 * pollMs
+/** Fewer requests in a minute may be Skep's own probes of one route. */
+const minRequests = 10
+/** How many polls make a site's usual traffic, and how many later ones may hold the start of an outage. */
+const [usualPolls, mixedPolls] = [4, 4]
+
+export const isUnavailable = (answer: { readonly status?: number } | undefined): boolean =>
+  answer?.status === 503
+
+/** Outlasts deployments, so that an accepted maintenance page stays accepted. */
+export const outageId = ({ id, outage }: Service): string => problemId('outage', id, outage?.sinceMs)
+
+/** Whether the stored outage stands for this error too. An accepted maintenance page must not hide a broken release. */
+export const covers = (outage: Outage | undefined, error: Answer | undefined): boolean =>
+  outage !== undefined && (error === undefined || isUnavailable(outage.answer) === isUnavailable(error))
+
+export const newOutage = (sinceMs: number, error: Answer | undefined): Outage => ({
+  sinceMs,
+  ...(error?.status !== undefined && { answer: { url: error.url, status: error.status } }),
+})
+
+const successes = ({ requests, errors }: Traffic) => requests - errors
+const mostlyFails = (traffic: Traffic) => traffic.errors > successes(traffic)
+
+/**
+ * Follows one site. Any client can provoke errors, so they count only if Skep's own request fails too, or if they have
+ * taken the place of the usual successes. All times are cluster time.
+ */
+export class OutageWatch {
+  #lastMinute: Traffic = { requests: 0, errors: 0 }
+  /** The last polls before most requests failed, oldest first. */
+  #earlier: readonly Traffic[] = []
+  #sinceMs: number | undefined
+  #failedAtMs = -Infinity
+
+  /** Takes the counts of a poll. @returns whether the site needs a probe. */
+  hear(lastMinute: Traffic, { workingUrls = [], outage }: Service): boolean {
+    this.#lastMinute = lastMinute
+    if (!mostlyFails(lastMinute)) {
+      this.#earlier = [...this.#earlier, lastMinute].slice(-(usualPolls + mixedPolls))
+      this.restart()
+    }
+    const isSuspect = mostlyFails(lastMinute) && (workingUrls.length > 0 || lastMinute.errors >= minRequests)
+    return isSuspect || outage !== undefined
+  }
+
+  /** Gives the site its full time again. */
+  restart(): void {
+    this.#sinceMs = undefined
+  }
+
+  /** Takes an answer for each route. @returns the outage that the service must have from now on. */
+  judge(service: Service, answers: readonly Answer[], nowMs: number): Outage | undefined {
+    const { outage } = service
+    const isFailing = mostlyFails(this.#lastMinute)
+    const hasVisitors = isFailing && this.#lastMinute.errors >= minRequests * answers.length
+    const error = answers.find((one) => isError(one) && (hasVisitors || mustWork(service, one.url)))
+    // A new leader does not know the usual traffic.
+    const failsVisitors = isFailing && (outage ? outage.answer === undefined : this.#hasLostSuccesses())
+    if (error === undefined && !failsVisitors) {
+      if (isFailing && nowMs - this.#failedAtMs < healingMs) return outage
+      this.restart()
+      return answers.some(({ status }) => status === undefined) ? outage : undefined
+    }
+    this.#failedAtMs = nowMs
+    this.#sinceMs = covers(outage, error) || !isFailing ? undefined : (this.#sinceMs ?? nowMs)
+    const hasLasted = nowMs - (this.#sinceMs ?? nowMs) >= (isUnavailable(error) ? warmUpMs : patienceMs)
+    return hasLasted ? newOutage(nowMs, error) : outage
+  }
+
+  #hasLostSuccesses(): boolean {
+    const [now, usual] = [this.#lastMinute, this.#earlier.slice(0, -mixedPolls)]
+    const isReplaced = (then: Traffic) => {
+      const half = successes(then) / 2
+      return half >= minRequests && successes(now) < half && now.errors - then.errors > half
+    }
+    return usual.length === usualPolls && usual.every(isReplaced)
+  }
+}

@@ -1,0 +1,74 @@
+import { isDeepStrictEqual } from 'node:util'
+import { errorText } from '../../../model/errors.js'
+import { hostnameOf, type Service } from '../../../model/objects.js'
+import { isSimulatedNode } from '../../../model/simulated-nodes.js'
+import { routesOf, urlOf, type Outage, type SitePlace } from '../../../model/sites.js'
+import { runsAsDesired } from '../../../model/task-predicates.js'
+import type { Tx, View } from '../../../store/store.js'
+import type { CalleeOf } from '../../../wire/rpc/index.js'
+import { probeCall, type ProbeResult } from '../calls.js'
+import { failureText } from './plan.js'
+import { proxyNodes } from './proxy-state.js'
+
+/** The result of a request for one route. Its `fault` names the proxy. */
+export type Answer = ProbeResult & { readonly url: string }
+
+/** 501 only says that the server takes no GET. */
+export const isError = ({ status = 0 }: ProbeResult): boolean => status >= 500 && status !== 501
+export const works = (result: ProbeResult): boolean =>
+  result.status !== undefined && result.fault === undefined && !isError(result)
+
+/**
+ * Sends a request through several proxies, and returns the worst answer. One node's answer is enough.
+ * @param maxProxies a swarm may have a proxy on every node.
+ */
+export async function probe(
+  view: View,
+  calleeOf: CalleeOf,
+  { id, spec }: Service,
+  { host, path }: SitePlace,
+  maxProxies = 3,
+): Promise<Answer> {
+  const taskIds = view.tasks.by('service', id).flatMap((task) => (runsAsDesired(task) ? task.id : []))
+  let silence = 'no proxy is running on a node that is ready'
+  const asked = proxyNodes(view)
+    .slice(0, maxProxies)
+    .map(async (node): Promise<ProbeResult | readonly []> => {
+      // A simulated node has no network, and its tasks succeed at everything.
+      if (isSimulatedNode(node)) return {}
+      const proxy = `the proxy on ${hostnameOf(node)}`
+      try {
+        const { fault, status } = await calleeOf(node.id).call(probeCall, { host, path, taskIds })
+        return { ...(status && { status }), ...(fault && { fault: failureText(`${proxy} ${fault}`) }) }
+      } catch (error) {
+        silence = failureText(`cannot ask ${proxy}: ${errorText(error)}`)
+        return []
+      }
+    })
+  const results = (await Promise.all(asked)).flat()
+  const worst = results.find(({ fault }) => fault) ?? results.find(isError) ?? results[0]
+  return { ...(worst ?? { fault: silence }), url: urlOf({ host, path }, spec.Labels) }
+}
+
+export const urlsOf = ({ spec: { Labels } }: Service): readonly string[] =>
+  routesOf(Labels).map((route) => urlOf(route, Labels))
+
+/** Whether an error of this URL is news. Some working applications answer their root with 5xx. */
+export const mustWork = ({ workingUrls = [], outage }: Service, url: string): boolean =>
+  workingUrls.includes(url) || outage?.answer?.url === url
+
+/** Stores which routes have worked, and the outage, unless the service has changed since it was `probed`. */
+export function recordAnswers(
+  tx: Tx,
+  probed: Service,
+  answers: readonly Answer[],
+  outage: Outage | undefined,
+): void {
+  const service = tx.services.get(probed.id)
+  if (service?.specVersion !== probed.specVersion) return
+  const { id, workingUrls: known = [] } = service
+  const proven = new Set([...known, ...answers.filter(works).map(({ url }) => url)])
+  const workingUrls = urlsOf(service).filter((url) => proven.has(url))
+  if (!isDeepStrictEqual(workingUrls, known)) tx.update('services', id, { workingUrls })
+  if (outage !== probed.outage) tx.update('services', id, { outage })
+}

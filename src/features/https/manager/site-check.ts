@@ -1,0 +1,73 @@
+import { inTurns } from '../../../env/in-turns.js'
+import type { DeploymentCheck, Objection } from '../../../manager/deployments/check.js'
+import type { ManagerContext } from '../../../manager/part.js'
+import { clusterOf } from '../../../model/cluster-of.js'
+import type { Service } from '../../../model/objects.js'
+import { isSite, routesOf, slowStartMs, urlOf } from '../../../model/sites.js'
+import { covers, isUnavailable, newOutage, outageId, warmUpMs } from './outage.js'
+import { isError, mustWork, probe, recordAnswers, type Answer } from './probe.js'
+import { siteStates } from './problems.js'
+
+const sitesAtOnce = 2
+
+/**
+ * Objects to a deployment while a route does not reach its tasks, or one that has worked answers with 5xx. It tries
+ * the unchanged sites too, because a change of their database can break them.
+ */
+export function siteCheck({
+  env,
+  store,
+  calleeOf,
+}: Pick<ManagerContext, 'env' | 'store' | 'calleeOf'>): DeploymentCheck {
+  const { view } = store
+  const isAccepted = (service: Service) =>
+    clusterOf(view)?.acknowledgements?.some(({ id }) => id === outageId(service)) === true
+
+  /** Skips the routes without tasks or a proxy, because the status already names that. */
+  async function answersOf(service: Service, signal: AbortSignal): Promise<readonly Answer[]> {
+    const { Labels } = service.spec
+    const served = siteStates({ view, unixMs: env.nowMs() }, service)
+      .filter(({ tasks, failure }) => tasks > 0 && failure?.cause !== 'no-proxy')
+      .map(({ url }) => url)
+    const answers = []
+    for (const route of routesOf(Labels).filter((one) => served.includes(urlOf(one, Labels)))) {
+      answers.push(await probe(view, calleeOf, service, route))
+      signal.throwIfAborted()
+    }
+    return answers
+  }
+
+  return async ({ deployment, services, checkedForMs }, signal) => {
+    async function check(service: Service): Promise<Objection | undefined> {
+      const { outage, spec } = service
+      const objection = (text: string, isFinal: boolean): Objection => ({
+        cause: { kind: 'site', serviceName: spec.Name ?? '', text },
+        isFinal,
+      })
+      // After the verdict, the outage loop probes such a site.
+      if (outage !== undefined && deployment.attempt?.state !== 'running')
+        return isAccepted(service) ? undefined : objection('its site still fails', true)
+      const answers = await answersOf(service, signal)
+      const bad = answers.filter(
+        (one) => one.fault !== undefined || (isError(one) && mustWork(service, one.url)),
+      )
+      const first = bad.find((one) => !(isError(one) && covers(outage, one) && isAccepted(service)))
+      const isFinal = checkedForMs >= (isUnavailable(first) ? warmUpMs : slowStartMs)
+      const isNew = isFinal && first !== undefined && first.fault === undefined && !covers(outage, first)
+      const kept = bad.length > 0 ? outage : undefined
+      await store.update((tx) =>
+        recordAnswers(tx, service, answers, isNew ? newOutage(tx.clusterMs, first) : kept),
+      )
+      if (first === undefined) return undefined
+      return objection(
+        first.fault
+          ? `${first.url} does not reach it: ${first.fault}`
+          : `${first.url} answers with ${first.status}`,
+        isFinal,
+      )
+    }
+    const sites = services.filter(({ spec }) => isSite(spec.Labels))
+    const objections = (await Promise.all(inTurns(sites, sitesAtOnce, check))).flatMap((one) => one ?? [])
+    return objections.find(({ isFinal }) => isFinal) ?? objections[0]
+  }
+}

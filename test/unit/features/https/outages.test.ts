@@ -1,0 +1,166 @@
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { noCounts, probeCall, trafficCall } from '../../../../src/features/https/calls.js'
+import { outageLoop } from '../../../../src/features/https/manager/outage-loop.js'
+import { outageProblems } from '../../../../src/features/https/manager/problems.js'
+import { siteCheck } from '../../../../src/features/https/manager/site-check.js'
+import { LoopRunner } from '../../../../src/manager/loop/loop.js'
+import { existingCluster } from '../../../../src/model/cluster-of.js'
+import type { Deployment } from '../../../../src/model/objects.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { handle } from '../../../../src/wire/rpc/index.js'
+import { aCluster, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
+import { calleeServing } from '../../../lib/calls.js'
+import { instantStore } from '../../../lib/instant-store.js'
+import { runFor } from '../../../lib/run-for.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+
+const deployment: Deployment = {
+  id: 'd',
+  version: 1,
+  createdAtMs: 0,
+  updatedAtMs: 0,
+  stack: 'shop',
+  number: 1,
+  setAtMs: 0,
+  networks: [],
+  services: [],
+  dependencies: [],
+  attempt: { state: 'running', startedAtMs: 0, services: [], pruned: [] },
+}
+
+/** A site whose root has answered with this status for five minutes. The proxy counts the probes too. */
+async function aSite(t: TestContext, status = 200) {
+  const env = new SimulatedEnv()
+  const store = instantStore(env)
+  /** `good` and `bad` are the visitors' requests in a minute. */
+  let now = { status, good: 0, bad: 0 }
+  const probes: { atMs: number; status: number }[] = []
+  const calleeOf = (nodeId: string) =>
+    calleeServing(nodeId, [
+      handle(probeCall, () => {
+        probes.push({ atMs: env.monotonicMs(), status: now.status })
+        return { status: now.status, ...(now.status === 502 && { fault: 'answers with 502' }) }
+      }),
+      handle(trafficCall, () => {
+        const own = probes.filter(({ atMs }) => atMs > env.monotonicMs() - 60_000)
+        const errors = now.bad + own.filter((one) => one.status >= 500).length
+        const lastMinute = { ...noCounts, requests: now.good + now.bad + own.length, errors }
+        return { tasks: [{ id: 'web', serviceId: 'web', judged: noCounts, lastMinute }], silent: [] }
+      }),
+    ])
+  await store.update((tx) => {
+    tx.create('clusters', newObject(aCluster()))
+    tx.create('nodes', newObject(aNode({ id: 'n', description: { Hostname: 'n' } })))
+    for (const [id, labels] of Object.entries({
+      web: { 'skep.http': 'a.test:80' },
+      proxy: { 'skep.http.proxy': 'true' },
+    })) {
+      const running = { state: TaskState.Running, timestampMs: 0, appliedAtMs: tx.clusterMs, message: '' }
+      const serviceAnnotations = { name: id, labels }
+      tx.create('services', newObject(aService({ id, spec: { Name: id, Labels: labels } })))
+      tx.create(
+        'tasks',
+        newObject(aTask({ id, serviceId: id, nodeId: 'n', status: running, serviceAnnotations })),
+      )
+    }
+  })
+  const runner = new LoopRunner(env, store, [outageLoop(calleeOf)])
+  runner.start()
+  t.after(() => runner.stop())
+  const web = () => store.view.services.get('web') ?? assert.fail()
+  const problem = () => outageProblems(web())[0]
+  await runFor(env, 300_000)
+  return {
+    store,
+    probes,
+    problem,
+    /** Returns the site's problem after some seconds of this behaviour. */
+    async after(seconds: number, behaviour: Partial<typeof now>) {
+      now = { status: 200, good: 0, bad: 0, ...behaviour }
+      await runFor(env, 1000 * seconds)
+      return problem()?.text
+    },
+    /** Returns the verdict on a deployment that has been checked for some seconds. */
+    async check(seconds: number, answer: number) {
+      now.status = answer
+      const trial = { deployment, services: [web()], checkedForMs: 1000 * seconds }
+      const objection = await siteCheck({ env, store, calleeOf })(trial, t.signal)
+      return objection ? `${objection.isFinal ? 'fails' : 'waits'}: ${objection.cause.text}` : 'passes'
+    },
+  }
+}
+
+const failing = 'the site web keeps failing: https://a.test answers with 500'
+
+test('a site that mostly fails for minutes has a problem until it works, also without visitors', async (t) => {
+  const { after, probes } = await aSite(t)
+  assert.equal(probes.length, 1)
+  assert.equal(await after(110, { status: 500, good: 1, bad: 15 }), undefined)
+  assert.equal(await after(30, { status: 500, good: 1, bad: 15 }), failing)
+  assert.equal(await after(15, { good: 1, bad: 15 }), failing, 'one lucky probe')
+  assert.equal(await after(600, { status: 500 }), failing)
+  assert.equal(await after(15, { good: 15 }), undefined)
+})
+
+test('a warm-up, a bot, or a root that has never worked is no problem', async (t) => {
+  const { after } = await aSite(t)
+  assert.equal(await after(170, { status: 503, bad: 100 }), undefined)
+  for (const traffic of [
+    { bad: 500 },
+    { good: 100 },
+    { good: 100, bad: 500 },
+    { good: 100, bad: 30 },
+    { bad: 30 },
+  ])
+    assert.equal(await after(300, traffic), undefined, JSON.stringify(traffic))
+  const odd = await aSite(t, 500)
+  assert.equal(await odd.after(600, { status: 500 }), undefined)
+  assert.equal(await odd.check(0, 500), 'passes')
+  assert.equal(await odd.after(150, { status: 500, bad: 15 }), failing)
+})
+
+test('errors that replace the usual successes are a problem, although the root works', async (t) => {
+  const { after } = await aSite(t)
+  await after(180, { good: 100 })
+  assert.equal(
+    await after(150, { good: 10, bad: 90 }),
+    'the site web keeps failing: most requests end with 5xx',
+  )
+  assert.equal(await after(15, { good: 100 }), undefined)
+})
+
+test('a deployment fails if a working site keeps failing, and its repair ends the problem at once', async (t) => {
+  const { check, problem } = await aSite(t)
+  assert.equal(await check(59, 500), 'waits: https://a.test answers with 500')
+  assert.equal(problem(), undefined)
+  assert.equal(
+    await check(60, 502),
+    'fails: https://a.test does not reach it: the proxy on n answers with 502',
+  )
+  assert.equal(await check(60, 500), 'fails: https://a.test answers with 500')
+  assert.equal(problem()?.text, failing)
+  assert.match(await check(0, 500), /^waits/)
+  assert.deepEqual([await check(0, 404), problem()], ['passes', undefined])
+})
+
+test('an accepted maintenance page passes deployments, and hides no other error', async (t) => {
+  const { store, after, check, problem } = await aSite(t)
+  assert.match(await check(179, 503), /^waits/)
+  assert.match(await check(180, 503), /^fails/)
+  const { id, services } = problem() ?? assert.fail()
+  await store.update((tx) =>
+    tx.update('clusters', existingCluster(tx).id, { acknowledgements: [{ id, services, atMs: 0 }] }),
+  )
+  await after(600, { status: 503, bad: 100 })
+  assert.deepEqual([await check(0, 503), problem()?.id], ['passes', id])
+  assert.match(await check(60, 500), /^fails/)
+  assert.notEqual(problem()?.id, id)
+})
+
+test('a site that is scaled to zero has no outage', async (t) => {
+  const { store, after, check } = await aSite(t)
+  await check(60, 500)
+  await store.update((tx) => tx.remove('tasks', 'web'))
+  assert.equal(await after(20, { status: 500 }), undefined)
+})
