@@ -6,8 +6,6 @@ import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { SiteBed, siteNeeds, succeeded } from './site-bed.js'
 
-const requestsPerSecond = 50
-
 describe('updates that are judged by their traffic', { skip: needs(...siteNeeds) }, () => {
   let bed: SiteBed
 
@@ -43,7 +41,12 @@ describe('updates that are judged by their traffic', { skip: needs(...siteNeeds)
   }
 
   /** Runs a deployment while a client sends requests at a steady rate, to each of the paths in turn. */
-  async function underLoad(t: TestContext, action: () => ReturnType<typeof deploy>, paths = ['/']) {
+  async function underLoad(
+    t: TestContext,
+    action: () => ReturnType<typeof deploy>,
+    paths = ['/'],
+    requestsPerSecond = 50,
+  ) {
     // Without a limit, one slow moment causes a flood of TLS handshakes, from which a small machine never recovers.
     const agent = Object.assign(new Agent({ keepAlive: true, maxSockets: 8 }), {
       createConnection: () => bed.connect(bed.via, 'shop.test'),
@@ -110,6 +113,12 @@ describe('updates that are judged by their traffic', { skip: needs(...siteNeeds)
   })
 
   test('a single replica is rolled back as fast', (t) => rollsBack(t, { replicas: 1 }))
+
+  test('three requests a second are enough to roll it back', async (t) => {
+    const { code, output } = await underLoad(t, () => deploy('bad', { replicas: 1 }), ['/'], 3)
+    assert.equal(code, 2, output)
+    assert.match(output, /rolled back because (\d+) of \1 requests failed/)
+  })
 
   test('a good release stays although every second request provokes an error', async (t) => {
     const { code, output } = await underLoad(t, () => deploy('v4', { replicas: 1 }), ['/', '/error'])

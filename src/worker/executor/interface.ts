@@ -134,8 +134,12 @@ export interface ProxyLink {
   mount(): Promise<FileMount>
   /** Gives the proxy its newest configuration. Resolves when the proxy uses it, or does not run. */
   reload(signal: AbortSignal): Promise<void>
-  /** Sends a GET request to the proxy's own entry point. @returns the status of its response. */
-  ask(url: URL, signal: AbortSignal, passesGuards?: boolean): Promise<number>
+  /** Sends a GET request to the proxy's own entry point. */
+  ask(
+    url: URL,
+    signal: AbortSignal,
+    passesGuards?: boolean,
+  ): Promise<{ readonly status: number; readonly location?: string | undefined }>
   /** Returns the proxy's metrics in Prometheus' text format. @throws if it serves none. */
   metrics(signal: AbortSignal): Promise<string>
   /** Returns the schemes, such as `http`, in which a task's port answers the proxy. */

@@ -81,7 +81,7 @@ export class SimulatedProxies {
       const metrics = () => Promise.resolve(known()?.metrics ?? '')
       return Object.assign(controllerOf(task, dependencies), {
         listening: reload,
-        proxy: link && { reload, metrics, ask: () => Promise.resolve(200) },
+        proxy: link && { reload, metrics, ask: () => Promise.resolve({ status: 200 }) },
       })
     }
     return executor

@@ -8,7 +8,14 @@ import { ErrorBoundary, type FailureSink } from '../../../env/error-boundary.js'
 import type { NetworkTables } from '../../../model/data-path.js'
 import { errorText } from '../../../model/errors.js'
 import type { Route } from '../../../model/labels/http.js'
-import { isProxy, isSamePlace, proxyNetwork, type ChainAndKey, type Sites } from '../../../model/sites.js'
+import {
+  isProxy,
+  isSamePlace,
+  proxyNetwork,
+  type ChainAndKey,
+  type SitePlace,
+  type Sites,
+} from '../../../model/sites.js'
 import { isLive } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { ProxyRoutes } from '../../../worker/agent/part.js'
@@ -127,7 +134,10 @@ export class Proxies implements ProxyRoutes {
     return withDeadline(this.#env, probeTimeoutMs, async (late) => {
       try {
         await proxy.reload(late)
-        const status = await proxy.ask(url, late, isGuarded(site))
+        const { status, location } = await proxy.ask(url, late, isGuarded(site))
+        // Many applications only redirect at their root. The next request lacks the key, because a task has chosen its path.
+        const next = status < 400 ? this.#ownPage(place, url, location) : undefined
+        if (next !== undefined) return { status: (await proxy.ask(next, late)).status }
         const spoken = schemeErrors.includes(status)
           ? await proxy.schemesAt(first.task.addresses[0] ?? '', first.route.port)
           : []
@@ -141,6 +151,15 @@ export class Proxies implements ProxyRoutes {
         return { fault: `gives no answer${why}` }
       }
     })
+  }
+
+  /** Returns the target of a redirect from `url`, if the same route serves it. */
+  #ownPage({ host, path }: SitePlace, url: URL, location: string | undefined): URL | undefined {
+    const next = location && URL.canParse(location, url.href) ? new URL(location, url) : undefined
+    if (next?.origin !== url.origin || !next.pathname.startsWith(path)) return undefined
+    const takesIt = (other: SitePlace) =>
+      other.host === host && other.path.length > path.length && next.pathname.startsWith(other.path)
+    return this.#sites?.services.some(({ places }) => places.some(takesIt)) ? undefined : next
   }
 
   /** Returns the links to the proxies that run, by task ID. */

@@ -72,9 +72,9 @@ export class TraefikLink implements ProxyLink {
     }
   }
 
-  async ask(url: URL, signal: AbortSignal, passesGuards = false): Promise<number> {
+  async ask(url: URL, signal: AbortSignal, passesGuards = false): ReturnType<ProxyLink['ask']> {
     const response = await this.#get(url, signal, passesGuards)
-    return response.destroy().statusCode ?? 0
+    return { status: response.destroy().statusCode ?? 0, location: response.headers.location }
   }
 
   async metrics(signal: AbortSignal): Promise<string> {
@@ -123,7 +123,7 @@ export class TraefikLink implements ProxyLink {
         'User-Agent': 'skep',
         ...(withKey && { [keyHeader]: this.#written?.key ?? '' }),
       }
-      get({ path: url.pathname, headers, signal, createConnection: () => stream }, resolve).on(
+      get({ path: url.pathname + url.search, headers, signal, createConnection: () => stream }, resolve).on(
         'error',
         reject,
       )
@@ -134,7 +134,7 @@ export class TraefikLink implements ProxyLink {
   #hasMarker(path: string, signal: AbortSignal): Promise<boolean> {
     // While the container starts, its namespace may not exist yet, or have no loopback address.
     return this.ask(new URL(path, 'http://localhost'), signal, true).then(
-      (status) => status === markerStatus,
+      ({ status }) => status === markerStatus,
       () => false,
     )
   }

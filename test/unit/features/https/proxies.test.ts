@@ -48,7 +48,7 @@ function tablesOf(...tasks: DataPathEndpoint[]): NetworkTables {
 }
 
 /** A node with a running proxy, which loads its file when the test calls one of `loads`. */
-function node(httpStatus = 200, schemes: readonly string[] = []) {
+function node(httpStatus = 200, schemes: readonly string[] = [], location?: string) {
   const env = new SimulatedEnv()
   const loads: (() => void)[] = []
   const status = { state: TaskState.Running, timestampMs: 0, message: '' }
@@ -64,7 +64,8 @@ function node(httpStatus = 200, schemes: readonly string[] = []) {
       protections: ['loaded'],
       metrics: () => Promise.resolve(''),
       schemesAt: () => Promise.resolve(schemes),
-      ask: () => Promise.resolve(httpStatus),
+      ask: ({ pathname }: URL) =>
+        Promise.resolve(pathname === '/' ? { status: httpStatus, location } : { status: 500 }),
       reload: (signal: AbortSignal) => abortable(signal, new Promise<void>((resolve) => loads.push(resolve))),
     },
   })
@@ -129,6 +130,23 @@ test('a probe succeeds only if a task that it names has answered', async () => {
   assert.deepEqual(await probe(502, task(1)), { status: 502, fault: 'answers with 502 Bad Gateway' })
   assert.deepEqual(await probe(503), { fault: 'knows no task of the route' })
   assert.deepEqual(await probe(200, task(1), task(2)), { fault: 'still sends requests to an old task' })
+})
+
+test('a probe follows a redirect only within its route', async () => {
+  const api = { ...site, serviceId: 'api', places: [{ host: 'a.test', path: '/api' }] }
+  for (const [location, status] of Object.entries({
+    '/login': 500,
+    '/api/x': 302,
+    '//b.test/x': 302,
+    '//[': 302,
+  })) {
+    const { proxies, loads } = node(302, [], location)
+    proxies.setSites({ ...sites, services: [site, api] })
+    proxies.setTables(tablesOf(task(1)), () => undefined)
+    const result = proxies.probe({ ...route, taskIds: ['t1'] })
+    for (const load of loads) load()
+    assert.deepEqual(await result, { status }, location)
+  }
 })
 
 test('a probe names the scheme that a task speaks, if its route has another', async () => {
