@@ -13,6 +13,7 @@ import { dataReleaseLoop } from './data/release-loop.js'
 import { dataMarkLoop } from './data/mark-loop.js'
 import { dataSearchLoop } from './data/search-loop.js'
 import { deploymentLoop } from './deployments/deployment-loop.js'
+import { initCheck } from './deployments/init-check.js'
 import { Dispatcher, type HostProbe } from './dispatcher/index.js'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
@@ -430,7 +431,7 @@ export class Manager implements ManagerContext {
       dataMarkLoop(markThrough(calleeOf)),
       firstFailureLoop((...request) => this.logs(...request)),
       overlapLoop((nodeId, taskId, signal) => calleeOf(nodeId).call(overlapCall, { taskId }, { signal })),
-      deploymentLoop(parts.flatMap((part) => part.deploymentCheck?.(this) ?? [])),
+      deploymentLoop([initCheck(this.view), ...parts.flatMap((part) => part.deploymentCheck?.(this) ?? [])]),
       versionLoop,
       acknowledgementLoop(this),
       ...parts.flatMap((part) => part.loops?.(this) ?? []),

@@ -9,7 +9,7 @@ export const causeKinds = [
   'crashing',
   'exiting',
   'image-denied',
-  'data',
+  'half-initialized',
   'memory',
   'site',
   'changed',

@@ -365,9 +365,8 @@ test('skep deploy keeps a service with its data and its image', async (t) => {
     assert.equal(code, 0, stderr)
   })
 
-  await t.test('a new task with data that fails gives exit code 2, although its successor runs', async () => {
-    const deploy = () => deployDatabase('half', 'labels: { skep.sim.health: healthy@1s }')
-    const deployed = deploy()
+  await t.test('a first start that fails before it has written anything fails no deployment', async () => {
+    const deployed = deployDatabase('half', 'labels: { skep.sim.health: healthy@1s }')
     const filters = encodeURIComponent('{"name":["half_db"]}')
     await eventually('the kill of the first container', async () => {
       const [first] = (await skepd.request('GET', `/containers/json?filters=${filters}`)).json() as {
@@ -377,12 +376,7 @@ test('skep deploy keeps a service with its data and its image', async (t) => {
     })
     const { code, stdout, stderr } = await deployed
     assert.match(stdout, /half_db +converged +1 of 1\n$/)
-    assert.match(
-      stderr,
-      /^half_db: task \w+ failed: task: non-zero exit \(137\)\nhalf_db has recovered, but /m,
-    )
-    assert.equal(code, 2)
-    assert.equal((await deploy()).code, 0)
+    assert.equal(code, 0, stderr)
   })
 })
 

@@ -80,7 +80,7 @@ describe('reaching tasks, on three hosts', { skip: needs(...siteNeeds) }, () => 
     )
     const { code, stdout, stderr } = await broken
     t.diagnostic(`${stdout}${stderr}exit ${code}`)
-    assert.match(stderr, /^! http:\/\/c\.test does not reach c_web: the proxy on \S+ answers with 502/m)
+    assert.match(stderr, /^! c_web: http:\/\/c\.test does not reach it: the proxy on \S+ answers with 502/m)
     assert.ok(code !== 0 && !stdout.includes(' is at '))
     await bed.docker('stack rm a b c')
   })

@@ -15,7 +15,6 @@ import { placementOperations } from '../../routes/schema/placement.js'
 import { pruneOperation } from '../../routes/schema/prune.js'
 import { recoveryOperations } from '../../routes/schema/recovery.js'
 import { serviceOperations } from '../../routes/schema/services.js'
-import { probeOperation } from '../../routes/schema/sites.js'
 import { inspectDeployment } from '../../routes/schema/deployments.js'
 import { stackOperations } from '../../routes/schema/stacks.js'
 import { statusOperations } from '../../routes/schema/status.js'
@@ -60,7 +59,6 @@ export const routes = {
   'GET /skep/v1/path': pathOperations.compare,
   'GET /skep/v1/paths': pathOperations.find,
   'GET /skep/v1/services/{id}/history': historyOperations.history,
-  'GET /skep/v1/services/{id}/probe': probeOperation,
   'POST /skep/v1/services/{id}/rollback': historyOperations.rollback,
   'POST /skep/v1/services/{id}/run': cronOperations.run,
 

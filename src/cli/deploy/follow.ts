@@ -1,5 +1,6 @@
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import { argv, inline } from '../../model/shell.js'
+import { slowStartMs } from '../../model/sites.js'
 import type { DeploymentResponse, SwarmState } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
 import type { Output } from '../output.js'
@@ -9,7 +10,6 @@ import { listTasks, logTail } from './log-tail.js'
 import { readTimeoutMs, type DeployTimeout } from './timeout.js'
 import { awaitsCertificate, progressLines } from './progress.js'
 import { ProgressView } from './progress-view.js'
-import { slowStartMs, trySites } from './try-sites.js'
 
 type Api = Pick<DaemonClient, 'json' | 'open'>
 type Status = Pick<SwarmState, 'services' | 'problems' | 'warnings'>
@@ -64,7 +64,7 @@ export async function follow(
         quietUntilMs = Infinity
       }
     }
-    const slow = verdict.state === 'done' && status.problems.find(({ kind }) => kind === 'not-listening')
+    const slow = verdict.state === 'done' && passingProblem(status)
     if (slow && patientUntilMs === undefined) {
       patientUntilMs = timeout.nowMs + slowStartMs
       warn(`! ${slow.text}; waiting`)
@@ -81,10 +81,10 @@ export async function follow(
       for (const line of await timeout.ask(() => failureLines(api, followed, verdict))) console.error(line)
       return 'failed'
     }
-    const isServed = await trySites(api, sitesIn(status.services), timeout, output)
+    // The leader tries the sites only for the verdict on a stack.
+    if (followed.deploymentId !== undefined) showUrls(status, output)
     const isPruned = showPruned(verdict, output)
     const conclusion = conclude(followed, status)
-    if (!isServed) return 'failed'
     return isPruned ? conclusion : 'troubled'
   }
   for (const { serviceName, reason } of status.services)
@@ -115,9 +115,25 @@ async function failureLines(
     lines.push(
       `${serviceName}: the registry refuses its node. If the image is private, run 'docker login', and deploy with --with-registry-auth`,
     )
-  if (rollbackTo !== undefined)
+  if (kind === 'half-initialized') lines.push(`For the ways out, run ${inline(argv('skep status', name))}`)
+  else if (rollbackTo !== undefined)
     lines.push(`To go back, run ${inline(argv('skep history', name, { '--rollback': String(rollbackTo) }))}`)
   return lines
+}
+
+/** Finds a problem that may end soon: a task that does not listen yet, or an outage whose end the leader must notice. */
+function passingProblem({ services, problems }: Status) {
+  const isFailing = (name: string) =>
+    services.some((one) => one.serviceName === name && one.state === 'failing')
+  return problems.find(
+    (one) => one.kind === 'not-listening' || (one.kind === 'site' && one.services.some(isFailing)),
+  )
+}
+
+function showUrls({ services }: Status, output: Output): void {
+  for (const { serviceName, url, tasks, cause, certificate } of sitesIn(services))
+    if (tasks > 0 && cause !== 'no-proxy' && ['valid', 'off'].includes(certificate))
+      output.write(`${serviceName} is at ${url}\n`)
 }
 
 /** @returns whether all objects are gone. */

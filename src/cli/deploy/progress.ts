@@ -37,6 +37,8 @@ function describe(service: ServiceState): string {
     [word.padEnd(longestState), `${count} of ${desired}`, text].join('   ').trimEnd()
   if (outcome?.state === 'done' && awaitsCertificate(service))
     return row('running', desired, 'waits for its certificate')
+  // A stable service that is `failing` has recovered from a crash, unless its site has an outage.
+  if (outcome?.state === 'done' && state === 'failing' && service.sites) return row('running', desired)
   if (outcome?.state === 'done') return row(state === 'failing' ? 'converged' : state, desired)
   if (state === 'converged') return row(stability === 'monitoring' ? 'monitoring' : 'running', running)
   if (state === 'failing' && (stability === 'monitoring' || stability === 'stable'))

@@ -216,26 +216,27 @@ test('a deployment gives a site a minute to listen', async () => {
   assert.equal(await outcomeAfter(Infinity), 'troubled')
 })
 
-test('a deployment prints a URL only after a request has reached a task', async (t) => {
-  const errors = t.mock.method(console, 'error', () => undefined)
-  const resultAfter = async (failures: number, tasks = 1) => {
+test('a deployment prints a URL only if it is done, and the site has tasks', async (t) => {
+  t.mock.method(console, 'error', () => undefined)
+  const resultOf = async (state: string, tasks: number) => {
     const sites = [{ url: 'http://a.test', tasks, certificate: 'off' }]
-    const state = status({ services: [service('converged', 'stable', { sites })] })
-    const probe = () =>
-      failures-- > 0 ? { reached: false, reason: 'the proxy answers with 502' } : { reached: true }
-    const json = (_method: string, path: string) => Promise.resolve(path.includes('/probe') ? probe() : state)
+    const json = responding<unknown>(
+      { id: 'd', stack: 'shop', number: 1, state, pruned: [] },
+      status({ services: [service('converged', 'stable', { sites })] }),
+    )
     let text = ''
     const output: Output = { write: (more) => void (text += more) }
-    const outcome = await follow({ json, open: responding<never>(away) }, web, minutes(5), output)
+    const outcome = await follow(
+      { json, open: responding<never>(away) },
+      { ...web, deploymentId: 'd' },
+      minutes(5),
+      output,
+    )
     return [outcome, text.includes('shop_web is at http://a.test')]
   }
-  assert.deepEqual(await resultAfter(2), ['converged', true])
-  assert.deepEqual(await resultAfter(0, 0), ['converged', false])
-  assert.equal(errors.mock.callCount(), 0)
-  assert.deepEqual(await resultAfter(Infinity), ['failed', false])
-  assert.deepEqual(errors.mock.calls.at(-1)?.arguments, [
-    '! http://a.test does not reach shop_web: the proxy answers with 502',
-  ])
+  assert.deepEqual(await resultOf('done', 1), ['converged', true])
+  assert.deepEqual(await resultOf('done', 0), ['converged', false])
+  assert.deepEqual(await resultOf('failed', 1), ['failed', false])
 })
 
 test('after a lost response, a new plan shows whether the stack was stored', async () => {
