@@ -13,19 +13,19 @@ const SiteProbeSchema = Type.Object({
 })
 export type SiteProbe = Spec<typeof SiteProbeSchema>
 
-const ProbeResultSchema = Type.Object({
+const ProxyAnswerSchema = Type.Object({
   /** Why no wanted task has answered. It follows the words "the proxy". */
   fault: Type.Optional(Type.String()),
   /** Absent without a response. */
   status: Type.Optional(Type.Integer({ minimum: 0, maximum: 999 })),
 })
-export type ProbeResult = Spec<typeof ProbeResultSchema>
+export type ProxyAnswer = Spec<typeof ProxyAnswerSchema>
 
 /** Sends one request for a route through the node's proxy. */
 export const probeCall = defineNodeCall({
   name: 'probe-site',
   request: SiteProbeSchema,
-  reply: ProbeResultSchema,
+  reply: ProxyAnswerSchema,
   limits: { requestBytes: megabytes, replyBytes: kilobytes, timeoutMs: probeTimeoutMs + 3000, perPeer: 8 },
 })
 

@@ -221,7 +221,7 @@ test('a deployment prints a URL only if it is done, and the site has tasks', asy
   const resultOf = async (state: string, tasks: number) => {
     const sites = [{ url: 'http://a.test', tasks, certificate: 'off' }]
     const json = responding<unknown>(
-      { id: 'd', stack: 'shop', number: 1, state, pruned: [] },
+      { deploymentId: 'd', stackName: 'shop', deployment: 1, isRepaired: false, state, pruned: [] },
       status({ services: [service('converged', 'stable', { sites })] }),
     )
     let text = ''

@@ -6,7 +6,7 @@ import { isLive, newestTask, servesAsDesired } from '../../../model/task-predica
 import { isUpdating } from '../../../model/update-state.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
 import { OutageWatch, pollMs } from './outage.js'
-import { mustWork, probe, recordAnswers, urlsOf, type Answer } from './probe.js'
+import { mustWork, probe, recordAnswers, urlsOf, type RouteAnswer } from './probe.js'
 import { readTraffic } from './traffic.js'
 
 /** The gaps between the probes of a route that has never worked. They grow with the age of its newest task. */
@@ -49,7 +49,7 @@ export function outageLoop(calleeOf: CalleeOf): LoopFactory {
       const newest = newestTask(tasks.filter(servesAsDesired))
       // Probes would count for or against a canary.
       if (newest === undefined || isUpdating(service)) return watch.restart()
-      const answers: Answer[] = []
+      const answers: RouteAnswer[] = []
       for (const route of routesOf(service.spec.Labels))
         answers.push(await probe(view, calleeOf, service, route, 1))
       signal.throwIfAborted()

@@ -6,16 +6,16 @@ import { routesOf, urlOf, type Outage, type SitePlace } from '../../../model/sit
 import { runsAsDesired } from '../../../model/task-predicates.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
-import { probeCall, type ProbeResult } from '../calls.js'
+import { probeCall, type ProxyAnswer } from '../calls.js'
 import { failureText } from './plan.js'
 import { proxyNodes } from './proxy-state.js'
 
 /** The result of a request for one route. Its `fault` names the proxy. */
-export type Answer = ProbeResult & { readonly url: string }
+export type RouteAnswer = ProxyAnswer & { readonly url: string }
 
 /** 501 only says that the server takes no GET. */
-export const isError = ({ status = 0 }: ProbeResult): boolean => status >= 500 && status !== 501
-export const works = (result: ProbeResult): boolean =>
+export const isError = ({ status = 0 }: ProxyAnswer): boolean => status >= 500 && status !== 501
+export const works = (result: ProxyAnswer): boolean =>
   result.status !== undefined && result.fault === undefined && !isError(result)
 
 /**
@@ -28,12 +28,12 @@ export async function probe(
   { id, spec }: Service,
   { host, path }: SitePlace,
   maxProxies = 3,
-): Promise<Answer> {
+): Promise<RouteAnswer> {
   const taskIds = view.tasks.by('service', id).flatMap((task) => (runsAsDesired(task) ? task.id : []))
   let silence = 'no proxy is running on a node that is ready'
   const asked = proxyNodes(view)
     .slice(0, maxProxies)
-    .map(async (node): Promise<ProbeResult | readonly []> => {
+    .map(async (node): Promise<ProxyAnswer | readonly []> => {
       // A simulated node has no network, and its tasks succeed at everything.
       if (isSimulatedNode(node)) return {}
       const proxy = `the proxy on ${hostnameOf(node)}`
@@ -61,7 +61,7 @@ export const mustWork = ({ workingUrls = [], outage }: Service, url: string): bo
 export function recordAnswers(
   tx: Tx,
   probed: Service,
-  answers: readonly Answer[],
+  answers: readonly RouteAnswer[],
   outage: Outage | undefined,
 ): void {
   const service = tx.services.get(probed.id)

@@ -5,7 +5,7 @@ import { clusterOf } from '../../../model/cluster-of.js'
 import type { Service } from '../../../model/objects.js'
 import { isSite, routesOf, slowStartMs, urlOf } from '../../../model/sites.js'
 import { covers, isUnavailable, newOutage, outageId, warmUpMs } from './outage.js'
-import { isError, mustWork, probe, recordAnswers, type Answer } from './probe.js'
+import { isError, mustWork, probe, recordAnswers, type RouteAnswer } from './probe.js'
 import { siteStates } from './problems.js'
 
 const sitesAtOnce = 2
@@ -24,7 +24,7 @@ export function siteCheck({
     clusterOf(view)?.acknowledgements?.some(({ id }) => id === outageId(service)) === true
 
   /** Skips the routes without tasks or a proxy, because the status already names that. */
-  async function answersOf(service: Service, signal: AbortSignal): Promise<readonly Answer[]> {
+  async function answersOf(service: Service, signal: AbortSignal): Promise<readonly RouteAnswer[]> {
     const { Labels } = service.spec
     const served = siteStates({ view, unixMs: env.nowMs() }, service)
       .filter(({ tasks, failure }) => tasks > 0 && failure?.cause !== 'no-proxy')

@@ -21,7 +21,7 @@ import { TaskState } from '../../../model/task-state.js'
 import type { ProxyRoutes } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 import { TaskError, type ProxyContainer, type ProxyLink } from '../../../worker/executor/interface.js'
-import { probeTimeoutMs, type ProbeResult, type SiteProbe, type TrafficReport } from '../calls.js'
+import { probeTimeoutMs, type ProxyAnswer, type SiteProbe, type TrafficReport } from '../calls.js'
 import { TraefikLink } from './proxy-link.js'
 import { isGuarded, placeTargets } from './site-config.js'
 import { traefikConfig, type ProxyConfig } from './traefik-config.js'
@@ -114,7 +114,7 @@ export class Proxies implements ProxyRoutes {
   }
 
   /** Sends a request for a route through one of this node's proxies. */
-  async probe({ taskIds, ...place }: SiteProbe): Promise<ProbeResult> {
+  async probe({ taskIds, ...place }: SiteProbe): Promise<ProxyAnswer> {
     const site = this.#sites?.services.find(({ places }) => places.some((one) => isSamePlace(one, place)))
     const table = this.#tables?.networks.get(proxyNetwork.id)
     const [proxy] = this.#running().values()
