@@ -22,7 +22,7 @@ function server(check: string) {
   return { image: 'postgres', command: ['sh', '-c', script], stop_signal: 'KILL', deploy }
 }
 
-describe('a site and its database', { skip: needs(...siteNeeds, 'apt'), concurrency: true }, () => {
+describe('a site and its database', { skip: needs(...siteNeeds, 'apt') }, () => {
   let bed: SiteBed
   before(async () => {
     bed = await SiteBed.create('worker')

@@ -3,7 +3,7 @@ import { isDatabaseFolder } from '../../model/database-folders.js'
 import { localMountsOf, replicaName, type LocalMount } from '../../model/local-volumes.js'
 import type { LocalVolume, Task } from '../../model/objects.js'
 import { stackOf } from '../../model/stack.js'
-import { isDead, isServing } from '../../model/task-predicates.js'
+import { isDead, isServing, runsAsDesired } from '../../model/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
 import { copyOn } from './copies.js'
 
@@ -27,6 +27,18 @@ export function recordInit(tx: Tx, task: Task, before?: Task): void {
     else if (copy.failedInit?.replica === replicaName(task) && initOf(task, mount) === 'begun')
       tx.update('localVolumes', copy.id, { failedInit: undefined })
   }
+}
+
+/** Whether the task is a new database that has yet to open its port. Without a health check, it counts as running. */
+export function runsInit(task: Task): boolean {
+  const { serving, portless, stamps = [] } = task.status
+  // A client with the database's image has such a folder too, but leaves it empty.
+  const unfinished = stamps.filter(
+    ({ init, stamp }) => init === 'begun' && (serving === false || (portless && stamp.hasFiles)),
+  )
+  const isUnfinished = ({ index, target }: LocalMount) =>
+    isDatabaseFolder(target) && unfinished.some((one) => one.index === index)
+  return runsAsDesired(task) && localMountsOf(task).some(isUnfinished)
 }
 
 const initOf = ({ status }: Task, mount: LocalMount) =>

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ensureCopy, handOver } from '../../../../src/manager/data/copies.js'
-import { recordInit } from '../../../../src/manager/data/failed-init.js'
+import { recordInit, runsInit } from '../../../../src/manager/data/failed-init.js'
 import { failedInitProblems } from '../../../../src/manager/problems/data.js'
-import type { MountStamp, Stamp } from '../../../../src/model/objects.js'
+import type { MountStamp, Stamp, TaskStatus } from '../../../../src/model/objects.js'
 import { stackLabel } from '../../../../src/model/stack.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { aService, aTask, newObject } from '../../../lib/builders.js'
@@ -80,4 +80,18 @@ test('the problem outlasts tasks and moves, and ends with an empty start or a re
   assert.ok(hasProblem())
   await toB('b', { atMs: 0 })
   assert.ok(!hasProblem())
+})
+
+test('a database runs its init until it listens, unless it leaves its folder empty', () => {
+  const runs = (fields: Partial<TaskStatus>, hasFiles: boolean, Target = '/var/lib/mysql') => {
+    const stamps = [{ index: 0, stamp: { ...stamp, hasFiles }, init: 'begun' }] as const
+    const status = { state: TaskState.Running, timestampMs: 0, message: '', stamps, ...fields }
+    const spec = { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target }] } }
+    return runsInit(aTask({ id: 't', spec, status }))
+  }
+  assert.deepEqual([runs({ serving: false }, false), runs({ portless: true }, true)], [true, true])
+  assert.deepEqual(
+    [runs({}, true), runs({ portless: true }, false), runs({ portless: true }, true, '/srv')],
+    [false, false, false],
+  )
 })
