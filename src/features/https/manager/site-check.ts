@@ -1,5 +1,5 @@
 import { inTurns } from '../../../env/in-turns.js'
-import type { DeploymentCheck, Objection } from '../../../manager/deployments/check.js'
+import type { DeploymentCheck, CheckFailure } from '../../../manager/deployments/check.js'
 import type { ManagerContext } from '../../../manager/part.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import type { Service } from '../../../model/objects.js'
@@ -38,9 +38,9 @@ export function siteCheck({
   }
 
   return async ({ deployment, services, checkedForMs }, signal) => {
-    async function check(service: Service): Promise<Objection | undefined> {
+    async function check(service: Service): Promise<CheckFailure | undefined> {
       const { outage, spec } = service
-      const objection = (text: string, isFinal: boolean): Objection => ({
+      const objection = (text: string, isFinal: boolean): CheckFailure => ({
         cause: { kind: 'site', serviceName: spec.Name ?? '', text },
         isFinal,
       })
