@@ -22,7 +22,7 @@ import type { DataPathDescription } from './data-path.js'
 import type { Dependency } from './dependencies.js'
 import type { Attempt } from './deployment.js'
 import type { KeyRotation } from './key-rotation.js'
-import type { ChainAndKey, orderFailures, Outage } from './sites.js'
+import type { ChainAndKey, orderFailures, SiteOutage } from './sites.js'
 import type { TaskState } from './task-state.js'
 import type { MoveState, recoverySteps } from './volume-move.js'
 import type { DiskPressure } from './disk.js'
@@ -90,7 +90,7 @@ export interface Service extends Meta, Release {
   /** The URLs of a site's routes that have ever answered the leader without 5xx. Not in the API. */
   readonly workingUrls?: readonly string[]
   /** Not in Docker's API. */
-  readonly outage?: Outage
+  readonly outage?: SiteOutage
   /** Set if `skep deploy` has deployed the service. Not in the API. */
   readonly compose?: ComposeService
   /** The `depends_on` entries from the service's Compose file. Not in the API. */

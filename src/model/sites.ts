@@ -147,14 +147,14 @@ export interface CertificateState {
 export const slowStartMs = 60_000
 
 /** A site keeps answering with 5xx. */
-export interface Outage {
+export interface SiteOutage {
   /** When the leader declared it, in cluster time. */
   readonly sinceMs: number
   /** The answer to the leader's own request. Absent if only the requests of visitors fail. */
   readonly answer?: { readonly url: string; readonly status: number }
 }
 
-export const outageText = ({ answer }: Outage): string =>
+export const outageText = ({ answer }: SiteOutage): string =>
   answer === undefined ? 'most requests end with 5xx' : `${answer.url} answers with ${answer.status}`
 
 /** The state of one route. `tasks` counts those that get its requests. */

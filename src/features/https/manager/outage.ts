@@ -1,7 +1,7 @@
 // Decides whether a site is out of order. Pure.
 import { problemId } from '../../../manager/problems/problem.js'
 import type { Service } from '../../../model/objects.js'
-import type { Outage, Traffic } from '../../../model/sites.js'
+import type { SiteOutage, Traffic } from '../../../model/sites.js'
 import { isError, mustWork, type RouteAnswer } from './probe.js'
 
 export const pollMs = 15_000
@@ -23,10 +23,10 @@ export const isUnavailable = (answer: { readonly status?: number } | undefined):
 export const outageId = ({ id, outage }: Service): string => problemId('outage', id, outage?.sinceMs)
 
 /** Whether the stored outage stands for this error too. An accepted maintenance page must not hide a broken release. */
-export const covers = (outage: Outage | undefined, error: RouteAnswer | undefined): boolean =>
+export const covers = (outage: SiteOutage | undefined, error: RouteAnswer | undefined): boolean =>
   outage !== undefined && (error === undefined || isUnavailable(outage.answer) === isUnavailable(error))
 
-export const newOutage = (sinceMs: number, error: RouteAnswer | undefined): Outage => ({
+export const newOutage = (sinceMs: number, error: RouteAnswer | undefined): SiteOutage => ({
   sinceMs,
   ...(error?.status !== undefined && { answer: { url: error.url, status: error.status } }),
 })
@@ -62,7 +62,7 @@ export class OutageWatch {
   }
 
   /** Takes an answer for each route. @returns the outage that the service must have from now on. */
-  judge(service: Service, answers: readonly RouteAnswer[], nowMs: number): Outage | undefined {
+  judge(service: Service, answers: readonly RouteAnswer[], nowMs: number): SiteOutage | undefined {
     const { outage } = service
     const isFailing = mostlyFails(this.#lastMinute)
     const hasVisitors = isFailing && this.#lastMinute.errors >= minRequests * answers.length

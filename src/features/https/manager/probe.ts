@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { errorText } from '../../../model/errors.js'
 import { hostnameOf, type Service } from '../../../model/objects.js'
 import { isSimulatedNode } from '../../../model/simulated-nodes.js'
-import { routesOf, urlOf, type Outage, type SitePlace } from '../../../model/sites.js'
+import { routesOf, urlOf, type SiteOutage, type SitePlace } from '../../../model/sites.js'
 import { runsAsDesired } from '../../../model/task-predicates.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
@@ -62,7 +62,7 @@ export function recordAnswers(
   tx: Tx,
   probed: Service,
   answers: readonly RouteAnswer[],
-  outage: Outage | undefined,
+  outage: SiteOutage | undefined,
 ): void {
   const service = tx.services.get(probed.id)
   if (service?.specVersion !== probed.specVersion) return
