@@ -32,9 +32,13 @@ export const accepted: readonly Accepted[] = [
   {
     page: 'docs/differences.md',
     quote: 'Task with a named volume, whose node is down or drained',
-    // Both lost the data with its node. Docker merely started empty sooner.
-    covers: ({ aspect, round, step }) =>
-      aspect === 'loses data' && round.steps[step - 1]?.event === 'the node is removed',
+    // Both lost the data, with its node or with a broker's host name. Docker merely started empty sooner.
+    covers: ({ aspect, round, step, service }) =>
+      aspect === 'loses data' &&
+      (round.steps[step - 1]?.event === 'the node is removed' ||
+        (service?.kind === 'broker' &&
+          !('hostname' in service.keys) &&
+          round.steps.slice(0, step).some(({ event }) => outages.some(([begin]) => begin === event)))),
   },
   {
     page: 'docs/contributing/minor-differences.md',
