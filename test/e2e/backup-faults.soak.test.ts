@@ -113,6 +113,11 @@ suite(
         await repair()
         await untilAllAreReady()
         await eventually('the restore', async () => (await state()) === 'done')
+        await eventually(
+          'its new backup',
+          async () =>
+            ((await skepd.request('GET', path)).json() as VolumeMoveResponse).recovery?.step === 'ended',
+        )
         assert.doesNotMatch(await lab.inTask('db', 'ls /d'), /newer/)
       })
     }

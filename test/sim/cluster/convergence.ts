@@ -64,6 +64,7 @@ function* ofSwarm(
     yield `the cluster version is ${clusterVersion(view)}, not ${supported}`
   for (const move of view.volumeMoves.list())
     if (!hasEnded(move)) yield `a volume move is ${move.state}: ${move.error ?? ''}`
+    else if (move.recovery && move.recovery.step !== 'ended') yield `a restore is ${move.recovery.step}`
 }
 
 function* ofClusterVolumes({ storage }: Cluster, view: View): Generator<string> {

@@ -193,7 +193,6 @@ export class FailoverShop {
 
   async settle(): Promise<void> {
     const isIdle = () =>
-      this.moves.every(({ recovery }) => (recovery?.step ?? 'ended') === 'ended') &&
       this.manager.view.backups.list().every(({ run, isRequested }) => !run && !isRequested)
     await this.until(
       'the swarm to rest',

@@ -12,6 +12,7 @@ import { timeText } from '../../../cli/change-text.js'
 import { formatOption, hostOption } from '../../../cli/flags.js'
 import { table } from '../../../cli/table.js'
 import { readPatiently, statusLine } from '../../../cli/volume/move.js'
+import { followRecoveries } from '../../../cli/volume/recovery.js'
 import { backUpToFile } from './file.js'
 import { findSavedData } from './saved-data.js'
 import { credentialsOption, imageOption, setTarget } from './target.js'
@@ -76,6 +77,12 @@ rehearsal, because the original would then restore the rehearsal's data.`,
     const client = connect()
     await call(client, 'POST /skep/v1/backups/take-over')
     await watchSwarm(client)
+    // The restored data gets its new backups now, which may stop services for a moment.
+    const { backups } = await call(client, 'GET /skep/v1/backups')
+    const saving = backups.flatMap(({ lastRestore }) =>
+      lastRestore?.recovery?.step === 'saving' ? lastRestore.id : [],
+    )
+    if ((await followRecoveries(client, saving, 'text')) !== 0) process.exitCode = 1
   })
 
 backupCommand
