@@ -651,7 +651,7 @@ export interface VolumeMove extends Meta {
   /** Set if a restore has found `from` down or removed. */
   readonly outage?: Outage
   /** Set once a restore has handed its files to a replica. */
-  readonly recovery?: Recovery
+  readonly recovery?: RestoreRecovery
 }
 
 export interface Outage {
@@ -664,7 +664,7 @@ export interface Outage {
 }
 
 /** The work that follows a restore: it brings the application up, and makes a new backup. */
-export interface Recovery {
+export interface RestoreRecovery {
   readonly step: (typeof recoverySteps)[number]
   /** The hand-over, in cluster time. */
   readonly sinceMs: number

@@ -51,7 +51,7 @@ export function mustNotBeMoving(view: View, name: string): void {
 }
 
 /** Lists the newest task of each replica that should run on these copies, whether it does or not. */
-export function tasksFollowing(view: View, copies: readonly LocalVolume[]): readonly Task[] {
+function tasksFollowing(view: View, copies: readonly LocalVolume[]): readonly Task[] {
   const tasks = copies.flatMap((copy) =>
     view.tasks.by('localVolume', volumeKey(copy)).filter((task) => copy.users.includes(replicaName(task))),
   )

@@ -5,7 +5,7 @@ import { serviceState } from '../../../manager/orchestrator/index.js'
 import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import { mustComplete } from '../../../manager/policy/completion.js'
 import { replicaName } from '../../../model/local-volumes.js'
-import type { Recovery, Service, Task, VolumeRestore } from '../../../model/objects.js'
+import type { RestoreRecovery, Service, Task, VolumeRestore } from '../../../model/objects.js'
 import {
   hasCompleted,
   hasPlacementError,
@@ -27,7 +27,7 @@ export type NextStep = { readonly service: Service } & (
   | { readonly kind: 'wait'; readonly obstacle?: string }
 )
 
-interface Facts extends Recovery, VolumeRestore {
+interface Facts extends RestoreRecovery, VolumeRestore {
   readonly view: View
   /** Cluster time. */
   readonly nowMs: number

@@ -8,7 +8,7 @@ import { abandonMove } from '../../../manager/data/moves.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { SwarmError } from '../../../model/errors.js'
-import type { Recovery, VolumeMove, VolumeRestore } from '../../../model/objects.js'
+import type { RestoreRecovery, VolumeMove, VolumeRestore } from '../../../model/objects.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Tx } from '../../../store/store.js'
 import { lostWritesId } from './failover-problems.js'
@@ -18,7 +18,7 @@ import { removeStandIn, rerun, stackAround } from './reruns.js'
 
 const recheckMs = 500
 
-/** Does what a restore needs besides its volume move: it gives way to the old node, and later runs the `Recovery`. */
+/** Does what a restore needs besides its volume move: it gives way to the old node, and later runs the `RestoreRecovery`. */
 export const restoreLoop: LoopFactory = ({ env, store: { view }, newQueue }) => {
   const moves = newQueue()
   const addAll = () => moves.addAll(view.volumeMoves.list().filter(({ restore }) => restore))
@@ -79,7 +79,7 @@ function removeStandIns(tx: Tx, { replica = '' }: VolumeRestore): void {
 }
 
 /** Takes the next step of a recovery. @returns its new state. */
-function recover(env: Env, tx: Tx, restore: VolumeRestore, recovery: Recovery): Recovery {
+function recover(env: Env, tx: Tx, restore: VolumeRestore, recovery: RestoreRecovery): RestoreRecovery {
   const { step, sinceMs, restarted } = recovery
   const now = { step, sinceMs, restarted }
   // A user who has restored the data again, and without the jobs, must not get them from the earlier restore.
