@@ -152,6 +152,9 @@ export function chooseSnapshot<T extends { readonly timeMs: number }>(
 /** These tags select the snapshots of one job. */
 export const swarmTag = (swarmId: string): string => `swarm=${swarmId}`
 export const replicaTag = (jobId: string): string => `replica=${jobId}`
+/** Selects the snapshots on which a replica may fail over. @param subject see `SavedSnapshot`. */
+export const subjectTag = (subject: string): string =>
+  `subject=${createHash('sha256').update(subject).digest('hex').slice(0, 12)}`
 
 /** Go's HTTP client reads these. */
 const proxyNames = /^(HTTPS?|NO)_PROXY$/

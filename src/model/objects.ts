@@ -557,6 +557,8 @@ export interface LocalVolume extends Meta {
   readonly formerUsers?: readonly string[]
   /** Set after a restore of the swarm, until the nodes show where the newest files are. Meanwhile, their tasks wait. */
   readonly isUnconfirmed?: true
+  /** For a missing copy: the table `backups` now says what the backup target has of it. */
+  readonly isCatalogued?: true
   /** For an unconfirmed copy: a node with other, newer files under this name. A user must choose. */
   readonly newerOn?: MoveEnd
   /** For an unconfirmed copy: another node has its folder. That is its host after a new join, or only has a clone. */
@@ -724,7 +726,7 @@ export interface BackupTarget {
 export interface BackupJob extends Meta {
   /** The repository of its last backup, below the target's URL. */
   readonly repository: string
-  /** The names of the volumes and paths that it has ever saved. */
+  /** The names of the volumes and paths that it has saved. For missing data, the target corrects this list. */
   readonly volumes: readonly string[]
   /** The schedule's times until this moment are handled. */
   readonly scheduledAfterMs: number

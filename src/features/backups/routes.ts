@@ -104,18 +104,11 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
   /** Lists the snapshots that have all these volumes and paths, oldest first. */
   async function snapshotsOf(view: View, names: readonly string[], replica = '') {
     const [name = ''] = names
-    const target = requiredTarget(view)
     const { id, repository } = name === swarmPlan.id ? swarmPlan : findBackup(view, name, replica)
     const tag = id === swarmPlan.id ? swarmTag(existingCluster(view).id) : replicaTag(id)
     const paths = id === swarmPlan.id ? [] : names.map((one) => snapshotPath(parseVolumeName(one)))
-    const { length: formerKeys } = target.former ?? []
-    const query = { tag, paths, mayBeMissing: formerKeys > 0 }
-    const snapshots = []
-    for (let generation = 0; generation <= formerKeys; generation++) {
-      const args = { ...query, repository: accessTo(target, repository, generation) }
-      const listed = await ownNode().call(backupCalls.list, args)
-      snapshots.push(...listed.map((snapshot) => ({ ...snapshot, generation })))
-    }
+    const { listSnapshots } = await import('./manager/catalogue.js')
+    const snapshots = await listSnapshots(view, ownNode(), { id, repository }, { tag, paths })
     return { replica: id, repository, snapshots }
   }
 

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { isLeftOut } from '../../model/backups.js'
+import { clusterOf } from '../../model/cluster-of.js'
 import type { DataFacts } from '../../model/data-check.js'
 import {
   isChosen,
@@ -239,8 +240,19 @@ export function isRestorable(view: View, replica: string, volume: VolumeName): b
   return isSaved && !isLeftOut(serviceOfReplica(view, replica), replica, volume)
 }
 
-export function hasBackup(view: View, volume: VolumeName): boolean {
-  return backupsOf(view, volume.source).some(({ id }) => isRestorable(view, id, volume))
+/** Whether a copy is missing, and the backup target has not yet said what it has of it. */
+export function awaitsCatalogue(view: View, copy: LocalVolume): boolean {
+  return clusterOf(view)?.backupTarget !== undefined && copy.isCatalogued !== true && isMissing(view, copy)
+}
+
+/** Says what a restore would do for a copy, as an imperative. Returns undefined only if it has no backup. */
+export function restoreGoal(view: View, copy: Copy): string | undefined {
+  if (backupsOf(view, copy.source).some(({ id }) => isRestorable(view, id, copy)))
+    return 'restore its last backup'
+  const record = copyOn(view, copy, copy.nodeId)
+  return record && awaitsCatalogue(view, record)
+    ? 'restore its last backup, if the target has one'
+    : undefined
 }
 
 /** Whether a copy's node is down or removed, or has not shown the files since the swarm was restored. */

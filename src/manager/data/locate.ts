@@ -15,7 +15,7 @@ export function doubtLocalData(tx: Tx): void {
   for (const move of tx.volumeMoves.list())
     if (!hasEnded(move) && move.state !== 'installing') abandonMove(tx, move)
   for (const { id, users } of tx.localVolumes.list())
-    if (users.length > 0) tx.update('localVolumes', id, { isUnconfirmed: true })
+    if (users.length > 0) tx.update('localVolumes', id, { isUnconfirmed: true, isCatalogued: undefined })
 }
 
 /** The result of `locate`. */

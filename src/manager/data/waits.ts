@@ -6,7 +6,7 @@ import type { Copy, DataWait } from '../../model/objects.js'
 import { argv, inline, type Argv } from '../../model/shell.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { hasBackup, serviceOfReplica } from './copies.js'
+import { restoreGoal, serviceOfReplica } from './copies.js'
 import { locationText } from './homes.js'
 
 export interface WayOut {
@@ -107,6 +107,7 @@ export function describeWait(view: View, wait: DataWait): readonly [cause: strin
             goal: 'use the data there, if that is the same host',
             command: useCommand(view, wait.copy, wait.namesakeId),
           },
+          ...fromBackup(view, wait.copy),
         ]
       return wait.kind === 'down'
         ? [`${location}, which is down`, { goal: 'bring the node back' }, ...withoutCopy(view, wait.copy)]
@@ -156,12 +157,16 @@ export function useCommand(view: View, copy: Copy, node: string): Argv {
   return argv('skep volume use', copy.source, node, { '--from': hasOtherCopies(view, copy) && copy.nodeId })
 }
 
+export function fromBackup(view: View, copy: Copy): readonly WayOut[] {
+  const goal = restoreGoal(view, copy)
+  return goal === undefined ? [] : [{ goal, command: argv('skep volume restore', copy.source) }]
+}
+
 function withoutCopy(view: View, copy: Copy): readonly WayOut[] {
   const { source } = copy
-  const restore = { goal: 'restore its last backup', command: argv('skep volume restore', source) }
   const node = hasOtherCopies(view, copy) && nodeArgument(view, copy)
   return [
-    ...(hasBackup(view, copy) ? [restore] : []),
+    ...fromBackup(view, copy),
     { goal: 'start without the data', command: argv('skep volume forget', source, { '--node': node }) },
   ]
 }

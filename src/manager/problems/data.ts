@@ -30,8 +30,8 @@ import { hasReturned } from '../data/leases.js'
 import { dataMountsOf, declaringSpec, mayMount } from '../data/mounts.js'
 import { droppedMounts } from '../data/services.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { copiesOf, hasBackup, hostnameOfCopy, readyNamesake, serviceOfReplica } from '../data/copies.js'
-import { describeWait, wayText } from '../data/waits.js'
+import { copiesOf, hostnameOfCopy, readyNamesake, serviceOfReplica } from '../data/copies.js'
+import { describeWait, fromBackup, wayText, type WayOut } from '../data/waits.js'
 import type { View } from '../../store/schema.js'
 import { problemId, type Advice, type Problem, type Warning } from './problem.js'
 
@@ -131,7 +131,7 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
       id: problemId('unreachable', name, copy.id, node?.status.sinceMs),
       kind: 'data-unreachable',
       text: `${name} has its data in ${volumeKey(copy)} on ${hostname}, which ${fate}`,
-      advice: [keep, ...restoreBackup(view, copy), forget(view, copy)],
+      advice: [keep, ...fromBackup(view, copy).map(adviceOf), forget(view, copy)],
       services: [name],
     }
   })
@@ -157,12 +157,14 @@ export function secondWriterProblems(view: View, { id, spec }: Service): readonl
 /** Returns the ways out if a task has no node because of its data. */
 export function dataWaitAdvice(view: View, dataWait: DataWait | undefined): readonly Advice[] {
   const [, ...ways] = dataWait === undefined ? [] : describeWait(view, dataWait)
+  return ways.map(adviceOf)
+}
+
+function adviceOf(way: WayOut): Advice {
   const sentence = (clause: string) => `${clause.charAt(0).toUpperCase()}${clause.slice(1)}.`
-  return ways.map((way) =>
-    way.command === undefined || way.needsNode === true
-      ? { text: sentence(wayText(way)) }
-      : { text: sentence(way.goal), command: way.command },
-  )
+  return way.command === undefined || way.needsNode === true
+    ? { text: sentence(wayText(way)) }
+    : { text: sentence(way.goal), command: way.command }
 }
 
 /** Returns the ways out if the task's node objects to its data. */
@@ -186,7 +188,7 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
     return [use, { text: `To start empty, move these files away on ${node}.` }]
   return [
     { text: `Put the right data back on ${node}. The task then starts by itself.` },
-    ...restoreBackup(view, copy),
+    ...fromBackup(view, copy).map(adviceOf),
     use,
     forget(view, copy),
   ]
@@ -235,11 +237,6 @@ function rejoin(view: View, copy: Copy): Advice {
     text: `If the new node ${node} is the same host, use the data there.`,
     command: argv('skep volume use', copy.source, node),
   }
-}
-
-function restoreBackup(view: View, copy: Copy): readonly Advice[] {
-  if (!hasBackup(view, copy)) return []
-  return [{ text: 'Restore its last backup.', command: argv('skep volume restore', copy.source) }]
 }
 
 function forget(view: View, copy: Copy): Advice {

@@ -165,6 +165,28 @@ class Shop {
     return (await control.restoreVolume({ names: [volume], as: '', node, replica, snapshot })).id
   }
 
+  /** Destroys all machines, and starts an empty one. */
+  async replaceMachines() {
+    const { cluster, bucket } = this
+    for (const machine of cluster.machines) machine.losePower()
+    const fresh = cluster.add(build)
+    // The restored Raft log has other entries at the same indexes.
+    cluster.observers.length = 0
+    cluster.machines.splice(0, cluster.machines.length - 1)
+    this.watch(fresh)
+    await cluster.start(fresh)
+    const node = fresh.node ?? assert.fail()
+    const request = { atMs: Infinity, listenAddr: '', advertiseAddr: fresh.address }
+    const restoreFrom = (from: typeof target) =>
+      restoreSwarm(node, { target: from, ...request }, bucket.placeOn(fresh, node.partHost.env))
+    return { fresh, restoreFrom }
+  }
+
+  /** The ways out for the waiting database. */
+  advice(): string {
+    return this.view?.tasks.list().find(({ nodeId }) => nodeId === undefined)?.status.err ?? ''
+  }
+
   /** Breaks the leader, the database's node or the bucket. @returns what repairs it. */
   harm(victim: (typeof victims)[number]): () => unknown {
     const { cluster, bucket } = this
@@ -460,26 +482,50 @@ history('the status notices data whose backups have lapsed', async (shop) => {
   assert.match(shop.problems(), /^no-backup: shop_db has the label skep.backup, but .* no backup target$/)
 })
 
+for (const hasBackup of [true, false])
+  history(
+    `a swarm that is lost just ${hasBackup ? 'after' : 'before'} a first backup learns that from the bucket`,
+    async (shop) => {
+      const { cluster, bucket } = shop
+      await shop.start([], { 'skep.backup': '@yearly' })
+      // This saves the swarm with its database.
+      await cluster.leader?.manager?.control.setBackupTarget({ target })
+      await shop.settle()
+      if (hasBackup) {
+        await shop.request()
+        await shop.until('the backup', () => bucket.published(repository).length > 0, 60_000, 1)
+      }
+      const { fresh, restoreFrom } = await shop.replaceMachines()
+      await restoreFrom(target)
+      bucket.refusal = 'Fatal: connection refused'
+      await pause(cluster.world, 30_000)
+      assert.match(shop.advice(), /skep volume restore shop_data.* if the target has one/)
+      const { control } = fresh.manager ?? assert.fail()
+      const takeOver = () => control.setBackupTarget({ target, isEmpty: false, takesOver: true })
+      await assert.rejects(takeOver(), /cannot take over/)
+
+      bucket.refusal = undefined
+      await shop.until('the answer', () => !shop.advice().includes('if the target has one'))
+      assert.equal(shop.advice().includes('skep volume restore shop_data'), hasBackup)
+      await (hasBackup ? assert.rejects(takeOver(), /cannot take over/) : takeOver())
+    },
+  )
+
+history('lost data is not said to have a backup that the bucket lacks', async (shop) => {
+  await shop.start([], { 'skep.backup': '@yearly' })
+  await shop.backUp()
+  shop.bucket.repositories.get(repository)?.snapshots.splice(0)
+  await (await shop.replaceMachines()).restoreFrom(target)
+  await pause(shop.cluster.world, 30_000)
+  assert.match(shop.advice(), /files back, or run 'skep volume forget/)
+})
+
 history('a rebuilt swarm waits for its data, and saves nothing until it takes over', async (shop) => {
   const { cluster, bucket } = shop
   await shop.start(['worker'], { 'skep.backup': '* * * * *' })
   await shop.backUp()
-  for (const machine of cluster.machines) machine.losePower()
-  const fresh = cluster.add(build)
-  // The restored Raft log has other entries at the same indexes.
-  cluster.observers.length = 0
-  cluster.machines.splice(0, 2)
-  shop.watch(fresh)
-  await cluster.start(fresh)
-  const node = fresh.node ?? assert.fail()
-  const addresses = { listenAddr: '', advertiseAddr: fresh.address }
+  const { fresh, restoreFrom } = await shop.replaceMachines()
   const wrong = { ...target, key: formatUnlockKey(Buffer.alloc(32, 2)) }
-  const restoreFrom = (from: typeof target) =>
-    restoreSwarm(
-      node,
-      { target: from, atMs: Infinity, ...addresses },
-      bucket.placeOn(fresh, node.partHost.env),
-    )
   await assert.rejects(restoreFrom(wrong), /the key does not open/)
   await restoreFrom(target)
   const saved = JSON.stringify([...bucket.repositories])

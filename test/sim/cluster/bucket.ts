@@ -117,8 +117,11 @@ export class SimulatedBucket {
           this.onPublish(find(id))
           print(`saved new snapshot ${id}`)
         } else if (verb === 'snapshots') {
-          const isWanted = ({ tags }: SimulatedSnapshot) =>
-            !args.includes('--tag') || tags.includes(option('--tag'))
+          const all = (name: string) => args.filter((_, at) => args[at - 1] === name)
+          const isWanted = ({ tags, paths }: SimulatedSnapshot) =>
+            all('--tag')
+              .flatMap((list) => list.split(','))
+              .every((tag) => tags.includes(tag)) && all('--path').every((one) => paths.includes(one))
           const listed = this.published(path).filter(isWanted)
           print(JSON.stringify(listed.map(({ archive: _archive, ...snapshot }) => snapshot)))
         } else if (verb === 'restore' && option('--include') === '/state') {

@@ -28,6 +28,16 @@ async function failOver(shop: FailoverShop, fault: string): Promise<void> {
   assert.notEqual(shop.home, old)
 }
 
+history('a failover takes the backup that its node has published in its last moment', async (shop) => {
+  const published = () => shop.bucket.published('services/db')
+  const [old, { length }] = [shop.home, published()]
+  shop.bucket.onPublish = ({ paths }) =>
+    paths.includes('/volumes/data') && published().length === length + 1 && old.losePower()
+  await shop.requestBackup()
+  await shop.untilLeft(old)
+  assert.equal(shop.moves[0]?.restore?.snapshot.id, published()[length]?.id)
+})
+
 history('each kind of outage ends in a failover, and never in two writers', async (shop) => {
   for (const fault of outages) await failOver(shop, fault)
 })

@@ -230,14 +230,16 @@ const rebalanced = after(
     ),
   (stage, name) => stage.service(name)?.rebalanceRequestedMs === undefined,
 )
-const doubted = after(
-  stateful,
-  (stage, name) =>
-    stage.manager.store.update((tx) =>
-      tx.update('localVolumes', stage.copies(name)[0]?.id ?? '', { isUnconfirmed: true }),
-    ),
-  (stage, name) => stage.copies(name).every(({ isUnconfirmed }) => !isUnconfirmed),
-)
+/** A loop must take this mark off healthy data. */
+const marked = (mark: 'isUnconfirmed' | 'isCatalogued') =>
+  after(
+    stateful,
+    (stage, name) =>
+      stage.manager.store.update((tx) =>
+        tx.update('localVolumes', stage.copies(name)[0]?.id ?? '', { [mark]: true }),
+      ),
+    (stage, name) => stage.copies(name).every((copy) => !copy[mark]),
+  )
 const moved = after(
   stateful,
   (stage, name) => {
@@ -365,7 +367,7 @@ export const sabotages: readonly Sabotage[] = [
   },
   { loop: 'local data', at: 'manager/data/record-loop stopIfHeld(task)', scene: stateful },
   { loop: 'data search', at: 'manager/data/search-loop questionsOf(task)', scene: stateful },
-  { loop: 'data location', at: 'manager/data/locate-loop record(id)', scene: doubted },
+  { loop: 'data location', at: 'manager/data/locate-loop record(id)', scene: marked('isUnconfirmed') },
   { loop: 'data release', at: 'manager/data/copies isAbandoned(arguments[1])', scene: pruned, restarts },
   { loop: 'old data', at: 'manager/data/mark-loop markCopy(id)', scene: moved },
   { loop: 'volume mover', at: 'manager/transfer/volumes/mover runStep(id)', scene: moved },
@@ -377,6 +379,11 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'agent', at: 'worker/agent/worker dataGuard(task)', scene: global },
   { loop: 'agent', at: 'worker/agent/task-manager remove(this.task)', scene: scaledDown },
   { loop: 'backups', at: 'features/backups/manager/plans dataPlan(service)', scene: backedUp },
+  {
+    loop: 'backup catalogue',
+    at: 'features/backups/manager/catalogue forgetAnswer(id)',
+    scene: marked('isCatalogued'),
+  },
   { loop: 'failover', at: 'features/backups/manager/failover-loop #tryFailover(plan)', scene: backedUp },
   { loop: 'restores', at: 'features/backups/manager/restore-loop recover(restore)', scene: restored },
   { loop: 'cluster volumes', at: 'features/csi/manager/csi-loop #nextStep(volume)', scene: clusterVolume },

@@ -6,8 +6,8 @@ import { timeOrDay } from '../../../cli/times.js'
 import { volumeCommand } from '../../../cli/volume/command.js'
 import { followMove } from '../../../cli/volume/move.js'
 import { followRecoveries } from '../../../cli/volume/recovery.js'
+import { restoreLostData } from '../../../cli/volume/restore-lost.js'
 import { DaemonClient } from '../../../client/daemon-client.js'
-import { errorText } from '../../../model/errors.js'
 import { findSavedData } from './saved-data.js'
 
 export const restoreVolumesCommand = new Command('restore')
@@ -97,27 +97,11 @@ async function restore(
 
 /** Restores all data that was lost with its node, replica by replica. @returns the exit code. */
 export async function restoreLost(options: RestoreOptions): Promise<number> {
-  const tried = new Set<string>()
+  const client = new DaemonClient(options.host)
   const done: string[] = []
-  for (;;) {
-    // Replicas can share a volume, so each restore may shorten the list.
-    const { backups } = await call(new DaemonClient(options.host), 'GET /skep/v1/backups')
-    const lost = backups.flatMap(({ name: replica, lost: names, saved }) =>
-      names.map((name) => ({ replica, name, isSaved: saved.includes(name) })),
-    )
-    const next = lost.find(({ replica, isSaved }) => isSaved && !tried.has(replica))?.replica
-    if (next === undefined) {
-      for (const { replica, name, isSaved } of lost)
-        console.error(
-          `! ${replica} still lacks ${name}${isSaved ? '' : ', which has no backup'}: see 'skep status'`,
-        )
-      if (lost.length + tried.size === 0) console.error(nothingRestored)
-      return lost.length === 0 ? followRecoveries(new DaemonClient(options.host), done, options.format) : 1
-    }
-    tried.add(next)
-    const names = lost.flatMap(({ replica, name, isSaved }) => (replica === next && isSaved ? name : []))
-    await restore(names, { ...options, replica: next }, done).catch((error: unknown) =>
-      console.error(`${next}: ${errorText(error)}`),
-    )
-  }
+  const { count, isComplete } = await restoreLostData(client, (names, replica) =>
+    restore(names, { ...options, replica }, done),
+  )
+  if (count === 0) console.error(nothingRestored)
+  return isComplete ? followRecoveries(client, done, options.format) : 1
 }

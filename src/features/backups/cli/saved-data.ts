@@ -1,5 +1,6 @@
 import { call, type Api } from '../../../cli/api/call.js'
 import { findData, projectHere } from '../../../cli/names/index.js'
+import { isInTarget } from '../../../cli/volume/restore-lost.js'
 import { groupBy } from '../../../env/group-by.js'
 
 /**
@@ -8,9 +9,20 @@ import { groupBy } from '../../../env/group-by.js'
  * @param replica the value of `--replica`. The result has its full name.
  */
 export async function findSavedData(api: Api, wanted: readonly string[], replica: string) {
-  const { backups, savedNames } = await call(api, 'GET /skep/v1/backups')
-  const names = (await findData(api, wanted, savedNames)).flatMap((data) => {
-    const unsaved = data.filter((name) => !savedNames.includes(name))
+  const { backups: recorded, savedNames } = await call(api, 'GET /skep/v1/backups')
+  const found = await findData(api, wanted, savedNames)
+  const unrecorded = found.flat().filter((name) => !savedNames.includes(name))
+  const backups: { readonly name: string; readonly saved: readonly string[] }[] = []
+  for (const { name, volumes, saved, leftOut = [] } of recorded) {
+    const all = [...saved]
+    for (const volume of volumes.filter((one) => unrecorded.includes(one) && !leftOut.includes(one)))
+      if (await isInTarget(api, volume, name)) all.push(volume)
+    backups.push({ name, saved: all })
+  }
+  const names = found.flatMap((data) => {
+    const unsaved = data.filter(
+      (name) => unrecorded.includes(name) && !backups.some(({ saved }) => saved.includes(name)),
+    )
     if (unsaved.length === data.length) return data
     for (const name of unsaved) console.error(`! ${name} has no backup, and is left out`)
     return data.filter((name) => !unsaved.includes(name))

@@ -6,7 +6,7 @@ import { tasksUsing } from '../../../manager/data/copies.js'
 import { activeMoveOf } from '../../../manager/data/moves.js'
 import { imagesToSave } from '../../../manager/policy/local-images.js'
 import { prepareSuccessors, type SuccessorContext } from '../../../manager/transfer/successors.js'
-import { accessTo, replicaTag, snapshotPath } from '../../../model/backups.js'
+import { accessTo, replicaTag, snapshotPath, subjectTag } from '../../../model/backups.js'
 import { existingCluster } from '../../../model/cluster-of.js'
 import { faultOf } from '../../../model/data-check.js'
 import { formatDuration, nanosPerMs } from '../../../model/duration.js'
@@ -207,7 +207,8 @@ export class BackupAttempt {
    * Checks that the node has the data that the replica last wrote, and saves it as a draft.
    * @param baseAtMs when the first copy began, in monotonic time, if this is the second one.
    */
-  async #saveCopies({ id, copies, rules }: DataPlan, signal: AbortSignal, baseAtMs?: number) {
+  async #saveCopies(plan: DataPlan, signal: AbortSignal, baseAtMs?: number) {
+    const { id, copies, rules } = plan
     const { env, store } = this.#context
     const { view } = store
     const step = baseAtMs === undefined ? 'copying' : 'copying changes'
@@ -231,6 +232,7 @@ export class BackupAttempt {
       .toSorted()
     const tags = [
       replicaTag(id),
+      subjectTag(subjectOf(plan)),
       `data=${createHash('sha256').update(folders.join()).digest('hex').slice(0, 12)}`,
     ]
     const args = { ...this.#task, volumes, tags }

@@ -4,6 +4,7 @@ import { obstaclesOn } from '../../../manager/scheduler/explain-task.js'
 import { nodeOf } from '../../../node/manager/manager-calls.js'
 import { renewLeasesCall } from '../calls.js'
 import { backupLoop } from './backup-loop.js'
+import { catalogueLoop } from './catalogue.js'
 import { FailoverLoop } from './failover-loop.js'
 import { failoverFindings } from './failover-problems.js'
 import { fetchFiles } from './fetch-files.js'
@@ -17,6 +18,7 @@ import { createRestore, setBackupTarget, startBackup } from './writes.js'
 export const backupsOnManager: ManagerPart = {
   loops: (manager) => [
     backupLoop(obstaclesOn, manager.calleeOf, manager.nodeId),
+    catalogueLoop(manager),
     (context) => new FailoverLoop(manager, context),
     leaseLoop,
     restoreLoop,

@@ -1,6 +1,14 @@
 import { unguarded } from '../../../env/error-boundary.js'
 import { groupBy } from '../../../env/group-by.js'
-import { backupsOf, copyOn, copyUsedBy, isRestorable } from '../../../manager/data/copies.js'
+import {
+  awaitsCatalogue,
+  backupsOf,
+  copiesOf,
+  copyOn,
+  copyUsedBy,
+  isRestorable,
+  serviceOfReplica,
+} from '../../../manager/data/copies.js'
 import { declaringSpec } from '../../../manager/data/mounts.js'
 import {
   backupRulesOf,
@@ -53,8 +61,10 @@ export const checkPlan = (repository: string): BackupPlan => ({
   schedule: checkSchedule,
 })
 
+export type JobName = Pick<BackupJob, 'id' | 'repository'>
+
 /** The work that the `BackupJob` with the same ID must do. */
-export type BackupPlan = Pick<BackupJob, 'id' | 'repository'> & { readonly schedule: string } & (
+export type BackupPlan = JobName & { readonly schedule: string } & (
     | { readonly kind: 'swarm' | 'check' }
     /** `copies` are those that the backup saves. */
     | { readonly kind: 'data'; readonly rules: BackupRules; readonly copies: readonly LocalVolume[] }
@@ -78,12 +88,18 @@ interface ReplicaData {
   readonly copies: readonly LocalVolume[]
 }
 
+/** Returns the first replica of each service that uses a copy. */
+function firstReplicas({ users }: LocalVolume): readonly string[] {
+  return [...groupBy(users, serviceNameIn).values()].flatMap((replicas) =>
+    replicas.toSorted((a, b) => (slotIn(a) ?? 0) - (slotIn(b) ?? 0)).slice(0, 1),
+  )
+}
+
 /** Lists the data of all services. If replicas of one service share a copy, only the first one lists it. */
 export function replicaData(view: View, guard = unguarded): readonly ReplicaData[] {
   const uses = view.localVolumes.list().flatMap((copy) =>
-    Array.from(groupBy(copy.users, serviceNameIn)).flatMap(([name, replicas]) => {
-      const [service] = view.services.by('name', name.toLowerCase())
-      const [replica = ''] = replicas.toSorted((a, b) => (slotIn(a) ?? 0) - (slotIn(b) ?? 0))
+    firstReplicas(copy).flatMap((replica) => {
+      const service = serviceOfReplica(view, replica)
       return service !== undefined && guard(replica, () => mountOf(service, replica, copy)) !== undefined
         ? { replica, service, copy }
         : []
@@ -153,10 +169,13 @@ function dataPlan({ replica: id, service, copies: all }: ReplicaData): DataPlan 
   return { kind: 'data', id, repository, schedule: rules.schedule, rules, copies }
 }
 
-/** Lists a replica's data that has a backup, and that a restore of the swarm has not found again. */
+/** Lists a replica's data that may have a backup, and that a restore of the swarm has not found again. */
 export function awaitedRestores(view: View, plan: BackupPlan): readonly LocalVolume[] {
   const copies = plan.kind === 'data' ? plan.copies : []
-  return copies.filter((copy) => copy.isUnconfirmed === true && isRestorable(view, plan.id, copy))
+  return copies.filter(
+    (copy) =>
+      copy.isUnconfirmed === true && (isRestorable(view, plan.id, copy) || awaitsCatalogue(view, copy)),
+  )
 }
 
 /** Whether the swarm was restored, and has not taken over. It may be a rehearsal, so it only reads the target. */
@@ -213,13 +232,29 @@ export function requiredTarget(view: View): BackupTarget {
   throw wrongState("the swarm has no backup target: set one with 'skep backup target'")
 }
 
+/** Lists the jobs that may have saved a copy. Labels do not count, because a restored swarm may have older ones. */
+export function possibleJobs(view: View, copy: LocalVolume): readonly JobName[] {
+  return firstReplicas(copy).flatMap((id) => {
+    const service = serviceOfReplica(view, id)
+    return (
+      view.backups.get(id) ??
+      (service ? { id, repository: repositoryOf(serviceNameIn(id), stackOf(service)) } : [])
+    )
+  })
+}
+
 /**
- * Finds the job that has saved a volume or path.
+ * Finds the job under which the target has a volume or path, if it has any backup of it.
  * @throws {SwarmError} NotFound; FailedPrecondition if `replica` is empty, and several have their own copy.
  */
-export function findBackup(view: View, name: string, replica: string): BackupJob {
+export function findBackup(view: View, name: string, replica: string): JobName {
   const key = volumeKey(parseVolumeName(name))
-  const all = backupsOf(view, name)
+  const recorded = backupsOf(view, name)
+  const isOnRecord = recorded.some(({ id }) => replica === '' || id === replica)
+  const possible = isOnRecord
+    ? []
+    : copiesOf(view, parseVolumeName(name)).flatMap((copy) => possibleJobs(view, copy))
+  const all = [...new Set([...recorded, ...possible])]
   const jobs = all.filter(({ id }) => replica === '' || id === replica)
   const owners = jobs.filter(({ id }) => copyUsedBy(view, id, key) !== undefined)
   if (new Set(owners.map(({ id }) => copyUsedBy(view, id, key))).size > 1) {
@@ -232,7 +267,11 @@ export function findBackup(view: View, name: string, replica: string): BackupJob
     ...jobs,
   ]
   if (job !== undefined) return job
-  if (all.length === 0) throw new SwarmError('NotFound', `${key} has no backup: see 'skep backup ls'`)
+  if (all.length === 0)
+    throw new SwarmError(
+      'NotFound',
+      `no service has used ${key}, so Skep cannot look for its backups: deploy its service first`,
+    )
   const choices = all.map(({ id }) => id).toSorted()
   throw new SwarmError('NotFound', `--replica must be ${choices.join(' or ')} for ${key}, not ${replica}`)
 }
@@ -248,7 +287,7 @@ export function requestBackup(tx: Tx, plan: BackupPlan): void {
   tx.update('backups', id, { isRequested: true, scheduledAfterMs: tx.nowMs, dueSinceMs })
 }
 
-export function ensureBackupJob(tx: Tx, { id, repository }: BackupPlan): BackupJob {
+export function ensureBackupJob(tx: Tx, { id, repository }: JobName): BackupJob {
   return (
     tx.backups.get(id) ?? tx.create('backups', { id, repository, volumes: [], scheduledAfterMs: tx.nowMs })
   )

@@ -69,6 +69,9 @@ export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: Target
   if (isEmpty || (isEmpty === false && target?.url !== before?.url))
     for (const { id } of tx.backups.list()) tx.update('backups', id, { last: undefined })
   if (takesOver === true && isRebuilding(tx)) takeOver(tx)
+  else
+    for (const { id, isCatalogued } of tx.localVolumes.list())
+      if (isCatalogued) tx.update('localVolumes', id, { isCatalogued: undefined })
   if (target !== undefined) requestBackup(tx, swarmPlan)
 }
 

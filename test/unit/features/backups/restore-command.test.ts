@@ -8,21 +8,27 @@ const flags = { at: '', node: '', as: '', replica: '' }
 const options = { ...flags, host: 'unix:///unused.sock', format: 'text' } as const
 
 test('--lost restores the data that has a backup, and names the rest', async (t) => {
-  const backup = { name: 'db.1', lost: ['data', 'new'], saved: ['data'] }
+  const backup = { name: 'db.1', lost: ['data', 'unrecorded', 'new'], saved: ['data'] }
   const requests: unknown[] = []
-  t.mock.method(DaemonClient.prototype, 'json', (method: string, _path: string, options?: unknown) => {
-    if (method === 'GET') return Promise.resolve(replyTo('GET /skep/v1/backups', { backups: [backup] }))
+  t.mock.method(DaemonClient.prototype, 'json', (method: string, path: string, options?: unknown) => {
+    if (path.includes('/snapshots'))
+      return Promise.resolve(
+        path.includes('unrecorded') ? replyTo('GET /skep/v1/backups/snapshots', [{}]) : [],
+      )
+    if (method === 'GET')
+      return Promise.resolve(replyTo('GET /skep/v1/backups', { target: '/backups', backups: [backup] }))
     requests.push(options)
     return Promise.reject(new Error('no room'))
   })
   const error = t.mock.method(console, 'error', () => undefined)
   assert.equal(await restoreLost(options), 1)
-  assert.deepEqual(requests, [{ json: { ...flags, names: ['data'], replica: 'db.1' } }])
+  assert.deepEqual(requests, [{ json: { ...flags, names: ['data', 'unrecorded'], replica: 'db.1' } }])
   assert.deepEqual(
     error.mock.calls.map((call): unknown => call.arguments[0]),
     [
       'db.1: no room',
       "! db.1 still lacks data: see 'skep status'",
+      "! db.1 still lacks unrecorded: see 'skep status'",
       "! db.1 still lacks new, which has no backup: see 'skep status'",
     ],
   )

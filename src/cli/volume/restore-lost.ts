@@ -1,0 +1,49 @@
+import { tolerating } from '../../client/daemon-client.js'
+import { errorText } from '../../model/errors.js'
+import { call, type Api } from '../api/call.js'
+
+/** Asks the target whether it has a backup of a volume or path. @throws if the target cannot be read. */
+export async function isInTarget(api: Api, name: string, replica: string): Promise<boolean> {
+  const query = { name, replica }
+  const snapshots = await tolerating([404], call(api, 'GET /skep/v1/backups/snapshots', { query }))
+  return snapshots !== undefined && snapshots.length > 0
+}
+
+/**
+ * Restores all data that was lost with its node, replica by replica, and names what is still missing.
+ * @returns how many replicas had lost data, and whether all have it again.
+ */
+export async function restoreLostData(
+  api: Api,
+  restore: (names: readonly string[], replica: string) => Promise<unknown>,
+): Promise<{ readonly count: number; readonly isComplete: boolean }> {
+  /** For each replica that has had its turn, the names without a backup. */
+  const unsaved = new Map<string, readonly string[]>()
+  for (;;) {
+    // Replicas can share a volume, so each restore may shorten the list.
+    const { target, backups } = await call(api, 'GET /skep/v1/backups')
+    const lacking = backups.filter(({ lost }) => lost.length > 0)
+    const next = lacking.find(({ name }) => !unsaved.has(name))
+    if (next === undefined) {
+      for (const { name: replica, lost } of lacking)
+        for (const name of lost) {
+          const reason = unsaved.get(replica)?.includes(name) ? ', which has no backup' : ''
+          console.error(`! ${replica} still lacks ${name}${reason}: see 'skep status'`)
+        }
+      return { count: unsaved.size, isComplete: lacking.length === 0 }
+    }
+    const { name: replica, lost, saved, leftOut = [] } = next
+    const [names, rest]: [string[], string[]] = [[], []]
+    unsaved.set(replica, rest)
+    try {
+      for (const name of lost) {
+        const mayBeSaved = target !== '' && !leftOut.includes(name)
+        if (saved.includes(name) || (mayBeSaved && (await isInTarget(api, name, replica)))) names.push(name)
+        else rest.push(name)
+      }
+      if (names.length > 0) await restore(names, replica)
+    } catch (error) {
+      console.error(`${replica}: ${errorText(error)}`)
+    }
+  }
+}

@@ -1,0 +1,145 @@
+// The target says which backups exist. The table `backups` can lag behind it: a restored swarm has an older table, and a
+// leader can die between a backup and its record.
+import { isMissing } from '../../../manager/data/copies.js'
+import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
+import type { ManagerContext } from '../../../manager/part.js'
+import { accessTo, replicaTag, snapshotPath, subjectTag } from '../../../model/backups.js'
+import { clusterOf } from '../../../model/cluster-of.js'
+import type { LocalVolume } from '../../../model/objects.js'
+import type { Tx, View } from '../../../store/store.js'
+import type { Callee } from '../../../wire/rpc/index.js'
+import { backupCalls } from '../calls.js'
+import { failoverPlans } from './failover.js'
+import {
+  ensureBackupJob,
+  isRebuilding,
+  possibleJobs,
+  requiredTarget,
+  subjectOf,
+  type JobName,
+} from './plans.js'
+
+const backoff = { firstMs: 5000, maxMs: 60_000 }
+/** A node serves few lists at once, and a user's restore needs one too. */
+const maxConcurrent = 2
+
+/**
+ * Lists a job's snapshots under all keys that the target has had, oldest first.
+ * @param filter a snapshot must have all the `paths`, and all tags in the comma-separated `tag`.
+ * @throws {SwarmError} if the target cannot be read, or lacks a repository that the job has written to.
+ */
+export async function listSnapshots(
+  view: View,
+  callee: Callee,
+  { id, repository }: JobName,
+  filter: { readonly tag: string; readonly paths: string[] },
+) {
+  const target = requiredTarget(view)
+  const { length: formerKeys } = target.former ?? []
+  const snapshots = []
+  for (let generation = 0; generation <= formerKeys; generation++) {
+    const mayBeMissing = formerKeys > 0 || view.backups.get(id)?.last === undefined
+    const args = { ...filter, mayBeMissing, repository: accessTo(target, repository, generation) }
+    const listed = await callee.call(backupCalls.list, args)
+    snapshots.push(...listed.map((snapshot) => ({ ...snapshot, generation })))
+  }
+  return snapshots
+}
+type Snapshot = Awaited<ReturnType<typeof listSnapshots>>[number]
+
+/** Corrects the table from the target as soon as data is missing, because advice and failovers read only the table. */
+export function catalogueLoop({ calleeOf, nodeId }: ManagerContext): LoopFactory {
+  return ({ env, store, newQueue }) => {
+    const { view } = store
+    const [changes, lookUps] = [newQueue(), newQueue(backoff)]
+
+    async function lookUp(copy: LocalVolume): Promise<void> {
+      const { setAtMs } = requiredTarget(view)
+      const paths = [snapshotPath(copy)]
+      const answers: { job: JobName; isSaved: boolean; subject: string; usable: Snapshot[] }[] = []
+      for (const job of possibleJobs(view, copy)) {
+        const list = (...tags: string[]) =>
+          listSnapshots(view, calleeOf(nodeId), job, { tag: [replicaTag(job.id), ...tags].join(), paths })
+        const plan = failoverPlans(view).find(({ id }) => id === job.id)
+        const subject = plan === undefined ? '' : subjectOf(plan)
+        const usable = plan === undefined ? [] : await list(subjectTag(subject))
+        answers.push({ job, subject, usable, isSaved: usable.length > 0 || (await list()).length > 0 })
+      }
+      await store.update((tx) => {
+        if (clusterOf(tx)?.backupTarget?.setAtMs !== setAtMs || !needsCatalogue(tx, copy.id)) return
+        for (const { job, isSaved, subject, usable } of answers) {
+          recordName(tx, job, copy.source, isSaved)
+          recordNewest(tx, job.id, subject, usable)
+        }
+        tx.update('localVolumes', copy.id, { isCatalogued: true })
+      })
+    }
+
+    return {
+      name: 'backup catalogue',
+      onChange({ table, id, before, after }) {
+        if (
+          table === 'clusters' ||
+          (table === 'nodes' && before?.status.state !== after?.status.state) ||
+          (table === 'localVolumes' && needsCatalogue(view, id) !== (after?.isCatalogued === true))
+        )
+          changes.add(wholeCluster)
+      },
+      async tick(work) {
+        for (const queue of [changes, lookUps]) queue.take()
+        const copies = view.localVolumes.list()
+        for (const copy of copies.filter(
+          ({ id, isCatalogued }) => !isCatalogued && needsCatalogue(view, id),
+        )) {
+          const isBusy = lookUps.isRunning(copy.id) || lookUps.isWaiting(copy.id)
+          if (isBusy || lookUps.startedWithin(Infinity) >= maxConcurrent) continue
+          lookUps.run(copy.id, () =>
+            lookUp(copy).catch((error: unknown) => {
+              env.log.warn(
+                { data: copy.source, err: error },
+                'cannot list the backups of missing data; retrying',
+              )
+              throw error
+            }),
+          )
+          // The end of the run then causes a tick, which starts the next one.
+          lookUps.add(copy.id)
+        }
+        const found = copies.flatMap(({ id, isCatalogued }) =>
+          isCatalogued && !needsCatalogue(view, id) ? id : [],
+        )
+        await work.updateInChunks(changes, 1, forgetAnswer, new Set(found))
+      },
+    }
+  }
+}
+
+function needsCatalogue(view: View, copyId: string): boolean {
+  const copy = view.localVolumes.get(copyId)
+  if (copy === undefined || copy.users.length === 0 || clusterOf(view)?.backupTarget === undefined)
+    return false
+  return isMissing(view, copy) || isRebuilding(view)
+}
+
+/** Data that is back gets new backups, so its next loss needs a new answer. */
+function forgetAnswer(tx: Tx, id: string): void {
+  if (tx.localVolumes.get(id)) tx.update('localVolumes', id, { isCatalogued: undefined })
+}
+
+function recordName(tx: Tx, job: JobName, name: string, isSaved: boolean): void {
+  if (isSaved === (tx.backups.get(job.id)?.volumes.includes(name) ?? false)) return
+  const { id, volumes } = ensureBackupJob(tx, job)
+  tx.update('backups', id, { volumes: isSaved ? [...volumes, name] : volumes.filter((one) => one !== name) })
+}
+
+/** Chooses the snapshot for a failover. The times come from a node's clock, so a record that is up to date counts more. */
+function recordNewest(tx: Tx, jobId: string, subject: string, usable: readonly Snapshot[]): void {
+  const { last, dueSinceMs } = tx.backups.get(jobId) ?? {}
+  const recorded = usable.find(({ id }) => last?.snapshot !== undefined && id.startsWith(last.snapshot.id))
+  const newest = usable.findLast(({ timeMs }) => timeMs <= tx.nowMs)
+  if (newest === undefined) return
+  if (recorded !== undefined && (dueSinceMs === undefined || newest.timeMs <= recorded.timeMs)) return
+  const { id, generation, timeMs: atMs, bytes } = newest
+  const snapshot = { id, generation, subject, atMs, clusterMs: tx.clusterMs - (tx.nowMs - atMs) }
+  tx.update('backups', jobId, { last: { atMs, bytes, snapshot } })
+}
