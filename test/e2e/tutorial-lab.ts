@@ -8,7 +8,8 @@ import { test } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
 import { proxySpec } from '../../src/features/https/cli/proxy-service.js'
 import { importAppImage } from '../lib/app-images.js'
-import { Bucket } from '../lib/bucket.js'
+import { Bucket, importRestic } from '../lib/bucket.js'
+import { importBusybox } from '../lib/busybox.js'
 import { copyPrograms, copySource } from '../lib/copy-source.js'
 import { Debian } from '../lib/debian.js'
 import { waitTimeoutMs } from '../lib/eventually.js'
@@ -31,6 +32,23 @@ export const engineSocketOf = (host: Debian): string => host.path('run/skep-engi
 export async function importProxyImage(host: Debian, socketPath = engineSocketOf(host)): Promise<void> {
   await importAppImage(socketPath, 'traefik')
   await host.run(`docker tag traefik ${proxySpec({}).TaskTemplate?.ContainerSpec?.Image}`)
+}
+
+/** Stands in for Docker Hub, which the lab cannot reach. */
+export async function importImages(host: Debian, socketPath = engineSocketOf(host)): Promise<void> {
+  await importProxyImage(host, socketPath)
+  await importBusybox(socketPath, [])
+  await importRestic(socketPath)
+  for (const name of ['nginx', 'postgres'] as const) await importAppImage(socketPath, name)
+  await host.run('docker tag postgres postgres:15')
+}
+
+/** A new node starts a proxy as soon as it has joined, so it needs Docker and that image before. */
+export async function prepareLaterHost(host: Debian): Promise<void> {
+  await host.run(
+    'apt-get update; apt-get install --yes --no-install-recommends docker.io $(apt-cache pkgnames docker-cli); systemctl start docker',
+  )
+  await importProxyImage(host, host.path('run/docker.sock'))
 }
 
 /** Returns a function that adds a test. Each builds on the earlier ones, so a failure skips the rest. */
@@ -112,7 +130,7 @@ export class TutorialLab {
     const markdown = readFileSync(page, 'utf8')
       .replaceAll('203.0.113.', '10.201.0.')
       .replaceAll('hello.example.org', 'hello.test')
-      .replace('s3:https://s3.example.org/backups', this.bucket.url)
+      .replaceAll('s3:https://s3.example.org/backups', this.bucket.url)
       .replace('skep http on', `skep http on --acme ${this.pebble.directory}`)
     return commandsIn(page, markdown).flatMap((block) =>
       block.output === undefined ? block.text.split('\n').map((text) => ({ ...block, text })) : block,
@@ -214,7 +232,7 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
     const script =
       'hostname; journalctl --unit skepd --lines 25 --output cat; ps -eo etime,args | cut -c -150 | tail -n 25'
     await work().catch(async (error: unknown) => {
-      console.log((await Promise.all(this.hosts.map((host) => host.run(script)))).join('\n'))
+      console.log((await Promise.all(this.hosts.map((host) => host.run(script).catch(String)))).join('\n'))
       throw error
     })
   }

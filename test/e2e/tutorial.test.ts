@@ -1,30 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { importAppImage } from '../lib/app-images.js'
-import { importRestic } from '../lib/bucket.js'
-import { importBusybox } from '../lib/busybox.js'
-import type { Debian } from '../lib/debian.js'
 import { eventually } from '../lib/eventually.js'
 import { assertShows } from '../lib/page-commands.js'
-import { engineSocketOf, importProxyImage, skip, TutorialLab } from './tutorial-lab.js'
-
-/** Stands in for Docker Hub, which the lab cannot reach. */
-async function importImages(host: Debian): Promise<void> {
-  const socketPath = engineSocketOf(host)
-  await importProxyImage(host)
-  await importBusybox(socketPath, [])
-  await importRestic(socketPath)
-  for (const name of ['nginx', 'postgres'] as const) await importAppImage(socketPath, name)
-  await host.run('docker tag postgres postgres:15')
-}
-
-/** A new node starts a proxy as soon as it has joined, so it needs Docker and that image before. */
-async function prepareLaterHost(host: Debian): Promise<void> {
-  await host.run(
-    'apt-get update; apt-get install --yes --no-install-recommends docker.io $(apt-cache pkgnames docker-cli); systemctl start docker',
-  )
-  await importProxyImage(host, host.path('run/docker.sock'))
-}
+import { importImages, prepareLaterHost, skip, TutorialLab } from './tutorial-lab.js'
 
 test(
   'the tutorial leads from one empty server to a site with HTTPS and a backup on three',
@@ -34,10 +12,12 @@ test(
     t.after(() => lab.stop())
 
     await lab.describingFailure(async () => {
-      assert.ok(lab.commands.length <= 9)
+      // `e2e/tutorial-drill` runs the last command.
+      const commands = lab.commands.slice(0, -1)
+      assert.ok(commands.length <= 9)
       const logins = async () =>
         (await lab.host(1).run('journalctl --output cat')).match(/^Accepted publickey/gm)?.length ?? 0
-      for (const command of lab.commands.filter(({ text }) => text !== 'npm ci')) {
+      for (const command of commands.filter(({ text }) => text !== 'npm ci')) {
         const isAdd = command.text.startsWith('skep host add')
         const isFirst = command.text === lab.commandOf('skep host add')
         const before = await logins()

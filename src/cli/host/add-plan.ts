@@ -6,6 +6,7 @@ import { packageText } from './install.js'
 import { choosePromoted, isBeingPromoted, isSpare, isVoter, wantedManagers } from './managers.js'
 import { packageFor, type PackageFile } from './packages.js'
 import type { HostPlan, SshStep } from './plan.js'
+import type { TargetAccess } from './rebuild.js'
 import type { NodeInventory } from './swarm.js'
 
 export type AddStep = SshStep &
@@ -18,7 +19,11 @@ export type AddStep = SshStep &
     /** `nodeId` is undefined for a host that joins in this run. */
     | { readonly kind: 'label' | 'promote'; readonly nodeId: string | undefined }
     | { readonly kind: 'init' | 'join'; readonly ip: string }
+    | { readonly kind: 'restore'; readonly ip: string; readonly source: TargetAccess }
+    | { readonly kind: 'data' }
     | { readonly kind: 'context'; readonly name: string; readonly url: string }
+    /** Removes the lost nodes, and then does the work of `context`. */
+    | { readonly kind: 'replace'; readonly name: string; readonly url: string }
   )
 
 export interface AddInput {
@@ -32,6 +37,8 @@ export interface AddInput {
   /** The address of a new swarm's first host. */
   readonly advertiseAddr: string | undefined
   readonly onlyWorkers: boolean
+  /** Set while a lost swarm must still be rebuilt. `nodes` then lacks the lost ones. */
+  readonly rebuild?: { readonly source: TargetAccess; readonly context: string }
 }
 
 /** An interrupted run has left the host trying to reach a manager. */
@@ -42,9 +49,11 @@ const isInDockerSwarm = (host: HostInventory) =>
 
 /** Decides what `skep host add` does. Hosts join as workers, so a failed join cannot cost the swarm its quorum. */
 export function planAdd(input: AddInput): HostPlan<AddStep> {
-  const { hosts, nodes, packages, dataPort, advertiseAddr } = input
+  const { hosts, nodes, packages, dataPort, advertiseAddr, rebuild } = input
   const newcomers = hosts.filter((host) => !isNode(host) && !isInDockerSwarm(host))
-  const founder = nodes.length === 0 ? newcomers[0] : undefined
+  // A restored manager is locked until it has got the backup's key.
+  const halfRestored = rebuild && hosts[0]?.state === 'locked' ? hosts[0] : undefined
+  const founder = nodes.length === 0 ? (halfRestored ?? newcomers[0]) : undefined
   const ipOf = (host: HostInventory) =>
     host === founder ? (advertiseAddr ?? host.sshAddress) : host.routeAddress
   const release = nodes.find(({ role }) => role === 'leader')?.release
@@ -60,7 +69,10 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
     const isNew = newcomers.includes(host)
     const file = host.release === '' ? packageFor(host, packages, release) : undefined
     const obstacle =
-      hostObstacle(host, nodes) ??
+      (rebuild && isInDockerSwarm(host)
+        ? 'it is in a swarm of Docker. Run "docker swarm leave" there'
+        : undefined) ??
+      (host === halfRestored ? undefined : hostObstacle(host, nodes)) ??
       (isNew ? joinObstacle(host, ipOf(host), [...nodes, ...hosts]) : undefined) ??
       (typeof file === 'string' ? file : undefined)
     if (obstacle !== undefined) obstacles.push(`${destination}: ${obstacle}`)
@@ -83,10 +95,25 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
   const first = founder ?? hosts.find(isNode)
   if (founder !== undefined) {
     const ip = ipOf(founder)
-    steps.push({ destination: founder.destination, kind: 'init', ip, text: `start a new swarm at ${ip}` })
+    const { destination } = founder
+    steps.push(
+      rebuild
+        ? {
+            destination,
+            kind: 'restore',
+            ip,
+            source: rebuild.source,
+            text: `restore the swarm from ${rebuild.source.url}, at ${ip}`,
+          }
+        : { destination, kind: 'init', ip, text: `start a new swarm at ${ip}` },
+    )
   }
   steps.push(...labelSteps(input))
-  if (first !== undefined && input.newContext !== undefined) steps.push(contextStep(first, input.newContext))
+  if (first !== undefined && rebuild !== undefined) {
+    const step = contextStep(first, rebuild.context)
+    steps.push({ ...step, kind: 'replace', text: `replace the lost nodes, and ${step.text}` })
+  } else if (first !== undefined && input.newContext !== undefined)
+    steps.push(contextStep(first, input.newContext))
   const joiners = newcomers.filter((host) => host !== founder)
   const target = (founder ?? nodes.find(({ role }) => role === 'leader'))?.hostname
   for (const { destination, routeAddress: ip } of joiners)
@@ -95,10 +122,18 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
   const managers = Math.max(1, nodes.filter(isVoter).length)
   const promoted = input.onlyWorkers ? [] : choosePromoted(managers, candidatesOf(input, joiners))
   for (const candidate of promoted) steps.push({ ...candidate, kind: 'promote', text: 'become a manager' })
+  if (first !== undefined && rebuild !== undefined)
+    steps.push({
+      destination: first.destination,
+      kind: 'data',
+      text: 'restore the data, and take over the backups',
+    })
 
   const ips = [...nodes.map(({ ip }) => ip), ...newcomers.map(ipOf)].filter((ip) => isIP(ip) !== 0)
   const migrating = hosts.filter(isInDockerSwarm).map(({ hostname }) => hostname)
   const notes = [
+    rebuild !== undefined &&
+      'The old hosts must be off for good, or two swarms write to the same backups. What they wrote after their last backups is lost.',
     // A single node behind a firewall needs no open port.
     newcomers.length > 0 &&
       (ips.length > 1 || founder?.firewall === '') &&
@@ -147,7 +182,7 @@ function candidatesOf({ hosts, nodes }: AddInput, joiners: readonly HostInventor
 /** The switch restarts Docker, so a host with containers keeps its socket. */
 const switchesSocket = ({ engine, socket }: HostInventory) => engine === 'missing' || socket === 'free'
 
-function contextStep(host: HostInventory, name: string): AddStep {
+function contextStep(host: HostInventory, name: string): Extract<AddStep, { kind: 'context' }> {
   const { destination } = host
   const servesSocket = host.socket === 'on' || (!isNode(host) && switchesSocket(host))
   const url = contextUrl(destination, servesSocket)

@@ -12,10 +12,16 @@ import { examineContext, nodeIdOf, saveContext } from './context.js'
 import { examineHost, type HostInventory } from './facts.js'
 import { installDocker, installSkep, joinGroups, switchSocket } from './install.js'
 import { approve, printerOf, type PlanOptions } from './plan.js'
+import { replaceLostNodes, reportRebuild, restoreApplications, restoreSwarm } from './rebuild.js'
 import { sshHost, type SshHost } from './ssh-host.js'
+import { managersOfContext, survivorsAmong } from './survivors.js'
 import { awaitNode, examineSwarm, promote, promotionLabel, sshLabel, updateNode } from './swarm.js'
 
-type AddOptions = PlanOptions & Omit<AddInput, 'hosts' | 'nodes' | 'dataPort'>
+type AddOptions = PlanOptions &
+  Omit<AddInput, 'hosts' | 'nodes' | 'dataPort' | 'rebuild'> & {
+    /** The backups of a lost swarm, and the context that will reach it. */
+    readonly restore?: AddInput['rebuild']
+  }
 
 const nodeIdShape = new Shape(
   Type.Object({ Swarm: Type.Object({ NodeID: Type.String({ pattern: '^\\w{25}$' }) }) }),
@@ -28,6 +34,8 @@ export class HostAdder {
   #manager: DaemonClient | undefined
   /** The IDs of the nodes that this run has added, by destination. */
   readonly #nodeIds = new Map<string, string>()
+  /** Set if a rebuild has left an application without its data, down or unsaved. */
+  #isIncomplete = false
 
   /** @param manager undefined if this machine knows no swarm. */
   constructor(manager: DaemonClient | undefined, options: AddOptions) {
@@ -40,7 +48,8 @@ export class HostAdder {
    * @returns the exit code.
    */
   async run(destinations: readonly string[], contextName: string | undefined): Promise<number> {
-    const plan = planAdd(await this.#examine(destinations))
+    const input = await this.#withRebuild(await this.#examine(destinations))
+    const plan = planAdd(input)
     if (!(await approve(plan, this.#options))) return 0
     const installs = plan.steps.filter(({ kind }) => installKinds.includes(kind))
     const results = await Promise.allSettled(
@@ -56,7 +65,38 @@ export class HostAdder {
     if (context !== undefined) saveContext(context, (await examineSwarm(this.#manager)).nodes)
     const examination = await call(this.#manager, 'GET /skep/v1/doctor', { query: { all: true } })
     printerOf(this.#options)(examinationText(examination))
-    return resultOf(examination) === 'fail' ? 1 : 0
+    const works =
+      this.#options.restore === undefined ||
+      (await reportRebuild(this.#manager, input.hosts, !this.#isIncomplete))
+    return resultOf(examination) === 'fail' || this.#isIncomplete || !works ? 1 : 0
+  }
+
+  /** Adds the rebuild, unless an earlier run has finished it. @throws {Error} if a running swarm is in its way. */
+  async #withRebuild(input: AddInput): Promise<AddInput> {
+    const { restore, newContext } = this.#options
+    if (restore === undefined) return input
+    const {
+      context,
+      source: { url },
+    } = restore
+    if (this.#manager !== undefined) {
+      const { target, isReadOnly } = await call(this.#manager, 'GET /skep/v1/backups')
+      if (target !== url)
+        throw new Error(
+          `${input.hosts[0]?.destination} manages a swarm that does not use ${url}. Name an empty host first`,
+        )
+      if (!isReadOnly) return input
+    } else if (newContext === undefined) {
+      const [survivor] = await survivorsAmong(managersOfContext(context))
+      if (survivor !== undefined)
+        throw new Error(
+          `nothing has changed, because the swarm of the context "${context}" still runs on ${survivor}. See "If an old host still runs" in docs/backups.md. To restore another swarm, add --context NAME`,
+        )
+    }
+    const nodes = input.nodes.filter(
+      ({ id, isUp }) => isUp || input.hosts.some(({ nodeId }) => nodeId === id),
+    )
+    return { ...input, nodes, rebuild: restore }
   }
 
   /** Examines one host at a time, because `ssh` may ask about each one's key. */
@@ -91,6 +131,9 @@ export class HostAdder {
     if (step.kind === 'leave') return giveUpJoin(host)
     if (step.kind === 'context') return createContext(step.name, step.url, process.env)
     const manager = (this.#manager ??= host.api)
+    if (step.kind === 'replace') return replaceLostNodes(host, step)
+    if (step.kind === 'data') return (this.#isIncomplete = !(await restoreApplications(manager)))
+    if (step.kind === 'restore') return restoreSwarm(host, step.source, step.ip)
     if ('ip' in step) return this.#enter(manager, host, step.kind, step.ip)
     const id = step.nodeId ?? this.#nodeIds.get(host.destination) ?? ''
     return step.kind === 'label' ? this.#label(manager, host, id) : promote(manager, id)

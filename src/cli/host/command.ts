@@ -1,16 +1,20 @@
+import { readFileSync } from 'node:fs'
 import { Command, type CommandUnknownOpts, InvalidArgumentError } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { hasContext } from '../../client/contexts.js'
 import { chosenContext, hasSkepd, usesLocalEngine } from '../../client/endpoint.js'
 import { loadAll, type Loader } from '../../env/loader.js'
+import { variablesOf } from '../../model/backups.js'
 import { errorText } from '../../model/errors.js'
 import { infoShape, versionShape } from '../../client/responses.js'
 import { formatIp, parseIp } from '../../model/ip.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
+import { readKeyFile } from '../key-file.js'
 import { nameSwarm, useNewContext, useTarget, type TargetOptions } from '../target.js'
 import { HostAdder } from './add.js'
 import type { PlanImage } from './images.js'
 import { findPackages } from './packages.js'
+import type { TargetAccess } from './rebuild.js'
 import { removeHost } from './remove.js'
 import { isDestination } from './ssh-host.js'
 import { upgradeHosts, upgradeImages } from './upgrade.js'
@@ -45,6 +49,9 @@ distribution. The hosts join the swarm that skep talks to. Without one, or with 
 starts a swarm, and this machine gets a Docker context for it. Docker's current context stays.
 As soon as it has added three hosts, they become managers.
 
+With --restore, the hosts take the place of a lost swarm. They get its services, built images, certificates and data,
+and its context. The command says which DNS records to change.
+
 A host in Docker's swarm mode only gets the package, for "skep migrate". A second run changes nothing.
 Ends with "skep doctor --all", and exits with 1 if a check fails.`,
     )
@@ -60,19 +67,27 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
         return formatIp(ip)
       },
     )
-    .action(async (destinations, { worker, advertiseAddr }) => {
-      const options = hostCommand.opts()
-      const { host, context } = await chooseSwarm(options)
+    .option('--restore <URL>', "Rebuild a lost swarm from the target of 'skep backup target'")
+    .option('--key-file <FILE>', 'With --restore, the file with the key of the backups')
+    .option('--credentials <FILE>', 'With --restore, the file with the credentials of the target')
+    .action(async (destinations, { worker, advertiseAddr, ...flags }) => {
+      const options: ReturnType<typeof hostCommand.opts> & TargetOptions = hostCommand.opts()
+      if (options.context === 'default')
+        throw new Error('the context "default" is this machine: leave out --context')
+      const restore = restoreOf({ ...options, ...flags })
+      const { host, context }: TargetOptions = restore ?? (await chooseSwarm(options))
       const newContext = context === undefined || hasContext(context, process.env) ? undefined : context
       if (newContext !== undefined && !/^[a-z\d][\w.+-]+$/i.test(newContext))
         throw new Error(`"${newContext}" is no valid name for a context: use one such as staging`)
-      if (newContext !== undefined) useNewContext(newContext, options.format)
+      // The context of a lost swarm leads nowhere yet, as a new one does.
+      const awaited = restore?.context ?? newContext
+      if (awaited !== undefined) useNewContext(awaited, options.format)
       const name =
-        newContext === undefined
+        awaited === undefined
           ? useTarget({ ...options, host, context })
-          : `${newContext} (ssh://${destinations[0]})`
+          : `${awaited} (ssh://${destinations[0]})`
       if (!options.dryRun) nameSwarm(name)
-      const manager = newContext === undefined ? new DaemonClient(host) : undefined
+      const manager = awaited === undefined ? new DaemonClient(host) : undefined
       const packages = findPackages(options.package)
       const adder = new HostAdder(manager, {
         ...options,
@@ -80,8 +95,9 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
         newContext,
         advertiseAddr,
         onlyWorkers: worker,
+        restore,
       })
-      process.exitCode = await adder.run(destinations, newContext ?? chosenContext(host, process.env))
+      process.exitCode = await adder.run(destinations, awaited ?? chosenContext(host, process.env))
       if (newContext !== undefined && hasContext(newContext, process.env))
         console.error(
           `To reach this swarm, run 'skep --context ${newContext} status' or 'docker --context ${newContext} node ls'.`,
@@ -139,6 +155,26 @@ If some data cannot move, the node stays. The command deletes no volume. A secon
   return hostCommand
 }
 
+/** Reads the files of `--restore`, before any host changes. @throws {Error} if a flag or a file does not fit. */
+function restoreOf(
+  flags: TargetOptions & Partial<Record<'restore' | 'keyFile' | 'credentials' | 'format', string>>,
+): { readonly source: TargetAccess; readonly context: string } | undefined {
+  const { restore: url, keyFile } = flags
+  if (url === undefined) {
+    if ((keyFile ?? flags.credentials) !== undefined)
+      throw new Error('--key-file and --credentials need --restore URL')
+    return undefined
+  }
+  if (keyFile === undefined) throw new Error('--restore needs --key-file')
+  if (flags.host !== undefined) throw new Error('--restore joins no running swarm: leave out --host')
+  // The plan holds the key.
+  if (flags.format === 'json') throw new Error('--restore prints only text: leave out --format')
+  const credentials = flags.credentials === undefined ? '' : readFileSync(flags.credentials, 'utf8')
+  variablesOf({ url, credentials })
+  const context = flags.context ?? chosenContext(undefined, process.env) ?? defaultContext
+  return { source: { url, credentials, key: readKeyFile(keyFile) }, context }
+}
+
 function addDestination(text: string, earlier: readonly string[] = []): readonly string[] {
   if (!isDestination(text)) throw new InvalidArgumentError('It must be [USER@]HOST[:PORT].')
   return repeated(text, earlier)
@@ -149,7 +185,6 @@ function addDestination(text: string, earlier: readonly string[] = []): readonly
  * @throws {Error} if the daemon may be in a swarm, but does not respond. Another swarm would then be a mistake.
  */
 async function chooseSwarm({ host, context }: TargetOptions): Promise<TargetOptions> {
-  if (context === 'default') throw new Error('the context "default" is this machine: leave out --context')
   if (context !== undefined) return { context }
   const advice = 'To start a new swarm or use another, add --context NAME'
   const api = new DaemonClient(host)

@@ -96,12 +96,17 @@ function roleOf({ Spec, Description, ManagerStatus }: NodeResponse): NodeInvento
  * @param lack says what the swarm still lacks.
  * @throws {Error} with that text, if it lasts too long.
  */
-export async function awaitSwarm(
+export function awaitSwarm(
   manager: DaemonClient,
   lack: (swarm: SwarmInventory) => string | undefined,
 ): Promise<void> {
+  return awaitNoLack(() => examineSwarm(manager).then(lack))
+}
+
+/** Like `awaitSwarm`, for a caller that reads its own facts. */
+export async function awaitNoLack(lack: () => Promise<string | undefined>): Promise<void> {
   for (const untilMs = env.monotonicMs() + waitTimeoutMs; ; await sleep(env, pollMs)) {
-    const reason = await examineSwarm(manager).then(lack, errorText)
+    const reason = await lack().catch(errorText)
     if (reason === undefined) return
     if (env.monotonicMs() > untilMs)
       throw new Error(`${reason}. See "skep status", and "journalctl -u skepd" there`)

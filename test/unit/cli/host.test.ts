@@ -97,6 +97,24 @@ describe('the plan of skep host add', () => {
     assert.equal(obstacles, '')
   })
 
+  const rebuild = { source: { url: '/backups', key: '', credentials: '' }, context: 'skep' }
+
+  test('a rebuild frees the old names before hosts join, and restores the data when all have', () => {
+    const { kinds, text } = plan([host(1), host(2), host(3)], [], { rebuild })
+    assert.match(
+      kinds,
+      /socket h3, restore h1, replace h1, join h2, join h3, promote h2, promote h3, data h1$/,
+    )
+    assert.match(text, /old hosts must be off/)
+  })
+
+  test('an interrupted rebuild continues, also on a manager that is still locked', () => {
+    assert.equal(plan([member(1)], [leader], { rebuild }).kinds, 'replace h1, data h1')
+    const { kinds, obstacles } = plan([member(1, { state: 'locked', nodeId: '' })], [], { rebuild })
+    assert.deepEqual([kinds, obstacles], ['restore h1, replace h1, data h1', ''])
+    assert.match(plan([host(1, { engine: 'active' })], [], { rebuild }).obstacles, /swarm of Docker/)
+  })
+
   test('it never makes two managers, or more than three', () => {
     const promoted = (...args: Parameters<typeof plan>) =>
       plan(...args).kinds.match(/(?<=promote )\w+/g) ?? []

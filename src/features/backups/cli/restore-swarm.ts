@@ -3,6 +3,7 @@ import { Command } from 'commander'
 import { parseKeyFile, parseUnlockKey } from '../../../ca/index.js'
 import { call } from '../../../cli/api/call.js'
 import { formatOption, hostOption } from '../../../cli/flags.js'
+import { warnOfRevivedUsers } from '../../../cli/host/rebuild.js'
 import { readKeyFile } from '../../../cli/key-file.js'
 import { timeOrDay } from '../../../cli/times.js'
 import { DaemonClient } from '../../../client/daemon-client.js'
@@ -49,13 +50,7 @@ of the old swarm first, because workers could follow either.`,
       ? await call(daemon, 'POST /skep/v1/backups/restore-swarm', { json })
       : await restoreFile(daemon, file ?? '', key, addresses)
     const isLocked = key === undefined
-    const revived = isLocked ? [] : await call(daemon, 'GET /skep/v1/users')
-    if (revived.length > 0) {
-      const names = revived.map(({ name }) => name).join(', ')
-      console.error(
-        `! The backup has these users: ${names}. Run 'skep user rm' for those that you have removed since`,
-      )
-    }
+    if (!isLocked) await warnOfRevivedUsers(daemon)
     if (!isLocked && (await call(daemon, 'GET /skep/v1/backups')).isReadOnly)
       console.error(
         "! This swarm makes no backups yet. Unless this is a rehearsal, run 'skep backup take-over' when it has its data",

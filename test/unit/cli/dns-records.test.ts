@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { dnsAdvice } from '../../../src/cli/host/dns-records.js'
+
+test('the advice names each site once, unless all its records are right', async () => {
+  const records = new Map([
+    ['right', ['10.0.0.2']],
+    ['old', ['10.0.0.1']],
+    ['half', ['10.0.0.2', 'fd00::1']],
+    ['none', []],
+  ])
+  const addressesOf = (name: string) => {
+    const found = records.get(name)
+    return found ? Promise.resolve(found) : Promise.reject(new Error('timeout'))
+  }
+  const urls = [...records.keys(), 'old/api', 'silent'].map((name) => `https://${name}`)
+  const advice = await dnsAdvice({ addressesOf }, urls, ['10.0.0.2'])
+  assert.deepEqual(advice.replaceAll(/  +/g, '|').split('\n').slice(2), [
+    'half|10.0.0.2, fd00::1|10.0.0.2',
+    'none|no record|10.0.0.2',
+    'old|10.0.0.1|10.0.0.2',
+    'silent|unknown (timeout)|10.0.0.2',
+  ])
+})
