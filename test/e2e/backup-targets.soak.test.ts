@@ -25,7 +25,10 @@ suite('targets that lose files, refuse deletions, fill up or vanish', { skip }, 
   const untilIdle = (name: string) =>
     eventually(name, async () => (await lab.state(name)).activity === 'idle')
   const followInRepository = (part: string, setUp = ':') =>
-    lab.restic('services/db', `version; set -e; ${setUp}; ${commandsOf('docs/backups.md', part)[0].text}`)
+    lab.restic(
+      'services/db',
+      `version; set -e; ${setUp}; ${commandsOf('docs/backup-repositories.md', part)[0].text}`,
+    )
 
   async function startRestServer(): Promise<void> {
     const root = unpackDebian('rest-server', {

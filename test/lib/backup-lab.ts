@@ -84,9 +84,9 @@ export class BackupLab {
     return stderr + stdout
   }
 
-  /** Runs plain restic on one repository, with the password that docs/backups.md derives. */
+  /** Runs plain restic on one repository, with the password that docs/backup-repositories.md derives. */
   restic(repository: string, line: string): Promise<string> {
-    const [{ text }] = commandsOf('docs/backups.md', 'RESTIC_PASSWORD')
+    const [{ text }] = commandsOf('docs/backup-repositories.md', 'RESTIC_PASSWORD')
     return this.run(
       this.#here(text)
         .replaceAll('stacks/shop', repository)
@@ -100,9 +100,9 @@ export class BackupLab {
       .replace('ADDRESS', '10.201.0.1')
   }
 
-  /** Runs the block of docs/backups.md that has `part`, and compares its output with the page. */
-  async follow(part: string): Promise<string> {
-    const [command] = commandsOf('docs/backups.md', part)
+  /** Runs the block of a page that has `part`, and compares its output with the page. */
+  async follow(part: string, page = 'docs/backups.md'): Promise<string> {
+    const [command] = commandsOf(page, part)
     const output = await this.run(`set -e; ${this.#here(command.text)}`)
     if (command.output !== undefined)
       assertShows(command, output, (text) => this.#here(text).replace(/[KM]iB/g, 'KiB'))
