@@ -1,6 +1,8 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { formatUnlockKey, parseUnlockKey } from '../ca/unlock-key.js'
+import { systemFiles } from '../env/system-files.js'
 
 export const newKey = (): string => formatUnlockKey(randomBytes(32))
 
@@ -18,9 +20,10 @@ export function readKeyFile(path: string): string {
   return text
 }
 
-/** Writes a new key into the file, unless it exists. @returns whether it is new. */
-export function ensureKeyFile(path: string): boolean {
-  const isNew = !existsSync(path)
-  if (isNew) writeFileSync(path, `${newKey()}\n`, { mode: 0o600, flag: 'wx', flush: true })
-  return isNew
+/** Writes a key into the file and flushes it, unless the file exists. @returns whether it is new. */
+export async function ensureKeyFile(path: string, key = newKey()): Promise<boolean> {
+  if (existsSync(path)) return false
+  writeFileSync(path, `${key}\n`, { mode: 0o600, flag: 'wx', flush: true })
+  await systemFiles.syncFolder(dirname(path))
+  return true
 }

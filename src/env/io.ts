@@ -85,7 +85,12 @@ export interface DiskSpace {
  * Replaces a file atomically: a crash leaves the old or the new content. Resolves once the new one is durable. If the
  * content is the same, it needs no room, so a daemon can start on a full disk. Calls for one path must not overlap.
  */
-export async function replaceFile(files: Files, path: string, content: string, mode: number): Promise<void> {
+export async function replaceFile(
+  files: Pick<Files, 'read' | 'write' | 'rename' | 'syncFolder'>,
+  path: string,
+  content: string,
+  mode: number,
+): Promise<void> {
   const temporary = join(dirname(path), `.${basename(path)}.new`)
   if (files.read(path) !== content) {
     await files.write(temporary, content, mode)

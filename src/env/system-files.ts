@@ -43,6 +43,8 @@ export const systemFiles: Files = {
   rename,
   remove: (path) => rm(path, { recursive: true, force: true }),
   async syncFolder(path) {
+    // Windows cannot flush a folder.
+    if (process.platform === 'win32') return
     const folder = await open(path, 'r')
     try {
       await folder.sync()

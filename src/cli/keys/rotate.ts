@@ -45,7 +45,7 @@ export async function rotate(client: DaemonClient, options: RotateOptions): Prom
     )
   else if (!options.yes) await confirm(`${planText(first)}\n\nReplace the keys?`)
   const keyFile = needsBackupKey ? options.backupKeyFile : undefined
-  if (keyFile !== undefined) ensureKeyFile(keyFile)
+  if (keyFile !== undefined) await ensureKeyFile(keyFile)
   const backupKey = keyFile === undefined ? undefined : readKeyFile(keyFile)
   const send = (step: RotationStep) =>
     call(client, 'POST /skep/v1/keys/rotate', { json: { step, backupKey } })

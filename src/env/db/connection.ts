@@ -211,6 +211,8 @@ export class CheckpointConnection {
 
   constructor(path: string) {
     this.#db = new Database(path, { fileMustExist: true, timeout: busyTimeoutMs })
+    // The pages must be on disk before the writer uses their room in the write-ahead log again.
+    this.#db.pragma('synchronous = NORMAL')
     this.#db.pragma('wal_autocheckpoint = 0')
   }
 

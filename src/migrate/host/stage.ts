@@ -1,5 +1,4 @@
 // Prepares the swarm state that skepd will start from, while Docker's swarm is still running.
-import { dirname } from 'node:path'
 import { KeyReadWriter, certificateIdentity } from '../../ca/index.js'
 import { chunksOf } from '../../env/chunks.js'
 import { groupBy } from '../../env/group-by.js'
@@ -63,7 +62,6 @@ export async function stageNode(
     } finally {
       await replica.close()
     }
-    await env.files.syncFolder(dirname(directory.managerDatabase))
   }
   await directory.writeState(state)
   await directory.complete()

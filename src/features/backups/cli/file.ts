@@ -1,8 +1,10 @@
-import { createReadStream, existsSync, statSync, writeFileSync } from 'node:fs'
+import { createReadStream, existsSync, statSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { pipeline } from 'node:stream/promises'
-import { newKey, readKeyFile } from '../../../cli/key-file.js'
+import { ensureKeyFile, newKey, readKeyFile } from '../../../cli/key-file.js'
 import type { DaemonClient } from '../../../client/daemon-client.js'
+import { systemFiles } from '../../../env/system-files.js'
 import { errorText, hasReason } from '../../../model/errors.js'
 import { readBackup, type BackupManifest } from '../../../node/backup/format.js'
 
@@ -24,11 +26,10 @@ export async function backUpToFile(
   const file = await open(output, 'wx', 0o600)
   try {
     await pipeline(response.body, file.createWriteStream({ flush: true }))
+    await systemFiles.syncFolder(dirname(output))
     const manifest = await checked(output)
     const ownKey = manifest.lockedBy === 'backupKey' ? key : undefined
-    if (ownKey !== undefined && keyFile !== undefined && !existsSync(keyFile)) {
-      writeFileSync(keyFile, `${ownKey}\n`, { mode: 0o600, flag: 'wx' })
-    }
+    if (ownKey !== undefined && keyFile !== undefined) await ensureKeyFile(keyFile, ownKey)
     const result = { file: output, bytes: statSync(output).size, ...manifest }
     const shownKey = keyFile === undefined ? ownKey : undefined
     if (format === 'json')

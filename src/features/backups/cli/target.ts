@@ -37,7 +37,7 @@ export async function setTarget(
 ): Promise<void> {
   const { image } = await call(client, 'GET /skep/v1/backups')
   const target = await readTarget(client, url, { image, ...flags })
-  const isNew = ensureKeyFile(keyFile)
+  const isNew = await ensureKeyFile(keyFile)
   await call(client, 'POST /skep/v1/backups/target', {
     json: { ...target, key: readKeyFile(keyFile) },
   }).catch((error: unknown) => {

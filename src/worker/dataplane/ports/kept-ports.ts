@@ -1,5 +1,5 @@
 import type { Env } from '../../../env/env.js'
-import type { Files } from '../../../env/io.js'
+import { replaceFile, type Files } from '../../../env/io.js'
 import { portKeptMinutes, portText, type TakenPort } from '../../../model/host-ports.js'
 import { addressesOverlap } from '../addresses.js'
 import type { HostPortClaim } from '../plan/published.js'
@@ -10,7 +10,7 @@ const lookEveryMs = 30_000
 export interface KeptPortsOptions {
   readonly env: Env
   readonly listeners: () => Promise<readonly TakenPort[]>
-  readonly files: Pick<Files, 'read' | 'write' | 'rename'>
+  readonly files: Pick<Files, 'read' | 'write' | 'rename' | 'syncFolder'>
   /** The file outlasts a reboot, after which skepd may start before the programs. */
   readonly path: string
 }
@@ -61,8 +61,7 @@ export class KeptPorts {
     }
     const text = JSON.stringify([...this.#kept])
     if (text === this.#saved) return
-    await files.write(`${path}.new`, text, 0o600)
-    await files.rename(`${path}.new`, path)
+    await replaceFile(files, path, text, 0o600)
     this.#saved = text
   }
 

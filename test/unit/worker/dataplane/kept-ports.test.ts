@@ -18,6 +18,7 @@ async function aHost(sockets: string) {
       files: {
         read: () => host.file,
         write: async (_, text) => void (typeof text === 'string' && (host.file = text)),
+        syncFolder: async () => undefined,
         rename: async () => undefined,
       },
       path: 'kept',
