@@ -89,6 +89,25 @@ suite('backups of odd data, and through routine work', { skip }, () => {
     assert.equal(await lab.inTask('db', 'cat /d/file'), 'first')
   })
 
+  test("a stack's first backups run side by side, and one that dumps holds up no other", async () => {
+    const flags = '-l com.docker.stack.namespace=shop -l skep.backup.mode=live'
+    const dump = "-l skep.backup.paths=all -l 'skep.backup.before=until [ -e /d/go ]; do sleep 1; done'"
+    await create('shop_slow', 1, `${flags} --mount src=dumps,dst=/d ${dump}`)
+    await create('shop_db', 2, `${flags} --mount src=orders,dst=/d`)
+    const both = lab.run('skep backup now shop')
+    await eventually('the quick backup', async () =>
+      /^shop_db.1 .* ok$/m.test(await lab.run('skep backup ls')),
+    )
+    await lab.inTask('shop_slow', 'touch /d/go')
+    await both
+    await lab.run('skep backup check shop && docker service rm shop_slow shop_db')
+  })
+
+  test('restic uses the proxy of the credentials', async () => {
+    lab.laptop.write('proxy.ini', `${lab.bucket.credentials}HTTP_PROXY=http://127.0.0.1:1\n`)
+    assert.match(await lab.run(target.replace('aws.ini', 'proxy.ini'), 1), /proxyconnect/)
+  })
+
   test('backups to a wiped bucket fail until the target was off', async () => {
     await lab.bucket.kill()
     await lab.run(`rm -r ${lab.bucket.folder}/backups`)
