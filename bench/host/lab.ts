@@ -121,7 +121,7 @@ export class Lab {
   }
 
   /**
-   * Simulates a power loss and boots the host again.
+   * Kills all processes, and boots the host again.
    * @returns a function that starts the daemons.
    */
   async reboot(): Promise<() => Promise<unknown>> {

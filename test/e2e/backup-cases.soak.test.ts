@@ -123,7 +123,7 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
 
   test('a restore works when the old node is gone', async () => {
     await lab.cluster.shortenHeartbeats()
-    await lab.hosts.host(docker).reboot()
+    await lab.hosts.host(docker).losePower()
     await eventually('the advice', async () =>
       (await lab.laptop.run('skep status')).stdout.includes('skep volume restore data'),
     )

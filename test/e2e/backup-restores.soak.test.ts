@@ -96,7 +96,7 @@ suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {
 
   test('after the loss of its node, the database starts only on its dump', async (t) => {
     await lab.run('docker node update --availability active node-1')
-    await lab.hosts.host(2).reboot()
+    await lab.hosts.host(2).losePower()
     await eventually('the loss', async () => (await lab.state('shop_db.1')).lost.length > 0)
     assert.match(await lab.run('skep volume restore shop_data shop_dumps', 1), /leaves out volume shop_data/)
     const output = await lab.run('skep volume restore --lost', 1)

@@ -159,7 +159,7 @@ describe('updates that are judged by their traffic', { skip: needs(...siteNeeds)
       )
       await wait(2000)
       victim.cut('both')
-      await victim.reboot()
+      await victim.losePower()
       return deployed
     })
     assert.equal(code, 0, output)

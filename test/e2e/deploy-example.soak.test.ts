@@ -104,7 +104,7 @@ describe(
     test('a rollback works after the building node is lost', async () => {
       await laptop.ok('skep deploy hello')
       assert.match(await laptop.ok(visit), /^Welcome/)
-      await hosts.host(1).reboot()
+      await hosts.host(1).losePower()
       laptop.manager = hosts.host(2).address
       await eventually('the node to be down', async () =>
         (await cluster.list(2)).some((line) => line.startsWith('node-1 down')),

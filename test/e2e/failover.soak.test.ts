@@ -88,7 +88,11 @@ suite(
     }
 
     before(async () => {
-      await lab.boot([{ engine: 'docker' }, { engine: 'docker-current' }, { engine: 'docker' }])
+      await lab.boot([
+        { engine: 'docker' },
+        { engine: 'docker-current', hasDisk: true },
+        { engine: 'docker' },
+      ])
       await lab.cluster.init()
       for (const { socketPath } of lab.hosts.all)
         for (const name of names) await importAppImage(socketPath, name)
@@ -132,7 +136,7 @@ suite(
       const startMs = performance.now()
       const report = (what: string) =>
         t.diagnostic(`${what} after ${Math.round((performance.now() - startMs) / 1000)} s`)
-      await lab.hosts.host(2).reboot()
+      await lab.hosts.host(2).losePower()
       lab.hosts.host(2).unplug()
       await Promise.all([
         eventually('the site', siteAnswers).then(() => report('the site answers')),

@@ -179,7 +179,7 @@ describe('HTTPS under faults', { skip: needs(...siteNeeds, 'wireguard') }, () =>
     await wait(1000)
     victim.cut('both')
     const lostAtMs = performance.now()
-    await victim.reboot()
+    await victim.losePower()
     await eventually('a hundred requests without a failure', async () => {
       for (let sent = 0; sent < 100;) {
         const end = post()

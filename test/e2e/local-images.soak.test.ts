@@ -102,7 +102,7 @@ suite('images are copied between the classic store, the containerd store and Pod
 
   test('the copies are restored after the building node is lost', async () => {
     await eventually("the job's image to go", async () => (await heldCount(...all)) === 4)
-    await lab.hosts.host(containerd).reboot()
+    await lab.hosts.host(containerd).losePower()
     await eventually('new copies', async () => (await heldCount(classic, podman)) === 4)
   })
 })

@@ -29,12 +29,15 @@ export class NetworkBed {
   }
 
   /** @param role the role of hosts 2 and 3. */
-  static async create(role: 'worker' | 'manager' = 'worker'): Promise<NetworkBed> {
+  static async create(
+    role: 'worker' | 'manager' = 'worker',
+    { secondHasDisk = false } = {},
+  ): Promise<NetworkBed> {
     const insecure = ['--insecure-registry', outsideRegistry]
     const hosts = await Hosts.create([
       // This engine needs `--ip6tables` for IPv6 traffic from containers in its own networks.
       { engine: 'docker', args: ['--experimental', '--ip6tables', ...insecure] },
-      { engine: 'docker-current', args: insecure },
+      { engine: 'docker-current', args: insecure, hasDisk: secondHasDisk },
       { engine: 'podman' },
     ])
     try {

@@ -35,6 +35,6 @@ suite('connections every 5 ms', { skip }, () => {
     await scale(6)
     const lost = host(3)
     assert.notEqual(await tasksOn(lost), 0, [1, 2, 3].map((number) => skepd(number).log()).join('\n'))
-    assert.ok(await recovers(t, () => lost.reboot()), 'the outage was too long')
+    assert.ok(await recovers(t, () => lost.losePower()), 'the outage was too long')
   })
 })

@@ -145,7 +145,7 @@ suite('after a failed pull, a worker gets a pinned image from another worker', {
     await startOn([classic, containerd], 'failed')
     expireLogin()
     await onlyActive(podman)
-    await lab.hosts.host(classic).reboot()
+    await lab.hosts.host(classic).losePower()
     await runs(podman, 'failed')
   })
 })

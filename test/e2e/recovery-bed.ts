@@ -22,9 +22,9 @@ export class RecoveryBed {
 
   static async create(): Promise<RecoveryBed> {
     const hosts = await Hosts.create([
-      { engine: 'docker' },
-      { engine: 'docker-current', args: ['--live-restore'] },
-      { engine: 'podman' },
+      { engine: 'docker', hasDisk: true },
+      { engine: 'docker-current', args: ['--live-restore'], hasDisk: true },
+      { engine: 'podman', hasDisk: true },
     ])
     try {
       await hosts.startEngines()
@@ -96,7 +96,7 @@ export class RecoveryBed {
 
   /** Reboots a host, and starts skepd before the engine. */
   async reboot(host: Host): Promise<void> {
-    await host.reboot()
+    await host.losePower()
     const started = this.cluster.node(host.number).skepd.restart()
     await eventually('the plugin', () => existsSync(host.path('/run/docker/plugins/skep.sock')))
     await Promise.all([started, host.startEngine()])

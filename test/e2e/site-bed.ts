@@ -53,11 +53,15 @@ export class SiteBed {
   }
 
   /** @param role the role of hosts 2 and 3. */
-  static async create(role: 'worker' | 'manager', lifetimeSeconds = 90 * 24 * 3600): Promise<SiteBed> {
+  static async create(
+    role: 'worker' | 'manager',
+    lifetimeSeconds = 90 * 24 * 3600,
+    { secondHasDisk = false } = {},
+  ): Promise<SiteBed> {
     const pebble = new Pebble(lifetimeSeconds)
     process.env['NODE_EXTRA_CA_CERTS'] = pebble.serverRootFile
     const archive = siteImage()
-    const bed = new SiteBed(await NetworkBed.create(role), pebble)
+    const bed = new SiteBed(await NetworkBed.create(role, { secondHasDisk }), pebble)
     const images = bed.hosts.map(({ docker }) => docker.ok(`load -i ${archive}`))
     await Promise.all([...images, pebble.start(bed.swarm.hosts)]).catch(async (error: unknown) => {
       await bed.stop()

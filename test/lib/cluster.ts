@@ -6,6 +6,7 @@ import { Skepd, type SkepdOptions } from './skepd.js'
 /** The network location of a test node. */
 export interface Site {
   readonly address: string
+  readonly dataRoot?: string | undefined
   /** Wraps the daemon's command line, so that it runs at this site. */
   readonly wrap?: SkepdOptions['wrap']
 }
@@ -17,7 +18,7 @@ export interface ClusterOptions extends Pick<SkepdOptions, 'program'> {
   readonly port?: number
   /** `--engine` of each node. Default: simulated. */
   readonly engines?: readonly (string | undefined)[]
-  /** `--data-root` of each node. Default: a temporary folder. */
+  /** `--data-root` of each node. Default: that of its site, or a temporary folder. */
   readonly dataRoots?: readonly (string | undefined)[]
   /** Whether the daemons auto-detect their addresses, as they do for most users. */
   readonly detectAddresses?: boolean
@@ -56,7 +57,7 @@ export class TestCluster {
       const name = `node-${index + 1}`
       const { address, wrap } = options.sites?.[index] ?? { address: `127.0.0.${index + 1}` }
       const engine = options.engines?.[index]
-      const dataRoot = options.dataRoots?.[index]
+      const dataRoot = options.dataRoots?.[index] ?? options.sites?.[index]?.dataRoot
       const skepd = await Skepd.start({
         program: options.program,
         ...(engine !== undefined && { engine }),

@@ -7,6 +7,7 @@ import { cachedFile } from './cache.js'
 import { removeCgroups } from './cgroups.js'
 import { currentDockerUsr } from './current-docker.js'
 import { DaemonProcess } from './daemon-process.js'
+import { Disk } from './disk.js'
 import { cgroupParent } from './dockerd.js'
 import { eventually, waitTimeoutMs } from './eventually.js'
 import { online } from './sandbox.js'
@@ -21,6 +22,8 @@ export interface DebianOptions {
   readonly bare?: boolean
   /** Replaces Debian 13's engine with the current one. */
   readonly currentDocker?: boolean
+  /** Keeps its changes on a `Disk`. It needs that to come back after `cutPower`. */
+  readonly hasDisk?: boolean
   /** Connects the system to a switch, as `host-N` with the address 10.201.0.N. By default, it is alone. */
   readonly port?: { readonly at: Switch; readonly number: number }
 }
@@ -114,12 +117,21 @@ exec /lib/systemd/systemd
 
 /** A fresh Debian with Docker, booted in its own namespaces, so that it leaves nothing on the host. Needs `debian`. */
 export class Debian {
-  readonly #dir = mkdtempSync(join(tmpdir(), 'skep-debian-'))
+  readonly disk: Disk | undefined
+  readonly #dir: string
   readonly #root: string
   readonly #port: DebianOptions['port']
   #process: DaemonProcess
+  #isLost = false
 
-  private constructor(root: string, { currentDocker, port }: DebianOptions) {
+  private constructor(
+    root: string,
+    dir: string,
+    disk: Disk | undefined,
+    { currentDocker, port }: DebianOptions,
+  ) {
+    this.disk = disk
+    this.#dir = dir
     this.#root = root
     this.#port = port
     for (const path of currentDocker === true ? enginePrograms : [])
@@ -134,7 +146,10 @@ export class Debian {
   }
 
   static async boot({ suite = defaultSuite, bare = false, ...options }: DebianOptions = {}): Promise<Debian> {
-    const debian = new Debian(installed(suite, bare), options)
+    const dir = mkdtempSync(join(tmpdir(), 'skep-debian-'))
+    const disk = options.hasDisk === true ? new Disk(dir) : undefined
+    await disk?.create()
+    const debian = new Debian(installed(suite, bare), dir, disk, options)
     try {
       await debian.#booted()
       return debian
@@ -144,17 +159,25 @@ export class Debian {
     }
   }
 
-  /** Ends all processes at once, as a power cut does. */
+  /** Ends all processes at once. The disk loses what was not flushed. */
   async cutPower(): Promise<void> {
+    this.#isLost = this.disk === undefined
+    await this.#halt(this.disk)
+    await this.disk?.restart()
+  }
+
+  async #halt(stopping?: Disk): Promise<void> {
     if (this.#process.running) this.#port?.at.disconnect(this.#port.number)
+    await stopping?.stop()
     this.#process.signal('SIGKILL')
     await this.#process.exit()
     await removeCgroups(cgroupParent(this.#dir))
   }
 
-  /** Cuts the power, and boots again. */
+  /** Ends all processes, if any run, and boots again. The disk keeps their writes. */
   async reboot(): Promise<void> {
-    await this.cutPower()
+    if (this.#isLost) throw new Error('the system would keep its unflushed writes: set hasDisk')
+    await this.#halt()
     this.#process = this.#spawn()
     await this.#booted()
   }
@@ -195,7 +218,8 @@ export class Debian {
   }
 
   async stop(): Promise<void> {
-    await this.cutPower()
+    await this.#halt()
+    await this.disk?.remove()
     rmSync(this.#dir, { recursive: true })
   }
 

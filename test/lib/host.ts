@@ -6,6 +6,7 @@ import { removeCgroups, thawCgroups } from './cgroups.js'
 import type { Site } from './cluster.js'
 import { dockerUsesNftables } from './current-docker.js'
 import type { DaemonProcess } from './daemon-process.js'
+import { Disk } from './disk.js'
 import { DockerCli } from './docker-cli.js'
 import { cgroupParent } from './dockerd.js'
 import { engineCommand, type EngineKind } from './engine-command.js'
@@ -24,6 +25,8 @@ export interface HostOptions {
   readonly engine?: EngineKind
   /** More flags of the engine, such as `--live-restore`. */
   readonly args?: readonly string[]
+  /** Puts `dir` and skepd's data on a `Disk`. A host needs that to come back after `losePower`. */
+  readonly hasDisk?: boolean
 }
 
 /**
@@ -50,11 +53,14 @@ export class Host implements Site {
   readonly socketPath = join(this.dir, 'engine.sock')
   /** A docker CLI that is connected directly to the host's engine. */
   readonly docker = new DockerCli(`unix://${this.socketPath}`)
+  readonly dataRoot: string | undefined
+  readonly disk: Disk | undefined
   readonly #options: HostOptions
   readonly #switch: Switch
   #machine: Machine | undefined
   #engine: DaemonProcess | undefined
   #hasImages = false
+  #isLost = false
 
   constructor(number: number, options: HostOptions, at: Switch) {
     this.number = number
@@ -63,6 +69,8 @@ export class Host implements Site {
     this.address6 = `fd77::${number.toString(16)}`
     this.#options = options
     this.#switch = at
+    this.disk = options.hasDisk === true ? new Disk(this.dir) : undefined
+    this.dataRoot = this.disk && join(this.dir, 'skep')
   }
 
   /** This and the other undocumented methods delegate to `Machine`. */
@@ -70,6 +78,7 @@ export class Host implements Site {
     this.#booted.wrap(command, ...args)
 
   async boot(): Promise<void> {
+    if (this.#machine === undefined) await this.disk?.create()
     this.#machine = await Machine.boot(this.name)
     const suite = toolsSuite(this.number)
     if (suite !== undefined) await this.exec('sh', '-euc', mountNetworkTools, 'sh', networkTools(suite))
@@ -154,6 +163,7 @@ export class Host implements Site {
   async startEngine(args = this.#options.args ?? []): Promise<void> {
     const { engine } = this.#options
     if (engine === undefined) throw new Error(`${this.name} has no engine`)
+    if (this.#isLost) throw new Error(`${this.name} would keep its unflushed writes: set hasDisk`)
     rmSync(this.socketPath, { force: true })
     const { line, env } = engineCommand(engine, this.dir, args)
     const [command, ...rest] = line
@@ -167,6 +177,7 @@ export class Host implements Site {
     if (this.#hasImages) return
     await importBusybox(this.socketPath, [])
     await importArchive(this.socketPath, whoamiArchive(), 'whoami:latest', ['CMD ["/whoami", "80"]'])
+    await this.disk?.flush()
     this.#hasImages = true
   }
 
@@ -192,15 +203,25 @@ export class Host implements Site {
     return this.#engine?.log() ?? ''
   }
 
-  /**
-   * Simulates a power loss: kills all processes, and discards memory and network state. Then boots without starting any
-   * daemon.
-   */
-  async reboot(): Promise<void> {
+  /** Kills all processes, discards memory and network state, and boots without any daemon. The disk keeps all writes. */
+  reboot(): Promise<void> {
+    return this.#restart()
+  }
+
+  /** Like `reboot`, but the disk loses what was not flushed. */
+  losePower(): Promise<void> {
+    this.#isLost = this.disk === undefined
+    return this.#restart(this.disk)
+  }
+
+  async #restart(stopping?: Disk): Promise<void> {
     // Disconnect first. Otherwise, the port would disappear at an unpredictable time, together with the host's end of
-    // the link.
+    // the link. And other hosts must not hear of the stopped disk's errors.
     this.#switch.disconnect(this.number)
+    await stopping?.stop()
     await this.#halt()
+    await stopping?.restart()
+    await removePodmanCgroups(join(this.dir, 'root'))
     await this.boot()
   }
 
@@ -226,6 +247,8 @@ export class Host implements Site {
   async stop(): Promise<void> {
     this.docker.dispose()
     await this.#halt()
+    await removePodmanCgroups(join(this.dir, 'root'))
+    await this.disk?.remove()
     rmSync(this.dir, { recursive: true, force: true, maxRetries: 20, retryDelay: 100 })
   }
 
@@ -235,7 +258,6 @@ export class Host implements Site {
     await stopped
     await this.#engine?.exit()
     await removeCgroups(cgroupParent(this.dir))
-    await removePodmanCgroups(join(this.dir, 'root'))
   }
 
   get #booted(): Machine {

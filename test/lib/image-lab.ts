@@ -3,6 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { TestCluster } from './cluster.js'
+import { detachImageCommand, stopDiskCommand } from './disk.js'
 import { eventually } from './eventually.js'
 import type { Host, HostOptions } from './host.js'
 import { Hosts } from './hosts.js'
@@ -126,14 +127,9 @@ export class ImageLab {
     return Number(await this.hosts.host(node).exec('cat', '/sys/class/net/eth0/statistics/rx_bytes'))
   }
 
-  /**
-   * Returns a shell command for the host that stops its disk, as a power loss would. The journal survives, so files
-   * that were not flushed keep their names and lose their content.
-   */
+  /** Returns a shell command for the host that stops its disk. */
   stopDiskCommand(node: number): string {
-    const [shutdown, flushJournalOnly] = ['0x8004587D', 1]
-    const script = `open F, "<", shift or die; ioctl F, ${shutdown}, $flags = pack "L", ${flushJournalOnly} or die $!`
-    return `perl -e '${script}' ${this.#diskFolder(node)}`
+    return stopDiskCommand(this.#diskFolder(node))
   }
 
   /**
@@ -144,11 +140,7 @@ export class ImageLab {
     const host = this.hosts.host(node)
     await host.exec('sh', '-c', `! ls ${this.#diskFolder(node)} >/dev/null || ${this.stopDiskCommand(node)}`)
     await host.reboot()
-    // Otherwise `mount` would find the stopped file system again.
-    await eventually(
-      'the disk to be released',
-      async () => (await shell(`losetup -j ${host.dir}/disk`)) === '',
-    )
+    await shell(detachImageCommand(`${host.dir}/disk`))
     await host.exec('mount', '-o', 'loop', `${host.dir}/disk`, this.#diskFolder(node))
     await host.startEngine()
     await beforeSkepd?.()

@@ -25,7 +25,7 @@ suite('a migration that is interrupted', { skip: needs(...migrationNeeds) }, () 
   let lab: MigrationLab
 
   before(async () => {
-    lab = await MigrationLab.create({ docker: '28.5', managers: 3, workers: 1 })
+    lab = await MigrationLab.create({ docker: '28.5', managers: 3, workers: 1, losesPower: true })
     await Promise.all(lab.hosts.map(installTraps))
     await lab.install()
   })

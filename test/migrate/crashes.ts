@@ -46,6 +46,8 @@ export async function crash(
   flags: string,
   beforeCut?: () => Promise<unknown>,
 ): Promise<void> {
+  // The power cut must not take the images, the packages and the traps.
+  await victim.disk?.flush()
   const command = lab.run(`skep migrate ${flags} & echo $! >/run/command.pid; wait`).catch(() => '')
   await eventually('the trap', () => existsSync(victim.path('root/traps/sprung')))
   await victim.run('rm /root/traps/sprung')

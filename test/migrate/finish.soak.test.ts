@@ -15,7 +15,7 @@ suite('a swarm that stays with Skep', { skip: needs(...migrationNeeds) }, () => 
   const containers = () => lab.onAll("docker ps --format '{{.ID}} {{.Names}}' | sort")
 
   before(async () => {
-    lab = await MigrationLab.create({ docker: '28.5', managers: 3, workers: 1 })
+    lab = await MigrationLab.create({ docker: '28.5', managers: 3, workers: 1, losesPower: true })
     token = (await lab.run('docker swarm join-token -q worker')).trim()
     await installTraps(lab.worker)
     await lab.install()

@@ -17,6 +17,7 @@ export interface MigrationLabOptions {
   readonly managers: number
   readonly workers: number
   readonly autolock?: boolean
+  readonly losesPower?: boolean
 }
 
 export type Product = 'Docker' | 'Skep'
@@ -46,7 +47,11 @@ export class MigrationLab {
     const engine =
       options.docker === '20.10' ? { suite: 'bookworm' } : { suite: 'trixie', currentDocker: true }
     const numbers = Array.from({ length: options.managers + options.workers }, (_, index) => index + 1)
-    const hosts = await Promise.all(numbers.map((number) => Debian.boot({ ...engine, port: { at, number } })))
+    const hosts = await Promise.all(
+      numbers.map((number) =>
+        Debian.boot({ ...engine, hasDisk: options.losesPower === true, port: { at, number } }),
+      ),
+    )
     const lab = new MigrationLab(options, hosts, at)
     try {
       await Promise.all(hosts.map((host, index) => importImages(host, index < options.managers)))

@@ -18,7 +18,7 @@ export class Lab {
   }
 
   static async create(): Promise<Lab> {
-    return new Lab(await SiteBed.create('worker'))
+    return new Lab(await SiteBed.create('worker', undefined, { secondHasDisk: true }))
   }
 
   host(number: number): Host {

@@ -34,7 +34,7 @@ async function databaseOnHost2(lab: Lab, stack: string) {
   const allow = (node: string) => lab.bed.docker(`node update --label-add ${stack}=yes ${node}`)
   await allow('node-2')
   await project.expect(`skep deploy ${stack}`)
-  await lab.inTask(`${stack}_db`, 'echo orders >/data/file')
+  await lab.inTask(`${stack}_db`, 'echo orders | dd of=/data/file conv=fsync')
   for (const node of ['node-1', 'node-3']) await allow(node)
   return project
 }
@@ -239,7 +239,7 @@ export const proofs: readonly Proof[] = [
       const project = await databaseOnHost2(lab, 'kept')
       const home = lab.host(2)
       const [{ NodeID: homeId } = {}] = await lab.tasksOf('kept_db')
-      await home.reboot()
+      await home.losePower()
       await eventually('the replacement to wait or to move', async () => {
         const hasMoved = (await lab.tasksOf('kept_db')).some(
           ({ NodeID = '' }) => ![homeId, ''].includes(NodeID),

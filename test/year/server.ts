@@ -5,6 +5,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
+import { detachImageCommand, stopDiskCommand } from '../lib/disk.js'
 import { DockerCli } from '../lib/docker-cli.js'
 import type { EngineKind } from '../lib/engine-command.js'
 import { eventually } from '../lib/eventually.js'
@@ -92,6 +93,7 @@ export class Server {
     this.isUp = false
     await this.sh('echo stopping >/run/system-state')
     await this.stopDaemons()
+    await this.sh('sync -f /srv')
     await this.cutPower()
   }
 
@@ -101,11 +103,14 @@ export class Server {
     await this.#daemon?.skepd.terminate()
   }
 
-  /** Ends all processes at once. What they wrote reaches the disk, even without `fsync`. */
+  /** Ends all processes at once. The disk loses what was not flushed. */
   async cutPower(): Promise<void> {
     this.isUp = false
+    this.host.unplug()
+    await this.sh(`! mountpoint -q /srv || ${stopDiskCommand('/srv')}`)
     await this.host.reboot()
     this.host.unplug()
+    await execute('sh', ['-c', detachImageCommand(this.#disk)])
   }
 
   /**
@@ -149,6 +154,7 @@ export class Server {
       startSkepd?.(),
       eventually('the plugin', hasPlugin).then(() => this.host.startEngine()),
     ])
+    await this.sh('sync -f /srv')
     this.isUp = true
   }
 
