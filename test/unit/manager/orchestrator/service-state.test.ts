@@ -85,6 +85,17 @@ test('a service whose tasks end soon after their start is failing, also while on
   await h.stop()
 })
 
+test('a service that crashes every 3 s is failing from its first crash on', async () => {
+  const { h, now, becomes } = await withService(replicated('web', 1))
+  h.behaviours.set('app:1', { endsAfterMs: 3000 })
+  await becomes('failing')
+  for (let look = 0; look < 40; look++) {
+    await h.run(500)
+    assert.equal(now().state, 'failing')
+  }
+  await h.stop()
+})
+
 test('a service has converged when a killed task is replaced, and soon after a second kill', async () => {
   const { h, id, now, becomes } = await withService(replicated('web', 2))
   await becomes('converged')
