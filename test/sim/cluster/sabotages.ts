@@ -389,7 +389,7 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'cluster volumes', at: 'features/csi/manager/csi-loop #nextStep(volume)', scene: clusterVolume },
   { loop: 'local images', at: 'manager/policy/local-images awaitedImage(arguments[1])', scene: built },
   { loop: 'certificates', at: 'features/https/manager/certificate-loop visit(host)', scene: certified },
-  { loop: 'outages', at: 'features/https/manager/probe urlsOf(arguments[0])', scene: site },
+  { loop: 'outages', at: 'features/https/manager/outage-loop track(service)', scene: site },
   { loop: 'canaries', at: 'features/https/manager/canary-loop trialFacts(service)', scene: updated(site) },
   { loop: 'dispatcher', at: 'features/https/manager/proxy-state servedSite(service)', scene: site },
   { loop: 'agent', at: 'features/https/worker/site-config siteEntries(arguments[1].endpoints)', scene: site },
