@@ -36,7 +36,7 @@ test('the simulation notices if the good release is forgotten', async () => {
 test('the simulation notices if an update no longer counts the slots that it has taken down', async () => {
   const excuse = fault((tx, id) => {
     const task = tx.tasks.get(id)
-    if (task && imageOf(task) === 'exits' && !task.restart?.failedUpdate)
+    if (task && imageOf(task) !== 'app:1' && !task.restart?.failedUpdate)
       tx.update('tasks', id, { restart: { attempts: 1, quickFailures: 1, failedUpdate: true } })
   })
   await assert.rejects(play(1, [excuse]), /slots are down at a time/)

@@ -1,6 +1,7 @@
 import { monitorPeriodMs } from '../../../model/monitor-period.js'
 import { isOutOfService } from '../../../model/node-absence.js'
 import { hostnameOf, madeAtMs, type Service, type Task } from '../../../model/objects.js'
+import { fallbackOf } from '../../../model/releases.js'
 import { modeOf } from '../../../model/service-mode.js'
 import {
   endedByItself,
@@ -127,8 +128,10 @@ export function lifetimeMs(ended: Task): number {
 /** Says why a running task has not been replaced yet. @param tasks all tasks of its slot. */
 function holdupOf(old: Task, tasks: readonly Task[], facts: SlotContext): SlotState['holdup'] {
   if (!mustBeReplaced(old, facts)) return undefined
+  // The good release may have returned after its successor failed.
+  const sinceMs = fallbackOf(facts.service)?.untilMs ?? madeAtMs(old)
   const successors = tasks.filter(
-    (task) => madeAtMs(task) > madeAtMs(old) && task.specVersion === facts.service.specVersion,
+    (task) => madeAtMs(task) >= sinceMs && task.specVersion === facts.service.specVersion,
   )
   const waiting = successors.find(isActiveTask)
   const hasError = (waiting?.status.err ?? '') !== ''

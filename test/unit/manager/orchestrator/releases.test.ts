@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { dataSearchLoop } from '../../../../src/manager/data/search-loop.js'
+import { serviceState } from '../../../../src/manager/orchestrator/index.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { isRunning } from '../../../../src/model/task-predicates.js'
 import { TaskState } from '../../../../src/model/task-state.js'
@@ -103,6 +104,8 @@ test('replicas that come with a release start with it', async (t) => {
 test('6.29 a slot returns after a task that could not start, but not once a newer one had its data', async (t) => {
   const s = await start(t, 1, withData)
   await s.release('no-user')
+  const { view, clock } = s.h.store
+  assert.match(serviceState(view, s.h.service(s.id), clock.nowMs()).reason, /; web.1 failed on node/)
   assert.deepEqual(s.serving(), old(1))
   await s.release('exits')
   await s.release('missing')
