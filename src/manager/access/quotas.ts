@@ -169,15 +169,15 @@ export function tasksOf(view: View, { Mode: { Replicated, ReplicatedJob: job } =
 /** Returns the specs from which a service may get tasks without another check: also its good one, or a rollback's. */
 function possibleSpecs(view: View, service: Service): readonly ServiceSpec[] {
   const { id, spec, previousSpec, good } = service
-  if (good !== undefined) return [spec, { ...good.spec, Mode: spec.Mode ?? {} }]
-  if (previousSpec === undefined || spec.UpdateConfig?.FailureAction !== 'rollback') return [spec]
+  const live = good === undefined ? [spec] : [spec, { ...good.spec, Mode: spec.Mode ?? {} }]
+  if (previousSpec === undefined || spec.UpdateConfig?.FailureAction !== 'rollback') return live
   // A change of the registry login or of the placement may start an update only when a task ends.
   const mayNeedUpdate = (task: Task) =>
     isTaskDirty(service, { ...task, desiredState: TaskState.Shutdown }, undefined)
   const slots = [...groupBy(view.tasks.by('service', id), slotKey).values()]
   const mayRollBack =
     isUpdating(service) || slots.some((tasks) => fillingTasks(service, tasks).some(mayNeedUpdate))
-  return mayRollBack ? [spec, previousSpec] : [spec]
+  return mayRollBack ? [...live, previousSpec] : live
 }
 
 /**

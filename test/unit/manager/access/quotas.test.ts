@@ -165,6 +165,7 @@ for (const [noun, most, partsWith] of quotas.filter(([one]) => /reserved|specs|m
     await update(shop, id, web(replicas(most)))
     await assert.rejects(other(), new RegExp(`would have .*${noun}.*An earlier spec of shop_web counts`))
     await shop.write((tx) => times(most, (at) => tx.remove('tasks', `${id}-0-${at}`)))
+    await shop.write((tx) => tx.update('services', id, { good: undefined }))
     await other()
   })
 }
