@@ -7,8 +7,8 @@ import { imageOf, runReleases } from './releases.js'
 
 const seeds = seedCount(40, 400)
 
-async function play(first: number, planted: readonly LoopFactory[] = []): Promise<void> {
-  for (let seed = first; seed < first + seeds; seed++) await runReleases(seed, planted)
+async function play(first: number, planted: readonly LoopFactory[] = [], images?: string[]): Promise<void> {
+  for (let seed = first; seed < first + seeds; seed++) await runReleases(seed, planted, images)
 }
 
 /** Returns a loop that calls `spoil` with the ID of each object that changes. */
@@ -36,8 +36,12 @@ test('the simulation notices if the good release is forgotten', async () => {
 test('the simulation notices if an update no longer counts the slots that it has taken down', async () => {
   const excuse = fault((tx, id) => {
     const task = tx.tasks.get(id)
+    const { Mode, UpdateConfig: { Order, Parallelism = 0 } = {} } =
+      tx.services.get(task?.serviceId)?.spec ?? {}
+    // Other updates cannot exceed their limit, and would only go wrong in other ways.
+    if (Order !== 'stop-first' || (Mode?.Replicated?.Replicas ?? Infinity) <= Parallelism) return
     if (task && imageOf(task) !== 'app:1' && !task.restart?.failedUpdate)
       tx.update('tasks', id, { restart: { attempts: 1, quickFailures: 1, failedUpdate: true } })
   })
-  await assert.rejects(play(1, [excuse]), /slots are down at a time/)
+  await assert.rejects(play(1, [excuse], ['exits']), /slots are down at a time/)
 })

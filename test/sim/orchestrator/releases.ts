@@ -56,7 +56,11 @@ export const scaledTo =
  * no bad program has started must serve the good release. Last, a rollback or an update must repair all slots.
  * @param planted loops that add a fault.
  */
-export async function runReleases(seed: number, planted: readonly LoopFactory[] = []): Promise<void> {
+export async function runReleases(
+  seed: number,
+  planted: readonly LoopFactory[] = [],
+  images = Object.keys(badImages),
+): Promise<void> {
   const touched = new Set<string | undefined>()
   const witness: LoopFactory = () => ({
     name: 'witness',
@@ -84,7 +88,7 @@ export async function runReleases(seed: number, planted: readonly LoopFactory[] 
       TaskTemplate: { ContainerSpec: { Image: 'app:1' }, RestartPolicy: { Delay: pick([500, 3000]) * ms } },
     }),
   )
-  const releaseBadImage = () => release(h, id, pick(Object.keys(badImages)))
+  const releaseBadImage = () => release(h, id, pick(images))
   const kill = async (tasks: readonly Task[]) => {
     for (const { id: taskId } of tasks)
       if (h.tasks(id).some((task) => task.id === taskId && isRunning(task)))
