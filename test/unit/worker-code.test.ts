@@ -19,7 +19,7 @@ const shared = [
   /^src\/raft\/transport\/connection\./,
   /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|revisions|stop-task)\./,
   /^src\/manager\/policy\/(password-secret|site-guards)\./,
-  /^src\/manager\/data\/(copies|mounts|moves)\./,
+  /^src\/manager\/data\/(copies|leases|mounts|moves|restore-warnings)\./,
   /^src\/features\/backups\/manager\/plans\./,
 ]
 
