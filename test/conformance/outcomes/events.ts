@@ -11,20 +11,23 @@ const outage = (act: (server: Server, lab: Lab) => Promise<unknown>) => async (l
   await act(lab.server(2), lab)
 }
 
+/** Flushes first. Otherwise chance would decide which side loses the images and files of the last seconds. */
+const cutPower = (server: Server) => server.sh('sync -f /srv').then(() => server.cutPower())
+
 export const events = {
   'a minute passes': () => sleep(65_000),
   'nightly prune': (lab) => lab.ok('on_each_host docker system prune --all --force --filter label!=keep'),
   'Docker restarts': onAll(({ host }) => host.restartEngine()),
   reboot: onAll((server) => server.shutDown().then(() => server.boot())),
   'power failure': async (lab) => {
-    await onAll((server) => server.cutPower())(lab)
+    await onAll(cutPower)(lab)
     await onAll((server) => server.boot())(lab)
   },
 
   'a node is drained': outage((_, lab) => lab.updateNode(2, '--availability drain')),
   'the node is activated': (lab) => lab.updateNode(2, '--availability active'),
   'the daemons of a host stop': outage((server) => server.stopDaemons()),
-  'a host dies': outage((server) => server.cutPower()),
+  'a host dies': outage(cutPower),
   'a host shuts down': outage((server) => server.shutDown()),
   'the host boots': (lab) => lab.server(2).boot(),
   'the node is removed': async (lab) => {
