@@ -6,12 +6,12 @@ import { test } from 'node:test'
 /** The files that match on the words of an error or a status, each with the program that has written those words. */
 const foreignTexts = {
   'src/cli/compose/document.ts': 'the YAML parser',
-  'src/cli/deploy/registry.ts': 'registries',
   'src/client/daemon-client.ts': 'dockerd',
   'src/features/https/manager/name-check.ts': 'Node.js',
   'src/migrate/docker-services.ts': 'dockerd',
   'src/migrate/host/leftovers.ts': 'iptables and ip',
   'src/migrate/host/steps.ts': 'dockerd',
+  'src/model/registry-failure.ts': 'registries',
   'src/node/attachments/memberships.ts': 'the engine',
   'src/node/cluster-port/connect.ts': 'OpenSSL',
   'src/routes/networks/create.ts': 'dockerd',

@@ -65,10 +65,14 @@ export const registryLogins: KeyFinder = ({ view }) => {
 }
 
 /** Names the logins of a service and its tasks, such as `ci at ghcr.io`. The Docker CLI also sends empty ones. */
-function loginsOf(view: View, { id, spec, registryAuth, previousRegistryAuth }: Service): readonly string[] {
+function loginsOf(
+  view: View,
+  { id, spec, registryAuth, previousRegistryAuth, good }: Service,
+): readonly string[] {
   const headers = [
     registryAuth,
     previousRegistryAuth,
+    good?.registryAuth,
     ...view.tasks.by('service', id).map((task) => task.registryAuth),
   ]
   const registry =

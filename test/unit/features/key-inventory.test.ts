@@ -21,13 +21,14 @@ const verdicts: readonly (readonly [RegExp, KeyKind | 'no secret'])[] = [
   [/^clusters\.backupTarget\.credentials$/, 'backup credentials'],
   [/^secrets\.spec\.Data$/, 'secrets'],
   [/^volumes\.spec\.Secrets\.(Key|Secret)$/, 'storage secrets'],
-  [/^(services|tasks)\.(previousR|r)egistryAuth$/, 'registry logins'],
+  [/^(services|services\.good|tasks)\.(previousR|r)egistryAuth$/, 'registry logins'],
   [/^clusters\.(notify|heartbeat)\.url$/, 'webhook'],
   [/^configs\.spec\.Data$/, 'configs'],
   [/\.(ContainerSpec\.Env|PluginSpec\.env)$/, 'variables and options'],
   // Certificates, public keys, addresses and references.
   [/\.(cert|certificate|chain|csr|crossSigned|oldRoot)Pem$|\.(publicKeys|CertIssuerPublicKey)$/, 'no secret'],
   [/\.(order|acmeAccounts|backupTarget)\.url$|\.ExternalCAs\.URL$/, 'no secret'],
+  [/^services\.(outage\.answer\.url|workingUrls)$/, 'no secret'],
   [/\.Secret(ID|Name)$|^deployments\.author$/, 'no secret'],
   // The key of a work queue, such as a service's ID.
   [/\.loopErrors\.key$/, 'no secret'],
