@@ -89,7 +89,7 @@ export async function followMove(
   for (const text of waits ? warnings : []) console.error(`! ${text}`)
   const show = format === 'text' ? statusLine(process.stdout) : () => undefined
   const response = waits ? await watchMove(client, started.id, show) : started
-  const hasFailed = waits && response.state !== 'done'
+  const hasFailed = waits && (response.state !== 'done' || isStarting(response))
   // The old node may have gone down meanwhile.
   for (const text of response.warnings ?? [])
     if (!hasFailed && !warnings.includes(text)) console.error(`! ${text}`)
@@ -98,6 +98,10 @@ export async function followMove(
   else console.log(outcomeText(response, short))
   return hasFailed ? 1 : 0
 }
+
+/** Whether a replica has yet to return after its data has moved. A restore follows its replica by itself. */
+const isStarting = ({ state, waiting, recovery }: VolumeMoveResponse) =>
+  state === 'done' && waiting.length > 0 && recovery === undefined
 
 /** Starts a move, or returns it if it is already running. */
 export function startMove(
@@ -118,9 +122,7 @@ export async function watchMove(
     const response = await readPatiently(() => call(client, 'GET /skep/v1/volume-moves/{id}', { id }), show)
     if (hasEnded(response)) {
       doneAtMs ??= env.monotonicMs()
-      const isStarting =
-        response.state === 'done' && response.waiting.length > 0 && response.recovery === undefined
-      if (!isStarting || env.monotonicMs() - doneAtMs > startTimeoutMs) {
+      if (!isStarting(response) || env.monotonicMs() - doneAtMs > startTimeoutMs) {
         show('')
         return response
       }

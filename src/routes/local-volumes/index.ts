@@ -6,7 +6,7 @@ import { badRequest, SwarmError } from '../../model/errors.js'
 import { parseVolumeName, replicaName, volumeKey, type VolumeName } from '../../model/local-volumes.js'
 import { hostnameOf, type Node, type Stamp } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
-import { TaskState } from '../../model/task-state.js'
+import { isLive, isRunning } from '../../model/task-predicates.js'
 import { volumeNamePattern } from '../../model/volume-move.js'
 import { copiesOf, isMissing } from '../../manager/data/copies.js'
 import { isLeased, sourceCopies } from '../../manager/data/leases.js'
@@ -146,10 +146,15 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
   } = move
   const tasks = volumes
     .flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
-    .filter(
-      ({ desiredState, status }) => desiredState <= TaskState.Running && status.state !== TaskState.Running,
-    )
-  const waiting = [...new Set(tasks.map(replicaName))].toSorted()
+    .filter(isLive)
+  // The task of a new release may wait beside the one that runs. Replicas with other copies are not the move's.
+  const unaffected = new Set([
+    ...tasks.filter(isRunning).map(replicaName),
+    ...volumes
+      .flatMap((name) => copiesOf(view, parseVolumeName(name)))
+      .flatMap(({ nodeId, users }) => (nodeId === from.nodeId || nodeId === to.nodeId ? [] : users)),
+  ])
+  const waiting = [...new Set(tasks.map(replicaName))].filter((name) => !unaffected.has(name)).toSorted()
   const lacking = view.localVolumes
     .by('replica', restore?.replica ?? '')
     .flatMap((copy) => (isMissing(view, copy) && !volumes.includes(copy.source) ? copy.source : []))
