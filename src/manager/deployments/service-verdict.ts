@@ -10,7 +10,7 @@ import { isSettled, serviceState, slotsOf } from '../orchestrator/status/service
 import { slotFacts } from '../orchestrator/status/slot-state.js'
 import { slotStability, stabilityOf } from '../orchestrator/status/stability.js'
 import { mustComplete } from '../policy/completion.js'
-import { revisionsOf } from '../policy/revisions.js'
+import { lastUndoneRevision } from '../policy/revisions.js'
 
 /** `isTimed` is true if the verdict may change merely because time passes. */
 export type ReleaseVerdict =
@@ -54,7 +54,7 @@ export function judgeService(view: View, service: Service, nowMs: number, sinceM
 
 /** Whether the service's spec comes from the automatic rollback of a failed update. */
 export function hasUndoneItself(view: View, service: Service): boolean {
-  return isRollback(service) && revisionsOf(view, service.id).at(-1)?.replacedBy === 'failure'
+  return isRollback(service) && lastUndoneRevision(view, service.id)?.replacedBy === 'failure'
 }
 
 /** Returns undefined while the next restart of a slot is worth waiting for. */

@@ -11,6 +11,11 @@ export function revisionsOf(view: Pick<View, 'revisions'>, serviceId: string): r
   return view.revisions.by('service', serviceId).toSorted((a, b) => a.number - b.number)
 }
 
+/** Returns the revision that the service's last rollback has replaced. A scale may have added others since. */
+export function lastUndoneRevision(view: Pick<View, 'revisions'>, serviceId: string): Revision | undefined {
+  return revisionsOf(view, serviceId).findLast(({ replacedBy }) => replacedBy !== 'update')
+}
+
 /** Returns the specs that services have, and those that one rollback of a service or of a stack would restore. */
 export function recentSpecs(view: View): readonly ServiceSpec[] {
   const imageOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image

@@ -1,5 +1,6 @@
 import type { DeploymentCause } from '../../model/deployment.js'
 import type { Service } from '../../model/objects.js'
+import { isFallback } from '../../model/releases.js'
 import { isJob } from '../../model/service-mode.js'
 import { argv } from '../../model/shell.js'
 import { hasCompleted, isRunning } from '../../model/task-predicates.js'
@@ -99,5 +100,7 @@ function isNew({ view }: ProblemFacts, deployment: Attempted, service: Service):
   const good = rollbackTarget(view, deployment)
   if (good === undefined || service.waitsFor !== undefined || hasNamedRelease(view, good, service))
     return false
-  return view.tasks.by('service', service.id).some((task) => isRunning(task) || hasCompleted(task))
+  return view.tasks
+    .by('service', service.id)
+    .some((task) => !isFallback(service, task) && (isRunning(task) || hasCompleted(task)))
 }

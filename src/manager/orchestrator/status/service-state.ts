@@ -15,7 +15,7 @@ import {
 } from '../../../model/update-state.js'
 import { isAwaited } from '../../policy/completion.js'
 import { imageWaitText } from '../../policy/local-images.js'
-import { revisionsOf } from '../../policy/revisions.js'
+import { lastUndoneRevision } from '../../policy/revisions.js'
 import type { View } from '../../../store/store.js'
 import { belongsOn, meetsConstraints } from '../node.js'
 import { groupByNode, groupBySlot } from '../slot.js'
@@ -223,7 +223,7 @@ function withTrouble(text: string, trouble: string | undefined): string {
 }
 
 function settled(view: View, service: Service, slots: readonly SlotState[]): Judgement {
-  const last = revisionsOf(view, service.id).at(-1)
+  const last = lastUndoneRevision(view, service.id)
   if (isRolledBack(service) && last?.replacedBy === 'failure') {
     const stall = service.updateStatus?.stall
     const text = `the update to revision ${last.number} failed and was rolled back`
