@@ -27,7 +27,7 @@ import { argv, inline } from '../../model/shell.js'
 import { mayRun } from '../../model/task-predicates.js'
 import { hasEnded, restoredNamePattern } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
-import { copiesOf, copyOn, serviceOfReplica, tasksUsing } from '../data/copies.js'
+import { copiesOf, copyOn, serviceOfReplica, specOfReplica, tasksUsing } from '../data/copies.js'
 import { dataMountsOf, mayMount } from '../data/mounts.js'
 import { abandonMove, activeMoveOf, mustNotBeMoving } from '../data/moves.js'
 import { nodeArgument } from '../policy/node-argument.js'
@@ -250,18 +250,18 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
  */
 function checkServices(view: View, name: string, source: Node, target: Node): void {
   const volume = parseVolumeName(name)
-  const running = tasksUsing(view, volume, source.id).map(({ serviceAnnotations }) => serviceAnnotations.name)
-  const recorded = copyOn(view, volume, source.id)?.users.map(serviceNameIn) ?? []
-  const names = new Set([...running, ...recorded])
-  for (const service of view.services.list().filter(({ spec }) => names.has(spec.Name ?? ''))) {
-    const obstacle = obstacleOf(service, volume, target)
+  const running = tasksUsing(view, volume, source.id).map(replicaName)
+  const recorded = copyOn(view, volume, source.id)?.users ?? []
+  for (const replica of new Set([...running, ...recorded])) {
+    const spec = specOfReplica(view, replica)
+    const obstacle = spec && obstacleOf(spec, volume, target)
     if (obstacle !== undefined) {
-      throw wrongState(`service ${service.spec.Name ?? ''} cannot follow volume ${name}: ${obstacle}`)
+      throw wrongState(`service ${serviceNameIn(replica)} cannot follow volume ${name}: ${obstacle}`)
     }
   }
 }
 
-function obstacleOf({ spec }: Service, volume: VolumeName, target: Node): string | undefined {
+function obstacleOf(spec: Service['spec'], volume: VolumeName, target: Node): string | undefined {
   if (spec.Mode?.Global !== undefined || spec.Mode?.GlobalJob !== undefined) {
     return 'it is global, so each node has its own volume'
   }

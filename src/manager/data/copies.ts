@@ -7,8 +7,8 @@ import {
   localMountsOf,
   overlaps,
   readsPath,
-  serviceNameIn,
   replicaName,
+  serviceNameIn,
   volumeKey,
   type LocalMount,
   type VolumeName,
@@ -28,6 +28,7 @@ import {
 } from '../../model/objects.js'
 import { isDesired, mayRun } from '../../model/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
+import { releaseAfter } from '../policy/admission.js'
 import { interruptTask } from '../policy/stop-task.js'
 
 /** The patches that end a copy's time as an old or found one, and the doubt after a restore of the swarm. */
@@ -273,4 +274,12 @@ export function isAbandoned(view: View, { users, mountedBy, hold }: LocalVolume)
 export function wasPruned({ type, stamp, isUnconfirmed }: LocalVolume, facts: DataFacts): boolean {
   if (type !== 'volume' || isUnconfirmed) return false
   return !facts.exists || (facts.isPlain === true && stamp?.id !== undefined && facts.stamp === undefined)
+}
+
+/** Returns the spec of a replica's next task, which may be that of its service's last good release. */
+export function specOfReplica(view: View, replica: string): Service['spec'] | undefined {
+  const service = serviceOfReplica(view, replica)
+  if (service?.good === undefined) return service?.spec
+  const task = view.tasks.by('service', service.id).find((one) => replicaName(one) === replica)
+  return ((task && releaseAfter(view, task)) ?? service).spec
 }

@@ -6,7 +6,7 @@ import type { Tx, View } from '../../store/store.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { LoopFactory } from '../loop/loop.js'
 import { switchTo } from './choices.js'
-import { confirmed, ensureCopy, serviceOfReplica } from './copies.js'
+import { confirmed, ensureCopy, serviceOfReplica, specOfReplica } from './copies.js'
 import { locate } from './locate.js'
 import { askNodes, type Answer } from './search.js'
 
@@ -62,7 +62,7 @@ function isInDoubt(view: View, { isUnconfirmed, users, nodeId, hold }: LocalVolu
 /** Only the nodes that meet the constraints count. Another node could otherwise claim or contest any data. */
 function mayHave(view: View, { nodeId, users }: LocalVolume, node: Node): boolean {
   const suits = (replica: string) =>
-    nodeMatches(constraintsIn(serviceOfReplica(view, replica)?.spec.TaskTemplate?.Placement), node)
+    nodeMatches(constraintsIn(specOfReplica(view, replica)?.TaskTemplate?.Placement), node)
   return node.id === nodeId || (node.witness !== true && users.every(suits))
 }
 

@@ -1,3 +1,4 @@
+import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { madeAtMs, type Release, type Service, type Task } from '../../model/objects.js'
 import { fallbackOf, isFallback, isHeldBack } from '../../model/releases.js'
 import { neverStarted } from '../../model/task-failure.js'
@@ -24,7 +25,12 @@ export function releaseFor(service: Service, tasks: readonly Task[]): Release {
 /** Returns the release of the task that would follow this one, or undefined if it has no service. */
 export function releaseAfter(view: View, task: Task): Release | undefined {
   const service = view.services.get(task.serviceId)
-  return service && releaseFor(service, view.tasks.by('slot', slotKey(task)))
+  if (service?.good === undefined) return service
+  const tasks = view.tasks.by('slot', slotKey(task))
+  // A release that fits on no node never takes over, even if nothing pauses its update. See `planFallback`.
+  const constraints = constraintsIn(service.spec.TaskTemplate?.Placement)
+  const fits = view.nodes.unsorted().some((node) => nodeMatches(constraints, node))
+  return !fits && mayFallBack(service, tasks) ? service.good : releaseFor(service, tasks)
 }
 
 /**

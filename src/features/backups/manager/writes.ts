@@ -12,6 +12,7 @@ import {
   isMissing,
   isRestorable,
   serviceOfReplica,
+  specOfReplica,
 } from '../../../manager/data/copies.js'
 import { hasReturned, outageOf } from '../../../manager/data/leases.js'
 import { activeMoveOf, mustNotBeMoving } from '../../../manager/data/moves.js'
@@ -246,7 +247,7 @@ export function attemptsOf(view: View, { nodeId, source }: LocalVolume): readonl
 
 /** Lists the nodes that could take a replica and its data. Some may be reconnecting. */
 export function fittingNodes(view: View, replica: string, names: readonly string[]): readonly Node[] {
-  const constraints = constraintsIn(serviceOfReplica(view, replica)?.spec?.TaskTemplate?.Placement)
+  const constraints = constraintsIn(specOfReplica(view, replica)?.TaskTemplate?.Placement)
   return view.nodes
     .list()
     .filter(

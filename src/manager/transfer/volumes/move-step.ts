@@ -13,10 +13,11 @@ import {
   volumeKey,
 } from '../../../model/local-volumes.js'
 import type { CopyProgress, MoveEnd, VolumeMove, VolumeRestore } from '../../../model/objects.js'
+import { isFallback } from '../../../model/releases.js'
 import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
-import { copyOn, isMissing, tasksUsing } from '../../data/copies.js'
+import { copyOn, isMissing, specOfReplica, tasksUsing } from '../../data/copies.js'
 import { hasReturned, isDownOrRemoved, isLeased, outageOf, sourceCopies } from '../../data/leases.js'
 import type { Store, Tx, View } from '../../../store/store.js'
 import {
@@ -29,6 +30,7 @@ import {
 } from '../../data/moves.js'
 import type { Call, Callee, CallOptions } from '../../../wire/rpc/index.js'
 import { volumeCalls, type ArgsOf } from '../../../wire/calls/volume-calls.js'
+import { releaseAfter } from '../../policy/admission.js'
 import { prepareSuccessors, type SuccessorContext } from '../successors.js'
 import { hasPlace, ownerOfService, withinLimit, type CopyPlaces } from '../turns.js'
 
@@ -231,6 +233,9 @@ export class MoveStep {
     const replicas = copyOn(store.view, parseVolumeName(name), from.nodeId)?.users ?? []
     for (const task of store.view.tasks.by('localVolume', volumeKey(parseVolumeName(name)))) {
       if (task.desiredState > TaskState.Running || !replicas.includes(replicaName(task))) continue
+      // The slot goes on with the good release, so this task of a newer one need not fit.
+      const service = store.view.services.get(task.serviceId)
+      if (service && releaseAfter(store.view, task) !== service && !isFallback(service, task)) continue
       const obstacles = await obstaclesOn(env, store.view, task, to.nodeId, this.#signal)
       if (obstacles.length === 0) continue
       throw wrongState(`${replicaName(task)} cannot run on ${to.hostname}: ${obstacles.join('; ')}`)
@@ -242,9 +247,8 @@ export class MoveStep {
     const { view } = this.#context.store
     const { from, to } = this.#move
     const replicas = copyOn(view, parseVolumeName(name), from.nodeId)?.users ?? []
-    const args = [...new Set(replicas.map(serviceNameIn))]
-      .flatMap((service) => view.services.by('name', service.toLowerCase()))
-      .flatMap(({ spec }) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    const args = [...new Set(replicas.map((replica) => specOfReplica(view, replica)))]
+      .flatMap((spec) => spec?.TaskTemplate?.ContainerSpec?.Mounts ?? [])
       .filter(
         ({ Type, BindOptions }) => (Type || 'bind') === 'bind' && BindOptions?.CreateMountpoint !== true,
       )
