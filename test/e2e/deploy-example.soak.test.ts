@@ -8,6 +8,7 @@ import { Hosts } from '../lib/hosts.js'
 import { Laptop, managersOn } from '../lib/laptop.js'
 import { needs } from '../lib/needs.js'
 import { assertShows, commandsOf } from '../lib/page-commands.js'
+import { commandLinesIn } from '../lib/paste.js'
 
 const visit = 'wget -qO- -T 20 -t 1 http://10.201.0.2:8080/'
 
@@ -32,7 +33,7 @@ describe(
     /** Requests the page continuously while `action` runs, and fails unless every request succeeds. */
     async function underLoad(action: () => Promise<unknown>): Promise<void> {
       const load = laptop.ok(
-        `until [ -e /run/stop ]; do ${visit} || echo failed $?; sleep 0.1; done; rm /run/stop`,
+        `n=0; until [ $((n += 1)) -gt 11 ] && [ -e /run/stop ]; do ${visit} || echo failed $?; sleep 0.1; done; rm /run/stop`,
       )
       try {
         await action()
@@ -100,6 +101,54 @@ describe(
       await underLoad(() => follow('skep history hello'))
       assert.match(await laptop.ok(visit), /^Hello/)
     })
+
+    /** Waits until the status has one problem, and runs its advice. The stack must then be as before. */
+    async function followAdvice(cause: RegExp): Promise<void> {
+      const { code, stdout } = await eventually('one problem', async () => {
+        const status = await laptop.run('skep status')
+        assert.equal(status.stdout.match(/--acknowledge/g)?.length, 1, status.stdout)
+        assert.match(status.stdout, cause)
+        return status
+      })
+      assert.equal(code, 1)
+      // The last command only acknowledges the problem.
+      const [rollback = '', ...reads] = commandLinesIn(stdout.split('\n')).slice(0, -1)
+      assert.match(rollback, /history .*--rollback \d+/)
+      for (const command of reads) await laptop.ok(command)
+      await underLoad(() => laptop.ok(rollback))
+      await laptop.ok('skep status')
+      assert.match(await laptop.ok(visit), /^Hello/)
+    }
+
+    /** Deploys an edit of one file, which must fail, and takes the edit back. */
+    async function deployMistake(file: string, edit: string): Promise<void> {
+      const { code, stdout, stderr } = await laptop.run(`sed -i.good '${edit}' ${file} && skep deploy hello`)
+      await laptop.ok(`mv ${file}.good ${file}`)
+      assert.equal(code, 2, stdout + stderr)
+    }
+
+    const untilOldPage = () =>
+      eventually('the old page', async () => (await laptop.run(visit)).stdout.startsWith('Hello'))
+
+    test('after a failed migration and a reboot of all hosts, the old page answers', async () => {
+      await underLoad(() => deployMistake('migrate.sql', 's/create/craete/'))
+      await Promise.all(hosts.all.map((host) => host.reboot()))
+      await Promise.all(hosts.all.map((host) => host.startEngine()))
+      await Promise.all(hosts.all.map(({ number }) => cluster.node(number).skepd.restart('SIGKILL')))
+      await untilOldPage()
+      await followAdvice(/has failed: .*hello_migrate/)
+    })
+
+    for (const [mistake, edit] of Object.entries({
+      'a crashing release with another port': 's/8080:80.*/8080:3000\\x27]\\n    entrypoint: ["false"]/',
+      'a mistyped user': 's/image: nginx/&\\n    user: ngnix/',
+    }))
+      test(`${mistake} costs no request`, async () => {
+        await laptop.ok('sed -i s/Welcome/Hello/ app/page.sh')
+        await underLoad(() => deployMistake('compose.yaml', edit))
+        await laptop.ok('sed -i s/Hello/Welcome/ app/page.sh')
+        await followAdvice(/has failed: .*hello_proxy/)
+      })
 
     test('a rollback works after the building node is lost', async () => {
       await laptop.ok('skep deploy hello')
