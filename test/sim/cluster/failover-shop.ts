@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { formatUnlockKey } from '../../../src/ca/index.js'
 import { backupCalls } from '../../../src/features/backups/calls.js'
+import type { Manager } from '../../../src/manager/manager.js'
 import { accessTo, swarmRepository } from '../../../src/model/backups.js'
 import { existingCluster } from '../../../src/model/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
@@ -27,6 +28,14 @@ export const labels = {
   'skep.backup': '@yearly',
   'skep.backup.mode': 'pause',
   'skep.failover': `${delayMs}ms`,
+}
+
+export async function setBackupTarget({ control, view, calleeOf, nodeId }: Manager): Promise<void> {
+  await calleeOf(nodeId).call(backupCalls.open, {
+    repository: accessTo(target, swarmRepository),
+    swarmId: existingCluster(view).id,
+  })
+  await control.setBackupTarget({ target })
 }
 
 /**
@@ -91,12 +100,8 @@ export class FailoverShop {
     const { operator } = this
     await operator.init(build)
     for (const role of ['manager', 'manager', 'worker'] as const) assert.ok(await operator.join(build, role))
-    const { control, view, calleeOf, nodeId } = this.manager
-    await calleeOf(nodeId).call(backupCalls.open, {
-      repository: accessTo(target, swarmRepository),
-      swarmId: existingCluster(view).id,
-    })
-    await control.setBackupTarget({ target })
+    const { control } = this.manager
+    await setBackupTarget(this.manager)
     const TaskTemplate = {
       ContainerSpec: { Image: image, Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] },
       RestartPolicy: { Condition: 'on-failure' },

@@ -185,6 +185,16 @@ test('the run of a cron job counts in full after the job has become smaller', as
   )
 })
 
+test('the good release counts for the replicas that are added while an update is unfinished', async () => {
+  const shop = await openShop()
+  const task = { Resources: { Reservations: { NanoCPUs: 1e8 } } }
+  const { id } = await shop.ci.createService({ spec: web({ task, ...replicas(1) }) })
+  const { spec, specVersion } = shop.service(id)
+  await update(shop, id, web(replicas(1)))
+  await shop.write((tx) => tx.update('services', id, { good: { spec, specVersion, untilMs: 0 } }))
+  await assert.rejects(update(shop, id, web(replicas(90))), /reserved CPUs/)
+})
+
 test('scaling down frees the tasks at once, even if a failed update would roll back', async () => {
   const shop = await openShop()
   const spec = (count: number) => ({ ...web(replicas(count)), UpdateConfig: { FailureAction: 'rollback' } })

@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { stackHistory } from '../../../src/manager/control/stack-history.js'
+import type { Argv } from '../../../src/model/shell.js'
+import { simulateHistory } from '../cluster/simulation.js'
+import { firstSeed } from '../seeds.js'
+import { events, rival, states, type Outcome, type State } from './matrix.js'
+import { Shop } from './shop.js'
+import { orders } from './stack.js'
+
+/** Declares a test for each chosen cell. @param isChosen gets the indexes of the state, the event and the order. */
+export function testCells(isChosen: (row: number, column: number, layer: number) => boolean): void {
+  for (const [row, [stateName, state]] of Object.entries(states).entries())
+    for (const [column, [eventName, event]] of Object.entries(events).entries())
+      for (const order of orders.filter((_, layer) => isChosen(row, column, layer)))
+        test(`${stateName}, then ${eventName} (${order})`, async () => {
+          // One seed gives one history, so each advised command can start from the same state.
+          for (let choice = 0, choices = 1; choice < choices; choice++) {
+            const { failure } = await simulateHistory(firstSeed + row + column, async (cluster) => {
+              const shop = new Shop(cluster, order)
+              // Raft's heartbeats cost most of the time.
+              await shop.open(eventName === 'an election' ? 'manager' : 'worker')
+              await reach(shop, state)
+              await event(shop, state)
+              const commands = await checkOutcome(shop, state.after?.[eventName] ?? state)
+              choices = commands.length
+              if (choices > 0) await follow(shop, commands[choice] ?? assert.fail())
+            })
+            if (failure !== undefined) assert.fail(failure)
+          }
+        })
+}
+
+async function reach(shop: Shop, { releases, isReached }: State): Promise<void> {
+  for (const release of releases) {
+    await shop.deploy(release)
+    await shop.until('the state', () => isReached(shop))
+  }
+}
+
+/** A failover stays in the status until a person has read which writes it has lost. */
+const problemsOf = ({ cluster }: Shop) => cluster.problems().filter(({ kind }) => kind !== 'failover')
+
+function isServing(shop: Shop, { serves, loses: { web = 0, store = 0 } = {} }: Outcome): boolean {
+  const answers = shop.answers().filter((image) => serves.some((version) => image === `web:${version}`))
+  const stores = serves.flatMap((version) => shop.running(`store:${version}`))
+  const isEnough = (count: number, wanted: number, lost: number) => count <= wanted && count >= wanted - lost
+  return isEnough(answers.length, shop.replicas, web) && isEnough(stores.length, 1, store)
+}
+
+/** These commands change nothing. `e2e/deploy-example` runs advice through the real programs. */
+const reads =
+  /^(skep (history|explain|logs --tail 50)|docker service ps --no-trunc) shop(_web|_store|_migrate)?$/
+
+/** Checks what serves, and what the status says. @returns the advised commands that change something. */
+async function checkOutcome(shop: Shop, usual: Outcome): Promise<readonly Argv[]> {
+  const { cluster, release } = shop
+  const outcome = release === rival ? { serves: [rival.version] } : usual
+  await shop.lastingly(`version ${outcome.serves.join(' or ')}`, () => isServing(shop, outcome))
+  for (const machine of cluster.machines) await cluster.start(machine)
+  const count = outcome.serves.every((version) => version === release.version) ? 0 : 1
+  await shop.lastingly(
+    `${count} problems`,
+    () => isServing(shop, outcome) && problemsOf(shop).length === count,
+  )
+  const commands = problemsOf(shop)
+    .flatMap(({ advice }) => advice.flatMap(({ command }) => (command ? [command] : [])))
+    .filter((command) => !reads.test(command.join(' ')))
+  assert.ok(commands.length >= count, `no way out: ${JSON.stringify(problemsOf(shop))}`)
+  return commands
+}
+
+/** Sends the request of an advised command. All replicas must then serve the good release, and the status be clean. */
+async function follow(shop: Shop, command: Argv): Promise<void> {
+  const [line, last = ''] = [command.join(' '), command.at(-1)]
+  const { view, control } = shop.manager
+  shop.dataVersion = 0
+  if (line.startsWith('docker service rollback ')) await shop.update(last, {}, 'previous')
+  else if (line.startsWith('skep history shop --rollback ')) {
+    const { networks, services, dependencies } =
+      stackHistory(view, 'shop').find(({ number }) => number === Number(last)) ?? assert.fail(line)
+    const stack = { networks, services, dependencies, configs: [], secrets: [] }
+    await control.deployStack({ name: 'shop', stack, prune: true, dryRun: false })
+  } else assert.fail(`unexpected advice: ${line}`)
+  shop.replicas = shop.service('shop_web').spec.Mode?.Replicated?.Replicas ?? assert.fail()
+  await shop.lastingly(
+    `the effect of '${line}'`,
+    () => isServing(shop, { serves: [1] }) && problemsOf(shop).length === 0,
+  )
+}
