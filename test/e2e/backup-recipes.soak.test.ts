@@ -30,13 +30,15 @@ volumes:
   data:
 `
 
-/** Returns an archive of conda-forge's PostgreSQL 17, for the folder `/opt/17`. */
-function newerPostgres(): string {
-  return cachedFile('postgres-17.tar', [], (scratch) => {
-    const [prefix, archive] = [join(scratch, 'prefix'), join(scratch, '17.tar')]
-    const flags = ['-qy', '--override-channels', '-c', 'conda-forge', '--relocate-prefix', '/opt/17']
-    execFileSync(...online('micromamba', 'create', ...flags, '-r', scratch, '-p', prefix, 'postgresql=17'))
-    // These programs also load parts of glibc that Debian's do not.
+/** Returns an archive of conda-forge's PostgreSQL, for `/opt/MAJOR`. Debian's 15 can be too recent for this 17. */
+function postgresArchive(major: number): string {
+  return cachedFile(`postgres-${major}.tar`, [], (scratch) => {
+    const [prefix, archive] = [join(scratch, 'prefix'), join(scratch, 'files.tar')]
+    const flags = ['-qy', '--override-channels', '-c', 'conda-forge', '--relocate-prefix', `/opt/${major}`]
+    execFileSync(
+      ...online('micromamba', 'create', ...flags, '-r', scratch, '-p', prefix, `postgresql=${major}`),
+    )
+    // These programs also load parts of glibc that the base image lacks.
     execFileSync(
       'sh',
       [
@@ -69,10 +71,13 @@ suite(`the recipes for data in ${page}`, { skip: needs('cli', 'engine', 'nftable
   before(async () => {
     await lab.boot([{ engine: 'docker' }])
     await importAppImage(lab.hosts.host(1).socketPath, 'postgres')
-    lab.laptop.write('17/Dockerfile', 'FROM postgres\nADD 17.tar /opt/17\nENV PATH=/opt/17/bin:/bin\n')
-    await lab.run(
-      `docker tag postgres postgres:15 && cp ${newerPostgres()} 17/17.tar && docker build -t postgres:17 17`,
-    )
+    for (const major of [15, 17]) {
+      lab.laptop.write(
+        'image/Dockerfile',
+        `FROM postgres\nADD files.tar /opt/${major}\nENV PATH=/opt/${major}/bin:/bin\n`,
+      )
+      await lab.run(`cp ${postgresArchive(major)} image/files.tar && docker build -t postgres:${major} image`)
+    }
     await lab.cluster.init()
     await lab.follow('skep backup target')
     lab.laptop.write('compose.yaml', composeFile)

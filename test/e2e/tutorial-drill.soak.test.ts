@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { appendFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite } from 'node:test'
+import type { Debian } from '../lib/debian.js'
 import { assertShows } from '../lib/page-commands.js'
 import { importImages, labSteps, prepareLaterHost, skip, TutorialLab } from './tutorial-lab.js'
 
@@ -38,15 +39,14 @@ suite('the drill of the tutorial', { skip }, () => {
   const assertHas = (number: number, name: string) =>
     curl(number, `https://files.test/uploads/${name} | cmp - ~/photo`)
   /** The lab has no Docker Hub. The built image must come from the backup. */
-  const bootWithImages = async () => {
-    const host = await lab.boot()
+  const giveImages = async (host: Debian) => {
     await prepareLaterHost(host)
     await importImages(host, host.path('run/docker.sock'))
   }
   let savedVisits = 0
 
   before(async () => {
-    lab = await TutorialLab.create({ servers: 0 })
+    lab = await TutorialLab.create({ servers: 2 })
     await lab.pebble.setRecords({ 'hello.test': ['10.201.0.1'], 'files.test': ['10.201.0.1'] })
     await lab.run(
       'echo nameserver 10.201.0.254 >~/resolv.conf && mount --bind ~/resolv.conf /etc/resolv.conf',
@@ -58,7 +58,7 @@ suite('the drill of the tutorial', { skip }, () => {
   after(() => lab.stop())
 
   step('a site on one server gets uploads, a backup, and then a migration', async () => {
-    await bootWithImages()
+    await Promise.all(lab.hosts.map(giveImages))
     await lab.run(lab.commandOf('export PATH'))
     await lab.run(`${lab.commandOf('skep host add')} --yes`)
     for (const start of ['skep http on', 'skep backup target', 'DOMAIN=']) await lab.run(lab.commandOf(start))
@@ -80,7 +80,6 @@ suite('the drill of the tutorial', { skip }, () => {
   })
 
   step('a rebuild is refused while that server runs', async () => {
-    await bootWithImages()
     assert.match(
       await lab.run(`${rebuildOn(2)} --yes`, { code: 1 }),
       /nothing has changed.* still runs on admin@10.201.0.1/,
@@ -114,7 +113,7 @@ suite('the drill of the tutorial', { skip }, () => {
     savedVisits = await visit(2)
     await lab.run(lab.commandOf('skep backup now'))
     await lab.host(2).cutPower()
-    await bootWithImages()
+    await giveImages(await lab.boot())
     const line = `${rebuildOn(4)} --yes`
     const interruptAt = (text: string) =>
       lab.run(line, {
