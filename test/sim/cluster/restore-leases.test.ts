@@ -54,6 +54,17 @@ async function cutOff(shop: FailoverShop, fault = 'suspension') {
   return { old, repair }
 }
 
+/** Returns the database's machine, once another one is the leader. */
+async function awayFromLeader(shop: FailoverShop): Promise<Machine> {
+  while (shop.cluster.leader === shop.home) {
+    const repair = harm(shop, 'kill', shop.home)
+    await shop.until('another leader', () => shop.cluster.leader !== undefined)
+    await repair()
+    await shop.settle()
+  }
+  return shop.home
+}
+
 async function actAtOnce(shop: FailoverShop, ...some: readonly Deed[]): Promise<void> {
   const { old } = await cutOff(shop)
   for (const deed of some) await deed(shop, old)
@@ -110,6 +121,29 @@ history(
     await shop.untilLeft(old)
   },
 )
+
+for (const step of ['checking', 'copying', 'stopping'])
+  history(`a restore in place whose node dies while ${step} does not block the failover`, async (shop) => {
+    const old = await awayFromLeader(shop)
+    if (step === 'checking') harm(shop, 'power loss', old)
+    await shop.restore()
+    await shop.until(step, () => shop.moves[0]?.state === step, 1)
+    if (step !== 'checking') harm(shop, 'power loss', old)
+    await shop.untilLeft(old)
+    assert.equal(shop.problems('move-failed') + shop.problems('move-stuck'), '')
+  })
+
+history('a restore in place on a dead node fails, and the next one takes another node', async (shop) => {
+  await shop.relabel({ 'skep.failover': '' })
+  const old = await awayFromLeader(shop)
+  await shop.wait(10_000)
+  harm(shop, 'power loss', old)
+  await shop.restore()
+  await shop.until('the failure', () => shop.moves[0]?.state === 'failed')
+  assert.match(shop.moves[0]?.error ?? '', /went down: restore again/)
+  await shop.restore()
+  await shop.untilLeft(old)
+})
 
 history('a host that returns during the wait keeps its data', async (shop) => {
   const { old, repair } = await cutOff(shop, 'isolation')

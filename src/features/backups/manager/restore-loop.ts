@@ -3,7 +3,7 @@ import type { Env } from '../../../env/env.js'
 import { skipFailing } from '../../../env/error-boundary.js'
 import { newId } from '../../../env/id.js'
 import { serviceOfReplica } from '../../../manager/data/copies.js'
-import { hasReturned } from '../../../manager/data/leases.js'
+import { hasReturned, sourceCopies } from '../../../manager/data/leases.js'
 import { abandonMove } from '../../../manager/data/moves.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import { clusterOf } from '../../../model/cluster-of.js'
@@ -50,7 +50,7 @@ export const restoreLoop: LoopFactory = ({ env, store: { view }, newQueue }) => 
   }
 }
 
-/** Cancels a restore whose lost node is back. A failover also gives up a lost target. */
+/** Cancels a restore whose lost node is back, and fails one that must not wait for its lost target. */
 function giveWay(tx: Tx, move: VolumeMove): void {
   const { id, from, to, failover } = move
   if (hasEnded(move)) return
@@ -58,8 +58,14 @@ function giveWay(tx: Tx, move: VolumeMove): void {
     abandonMove(tx, move)
     const error = `${from.hostname} is back, and its data may be newer than the backup. To replace it anyway, restore it again`
     tx.update('volumeMoves', id, { error })
-  } else if (failover && tx.nodes.get(to.nodeId)?.status.state === 'down')
-    abandonMove(tx, move, `${to.hostname} went down`)
+  } else if (tx.nodes.get(to.nodeId)?.status.state === 'down' && !awaitsTarget(tx, move))
+    abandonMove(tx, move, `${to.hostname} went down${failover ? '' : ': restore again to use another node'}`)
+}
+
+/** A user's restore outlasts a reboot of its target, unless it has fetched nothing yet or would block a failover. */
+function awaitsTarget(tx: Tx, move: VolumeMove): boolean {
+  if (move.failover || move.state === 'checking') return false
+  return move.state === 'installing' || !sourceCopies(tx, move).some(({ lease }) => lease)
 }
 
 /** Returns the replica that uses the restored files. The backup may be from before its service was renamed. */
