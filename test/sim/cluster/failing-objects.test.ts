@@ -75,6 +75,7 @@ async function playRound(stage: Stage, round: number, sabotage: Sabotage): Promi
 
   Object.assign(globalThis, { sabotage: undefined })
   await expect('its recovery', () => scene.isDone(stage, victim) && reported().length === 0)
+  await scene.end?.(stage)
   await stage.removeServices(names)
 }
 

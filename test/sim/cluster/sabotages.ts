@@ -111,6 +111,8 @@ interface Scene {
   readonly prepare?: (stage: Stage, name: string) => Promise<unknown>
   readonly begin: (stage: Stage, name: string) => Promise<unknown>
   readonly isDone: (stage: Stage, name: string) => boolean
+  /** Repairs what the scene has broken. */
+  readonly end?: (stage: Stage) => Promise<unknown>
 }
 
 export interface Sabotage {
@@ -186,6 +188,32 @@ const restored = after(
   (stage, name) =>
     stage.moves.some(({ volumes, recovery }) => volumes.includes(name) && recovery?.step === 'ended'),
 )
+const worker = ({ cluster }: Stage) => cluster.machines.find(({ name }) => name === 'host4') ?? assert.fail()
+const leaseExpired: Scene = {
+  ...after(
+    creating(
+      (name) => ({
+        TaskTemplate: {
+          ...withData(name).TaskTemplate,
+          Placement: { Constraints: ['node.hostname==host4'] },
+        },
+      }),
+      stateful.isDone,
+    ),
+    (stage, name) => {
+      if (worker(stage).node) worker(stage).kill()
+      const lease = { delayMs: 1000, holders: [] }
+      return stage.manager.store.update((tx) =>
+        tx.update('localVolumes', stage.copies(name)[0]?.id ?? '', { lease }),
+      )
+    },
+    (stage, name) => stage.copies(name).some(({ lease }) => lease?.hasExpired),
+  ),
+  async end(stage) {
+    await stage.cluster.start(worker(stage))
+    await stage.until('the worker', () => stage.node('host4')?.status.state === 'ready')
+  },
+}
 const certified = creating(
   (name) => ({ Labels: { 'skep.http': `${name}.test:80` } }),
   (stage, name) => stage.manager.view.certificates.get(`${name}.test`)?.issued !== undefined,
@@ -385,6 +413,7 @@ export const sabotages: readonly Sabotage[] = [
     scene: marked('isCatalogued'),
   },
   { loop: 'failover', at: 'features/backups/manager/failover-loop #tryFailover(plan)', scene: backedUp },
+  { loop: 'leases', at: 'features/backups/manager/leases countDown(id)', scene: leaseExpired },
   { loop: 'restores', at: 'features/backups/manager/restore-loop recover(restore)', scene: restored },
   { loop: 'cluster volumes', at: 'features/csi/manager/csi-loop #nextStep(volume)', scene: clusterVolume },
   { loop: 'local images', at: 'manager/policy/local-images awaitedImage(arguments[1])', scene: built },
