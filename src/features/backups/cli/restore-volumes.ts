@@ -7,7 +7,7 @@ import { volumeCommand } from '../../../cli/volume/command.js'
 import { followMove } from '../../../cli/volume/move.js'
 import { followRecoveries } from '../../../cli/volume/recovery.js'
 import { restoreLostData } from '../../../cli/volume/restore-lost.js'
-import { DaemonClient } from '../../../client/daemon-client.js'
+import { DaemonClient, tolerating } from '../../../client/daemon-client.js'
 import { findSavedData } from './saved-data.js'
 
 export const restoreVolumesCommand = new Command('restore')
@@ -84,10 +84,12 @@ async function restore(
 ): Promise<number> {
   const client = new DaemonClient(host)
   const request = { names, ...flags }
-  const { jobs = [] } =
+  // A restore that already runs has no plan. The next request follows it, or explains the conflict.
+  const plan =
     process.stdin.isTTY && flags.as === ''
-      ? await call(client, 'POST /skep/v1/backups/restore-plan', { json: request })
-      : {}
+      ? await tolerating([409], call(client, 'POST /skep/v1/backups/restore-plan', { json: request }))
+      : undefined
+  const jobs = plan?.jobs ?? []
   const question = `The backup lacks the work of ${jobs.join(' and ')}. Answer no if that work is what you want to undo.\nRepeat it on the restored data?`
   const json = { ...request, ...(jobs.length > 0 && { rerunsJobs: await agrees(question) }) }
   const started = await call(client, 'POST /skep/v1/backups/restore-volumes', { json })

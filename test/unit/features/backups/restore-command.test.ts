@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { DaemonClient } from '../../../../src/client/daemon-client.js'
+import { PassThrough } from 'node:stream'
+import { test, type TestContext } from 'node:test'
+import { DaemonClient, DaemonError } from '../../../../src/client/daemon-client.js'
 import { restoreLost } from '../../../../src/features/backups/cli/restore-volumes.js'
 import { replyTo } from '../../../lib/replies.js'
 
@@ -45,4 +46,45 @@ test('--lost with nothing to restore says what it has checked, and where other l
     String(error.mock.calls[0]?.arguments[0]),
     /no service has its data on a lost node[^]*skep volume ls/,
   )
+})
+
+/** Restores on a terminal on which the user types `answer`. @returns the screen, and each request's `rerunsJobs`. */
+async function onTerminal(t: TestContext, jobs: readonly string[] | DaemonError, answer = '') {
+  const stdin = Object.assign(new PassThrough(), { isTTY: true })
+  stdin.write(`${answer}\n`)
+  t.mock.getter(process, 'stdin', () => stdin)
+  const write = t.mock.method(process.stderr, 'write', () => true)
+  const backups = [{ name: 'db.1', lost: ['data'], saved: ['data'] }]
+  const reruns: unknown[] = []
+  t.mock.method(
+    DaemonClient.prototype,
+    'json',
+    (method: string, path: string, sent?: { json?: { rerunsJobs?: boolean } }) => {
+      if (method === 'GET') return Promise.resolve(replyTo('GET /skep/v1/backups', { backups }))
+      if (path.includes('restore-plan'))
+        return jobs instanceof DaemonError
+          ? Promise.reject(jobs)
+          : Promise.resolve(replyTo('POST /skep/v1/backups/restore-plan', { jobs }))
+      reruns.push(sent?.json?.rerunsJobs)
+      return Promise.reject(new Error('no room'))
+    },
+  )
+  await restoreLost(options)
+  return { reruns, screen: write.mock.calls.map((call) => String(call.arguments[0])).join('') }
+}
+
+for (const answer of ['y', 'n', ''])
+  test(`a restore on a terminal names the undone jobs, and obeys the answer "${answer}"`, async (t) => {
+    const { reruns, screen } = await onTerminal(t, ['migrate', 'seed'], answer)
+    assert.match(screen, /lacks the work of migrate and seed/)
+    assert.deepEqual(reruns, [answer === 'y'])
+  })
+
+test('a restore that undoes no job asks nothing', async (t) => {
+  assert.deepEqual((await onTerminal(t, [])).reruns, [undefined])
+})
+
+test('a second run on a terminal can follow the restore that is under way', async (t) => {
+  const conflict = new DaemonError(409, 'volume data is being restored on a')
+  assert.deepEqual((await onTerminal(t, conflict)).reruns, [undefined])
 })
