@@ -159,28 +159,40 @@ export const subjectTag = (subject: string): string =>
 /** Go's HTTP client reads these. */
 const proxyNames = /^(HTTPS?|NO)_PROXY$/
 
+/** In a profile of AWS, these only tune its own tools, or repeat the target's URL. */
+const awsToolNames =
+  /^(output|endpoint_url|retry_mode|signature_version|addressing_style|(cli|max|multipart|(request|response)_checksum)_\w+)$/
+
 /**
  * Reads the settings of a shell's or AWS's file, as `NAME=VALUE`.
- * @throws {SwarmError} InvalidArgument for a name that is not allowed. restic would run without that setting.
+ * @param login the names that the target takes for a login, for the error.
+ * @throws {SwarmError} InvalidArgument for names that are not allowed. restic would run without those settings.
  */
-function settingsIn(text: string, ...allowed: readonly RegExp[]): string[] {
+function settingsIn(text: string, allowed: readonly RegExp[] = [], login: readonly string[] = []): string[] {
   const lines = text.matchAll(
     /^[ \t]*(?:export +)?(\w+) *= *(?:"(.*?)"|'(.*?)'|([^=\s].*?))(?: +#.*|[ \t]*)$/gm,
   )
-  return Array.from(lines).flatMap(([, written = '', ...values]) => {
-    // In a profile of AWS, `output` concerns only its CLI.
-    if (written === 'output') return []
-    const name = written === 'region' ? 'AWS_DEFAULT_REGION' : written.toUpperCase()
-    if (allowed.some((names) => names.test(name))) return `${name}=${values.join('')}`
-    throw badRequest(
-      `the credentials set ${written}, which Skep cannot use with this target: remove that line`,
-    )
-  })
+  const settings = Array.from(lines, ([, written = '', ...values]) => ({
+    written,
+    name: written === 'region' ? 'AWS_DEFAULT_REGION' : written.toUpperCase(),
+    value: values.join(''),
+  })).filter(({ written }) => !awsToolNames.test(written))
+  const refused = settings.flatMap(({ name, written }) =>
+    allowed.some((names) => names.test(name)) ? [] : written,
+  )
+  if (refused.length === 0) return settings.map(({ name, value }) => `${name}=${value}`)
+  const lacksLogin = login.some((wanted) => !settings.some(({ name }) => name === wanted))
+  const remedy = lacksLogin
+    ? `write the login as ${login.join(' and ')}, and remove the rest`
+    : 'remove each such line'
+  throw badRequest(
+    `the credentials set ${refused.join(', ')}, which Skep cannot use with this target: ${remedy}`,
+  )
 }
 
 /** Reads the settings of a target over HTTP. A cloud instance with a role, or an open server, needs no login. */
 function httpSettingsIn(text: string, allowed: RegExp, login: readonly string[]): string[] {
-  const variables = settingsIn(text, allowed, proxyNames)
+  const variables = settingsIn(text, [allowed, proxyNames], login)
   const counts = login.map((name) => variables.filter((one) => one.startsWith(`${name}=`)).length)
   const isUnderstood = text === '' || variables.length > 0
   if (isUnderstood && [0, 1].some((wanted) => counts.every((count) => count === wanted))) return variables
