@@ -834,6 +834,8 @@ export interface Cluster extends Meta {
   readonly lastBackupMs?: number
   /** Not in Docker's API. */
   readonly backupTarget?: BackupTarget
+  /** The earlier keys of a target that was turned off or replaced, until it is set again. Not in Docker's API. */
+  readonly leftBackupTarget?: Required<Pick<BackupTarget, 'url' | 'former'>>
   /** Set from the restore of a swarm with a target until `skep backup take-over`. Its original may still run. */
   readonly awaitsTakeOver?: true
   /** The problems that a user has accepted. Never empty. Not in Docker's API. */

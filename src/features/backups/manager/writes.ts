@@ -58,14 +58,19 @@ export function setBackupTarget({ store }: ControlContext, args: TargetArgs): Pr
 }
 
 export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: TargetArgs): void {
-  const { id: swarmId, backupTarget: before } = existingCluster(tx)
+  const { id: swarmId, backupTarget: before, leftBackupTarget } = existingCluster(tx)
+  const rotated = before?.former ? { url: before.url, former: before.former } : leftBackupTarget
   if (before?.former?.some(({ key }) => key === target?.key))
     throw wrongState(`'skep keys rotate' has replaced this key: use the new one, with ${before.url}`)
-  // New credentials, or a copy of the target, still lead to the backups of the earlier keys.
-  const kept = isEmpty !== true &&
-    before?.former !== undefined &&
-    before.key === target?.key && { former: before.former }
-  tx.update('clusters', swarmId, { backupTarget: target && { ...kept, ...target, setAtMs: tx.nowMs } })
+  // The same URL, or a copy of the target, still leads to the backups of the earlier keys.
+  const isCopy = isEmpty !== true && before?.key === target?.key
+  const former =
+    target?.former ?? (rotated?.url === target?.url ? rotated : isCopy ? before : undefined)?.former
+  tx.update('clusters', swarmId, {
+    backupTarget: target && { ...target, ...(former && { former }), setAtMs: tx.nowMs },
+    // The swarm may have the only copy of those keys.
+    leftBackupTarget: former ? undefined : rotated,
+  })
   // The recorded successes belong to the former target, even if this one has older backups.
   if (isEmpty || (isEmpty === false && target?.url !== before?.url))
     for (const { id } of tx.backups.list()) tx.update('backups', id, { last: undefined })

@@ -8,6 +8,7 @@ import {
   backupFault,
   backupPlans,
   findBackup,
+  requiredTarget,
   swarmPlan,
 } from '../../../../src/features/backups/manager/plans.js'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
@@ -355,4 +356,18 @@ test('each setting of the credentials reaches restic, or is refused by its name'
   const credentials = `-----BEGIN PRIVATE KEY-----\nab==\n-----END PRIVATE KEY-----\nhost ssh-rsa ab=\n${proxies}`
   for (const url of ['sftp:me@host:/backups', '/backups'])
     assert.throws(() => variablesOf({ url, credentials }), /set HTTP_PROXY, /)
+})
+
+test('a target that was off or replaced gets its earlier keys back', async () => {
+  const { control, view } = await setUp()
+  const { former, ...typed } = withNewKey(target, 'second')
+  await control.setBackupTarget({ target: withNewKey(target, 'second'), isEmpty: true })
+  // It is empty if the swarm's own repository has vanished.
+  for (const isEmpty of [false, true]) {
+    await control.setBackupTarget({})
+    await control.setBackupTarget({ target: { ...typed, url: '/elsewhere' }, isEmpty: true })
+    assert.equal(requiredTarget(view).former, undefined)
+    await control.setBackupTarget({ target: typed, isEmpty })
+    assert.deepEqual(requiredTarget(view).former, former)
+  }
 })
