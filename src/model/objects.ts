@@ -67,6 +67,8 @@ export interface GoodRelease extends Release {
   readonly untilMs: number
   /** Set if a newer release had started on data by the last write of the spec. Added replicas may get that data. */
   readonly isBehindData?: true
+  /** The slots that cannot return to it, because a newer task of another slot has run on their data. */
+  readonly overtakenSlots?: readonly number[]
 }
 
 export interface Service extends Meta, Release {
@@ -591,6 +593,8 @@ export interface RecordedMount {
   readonly target: string
   readonly subpath: string
   readonly isReadOnly: boolean
+  /** Set if the user has given up this data for a release that has yet to work. */
+  readonly isLeft?: true
 }
 
 /**

@@ -19,6 +19,7 @@ import { belongsOn, isInvalidNode, type NodeOf } from './node.js'
 import { planReplicated } from './replicated/plan.js'
 import { replicatedView } from './replicated/view.js'
 import { isDue, planSlot, type SlotView } from './restart/plan-slot.js'
+import { withOvertakenSlot } from './restart/shared-data.js'
 import {
   blocksSuccessor,
   fillingTasks,
@@ -259,7 +260,9 @@ class ServiceLoop implements Loop {
       return
     }
     if (isJob(found.spec)) return
-    const { service, failed } = this.#countFailures(tx, found, key, tasks)
+    const good = 'slot' in place && withOvertakenSlot(tx, found, place.slot, tasks)
+    const current = good ? tx.update('services', serviceId, { good }) : found
+    const { service, failed } = this.#countFailures(tx, current, key, tasks)
     const rollout = this.#rollouts.get(serviceId)
     const plan = this.#planSlot(place, {
       ...this.#viewOf(tx, service),

@@ -171,3 +171,21 @@ test('a cron job runs its old release while the new one waits for a dependency',
   await runs('web:2')
   await shop.h.stop()
 })
+
+test('6.29 a replica does not restart the good release on a volume that it shares with a newer task', async (t) => {
+  const Mounts = [{ Type: 'volume', Source: 'data', Target: '/data' }]
+  const Labels = { 'skep.volume-copies': 'one' }
+  const shared = await start(t, 2, { Labels, TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts } } })
+  const apart = await start(t, 2, withData)
+  for (const s of [shared, apart]) {
+    await s.release('no-user')
+    await s.crash()
+    assert.deepEqual(s.serving(), old(2))
+    await s.release('exits')
+    assert.deepEqual(s.serving(), old(1))
+    await s.crash()
+    assert.deepEqual(s.serving(), old(s === shared ? 0 : 1))
+    await s.act(s.h.rollbackService(s.id))
+    assert.deepEqual(s.serving(), old(2))
+  }
+})
