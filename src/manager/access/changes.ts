@@ -70,7 +70,11 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     case 'stacks':
       return deploys(change.id) && String(change.before?.grants ?? '') === String(change.after?.grants)
     case 'localVolumes': {
-      const left = change.before?.users.filter((name) => change.after?.users.includes(name) !== true)
+      const { before, after } = change
+      const marked = after?.mountedBy.filter((one) => one.isLeft && !before?.mountedBy.includes(one)) ?? []
+      const left = before?.users
+        .filter((name) => after?.users.includes(name) !== true)
+        .concat(marked.map(({ serviceName }) => serviceName))
       return left?.every((name) => user.stacks.some((stack) => isNamedAfter(stack, name))) === true
     }
     // These only record what has happened to services.

@@ -10,7 +10,8 @@ import {
   type VolumeName,
 } from '../../model/local-volumes.js'
 import { declaredKind, isData } from '../../model/mount-kinds.js'
-import type { Task } from '../../model/objects.js'
+import type { Service, Task } from '../../model/objects.js'
+import { fallbackOf, isFallback } from '../../model/releases.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isLive, mayRun } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -53,7 +54,19 @@ export function dataMountsOf(view: View, task: Task): readonly LocalMount[] {
 export function mayMount(view: View, replica: string, copy: VolumeName): boolean {
   const service = serviceOfReplica(view, replica)
   if (service === undefined) return true
+  return [service, asRunBy(view, service, replica)].some((one) => mountsCopy(one, replica, copy))
+}
+
+/** Whether the service's spec gives a replica a mount that shows the copy. */
+export function mountsCopy(service: Service, replica: string, copy: VolumeName): boolean {
   return localMountsOf(replicaOf(service, slotIn(replica) ?? 0)).some((mount) => shows(mount, copy))
+}
+
+/** Returns the service with the spec of its last good release, as long as the replica runs that. */
+export function asRunBy(view: View, service: Service, replica: string): Service {
+  const good = fallbackOf(service)
+  const isOld = (task: Task) => isLive(task) && isFallback(service, task) && replicaName(task) === replica
+  return good && view.tasks.by('service', service.id).some(isOld) ? { ...service, spec: good.spec } : service
 }
 
 /**

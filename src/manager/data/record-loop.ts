@@ -10,6 +10,7 @@ import type { Change, Store, Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
 import { interruptTask } from '../policy/stop-task.js'
 import { isUnused, recordTask, redeclare, releaseScratch, surplusRecords } from './record-task.js'
+import { settleLeftMounts } from './services.js'
 
 /** Batches are small, because recording a task rewrites the potentially long `users` list of each of its volumes. */
 const tasksPerBatch = 10
@@ -25,7 +26,7 @@ class LocalDataLoop implements Loop {
   readonly #tasks = new Map<string, Task>()
   /** IDs of the volume records that may no longer be used by any task. */
   readonly #released: WorkQueue
-  /** IDs of the services that may have declared recorded data as scratch. */
+  /** IDs of the services that may have declared recorded data as scratch, or left it. */
   readonly #services: WorkQueue
 
   constructor({ store, newQueue, readEach }: LoopContext) {
@@ -41,7 +42,9 @@ class LocalDataLoop implements Loop {
   async tick(work: Work): Promise<void> {
     await work.updateInChunks(this.#services, tasksPerBatch, (tx, id) => {
       const service = tx.services.get(id)
-      if (service !== undefined) releaseScratch(tx, service)
+      if (service === undefined) return
+      releaseScratch(tx, service)
+      for (const copy of tx.localVolumes.by('service', service.spec.Name)) settleLeftMounts(tx, copy)
     })
     await work.updateInChunks(this.#dirty, tasksPerBatch, (tx, id) => {
       const stored = tx.tasks.get(id)
@@ -68,7 +71,7 @@ class LocalDataLoop implements Loop {
         if (isLostNode(after)) this.#mark(view.tasks.by('node', id))
         break
       case 'services':
-        if (before?.spec === after?.spec) break
+        if (before?.spec === after?.spec && before?.good === after?.good) break
         this.#mark(view.tasks.by('service', id))
         if (after !== undefined) this.#markService(after)
         break

@@ -10,6 +10,7 @@ import {
 import { isDeclaredScratch } from '../../model/mount-kinds.js'
 import type { LocalVolume, RecordedMount, RemovedService, Service } from '../../model/objects.js'
 import { isOneOff } from '../../model/one-off.js'
+import { fallbackOf } from '../../model/releases.js'
 import {
   mountAt,
   mountName,
@@ -22,7 +23,7 @@ import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
 import type { Tx, View } from '../../store/store.js'
 import { hostnameOfCopy, serviceOfReplica, withoutMounts } from './copies.js'
-import { dataMountsOf, hasStarted, mayMount } from './mounts.js'
+import { dataMountsOf, hasStarted, mayMount, mountsCopy } from './mounts.js'
 
 /** The store remembers this many removed services. It forgets the oldest first. */
 export const maxRemovedServices = 1000
@@ -87,7 +88,10 @@ export function droppedMounts(view: View, copy: LocalVolume): readonly RecordedM
 export function leaveMounts(tx: Tx, copy: LocalVolume, mounts: readonly RecordedMount[]): LocalVolume {
   const { users, mountedBy } = withoutMounts(copy, mounts)
   // A replica may still mount the volume at another path, or another folder of it.
-  const staying = copy.users.filter((replica) => users.includes(replica) || mayMount(tx, replica, copy))
+  const staying = copy.users.filter((replica) => {
+    const service = serviceOfReplica(tx, replica)
+    return users.includes(replica) || service === undefined || mountsCopy(service, replica, copy)
+  })
   return tx.update('localVolumes', copy.id, { users: staying, mountedBy })
 }
 
@@ -97,8 +101,29 @@ export function leaveDroppedData(tx: Tx, names: readonly string[]): void {
     const named = droppedMounts(tx, copy).filter((one) =>
       names.includes(mountName({ Name: one.serviceName }, one.target)),
     )
-    if (named.length > 0) leaveMounts(tx, copy, named)
+    const mountedBy = copy.mountedBy.map((one): RecordedMount =>
+      named.includes(one) ? { ...one, isLeft: true } : one,
+    )
+    if (named.length > 0) settleLeftMounts(tx, tx.update('localVolumes', copy.id, { mountedBy }))
   }
+}
+
+/** Ends `RecordedMount.isLeft` once the last good release is gone, or is the spec again and keeps its data. */
+export function settleLeftMounts(tx: Tx, copy: LocalVolume): void {
+  const due = copy.mountedBy.filter(({ isLeft, serviceName }) => {
+    const service = isLeft && serviceOfReplica(tx, serviceName)
+    return service !== undefined && fallbackOf(service) === undefined
+  })
+  if (due.length === 0) return
+  const rest = leaveMounts(
+    tx,
+    copy,
+    due.filter((one) => isDropped(tx, copy, one)),
+  )
+  const unmarked = ({ isLeft: _, ...mount }: RecordedMount) => mount
+  tx.update('localVolumes', copy.id, {
+    mountedBy: rest.mountedBy.map((one) => (due.includes(one) ? unmarked(one) : one)),
+  })
 }
 
 /** Remembers the image and the mounts of a stack's service that is about to be removed, if it has data. */

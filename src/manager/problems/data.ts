@@ -39,9 +39,9 @@ import { problemId, type Advice, type Problem, type Warning } from './problem.js
 export function droppedDataProblems(view: View): readonly Problem[] {
   return view.localVolumes.unsorted().flatMap((copy) =>
     droppedMounts(view, copy).flatMap(
-      ({ serviceName: name, slot, target, subpath }): Problem | readonly [] => {
+      ({ serviceName: name, slot, target, subpath, isLeft }): Problem | readonly [] => {
         const service = serviceOfReplica(view, name)
-        if (service === undefined) return []
+        if (service === undefined || isLeft) return []
         const { previousSpec = {} } = service
         const hostname = hostnameOfCopy(view, copy)
         const before = mountAt(previousSpec, target)

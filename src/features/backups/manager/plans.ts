@@ -9,7 +9,7 @@ import {
   isRestorable,
   serviceOfReplica,
 } from '../../../manager/data/copies.js'
-import { declaringSpec } from '../../../manager/data/mounts.js'
+import { asRunBy, declaringSpec } from '../../../manager/data/mounts.js'
 import {
   backupRulesOf,
   isLeftOut,
@@ -100,7 +100,8 @@ export function replicaData(view: View, guard = unguarded): readonly ReplicaData
   const uses = view.localVolumes.list().flatMap((copy) =>
     firstReplicas(copy).flatMap((replica) => {
       const service = serviceOfReplica(view, replica)
-      return service !== undefined && guard(replica, () => mountOf(service, replica, copy)) !== undefined
+      return service !== undefined &&
+        guard(replica, () => mountOf(view, service, replica, copy)) !== undefined
         ? { replica, service, copy }
         : []
     }),
@@ -113,8 +114,13 @@ export function replicaData(view: View, guard = unguarded): readonly ReplicaData
 }
 
 /** Finds the mount through which a replica writes to a volume or path. */
-export function mountOf(service: Service, replica: string, volume: VolumeName): Mount | undefined {
-  const task = replicaOf(service, slotIn(replica) ?? 0)
+export function mountOf(
+  view: View,
+  service: Service,
+  replica: string,
+  volume: VolumeName,
+): Mount | undefined {
+  const task = replicaOf(asRunBy(view, service, replica), slotIn(replica) ?? 0)
   const found = localMountsOf(task).find(
     (mount) => volumeKey(mount) === volumeKey(volume) && !readsPath(mount),
   )

@@ -195,7 +195,7 @@ export function planRestore(view: View, { names, as, node, replica, snapshot, re
 function labelsOfPlainVolume(view: View, replica: string, name: string): Readonly<Record<string, string>> {
   const [service] = view.services.by('name', serviceNameIn(replica).toLowerCase())
   const { Labels = {}, DriverConfig } =
-    (service && mountOf(service, replica, parseVolumeName(name)))?.VolumeOptions ?? {}
+    (service && mountOf(view, service, replica, parseVolumeName(name)))?.VolumeOptions ?? {}
   if (isPlainVolume({ Driver: 'local', Options: DriverConfig?.Options ?? {} })) return Labels
   throw wrongState(
     `volume ${name} has driver options, so Skep cannot replace it: restore it with --as, copy the files into a volume ${name} with these options, and run 'skep volume use'`,

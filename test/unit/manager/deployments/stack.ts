@@ -3,6 +3,7 @@ import type { TestContext } from 'node:test'
 import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { stackHistory } from '../../../../src/manager/control/stack-history.js'
+import { dataSearchLoop } from '../../../../src/manager/data/search-loop.js'
 import type { DeploymentCheck } from '../../../../src/manager/deployments/check.js'
 import { deploymentLoop } from '../../../../src/manager/deployments/deployment-loop.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
@@ -32,7 +33,8 @@ export async function openStack(
   behaviours: Readonly<Record<string, Behaviour>> = {},
   checks: readonly DeploymentCheck[] = [],
 ) {
-  const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, deploymentLoop(checks)]
+  const search = dataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false })))
+  const loops = [...orchestratorLoops, search, allocatorLoop, schedulerLoop, deploymentLoop(checks)]
   const h = new Harness({ loops, placement: false })
   t.after(() => h.stop())
   for (const [image, behaviour] of Object.entries(behaviours)) h.behaviours.set(image, behaviour)
