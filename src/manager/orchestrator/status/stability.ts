@@ -3,6 +3,7 @@ import type { Service, Task } from '../../../model/objects.js'
 import {
   endedByItself,
   hasDialledPorts,
+  hasFailed,
   hasPlacementError,
   isDesired,
   newestTask,
@@ -59,7 +60,8 @@ export function slotStability(tasks: readonly Task[], facts: SlotFacts): Stabili
   }
   const isRestart =
     !followsRound(tasks, task) && (task.restart?.attempts ?? 0) > 0 && !hasPlacementError(task)
-  return isRestart && task.status.state < TaskState.Starting ? 'restarting' : 'starting'
+  // A task that is rejected at once stays in its slot for the whole restart delay.
+  return isRestart && (task.status.state < TaskState.Starting || hasFailed(task)) ? 'restarting' : 'starting'
 }
 
 /** If `task` replaced a task that failed soon after starting, returns how long the failed task lasted. Otherwise 0. */

@@ -82,6 +82,11 @@ test('a deployment does not wait for restarts that cannot help', async (t) => {
   }
 })
 
+test('a new service whose tasks are rejected at once fails its deployment', async (t) => {
+  const { deploy } = await openStack(t, { 'web:typo': { refuses: 'rejected' } })
+  assert.equal(await deploy([service('web:typo')]), 'failed crashing web')
+})
+
 test('a deployment waits until its job has completed', async (t) => {
   const { deploy, running } = await openStack(t, { 'migrate:1': { ...succeeds, endsAfterMs: 20_000 } })
   assert.deepEqual([await deploy([service('migrate:1', job)]), running()], ['done', []])
