@@ -3,12 +3,13 @@ import type { Service } from '../../model/objects.js'
 import { isFallback } from '../../model/releases.js'
 import { isJob } from '../../model/service-mode.js'
 import { argv } from '../../model/shell.js'
+import { stackOf } from '../../model/stack.js'
 import { hasCompleted, isRunning } from '../../model/task-predicates.js'
 import { isPaused } from '../../model/update-state.js'
 import { droppedData, stackChange } from '../data/check-change.js'
 import { hasNamedRelease } from '../orchestrator/dependencies/named-release.js'
 import { serviceState } from '../orchestrator/index.js'
-import { deployedServices, rollbackTarget, type Attempted } from '../policy/deployments.js'
+import { deployedServices, openDeployment, rollbackTarget, type Attempted } from '../policy/deployments.js'
 import { problemId, type Advice, type Problem, type ProblemFacts } from './problem.js'
 
 const nameOf = ({ spec }: Service) => spec.Name ?? ''
@@ -67,6 +68,19 @@ export function withDeployment(
     services: names,
   }
   return [...found.filter((one) => !isAbout(one, 'service', names)), problem]
+}
+
+/** A deployment that takes longer may be stuck. */
+const usualDeploymentMs = 600_000
+
+/** Whether a problem only says that a deployment is under way. */
+export function isProgress({ view, nowMs }: ProblemFacts, { kind, services: [name] }: Problem): boolean {
+  if (kind !== 'service') return kind === 'deploying'
+  return view.services.by('name', name?.toLowerCase()).some((service) => {
+    const attempt = openDeployment(view, stackOf(service))?.attempt
+    if (attempt?.state !== 'running' || nowMs - attempt.startedAtMs >= usualDeploymentMs) return false
+    return service.waitsFor !== undefined || serviceState(view, service, nowMs).state === 'updating'
+  })
 }
 
 function rollbackAdvice({ view }: ProblemFacts, deployment: Attempted): readonly Advice[] {

@@ -3,6 +3,8 @@ import { test } from 'node:test'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import { existingCluster } from '../../../src/model/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { second } from '../../../src/model/duration.js'
+import { stackLabel } from '../../../src/model/stack.js'
 import { seeds } from '../seeds.js'
 import type { Cluster } from './cluster.js'
 import { Invariants } from './invariants.js'
@@ -169,3 +171,27 @@ for (const [name, play] of [
     }
   })
 }
+
+test('a slow deployment is no news, and a failed one is announced once', async () => {
+  const { failure } = await simulateHistory(1, async (cluster) => {
+    const { heardIn } = await start(cluster, 1)
+    const deploy = (Labels: Readonly<Record<string, string>>) =>
+      cluster.call('deploy', ({ control }) => {
+        const web = {
+          Name: 'shop_web',
+          Labels: { [stackLabel]: 'shop' },
+          TaskTemplate: { ContainerSpec: { Image: 'app', Labels } },
+          UpdateConfig: { Monitor: 90 * second },
+        }
+        const stack = { networks: [], configs: [], secrets: [], services: [web], dependencies: [] }
+        return control.deployStack({ name: 'shop', stack, prune: false, dryRun: false })
+      })
+    for (const version of ['1', '2']) {
+      await deploy({ version })
+      assert.deepEqual(await heardIn(110), [])
+    }
+    await deploy({ 'skep.sim.exit': '1@3s' })
+    assert.deepEqual(await heardIn(240), ['Problem: deployment 3 of'])
+  })
+  assert.equal(failure, undefined)
+})

@@ -1,5 +1,6 @@
 import type { Web } from '../../../env/web.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
+import { isProgress } from '../../../manager/problems/deployments.js'
 import { findProblems } from '../../../manager/problems/index.js'
 import {
   leaderFacts,
@@ -45,7 +46,8 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
       const present = new Set([...open, ...acknowledged].map(topicOf))
       const known = new Set(announced.map(({ topic }) => topic))
       const begun = open.filter(
-        (problem) => !known.has(topicOf(problem)) && problem.id !== undeliveredId(count),
+        (problem) =>
+          !known.has(topicOf(problem)) && problem.id !== undeliveredId(count) && !isProgress(facts, problem),
       )
       const ended = announced.filter(({ topic }) => !present.has(topic))
       const nowMs = env.monotonicMs()
