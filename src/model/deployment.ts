@@ -42,6 +42,8 @@ export interface Attempt {
   /** The services that the user has listed. `isChanged` is true if this deployment puts a new spec on trial. */
   readonly services: readonly { readonly name: string; readonly isChanged: boolean }[]
   readonly pruned: readonly Pruned[]
+  /** The names of the services that were removed first, because new ones needed their ports, routes or data. */
+  readonly displaced?: readonly string[]
   /** The number of the last deployment that had worked when this attempt began. Its own if that had the same specs. */
   readonly lastGood?: number
   /** Set if its failure keeps the waiting services from starting, even once their dependencies are met. */

@@ -1,5 +1,6 @@
 import { memoize } from '../env/memoize.js'
 import { ownValue } from '../env/own.js'
+import type { ServiceSpec } from './spec/index.js'
 
 /** A parsed image reference, with the default registry and namespace filled in. */
 export interface ImageReference {
@@ -71,4 +72,10 @@ function isDigest(text: string): boolean {
   const [algorithm = '', hex = ''] = text.split(':')
   const length = ownValue(digestLengths, algorithm)
   return length === undefined || (hex.length === length && hex === hex.toLowerCase())
+}
+
+/** Returns the registry and the path of a service's image, without its tag and digest. */
+export function repositoryOfImage(spec?: ServiceSpec): string {
+  const { domain, path } = parseImageReference(spec?.TaskTemplate?.ContainerSpec?.Image ?? '') ?? {}
+  return `${domain}/${path}`
 }

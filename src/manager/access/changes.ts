@@ -1,7 +1,7 @@
 import { groupBy } from '../../env/group-by.js'
 import { confined, confinedLabel, isNamedAfter, refusalError } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
-import { parseImageReference } from '../../model/image-reference.js'
+import { repositoryOfImage } from '../../model/image-reference.js'
 import type { Service, User } from '../../model/objects.js'
 import { proxyNetwork } from '../../model/sites.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -70,11 +70,7 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     case 'stacks':
       return deploys(change.id) && String(change.before?.grants ?? '') === String(change.after?.grants)
     case 'localVolumes': {
-      const { before, after } = change
-      const marked = after?.mountedBy.filter((one) => one.isLeft && !before?.mountedBy.includes(one)) ?? []
-      const left = before?.users
-        .filter((name) => after?.users.includes(name) !== true)
-        .concat(marked.map(({ serviceName }) => serviceName))
+      const left = change.before?.users.filter((name) => change.after?.users.includes(name) !== true)
       return left?.every((name) => user.stacks.some((stack) => isNamedAfter(stack, name))) === true
     }
     // These only record what has happened to services.
@@ -142,12 +138,8 @@ function checkService(write: UserWrite, before?: Service, after?: Service): void
  */
 function hasLoginOfOthers(before: Service, after: Service, sentLogins: readonly unknown[]): boolean {
   if (after.registryAuth === undefined || sentLogins.includes(after.registryAuth)) return false
-  const repositoryOf = (spec?: ServiceSpec) => {
-    const { domain, path } = parseImageReference(spec?.TaskTemplate?.ContainerSpec?.Image ?? '') ?? {}
-    return `${domain}/${path}`
-  }
   const isFor = (login: string | undefined, spec?: ServiceSpec) =>
-    login === after.registryAuth && repositoryOf(spec) === repositoryOf(after.spec)
+    login === after.registryAuth && repositoryOfImage(spec) === repositoryOfImage(after.spec)
   return !isFor(before.registryAuth, before.spec) && !isFor(before.previousRegistryAuth, before.previousSpec)
 }
 

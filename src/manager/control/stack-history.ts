@@ -80,6 +80,9 @@ export function beginDeployment(
   if (own === undefined) return
   const unproven =
     openDeployment(tx, stack)?.attempt.services.flatMap((one) => (one.isChanged ? one.name : [])) ?? []
+  const displaced = dropped.flatMap(({ kind, name, note }) =>
+    kind === 'service' && note !== undefined ? name : [],
+  )
   const attempt: Attempt = {
     state: 'running',
     startedAtMs: tx.clusterMs,
@@ -88,6 +91,7 @@ export function beginDeployment(
       isChanged: after !== undefined || unproven.includes(name),
     })),
     pruned,
+    ...(displaced.length > 0 && { displaced }),
     ...(good && { lastGood: (hasSameServices(good, own) ? own : good).number }),
   }
   tx.update('deployments', own.id, { attempt })

@@ -5,6 +5,7 @@ import type { Change, Tx, View } from '../../store/store.js'
 import { prune, pruneForRoom } from '../control/stacks/prune.js'
 import type { LoopFactory } from '../loop/loop.js'
 import { deployedServices, openDeployment, type Attempted } from '../policy/deployments.js'
+import { settleDisplaced } from './bring-back.js'
 import type { DeploymentCheck, CheckFailure } from './check.js'
 import { halt } from './halt.js'
 import type { ReleaseVerdict } from './service-verdict.js'
@@ -26,7 +27,7 @@ interface OpenAttempt {
 
 /** Decides the state of each stack's last deployment, and notices when a stack is repaired. Its keys are their IDs. */
 export function deploymentLoop(checks: readonly DeploymentCheck[] = []): LoopFactory {
-  return ({ store, newQueue }) => {
+  return ({ env, store, newQueue }) => {
     const { view, clock } = store
     const queue = newQueue()
     /** By stack. */
@@ -51,6 +52,8 @@ export function deploymentLoop(checks: readonly DeploymentCheck[] = []): LoopFac
           if (isDeepStrictEqual(openDeployment(tx, deployment.stack)?.attempt, deployment.attempt))
             change(tx, judge(tx, deployment, tx.clusterMs))
         })
+      if (deployment.attempt.isHalted && deployment.attempt.displaced !== undefined)
+        return settleDisplaced(env, deployment, write)
       const isRunning = deployment.attempt.state === 'running'
       const verdict = judge(view, deployment, clock.nowMs())
       if (verdict.state === 'running' && verdict.isTimed)

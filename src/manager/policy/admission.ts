@@ -63,7 +63,7 @@ export function hasTouchedData(task: Task): boolean {
 }
 
 /** A task that is prepared and told to run counts, because its node may be lost before it reports the start. */
-function mayHaveStarted({ desiredState, status: { state, failure, localMounts } }: Task): boolean {
+export function mayHaveStarted({ desiredState, status: { state, failure, localMounts } }: Task): boolean {
   if (neverStarted(taskStateName(state), failure)) return false
   if (desiredState === TaskState.Running) return state >= TaskState.Ready
   return localMounts !== undefined || (state >= TaskState.Starting && state <= TaskState.Complete)

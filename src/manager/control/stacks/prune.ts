@@ -37,7 +37,7 @@ export function* dropServices(
       continue
     }
     const [note] = specs.flatMap((spec) => {
-      const needed = neededOf(tx, service, spec)
+      const needed = neededOf(tx, service, spec, tx.services.by('name', spec.Name?.toLowerCase())[0])
       return needed === undefined ? [] : `removed first, because ${spec.Name} needs its ${needed}`
     })
     const hasRun = cron !== undefined || tx.tasks.by('service', id).some(({ nodeId }) => nodeId !== undefined)
@@ -49,12 +49,16 @@ export function* dropServices(
   }
 }
 
-/** Names what `spec` takes over from the old service. Things that the two share already do not count. */
-function neededOf(view: View, old: Service, spec: ServiceSpec): string | undefined {
+/** Names what `spec` takes over from the old service. What its `existing` service shares already does not count. */
+export function neededOf(
+  view: View,
+  old: Pick<Service, 'spec' | 'endpoint'>,
+  spec: ServiceSpec,
+  existing?: Service,
+): string | undefined {
   const routes = sitePlaces(old.spec.Labels)
   const route = sitePlaces(spec.Labels).find((one) => routes.some((other) => isSamePlace(one, other)))
   if (route !== undefined) return `route ${route.host}${route.path}`
-  const [existing] = view.services.by('name', spec.Name?.toLowerCase())
   const [held, shared] = [claimsOf(view, old), existing ? claimsOf(view, existing) : []]
   return claimsOf(view, { spec }).find((claim) => held.includes(claim) && !shared.includes(claim))
 }

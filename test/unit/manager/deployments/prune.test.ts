@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fails } from '../orchestrator/shop.js'
+import { confinedLabel } from '../../../../src/model/access.js'
+import { fails, succeeds } from '../orchestrator/shop.js'
 import { openStack, service } from './stack.js'
 
 test('a renamed service and its network stay until the new one works', async (t) => {
@@ -19,7 +20,7 @@ test('a renamed service and its network stay until the new one works', async (t)
   await shop.h.run(3000)
   assert.deepEqual(shop.running(), ['new:2', 'old:1'])
   assert.deepEqual(
-    [await shop.verdict(), shop.running(), shop.h.store.view.networks.size],
+    [await shop.verdict(), shop.running(), shop.h.store.view.networks.countBy('stack', 'shop')],
     ['done', ['new:2'], 0],
   )
 })
@@ -36,6 +37,7 @@ for (const [needed, spec] of Object.entries({
   'port 8003/tcp': {
     EndpointSpec: { Ports: [{ PublishedPort: 8003, TargetPort: 80, PublishMode: 'host' }] },
   },
+  'port 8004/tcp': { EndpointSpec: { Ports: [{ PublishedPort: 8004, TargetPort: 80 }] } },
   'route a.test': { Labels: { 'skep.http': 'a.test:80' } },
   'data in files': {
     TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'files', Target: '/data' }] } },
@@ -51,7 +53,53 @@ for (const [needed, spec] of Object.entries({
       [`removed first, because new needs its ${needed}`, 1],
     )
   })
+
+  for (const image of ['new:crashes', 'new:missing'])
+    test(`a service takes its ${needed} back from ${image}, unless that has started on its data`, async (t) => {
+      const shop = await openStack(t, {
+        'new:crashes': { refuses: 'failed' },
+        'new:missing': { refuses: 'rejected' },
+      })
+      const hasData = 'TaskTemplate' in spec
+      await shop.deploy([service('old:1', spec)])
+      const before = shop.named('old')
+      assert.equal(await shop.deploy([service(image, spec)]), 'failed crashing new')
+      await shop.h.run(7000)
+      if (hasData && image === 'new:crashes') return assert.deepEqual(shop.running(), [])
+      const after = shop.named('old')
+      assert.deepEqual(
+        [shop.running(), after.spec, after.endpoint?.ports],
+        [['old:1'], before.spec, before.endpoint?.ports],
+      )
+      if (image === 'new:crashes') assert.equal(await shop.followAdvice(), 'done')
+      assert.deepEqual([await shop.deploy([service('new:2', spec)]), shop.running()], ['done', ['new:2']])
+    })
 }
+
+const site = { Labels: { 'skep.http': 'a.test:80' } }
+
+test('a renamed site returns after a failed migration, and the next deployment replaces it', async (t) => {
+  const { h, deploy, running, problems } = await openStack(t, { 'migrate:1': fails, 'migrate:2': succeeds })
+  const job = { Mode: { ReplicatedJob: {} }, TaskTemplate: { RestartPolicy: { Condition: 'none' } } }
+  const renameAfter = (image: string) =>
+    deploy(
+      [service(image, job), service('new:1', site)],
+      [{ serviceName: 'new', dependsOn: 'migrate', condition: 'completed', required: true, restart: false }],
+    )
+  await deploy([service('old:1', site)])
+  assert.equal(await renameAfter('migrate:1'), 'failed ended migrate')
+  await h.run(7000)
+  assert.deepEqual([running(), problems().map(({ kind }) => kind)], [['old:1'], ['deployment']])
+  assert.deepEqual([await renameAfter('migrate:2'), running()], ['done', ['new:1']])
+})
+
+test("a deployer's failure brings back nothing that its stack may not have", async (t) => {
+  const { h, deploy, running, attempt } = await openStack(t, { 'new:1': { refuses: 'failed' } })
+  await deploy([service('old:1', { ...site, TaskTemplate: { ContainerSpec: { CapabilityAdd: ['ALL'] } } })])
+  await deploy([service('new:1', { Labels: { ...site.Labels, [confinedLabel]: 'true' } })])
+  await h.run(2000)
+  assert.deepEqual([running(), attempt().displaced], [[], undefined])
+})
 
 test('a service makes room for a new one only if that helps', async (t) => {
   const { h, begin, running } = await openStack(t)

@@ -41,6 +41,7 @@ export async function openStack(
   await h.addNodes(1)
   const control = () => createControl(h.env, h.store)
   const written = async <T>(write: Promise<T>) => (await Promise.all([write, h.run(5)]))[0]
+  await written(control().createNetwork({ spec: { Name: 'ingress', Driver: 'overlay', Ingress: true } }))
   const named = (name: string) => h.store.view.services.by('name', name)[0] ?? assert.fail(name)
   const attempt = () => deploymentsOf(h.store.view, 'shop').at(-1)?.attempt ?? assert.fail('no deployment')
   const history = () => stackHistory(h.store.view, 'shop')

@@ -1,0 +1,117 @@
+// Brings back the services that a failed deployment has removed first, as for a rename that keeps its port.
+import type { Env } from '../../env/env.js'
+import { newId } from '../../env/id.js'
+import { confinedLabel } from '../../model/access.js'
+import { SwarmError, wrongState } from '../../model/errors.js'
+import { repositoryOfImage } from '../../model/image-reference.js'
+import type { Deployment, Service } from '../../model/objects.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import type { Tx } from '../../store/store.js'
+import { objectionsToStored } from '../access/admission.js'
+import { exceededQuota, isSpecChange } from '../access/quotas.js'
+import { findNetwork } from '../control/lookup.js'
+import { addService } from '../control/services/create.js'
+import { admitSite } from '../control/services/http-label.js'
+import { deleteService } from '../control/services/remove.js'
+import { neededOf } from '../control/stacks/prune.js'
+import { mayHaveStarted } from '../policy/admission.js'
+import { deployedServices, rollbackTarget, type Attempted } from '../policy/deployments.js'
+
+/**
+ * Ends `Attempt.displaced` of a halted deployment. If a service cannot return, the log says why.
+ * @param write runs a transaction, unless another attempt has begun.
+ */
+export async function settleDisplaced(
+  env: Env,
+  deployment: Attempted,
+  write: (change: (tx: Tx) => void) => Promise<void>,
+): Promise<void> {
+  const { displaced: _, ...attempt } = deployment.attempt
+  const settle = (tx: Tx) => tx.update('deployments', deployment.id, { attempt })
+  try {
+    await write((tx) => {
+      bringBack(env, tx, deployment)
+      settle(tx)
+    })
+  } catch (error) {
+    if (!(error instanceof SwarmError) || error.code === 'Unavailable') throw error
+    env.log.warn({ err: error, stack: deployment.stack }, 'could not bring back a removed service')
+    await write(settle)
+  }
+}
+
+/**
+ * Creates each displaced service again if its heirs, the new services that took its place, have failed or are held back.
+ * An heir stays for its logs, without ports and routes. One that needs more, such as the data, goes if it has never
+ * started. Otherwise the old service stays away.
+ * @throws {SwarmError} if a user could not create such a service now either.
+ */
+function bringBack(env: Env, tx: Tx, deployment: Attempted): void {
+  const { cause, displaced = [] } = deployment.attempt
+  const good = rollbackTarget(tx, deployment)
+  if (good === undefined) return
+  const isLost = ({ spec, waitsFor }: Service) =>
+    (spec.Name === cause?.serviceName || waitsFor !== undefined) &&
+    good.services.every(({ Name }) => Name !== spec.Name)
+  const deployed = deployedServices(tx, deployment)
+  for (const stored of good.services.filter(({ Name = '' }) => displaced.includes(Name))) {
+    const spec = withNetworkIds(tx, stored)
+    const heirs = deployed.filter((one) => neededOf(tx, { spec }, one.spec))
+    const rivals = heirs.filter((one) => neededOf(tx, { spec }, unpublished(one.spec)))
+    if (!heirs.every(isLost) || rivals.some(({ id }) => tx.tasks.by('service', id).some(mayHaveStarted)))
+      continue
+    for (const heir of heirs) {
+      if (rivals.includes(heir)) deleteService(tx, heir.id)
+      else standBack(tx, heir)
+    }
+    create(tx, newId(env), spec, good, deployed)
+  }
+}
+
+function withNetworkIds(tx: Tx, spec: ServiceSpec): ServiceSpec {
+  const Networks = spec.TaskTemplate?.Networks?.map((one) => ({
+    ...one,
+    Target: findNetwork(tx, one.Target ?? '').id,
+  }))
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ...(Networks && { Networks }) } }
+}
+
+function unpublished({
+  Labels = {},
+  EndpointSpec: { Ports: _, ...EndpointSpec } = {},
+  ...spec
+}: ServiceSpec): ServiceSpec {
+  const kept = Object.entries(Labels).filter(([name]) => !/^skep\.(http|update\.errors)\b/.test(name))
+  return { ...spec, EndpointSpec, Labels: Object.fromEntries(kept) }
+}
+
+/** The pause keeps the failure in the status, even if the heir's tasks run. */
+function standBack(tx: Tx, { id, spec, version, endpoint }: Service): void {
+  const message = 'its ports and routes went back to the service that it was to replace'
+  tx.update('services', id, {
+    spec: unpublished(spec),
+    specVersion: version,
+    // The allocator would free the ports only after this transaction.
+    endpoint: endpoint && { ...endpoint, ports: [] },
+    good: undefined,
+    updateStatus: { state: 'paused', startedAtMs: tx.nowMs, message },
+  })
+}
+
+/** The history has no registry logins, so the service takes that of a `deployed` one with the same repository. */
+function create(tx: Tx, id: string, spec: ServiceSpec, good: Deployment, deployed: readonly Service[]): void {
+  const { registryAuth = '' } =
+    deployed.find((one) => repositoryOfImage(one.spec) === repositoryOfImage(spec)) ?? {}
+  addService(tx, { id, spec, registryAuth })
+  admitSite(tx, id)
+  const isOwn = ({ serviceName }: { readonly serviceName: string }) => serviceName === spec.Name
+  tx.update('services', id, {
+    compose: good.composeServices?.find(isOwn),
+    dependsOn: good.dependencies.filter(isOwn),
+  })
+  if (deployed.every((one) => one.spec.Labels?.[confinedLabel] === undefined)) return
+  const scope = { view: tx, stack: good.stack }
+  const refusal =
+    objectionsToStored(scope, spec)[0]?.reason ?? exceededQuota(scope, tx.changes.filter(isSpecChange))?.text
+  if (refusal !== undefined) throw wrongState(refusal)
+}
