@@ -49,7 +49,9 @@ export function withDeployment(
   const lasts = state === 'failed' && (ofCulprit !== undefined || cause.kind === 'site')
   if (!lasts && held.length === 0) return found
   const names = [culprit, ...held]
-  const fresh = services.filter((one) => nameOf(one) !== culprit && isNew(facts, deployment, one)).map(nameOf)
+  const fresh = services
+    .filter((one) => !names.includes(nameOf(one)) && isNew(facts, deployment, one))
+    .map(nameOf)
   const problem: Problem = {
     // An acknowledgement must not hide that the culprit has lost more replicas.
     id: problemId('deployment', id, startedAtMs, ofCulprit?.id),
