@@ -120,7 +120,10 @@ export function settleLeftMounts(tx: Tx, copy: LocalVolume): void {
     copy,
     due.filter((one) => isDropped(tx, copy, one)),
   )
-  const unmarked = ({ isLeft: _, ...mount }: RecordedMount) => mount
+  const unmarked = (marked: RecordedMount) => {
+    const { isLeft: _, ...mount } = marked
+    return mount
+  }
   tx.update('localVolumes', copy.id, {
     mountedBy: rest.mountedBy.map((one) => (due.includes(one) ? unmarked(one) : one)),
   })

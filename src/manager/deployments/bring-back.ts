@@ -76,12 +76,11 @@ function withNetworkIds(tx: Tx, spec: ServiceSpec): ServiceSpec {
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ...(Networks && { Networks }) } }
 }
 
-function unpublished({
-  Labels = {},
-  EndpointSpec: { Ports: _, ...EndpointSpec } = {},
-  ...spec
-}: ServiceSpec): ServiceSpec {
-  const kept = Object.entries(Labels).filter(([name]) => !/^skep\.(http|update\.errors)\b/.test(name))
+function unpublished(spec: ServiceSpec): ServiceSpec {
+  const { Ports: _, ...EndpointSpec } = spec.EndpointSpec ?? {}
+  const kept = Object.entries(spec.Labels ?? {}).filter(
+    ([name]) => !/^skep\.(http|update\.errors)\b/.test(name),
+  )
   return { ...spec, EndpointSpec, Labels: Object.fromEntries(kept) }
 }
 
