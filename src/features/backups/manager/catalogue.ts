@@ -138,6 +138,8 @@ function recordNewest(tx: Tx, jobId: string, subject: string, usable: readonly S
   const recorded = usable.find(({ id }) => last?.snapshot !== undefined && id.startsWith(last.snapshot.id))
   const newest = usable.findLast(({ timeMs }) => timeMs <= tx.nowMs)
   if (newest === undefined) return
+  // A failover must not pass over a newer backup, even if that one has other mounts or another mode.
+  if (last?.snapshot && last.snapshot.subject !== subject && newest.timeMs <= last.snapshot.atMs) return
   if (recorded !== undefined && (dueSinceMs === undefined || newest.timeMs <= recorded.timeMs)) return
   const { id, generation, timeMs: atMs, bytes } = newest
   const snapshot = { id, generation, subject, atMs, clusterMs: tx.clusterMs - (tx.nowMs - atMs) }
