@@ -62,6 +62,8 @@ function* ofSwarm(
   )
   if (clusterVersion(view) !== supported)
     yield `the cluster version is ${clusterVersion(view)}, not ${supported}`
+  for (const { stack, number, attempt } of view.deployments.list())
+    if (attempt?.state === 'running') yield `deployment ${number} of ${stack} is running`
   for (const move of view.volumeMoves.list())
     if (!hasEnded(move)) yield `a volume move is ${move.state}: ${move.error ?? ''}`
     else if (move.recovery && move.recovery.step !== 'ended') yield `a restore is ${move.recovery.step}`

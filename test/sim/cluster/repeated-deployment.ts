@@ -15,9 +15,14 @@ const reactionMs = 3000
 
 /** Deploys a stack, and plans it again at once, while its rollouts and any faults are still in progress. */
 export async function deployAndPlanAgain({ control }: Manager, deployment: Deployment): Promise<void> {
-  await control.deployStack(deployment)
+  const first = await control.deployStack(deployment)
+  // Pruning comes last, so the second plan may still list it.
+  const deferred = first.changes.flatMap(({ name, isDeferred }) => (isDeferred ? name : []))
   const { changes } = await control.deployStack({ ...deployment, dryRun: true })
-  const changed = changes.filter(({ kind, action }) => kind === 'service' && action !== 'keep')
+  const changed = changes.filter(
+    ({ kind, name, action }) =>
+      kind === 'service' && action !== (deferred.includes(name) ? 'remove' : 'keep'),
+  )
   assert.deepEqual(
     changed.map(({ name }) => name),
     [],
