@@ -8,7 +8,6 @@ import { Hosts } from '../lib/hosts.js'
 import { Laptop, managersOn } from '../lib/laptop.js'
 import { needs } from '../lib/needs.js'
 import { assertShows, commandsOf } from '../lib/page-commands.js'
-import { commandLinesIn } from '../lib/paste.js'
 
 const visit = 'wget -qO- -T 20 -t 1 http://10.201.0.2:8080/'
 
@@ -112,8 +111,8 @@ describe(
       })
       assert.equal(code, 1)
       // The last command only acknowledges the problem.
-      const [rollback = '', ...reads] = commandLinesIn(stdout.split('\n')).slice(0, -1)
-      assert.match(rollback, /history .*--rollback \d+/)
+      const [rollback = '', ...reads] = stdout.match(/^ +(skep|docker) .*/gm)?.slice(0, -1) ?? []
+      assert.match(rollback, /history .*--rollback \d+/, stdout)
       for (const command of reads) await laptop.ok(command)
       await underLoad(() => laptop.ok(rollback))
       await laptop.ok('skep status')
