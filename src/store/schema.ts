@@ -16,10 +16,11 @@ import type {
   Task,
   Volume,
 } from '../model/objects.js'
-import { isProxy, isSite, joinsProxyNetwork, proxyNetwork } from '../model/sites.js'
+import { isProxy, isSite } from '../model/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { stackOf } from '../model/stack.js'
 import { isLive, isServing, isStopping } from '../model/task-predicates.js'
+import { referencesOf, slotKey } from './index-keys.js'
 import { indexBy, Table, type IndexRule, type ReadTable } from './table.js'
 
 const lowerCase = (value: string | undefined) => value?.toLowerCase()
@@ -27,18 +28,6 @@ const byName = <T extends { readonly spec: { readonly Name?: string } }>() =>
   indexBy(({ spec }: T) => spec.Name, lowerCase)
 
 const byStack = <T extends Parameters<typeof stackOf>[0]>() => indexBy((object: T) => stackOf(object), itself)
-
-/** Lists the IDs of the objects that a spec uses. */
-export const referencesOf = {
-  network: (spec: ServiceSpec) =>
-    [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])]
-      .flatMap(({ Target }) => Target ?? [])
-      .concat(joinsProxyNetwork(spec.Labels) ? proxyNetwork.id : []),
-  secret: ({ TaskTemplate: task }: ServiceSpec) =>
-    (task?.ContainerSpec?.Secrets ?? []).flatMap(({ SecretID }) => SecretID ?? []),
-  config: ({ TaskTemplate: task }: ServiceSpec) =>
-    (task?.ContainerSpec?.Configs ?? []).flatMap(({ ConfigID }) => ConfigID ?? []),
-}
 
 /** Finds a service by the keys of its spec, and by those of its last good release. */
 const byReleases = (keysOf: (spec: ServiceSpec) => readonly string[]): IndexRule<Service> => ({
@@ -162,19 +151,6 @@ const uniquelyNamed = ['clusters', 'networks', 'secrets', 'configs', 'volumes', 
 /** Whether names in this table must be unique, ignoring case. */
 export function isUniquelyNamed(table: TableName): table is (typeof uniquelyNamed)[number] {
   return uniquelyNamed.some((name) => name === table)
-}
-
-/**
- * Returns a key that identifies a task's replica: service and slot number, or service and node for a global service.
- * Returns undefined if the task does not belong to a service.
- */
-export function slotKey(
-  task: Pick<Task, 'serviceId' | 'slot' | 'nodeId' | 'jobIteration'>,
-): string | undefined {
-  if (task.serviceId === undefined) return undefined
-  return task.slot === 0 && task.nodeId !== undefined
-    ? `${task.serviceId}/node/${task.nodeId}`
-    : `${task.serviceId}/slot/${task.slot}`
 }
 
 export function emptyTables(): TableSet {

@@ -15,7 +15,7 @@ import type { LocalVolume, RecordedMount, Service, Task } from '../../model/obje
 import { oneOffLabel } from '../../model/one-off.js'
 import { isGlobal } from '../../model/service-mode.js'
 import { isAssigned, isDesired, mayRun, newestTask } from '../../model/task-predicates.js'
-import { slotKey } from '../../store/schema.js'
+import { slotKey } from '../../store/index-keys.js'
 import type { Tx, View } from '../../store/store.js'
 import { expectedDataOn } from './choose.js'
 import {

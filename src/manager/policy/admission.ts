@@ -5,7 +5,8 @@ import { neverStarted } from '../../model/task-failure.js'
 import { isLive, isMarkedForRemoval } from '../../model/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/task-state.js'
 import { isUpdating } from '../../model/update-state.js'
-import { slotKey, type View } from '../../store/schema.js'
+import { slotKey } from '../../store/index-keys.js'
+import type { View } from '../../store/schema.js'
 
 /**
  * Returns the release that a slot runs: the service itself, or its last good release. The rollout admits a slot by

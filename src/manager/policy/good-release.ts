@@ -4,7 +4,8 @@ import { fallbackOf, isFallback, isHeldBack } from '../../model/releases.js'
 import { guardsOf, publishedRoute } from '../../model/sites.js'
 import type { PortConfig, ServiceSpec } from '../../model/spec/index.js'
 import { isDesired } from '../../model/task-predicates.js'
-import { referencesOf, type View } from '../../store/schema.js'
+import { referencesOf } from '../../store/index-keys.js'
+import type { View } from '../../store/schema.js'
 
 /** What a service's last good release keeps, although the newest spec no longer names it. */
 

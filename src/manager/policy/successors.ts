@@ -1,7 +1,8 @@
 import type { Node, Task } from '../../model/objects.js'
 import { isLive, runsAsDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { slotKey, type View } from '../../store/schema.js'
+import { slotKey } from '../../store/index-keys.js'
+import type { View } from '../../store/schema.js'
 
 /**
  * The rule for planned stops: Skep stops a running task only when its successor is prepared.

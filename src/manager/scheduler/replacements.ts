@@ -1,6 +1,6 @@
 import { madeAtMs, type Task } from '../../model/objects.js'
 import { isDesired, mayRun } from '../../model/task-predicates.js'
-import { slotKey } from '../../store/schema.js'
+import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/store.js'
 
 /**

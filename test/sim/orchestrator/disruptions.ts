@@ -6,7 +6,8 @@ import { endedByItself, hasPlacementError, isLive, runsOnlyOnce } from '../../..
 import { TaskState } from '../../../src/model/task-state.js'
 import { updateRules } from '../../../src/manager/orchestrator/spec.js'
 import type { Change } from '../../../src/store/apply.js'
-import { slotKey, type View } from '../../../src/store/schema.js'
+import { slotKey } from '../../../src/store/index-keys.js'
+import type { View } from '../../../src/store/schema.js'
 
 /**
  * Checks that an update never stops a serving task while as many slots are down as its parallelism allows, whichever

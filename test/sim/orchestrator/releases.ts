@@ -8,7 +8,7 @@ import type { Task } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { isRunning } from '../../../src/model/task-predicates.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { slotKey } from '../../../src/store/schema.js'
+import { slotKey } from '../../../src/store/index-keys.js'
 import { Harness, ms, replicated, withImage, type Behaviour } from './harness.js'
 
 const badImages: Readonly<Record<string, Behaviour>> = {

@@ -21,7 +21,7 @@ import {
 } from '../../../model/objects.js'
 import { hasFailed, isActiveTask, isRunning } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { slotKey } from '../../../store/schema.js'
+import { slotKey } from '../../../store/index-keys.js'
 import type { Store, Tx, View } from '../../../store/store.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import type { Callee } from '../../../wire/rpc/index.js'

@@ -2,7 +2,8 @@ import { hostnameOf, type Node, type Overlap, type Task } from '../../../model/o
 import { isActiveTask, isRunning, newestTask } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { byteText } from '../../../model/units.js'
-import { slotKey, type View } from '../../../store/schema.js'
+import { slotKey } from '../../../store/index-keys.js'
+import type { View } from '../../../store/schema.js'
 import type { OverlapFacts, TaskMemory } from '../../../wire/calls/overlap-call.js'
 import { statusTimeMs } from '../spec.js'
 

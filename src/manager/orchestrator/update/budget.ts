@@ -8,7 +8,8 @@ import {
   isServing,
   isStopping,
 } from '../../../model/task-predicates.js'
-import { slotKey, type View } from '../../../store/schema.js'
+import { slotKey } from '../../../store/index-keys.js'
+import type { View } from '../../../store/schema.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 
 /**
