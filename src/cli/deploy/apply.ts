@@ -102,7 +102,9 @@ export async function applyStack(
       return exitCodes.failed
     }
     const { deploymentId } = stored
-    if (options.detach || deploymentId === undefined) return isWithholding ? exitCodes.troubled : 0
+    const isEmpty = deploymentId === undefined && stack.services.length === 0
+    if (options.detach || isEmpty) return isWithholding ? exitCodes.troubled : 0
+    if (deploymentId === undefined) throw new Error('the daemon has named no deployment')
     const services = stack.services.map(({ Name = '' }) => Name)
     const outcome = await follow(
       api,

@@ -160,9 +160,9 @@ const restrictionOf = memoize((user: User, whole: View): Restriction => {
   }
 })
 
-function withNotes({ basis, changes }: StackPlan, hide: (text: string) => string): StackPlan {
+function withNotes({ changes, ...rest }: StackPlan, hide: (text: string) => string): StackPlan {
   return {
-    basis,
+    ...rest,
     changes: changes.map((change) =>
       change.note === undefined ? change : { ...change, note: hide(change.note) },
     ),
