@@ -80,6 +80,8 @@ export class Host implements Site {
   async boot(): Promise<void> {
     if (this.#machine === undefined) await this.disk?.create()
     this.#machine = await Machine.boot(this.name)
+    // The engine must see what skepd mounts in its data root.
+    if (this.disk !== undefined) await this.exec('mount', '--make-shared', this.dir)
     const suite = toolsSuite(this.number)
     if (suite !== undefined) await this.exec('sh', '-euc', mountNetworkTools, 'sh', networkTools(suite))
     this.#switch.connect(this.number, this.#machine.initPid)
