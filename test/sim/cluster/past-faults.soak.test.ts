@@ -2,43 +2,49 @@ import { findPastFaults } from './past-faults.js'
 
 findPastFaults({
   'a witness that misses the end of a root rotation never returns': {
-    patch: [
-      'node/membership/manager-client.js',
-      'if (isForeignRoot(error))',
-      "if (isForeignRoot(error) && certificateIdentity(this.#keys.certificate).role !== 'witness')",
+    patches: [
+      [
+        'node/membership/manager-client.js',
+        'if (isForeignRoot(error))',
+        "if (isForeignRoot(error) && certificateIdentity(this.#keys.certificate).role !== 'witness')",
+      ],
     ],
     until: /does not converge: host\d is down/,
     from: 72,
   },
   'a new label reaches a node that is too old for it': {
-    patch: ['model/cluster-version.js', 'Object.hasOwn(labels, label)', 'false'],
+    patches: [['model/cluster-version.js', 'Object.hasOwn(labels, label)', 'false']],
     until: /which is too old/,
     from: 53,
   },
   'an unchanged deployment replaces healthy tasks': {
-    patch: [
-      'manager/control/stacks/retry.js',
-      'if (tasks.length === 0)',
-      "for (const task of tx.tasks.by('service', service.id)) if (tx.clusterMs - task.madeAtMs > 5000) tx.update('tasks', task.id, { retry: true }); if (tasks.length === 0)",
+    patches: [
+      [
+        'manager/control/stacks/retry.js',
+        'if (tasks.length === 0)',
+        "for (const task of tx.tasks.by('service', service.id)) if (tx.clusterMs - task.madeAtMs > 5000) tx.update('tasks', task.id, { retry: true }); if (tasks.length === 0)",
+      ],
     ],
     until: /a repeated deployment of \w+ has changed specs or tasks/,
     from: 10,
   },
   'the status hides a pruned image': {
-    patch: ['features/images/manager/index.js', 'missingImage(view, service)', '[]'],
+    patches: [['features/images/manager/index.js', 'missingImage(view, service)', '[]']],
     until: /has no problem, but service idle has lost its image/,
     from: 2,
   },
   'join returns before the manager has its vote': {
-    patch: ['node/node.js', '.replica.hasVote === false', '.replica.hasVote === null'],
+    patches: [['node/node.js', '.replica.hasVote === false', '.replica.hasVote === null']],
     until: /has joined, but has no vote/,
     from: 1,
   },
   'a leader that leaves stays as a dead voter': {
-    patch: [
-      'node/roles/manager.js',
-      '|| manager.members.list().every(',
-      '|| manager.isLeading || manager.members.list().every(',
+    patches: [
+      [
+        'node/roles/manager.js',
+        '|| manager.members.list().every(',
+        '|| manager.isLeading || manager.members.list().every(',
+      ],
     ],
     until: /has left, but stays a voter/,
     from: 18,

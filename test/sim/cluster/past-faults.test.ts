@@ -3,13 +3,16 @@ import { findPastFaults } from './past-faults.js'
 // Each fault needs a build of its own, so `past-faults.soak.test.ts` has the others.
 findPastFaults({
   'a node starts a task on a volume that was pruned': {
-    patch: ['model/data-check.js', 'if (!facts.exists)', 'if (false)'],
+    patches: [['model/data-check.js', 'if (!facts.exists)', 'if (false)']],
     until: /its volume was created again/,
     from: 1,
   },
   'an update stops a task while its successor still pulls the image': {
-    patch: ['manager/policy/successors.js', 'successor.status.state === TaskState.Ready', 'true'],
+    patches: [
+      ['manager/policy/successors.js', 'successor.status.state === TaskState.Ready', 'true'],
+      ['manager/orchestrator/restart/plan-slot.js', 'awaitsPreparation(task, view)', 'false'],
+    ],
     until: /was stopped before its successor was prepared/,
-    from: 3,
+    from: 1,
   },
 })

@@ -8,7 +8,7 @@ const script = new URL('seed-worker.js', import.meta.url)
 
 /** A fault that Skep once had. */
 interface PastFault {
-  readonly patch: Patch
+  readonly patches: readonly Patch[]
   readonly until: RegExp
   /** A seed that found the fault. After a change of the product, a later seed may find it: put that one here. */
   readonly from: number
@@ -16,9 +16,9 @@ interface PastFault {
 
 /** Defines a test for each fault: it puts the fault back, and some seed must find it. */
 export function findPastFaults(faults: Readonly<Record<string, PastFault>>): void {
-  for (const [name, { patch, until, from }] of Object.entries(faults)) {
+  for (const [name, { patches, until, from }] of Object.entries(faults)) {
     test(`finds a past fault: ${name}`, async (t) => {
-      const outcomes = (await playSeeds(script, from, 400, { patches: [patch], until })) as readonly Outcome[]
+      const outcomes = (await playSeeds(script, from, 400, { patches, until })) as readonly Outcome[]
       const found = outcomes.find(({ failure = '' }) => until.test(failure))
       assert.ok(found !== undefined, 'no seed finds it')
       t.diagnostic(`seed ${found.seed}: ${found.failure?.split('\n')[0]}`)
