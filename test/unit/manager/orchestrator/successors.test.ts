@@ -146,34 +146,26 @@ test('6.27 an update that continues past a missing image tries once, if tasks ar
   await h.stop()
 })
 
-test(
-  'a bad update keeps the successor for which the old task is already stopping',
-  { todo: 'an update stops every task that does not run yet' },
-  async (t) => {
-    const { h, id } = await running()
-    t.after(() => h.stop())
-    h.behaviours.set('app:1', { stopMs: 10_000 })
-    await h.updateService(id, withImage('app:2'))
-    await h.run(2000)
-    await h.updateService(id, withImage('typo:1'))
-    await h.run(60_000)
-    assert.equal(h.running(id).length, 1)
-  },
-)
+test('a bad update keeps the successor for which the old task is already stopping', async (t) => {
+  const { h, id } = await running()
+  t.after(() => h.stop())
+  h.behaviours.set('app:1', { stopMs: 10_000 })
+  await h.updateService(id, withImage('app:2'))
+  await h.run(2000)
+  await h.updateService(id, withImage('typo:1'))
+  await h.run(60_000)
+  assert.equal(h.running(id).length, 1)
+})
 
-test(
-  'an old task that ends during a failed update comes back',
-  { todo: 'its replacement gets the spec of the failed update' },
-  async (t) => {
-    const { h, id, old } = await running()
-    t.after(() => h.stop())
-    await h.updateService(id, withImage('typo:1'))
-    await h.run(10_000)
-    await h.report(old, TaskState.Failed)
-    await h.run(60_000)
-    assert.equal(h.running(id).length, 1)
-  },
-)
+test('an old task that ends during a failed update comes back', async (t) => {
+  const { h, id, old } = await running()
+  t.after(() => h.stop())
+  await h.updateService(id, withImage('typo:1'))
+  await h.run(10_000)
+  await h.report(old, TaskState.Failed)
+  await h.run(60_000)
+  assert.equal(h.running(id).length, 1)
+})
 
 test('a drain that no node can relieve does not hold up an update', async (t) => {
   const { h, id, node } = await running({ EndpointSpec })
