@@ -105,7 +105,7 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
     assert.match(stdout, /^shop_worker +rolled-back +1 of 1/m)
     assert.match(
       stderr,
-      /^! shop_worker: .* rolled back\nshop_worker: task \w+ failed: task: non-zero exit \(3\)\n {2}no such table\n$/,
+      /^! shop_worker: .* rolled back\nshop_worker: task \w+ failed: task: non-zero exit \(3\)\n {2}no such table\nTo go back, run 'skep history shop --rollback 2'\n$/,
     )
   })
 
