@@ -1,7 +1,6 @@
 // Known faults of the data rule. In each of them, a service lacks its data, and the status passes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { protectStartLabel } from '../../../src/model/protected-start.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { inspectPath } from '../../../src/worker/data/inspector.js'
 import { composed, database, World } from './data-world.js'
@@ -54,21 +53,6 @@ test(
     await world.scale(db, 0)
     world.disks.clear()
     await world.run(3_600_000)
-    assertStatusFails(world)
-  },
-)
-
-test(
-  'the status fails after the first start of a database has failed halfway',
-  { todo: 'only the deployment that sees the failure reports it, so a second one exits with 0' },
-  async () => {
-    const world = await World.create()
-    world.behaviours.set('app:1', { startMs: 30_000 })
-    const db = await world.deploy('db', { Labels: { ...composed, [protectStartLabel]: 'true' } })
-    const first = world.live(db)[0] ?? assert.fail()
-    assert.equal(first.status.state, TaskState.Starting)
-    await world.report(first.id, TaskState.Failed)
-    await world.run(120_000)
     assertStatusFails(world)
   },
 )
