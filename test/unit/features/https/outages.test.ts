@@ -76,13 +76,13 @@ async function aSite(t: TestContext, status = 200) {
     probes,
     problem,
     /** Returns the site's problem after some seconds of this behaviour. */
-    async after(seconds: number, behaviour: Partial<typeof now>) {
+    after: async (seconds: number, behaviour: Partial<typeof now>) => {
       now = { status: 200, good: 0, bad: 0, ...behaviour }
       await runFor(env, 1000 * seconds)
       return problem()?.text
     },
     /** Returns the verdict on a deployment that has been checked for some seconds. */
-    async check(seconds: number, answer: number) {
+    check: async (seconds: number, answer: number) => {
       now.status = answer
       const trial = { deployment, services: [web()], checkedForMs: 1000 * seconds }
       const objection = await siteCheck({ env, store, calleeOf })(trial, t.signal)

@@ -89,12 +89,12 @@ export async function openStack(
         .flatMap(({ id }) => h.running(id).map(({ spec }) => spec.ContainerSpec?.Image ?? ''))
         .sort(),
     remove: (id: string) => written(control().removeService({ id })),
-    update(spec: ServiceSpec, rollback: 'none' | 'previous' = 'none') {
+    update: (spec: ServiceSpec, rollback: 'none' | 'previous' = 'none') => {
       const { id, version } = named(spec.Name ?? '')
       return written(control().updateService({ id, version, spec, rollback, registryAuthFrom: 'spec' }))
     },
     /** Does what the first advice of the only problem says. */
-    followAdvice() {
+    followAdvice: () => {
       const [problem, ...others] = problems()
       assert.deepEqual(others, [])
       const [command, ...leaveData] = problem?.advice[0]?.command?.join(' ').split(' --leave-data ') ?? []
