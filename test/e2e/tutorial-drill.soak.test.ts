@@ -89,7 +89,7 @@ suite('the drill of the tutorial', { skip }, () => {
   step('one command brings the site back on a new server', async () => {
     await lab.host(1).cutPower()
     const output = await lab.run(rebuildOn(2), { answer: 'y', timeoutMs })
-    assertShows(drill(), output)
+    assertShows(drill(), output.replace(/^files.test .*\n/m, ''))
     assert.match(output, /^files.test +10.201.0.1 +10.201.0.2$/m)
     // The DNS records still lead to the old server, so the certificates can only be the saved ones.
     assert.match(await curl(2, 'https://hello.test'), /^Hello, visitor \d+\|happy$/m)

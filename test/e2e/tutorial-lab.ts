@@ -220,7 +220,8 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
       if (delayMs !== undefined) killers.push(setTimeout(kill, delayMs))
     })
     await once(child, 'close')
-    const output = stripVTControlCharacters(printed).replaceAll('\r', '')
+    // A progress line on a terminal erases its predecessor.
+    const output = stripVTControlCharacters(printed.replaceAll('\r\x1b[K', '\n')).replaceAll('\r', '')
     killers.forEach(clearTimeout)
     if (killers.length === 0 || child.signalCode !== 'SIGKILL')
       assert.equal(child.exitCode, code, `${line}\n${output}`)
