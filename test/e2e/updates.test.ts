@@ -76,7 +76,8 @@ describe('updates with the stock CLI', { skip: needs('cli'), concurrency: 4 }, (
     const { code, stdout, stderr } = await failing('returns', 'rollback')
     assert.equal(code, 0, stderr)
     assert.match(stdout, /\noverall progress: rolling back update: 2 out of 2 tasks\n/)
-    assert.match(stdout, /verify: Service returns converged\nrollback: rollback completed\n$/)
+    // The CLI omits the last line if one of its polls falls into the rollback's monitor period.
+    assert.match(stdout, /verify: Service returns converged\n(rollback: rollback completed\n)?$/)
     assert.deepEqual(await statusOf('returns').then(({ State, Message }) => [State, Message]), [
       'rollback_completed',
       'rollback completed',
