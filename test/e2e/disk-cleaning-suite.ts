@@ -50,7 +50,7 @@ export function describeSmallDisk(
       const { bavail, blocks } = statfsSync(host.path(disk))
       return bavail / blocks
     }
-    const flags = '-d --no-resolve-image --stop-signal KILL --update-monitor 0s'
+    const flags = '-d --no-resolve-image --stop-signal KILL --update-monitor 1ms'
     const containerOf = async (service: string, image: string) => {
       const filters = encodeURIComponent(JSON.stringify({ service: [service] }))
       return eventually(`${service} to run ${image}`, async () => {
@@ -158,6 +158,12 @@ export function describeSmallDisk(
         images.push(image)
         await node.docker.ok(`service update ${flags} --image ${image} web`)
         await containerOf('web', image)
+        // A rollback returns only to a release whose update has completed.
+        await eventually(
+          'the update to complete',
+          async () =>
+            (await node.docker.ok('service inspect --format {{.UpdateStatus.State}} web')) === 'completed\n',
+        )
         assert.ok(freeShare() > 0.02, `the disk is full after ${version} deployments`)
       }
       await eventually(
