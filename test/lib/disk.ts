@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 
 /**
- * What a power loss takes. With `content`, the journal survives, so files that were not flushed keep their names and
+ * The extent of a loss. With `content`, the journal survives, so files that were not flushed keep their names and
  * lose their bytes. With `everything`, all changes of folders since the last flush are lost too.
  */
 export type Loss = 'content' | 'everything'

@@ -7,7 +7,7 @@ import { isDesired } from '../../model/task-predicates.js'
 import { referencesOf } from '../../store/index-keys.js'
 import type { View } from '../../store/schema.js'
 
-/** What a service's last good release keeps, although the newest spec no longer names it. */
+// Finds the ports and objects that the last good release keeps, although the newest spec no longer names them.
 
 /**
  * Returns the spec of the good release while tasks may come from it. Once an update has reached all slots, Docker's CLI

@@ -80,7 +80,7 @@ class Stack {
     return this.starts.splice(0)
   }
 
-  /** What a new deployment would change. */
+  /** Summarizes the state that a new deployment would change. */
   get record(): string {
     const { services, deployments, revisions } = this.#shop.manager.view
     return JSON.stringify([

@@ -5,7 +5,7 @@ import type { Task } from '../../../src/model/objects.js'
 import type { Shop } from './shop.js'
 import { volume, working, type Release } from './stack.js'
 
-/** What must hold after the event, without a command. Unless only the newest version serves, the status has one problem. */
+/** The expected result of the event, without a command. Unless only the newest version serves, the status has one problem. */
 export interface Outcome {
   readonly serves: readonly number[]
   /** The replicas that may be down until a person acts, because the failed release has started in their slots. */

@@ -1,4 +1,4 @@
-// What the last good release keeps while a newer one has yet to work: from the API to the nodes' tables.
+// The last good release keeps its ports, routes and objects until a newer one has worked.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { sitesOf } from '../../../src/features/https/manager/proxy-state.js'

@@ -1,4 +1,4 @@
-// What a write of a service's spec means for its last good release, its previous spec and its update.
+// Decides how a new spec changes a service's last good release, its previous spec and its update.
 import type { Release, Service } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { hasFailed, isLive } from '../../../model/task-predicates.js'
