@@ -47,7 +47,16 @@ export function dataMountsOf(view: View, task: Task): readonly LocalMount[] {
       (task.nodeId === undefined ||
         task.spec === spec.TaskTemplate ||
         mayMount(view, replicaName(task), mount)))
-  return localMountsOf(task).filter((mount) => holdsData(view, spec, mount) && isCovered(mount))
+  return localMountsOf(task).filter(
+    (mount) => holdsData(view, spec, mount) && isCovered(mount) && !isDroppedScratch(view, task, mount),
+  )
+}
+
+/** Whether only the last good release has the mount, as scratch. The newer release has no reason to keep the label. */
+function isDroppedScratch(view: View, task: Task, mount: LocalMount): boolean {
+  const service = view.services.get(task.serviceId)
+  if (service?.good === undefined || !isFallback(service, task)) return false
+  return !mountsCopy(service, replicaName(task), mount) && !holdsData(view, service.good.spec, mount)
 }
 
 /** Whether a replica such as `db.1` still mounts a copy. True for a removed service, because it may be created again. */
