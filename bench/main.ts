@@ -8,6 +8,7 @@ import { needs } from '../test/lib/needs.js'
 import { measureApi } from './api/suite.js'
 import { backupFlags, measureBackups } from './backups.js'
 import { clusterFigures, idleFigures, type ClusterFigure } from './cluster-figures.js'
+import { downtimeFlags, measureDowntime } from './downtime/suite.js'
 import { hostFlags, measureHost } from './host/suite.js'
 import { measureHttps } from './https.js'
 import { imageFlags, measureImages } from './images.js'
@@ -35,6 +36,7 @@ const { values } = parseArgs({
     output: { type: 'string' },
     ...hostFlags,
     ...rivalFlags,
+    ...downtimeFlags,
     ...imageFlags,
     ...backupFlags,
   },
@@ -69,6 +71,9 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
   rivals: async () => {
     rows.push(...(await measureRivals(values)))
   },
+  downtime: async () => {
+    rows.push(...(await measureDowntime(values)))
+  },
   host: async () => {
     rows.push(...(await measureHost(values)))
   },
@@ -100,7 +105,7 @@ const chosen = values.suite.split(',').map((name) => {
   if (suite === undefined) throw new Error(`unknown suite "${name}": use ${Object.keys(suites).join(', ')}`)
   return suite
 })
-if (!['host', 'rivals'].includes(values.suite)) console.error(header())
+if (!['host', 'rivals', 'downtime'].includes(values.suite)) console.error(header())
 for (const suite of chosen) await suite()
 const report = reportOf(env, rows)
 console.error(`\nreference work: ${report.referenceMs.toFixed(1)} ms; compare only runs with a similar value`)

@@ -1,5 +1,6 @@
 import { needs } from '../../test/lib/needs.js'
-import { median, medianWithRange, type Row } from '../lib/table.js'
+import { Samples } from '../lib/samples.js'
+import type { Row } from '../lib/table.js'
 import { nomad } from './nomad.js'
 import { playRound } from './round.js'
 import { skep } from './skep.js'
@@ -25,30 +26,11 @@ export async function measureRivals(flags: {
     if (create === undefined) throw new Error(`unknown rival "${name}": use ${rivalFlags.rivals.default}`)
     return { name, create }
   })
-  const samples: { name: string; figure: string; value: number }[] = []
+  const samples = new Samples()
   for (let round = 1; round <= Number(flags.rounds); round++) {
     for (const { name, create } of turns)
-      await playRound(create, (figure, value) => {
-        samples.push({ name, figure, value })
-        console.error(`round ${round}, ${name}: ${figure}: ${value.toFixed(1)}`)
-      })
+      await playRound(create, (figure, value) => samples.note(name, figure, value))
     turns.push(...turns.splice(0, 1))
   }
-  const figures = [...new Set(samples.map(({ figure }) => figure))]
-  const valuesOf = (figure: string, name: string) =>
-    samples.flatMap((one) => (one.figure === figure && one.name === name ? one.value : []))
-  const lines = figures.map((figure) => [
-    figure,
-    ...names.map((name) => medianWithRange(valuesOf(figure, name), digits)),
-  ])
-  for (const cells of [['Work', ...names], ['---', ...names.map(() => '---')], ...lines])
-    console.error(`| ${cells.join(' | ')} |`)
-  return figures.map((name) => ({
-    name,
-    unit: '',
-    lessIsBetter: true,
-    skepd: median(valuesOf(name, 'skep')),
-  }))
+  return samples.report(names)
 }
-
-const digits = (figure: number) => (Number.isNaN(figure) ? '' : String(Number(figure.toPrecision(3))))
