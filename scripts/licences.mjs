@@ -13,6 +13,6 @@ export function licencesOf(files) {
     const text = file === undefined ? '' : `\n${readFileSync(`${folder}/${file}`, 'utf8')}`
     return `${name} ${version}: ${license}\n${text}`
   })
-  const schema = `compose-spec.json: Apache-2.0\n\n${readFileSync('src/cli/compose/compose-spec.LICENSE', 'utf8')}`
+  const schema = `compose-spec.json: Apache-2.0\n\n${readFileSync('src/compose/compose-spec.LICENSE', 'utf8')}`
   return [...texts, schema].join(`\n${'-'.repeat(80)}\n`)
 }

@@ -12,6 +12,7 @@ const defaultFolders = [
   ...['scheduler', 'dispatcher', 'orchestrator', 'allocator', 'control'].map((name) => `manager/${name}`),
   'worker/agent',
   'worker/dataplane',
+  'compose',
   'cli/compose',
   'store',
   'node',
@@ -39,7 +40,7 @@ for (const target of positionals.length === 0 ? defaultFolders : positionals) {
     testRunner: 'tap',
     plugins: ['@stryker-mutator/tap-runner'],
     tap: {
-      testFiles: (values.tests ?? `unit/${folder}/**/*`)
+      testFiles: (values.tests ?? `unit/${folder === 'compose' ? 'cli/compose' : folder}/**/*`)
         .split(',')
         .map((name) => `dist/test/${name}.test.js`),
       nodeArgs: ['--test-reporter=tap', '-r', '{{hookFile}}', '{{testFile}}'],

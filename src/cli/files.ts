@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { FolderError } from './compose/load.js'
+import { FolderError } from '../compose/project.js'
 
 /** Caches standard input, which can be read only once. */
 let standardInput: Buffer | undefined

@@ -29,7 +29,7 @@ test('the files of the packages work in any folder, without the project', async 
   assert.equal((await skepd.request('GET', '/docs/static/swagger-ui.css')).status, 200)
 
   const copyright = readFileSync(join(usr, 'share/doc/skep/copyright'), 'utf8')
-  for (const path of ['NOTICE', 'LICENSE', 'src/cli/compose/compose-spec.LICENSE'])
+  for (const path of ['NOTICE', 'LICENSE', 'src/compose/compose-spec.LICENSE'])
     assert.ok(copyright.includes(readFileSync(path, 'utf8')), `the packages lack ${path}`)
 
   const page = (path: string) =>

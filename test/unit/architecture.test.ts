@@ -12,7 +12,7 @@ const layers: readonly (readonly string[])[] = [
   ['env'],
   ['model'],
   ['client'],
-  ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose', 'systemd'],
+  ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'compose', 'systemd'],
   ['manager/loop', 'manager/policy'],
   ['manager/data'],
   [

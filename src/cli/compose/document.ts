@@ -12,19 +12,12 @@ import {
   type Scalar,
   type YAMLMap,
 } from 'yaml'
+import type { Layer } from '../../compose/layer.js'
 import { readPlainScalar } from './plain-scalars.js'
-import { ComposeError, Positions, type Position } from './positions.js'
-import { isMapping, type Mapping, type Path, type Value } from './tree.js'
+import { ComposeError, Positions, type Position } from '../../compose/positions.js'
+import { isMapping, type Mapping, type Path, type Value } from '../../compose/tree.js'
 
 const sizeKeys = ['mem_limit', 'mem_reservation', 'memswap_limit', 'shm_size']
-
-/** One YAML document of a Compose file, or the result of merging several. */
-export interface Layer {
-  readonly tree: Mapping
-  readonly positions: Positions
-  /** Paths of the keys tagged `!reset` or `!override`. Merging drops the values that earlier files gave them. */
-  readonly resets: readonly Path[]
-}
 
 /** Limits a document with its aliases expanded, because ten lines of them can stand for a billion values. */
 const limits = { values: 200_000, characters: 2 ** 26 }

@@ -1,7 +1,6 @@
 import { ownValue } from '../../env/own.js'
+import type { Environment } from '../../compose/model.js'
 import { interpolate, type Lookup } from './interpolate.js'
-
-export type Environment = Readonly<Record<string, string>>
 
 /** Returns a lookup for the variables in `environment`. */
 export function lookupIn(environment: Readonly<Record<string, string | null>>): Lookup {

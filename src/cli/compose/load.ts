@@ -1,13 +1,16 @@
 import { posix } from 'node:path'
-import { parseDocuments, type Layer } from './document.js'
-import { lookupIn, parseEnvFile, type Environment } from './env-file.js'
+import type { Environment } from '../../compose/model.js'
+import { FolderError, type ReadFile } from '../../compose/project.js'
+import { type Layer, changed, changedByRules } from '../../compose/layer.js'
+import { parseDocuments } from './document.js'
+import { lookupIn, parseEnvFile } from './env-file.js'
 import { interpolate } from './interpolate.js'
-import { extendedDefaults, longForms } from './long-forms.js'
+import { extendedDefaults, longForms } from '../../compose/long-forms.js'
 import { merge, uniqueItems } from './merge.js'
 import { absolutePaths, defaultPaths } from './paths.js'
-import { ComposeError, located, Positions } from './positions.js'
-import { checkFile, checkProject } from './schema.js'
-import { shellWords } from './shell-words.js'
+import { ComposeError, located, Positions } from '../../compose/positions.js'
+import { checkFile, checkProject } from '../../compose/schema.js'
+import { shellWords } from '../../compose/shell-words.js'
 import {
   asMapping,
   isList,
@@ -17,21 +20,9 @@ import {
   textsOf,
   valueAt,
   without,
-  type PathRules,
-  type Rewrite,
   type Value,
-} from './tree.js'
+} from '../../compose/tree.js'
 import { resolveVariables } from './variables.js'
-
-/** Returns a file's content, or undefined if it does not exist. @throws {FolderError} for a folder. */
-export type ReadFile = (path: string) => Buffer | undefined
-
-/** Thrown when a path that must be a file is a folder. */
-export class FolderError extends Error {
-  constructor(path: string) {
-    super(`${path} is a folder, not a file`)
-  }
-}
 
 /**
  * Whether `path` exists and is not a folder. Many Python projects have a folder named `.env`, which Compose ignores.
@@ -104,20 +95,6 @@ function warnOfCutCommands({ tree, positions }: Layer, warn: LoadContext['warn']
       warn(new ComposeError(text, path, positions.at(path)).message)
     }
   }
-}
-
-/** Applies `change` to every value in the tree. Adds the value's file and line to any error. */
-function changed(layer: Layer, change: Rewrite): Layer {
-  const visit: Rewrite = (value, path) => {
-    const own = located(path, layer.positions, () => change(value, path))
-    if (isList(own)) return own.map((item, index) => visit(item, [...path, String(index)]))
-    return isMapping(own) ? mapValues(own, (item, key) => visit(item, [...path, key])) : own
-  }
-  return { ...layer, tree: mapValues(layer.tree, (value, key) => visit(value, [key])) }
-}
-
-function changedByRules(layer: Layer, rules: PathRules<Rewrite>): Layer {
-  return changed(layer, (value, path) => (value === null ? null : (rules.at(path)?.(value, path) ?? value)))
 }
 
 /** The keys that stay lists in Compose. It turns `networks` and `depends_on` into mappings once it has read their file. */

@@ -1,7 +1,8 @@
 import { posix } from 'node:path'
-import type { Environment } from './env-file.js'
-import { hasFile, loadEnvironment, type ReadFile } from './load.js'
-import { ComposeError } from './positions.js'
+import type { Environment } from '../../compose/model.js'
+import type { ReadFile } from '../../compose/project.js'
+import { hasFile, loadEnvironment } from './load.js'
+import { ComposeError } from '../../compose/positions.js'
 
 const standardNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
 const overrideNames = [

@@ -10,7 +10,7 @@ import {
   type Path,
   type Rewrite,
   type Value,
-} from './tree.js'
+} from '../../compose/tree.js'
 
 /** Keys whose values a later file replaces instead of merging, even with null. */
 const replaced = new PathRules<true>({

@@ -1,6 +1,13 @@
 import { posix } from 'node:path'
 import { isWithin } from '../../model/local-volumes.js'
-import { asMapping, isMapping, PathRules, type Mapping, type Rewrite, type Value } from './tree.js'
+import {
+  asMapping,
+  isMapping,
+  PathRules,
+  type Mapping,
+  type Rewrite,
+  type Value,
+} from '../../compose/tree.js'
 
 /** Returns rules that resolve relative paths against `directory`, and `~` against `home`. */
 export function absolutePaths(directory: string, home: string | undefined): PathRules<Rewrite> {

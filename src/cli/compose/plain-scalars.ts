@@ -1,4 +1,4 @@
-import type { Value } from './tree.js'
+import type { Value } from '../../compose/tree.js'
 
 const integer = /^([-+]?)(0x[\da-f]+|0o?[0-7]+|0b[01]+|0|[1-9]\d*)$/i
 const float = /^[-+]?(\.\d+|\d+(\.\d*)?)(e[-+]?\d+)?$/i

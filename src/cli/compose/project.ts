@@ -1,26 +1,15 @@
 import { posix } from 'node:path'
-import { completeModel } from './complete.js'
+import { completeModel } from '../../compose/complete.js'
+import type { Project } from '../../compose/project.js'
 import { parseDocuments } from './document.js'
-import { lookupIn, parseEnvFile, parseRawEnvFile, type Environment } from './env-file.js'
+import { lookupIn, parseEnvFile, parseRawEnvFile } from './env-file.js'
 import { interpolate } from './interpolate.js'
 import { loadFiles } from './load.js'
 import { projectEnvironment, type ProjectSource } from './locate.js'
-import type { ComposeModel, ServiceModel } from './model.js'
-import { located, type Positions } from './positions.js'
-import { checkReferences, withoutUnused } from './references.js'
-import { textOf } from './tree.js'
-
-export interface Project {
-  readonly model: ComposeModel
-  /** The base folder for relative paths. */
-  readonly directory: string
-  readonly positions: Positions
-  /** The variables that were available for interpolation, including those from `.env`. */
-  readonly environment: Environment
-  readonly warnings: readonly string[]
-  /** The services left out of `model` because none of their profiles is active. */
-  readonly inactive: ComposeModel['services']
-}
+import type { ServiceModel, Environment } from '../../compose/model.js'
+import { located } from '../../compose/positions.js'
+import { checkReferences, withoutUnused } from '../../compose/references.js'
+import { textOf } from '../../compose/tree.js'
 
 /**
  * Reads a project as Docker Compose does.

@@ -1,5 +1,6 @@
-import { lookupIn, type Environment } from './env-file.js'
-import { isMapping, mappingAt, mapValues, type Mapping, type Value } from './tree.js'
+import type { Environment } from '../../compose/model.js'
+import { lookupIn } from './env-file.js'
+import { isMapping, mappingAt, mapValues, type Mapping, type Value } from '../../compose/tree.js'
 
 /**
  * Fills in the values that a Compose file takes from `environment`. These are environment variables and build arguments

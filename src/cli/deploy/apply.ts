@@ -2,7 +2,7 @@ import { hostname, userInfo } from 'node:os'
 import { setTimeout as wait } from 'node:timers/promises'
 import type { DeployPlan } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
-import type { Stack } from '../compose/stack/stack.js'
+import type { Stack } from '../../compose/stack/stack.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { errorText } from '../../model/errors.js'
 import { argv, inline } from '../../model/shell.js'
@@ -14,7 +14,7 @@ import { registryHeaders } from './registry-headers.js'
 import { sideEffects, tasksOfStack } from './side-effects.js'
 import { startedTaskIds } from './log-tail.js'
 import { hasChanges, newNotes, planText } from './text.js'
-import type { ServiceNote } from '../compose/service-note.js'
+import type { ServiceNote } from '../../compose/service-note.js'
 
 /**
  * How many times to try applying a deployment plan. If the swarm is reachable but every attempt fails with a server

@@ -1,6 +1,6 @@
 import { existsSync, realpathSync } from 'node:fs'
 import { call } from '../api/call.js'
-import type { BindFacts, DeployedService } from '../compose/files/facts.js'
+import type { BindFacts, DeployedService } from '../../compose/files/facts.js'
 import { fileIdentity } from '../../env/file-identity.js'
 import { projectPathsLabel } from '../../model/service-data.js'
 import { stackLabel, stackOf } from '../../model/stack.js'

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import type { ImageInspect } from '../../client/responses.js'
 import type { ImageBuild } from '../compose/builds/builds.js'
-import { ComposeError, type Positions } from '../compose/positions.js'
+import { ComposeError, type Positions } from '../../compose/positions.js'
 import { errorText } from '../../model/errors.js'
 import { isSameTag } from '../../model/image-reference.js'
 import { builtImageLabel } from '../../model/local-images.js'

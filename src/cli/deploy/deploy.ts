@@ -1,6 +1,6 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { parseDurationMs } from '../../model/duration.js'
-import type { Project } from '../compose/project.js'
+import type { Project } from '../../compose/project.js'
 import { applyStack } from './apply.js'
 import { readContext, type DeployOptions } from './context.js'
 import { draftedStack, edited, firstDraft, type DeployStep } from './draft.js'

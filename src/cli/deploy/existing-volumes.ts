@@ -1,15 +1,15 @@
 import { isDeepStrictEqual } from 'node:util'
 import { ownValue } from '../../env/own.js'
 import { call, checked, type Api } from '../api/call.js'
-import { mountsOf } from '../compose/files/binds.js'
-import { ComposeError } from '../compose/positions.js'
-import type { Project } from '../compose/project.js'
+import { mountsOf } from '../../compose/files/binds.js'
+import { ComposeError } from '../../compose/positions.js'
 import { volumesShape } from '../../client/responses.js'
 import { isPlainVolume } from '../../model/local-volumes.js'
 import { argv, inline } from '../../model/shell.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import { withMarkedLineBreaks } from '../../client/daemon-client.js'
+import type { Project } from '../../compose/project.js'
 import { unlessEngineFails } from './look-up-image.js'
 
 type Declaration = NonNullable<Mount['VolumeOptions']>

@@ -1,17 +1,17 @@
 import { readsPath } from '../../model/local-volumes.js'
 import { commonVolumeKeys, isDeclaredScratch } from '../../model/mount-kinds.js'
 import type { DataHome } from '../../model/service-data.js'
-import { constraintsOf, mountsOf } from '../compose/files/binds.js'
-import type { DeployedService } from '../compose/files/facts.js'
-import { nodesOf } from '../compose/files/on-node.js'
+import { constraintsOf, mountsOf } from '../../compose/files/binds.js'
+import type { DeployedService } from '../../compose/files/facts.js'
+import { nodesOf } from '../../compose/files/on-node.js'
 import { usesDiscovery } from '../../model/discovery.js'
 import { isDockerSocket } from '../../model/docker-socket.js'
 import type { PinCause } from '../../model/labels/pins.js'
 import { isPinnedToHost, pinReason, withPin } from '../../model/pins.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
-import { deployedDataMounts, withLocalDataLabels } from '../compose/stack/local-data.js'
-import type { ServiceNote } from '../compose/service-note.js'
+import { deployedDataMounts, withLocalDataLabels } from '../../compose/stack/local-data.js'
+import type { ServiceNote } from '../../compose/service-note.js'
 
 /** Services after a decision about their nodes, with the notes and warnings of `Remarks`. */
 interface Placed {

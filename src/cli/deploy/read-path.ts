@@ -1,6 +1,6 @@
 import { lstatSync, readdirSync, readFileSync, readlinkSync, statSync, type Stats } from 'node:fs'
 import { join } from 'node:path'
-import type { PathContent } from '../compose/files/binds.js'
+import type { PathContent } from '../../compose/files/binds.js'
 import { errorText } from '../../model/errors.js'
 import { shippingLimits, type ShippedEntry } from '../../model/shipped-files.js'
 

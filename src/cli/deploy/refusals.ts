@@ -1,9 +1,9 @@
-import { ComposeError } from '../compose/positions.js'
-import type { Project } from '../compose/project.js'
-import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
+import { ComposeError } from '../../compose/positions.js'
+import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import type { ErrorDetails } from '../../model/errors.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { DaemonError } from '../../client/daemon-client.js'
+import type { Project } from '../../compose/project.js'
 
 /** Adds the position in the Compose file to an error in which the daemon refuses an object. Returns others unchanged. */
 export function withPosition(error: unknown, { model, positions }: Project): unknown {

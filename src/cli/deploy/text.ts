@@ -1,9 +1,9 @@
 import { relative } from 'node:path'
 import type { DeployPlan, PlannedChange } from '../../routes/schema/types.js'
-import type { Unused } from '../compose/stack/adapt/index.js'
+import type { Unused } from '../../compose/stack/adapt/index.js'
 import { changeTexts, withoutHash, type ShippedPaths } from '../change-text.js'
 import { table } from '../table.js'
-import { noteText, type ServiceNote } from '../compose/service-note.js'
+import { noteText, type ServiceNote } from '../../compose/service-note.js'
 
 const signs = { create: '+', update: '~', keep: '=', remove: '-', leave: '-' } as const
 

@@ -5,11 +5,11 @@ import { parseVolumeName } from '../../model/local-volumes.js'
 import { nearest } from '../../model/nearest.js'
 import { escapedLine } from '../../model/printable.js'
 import { call, type Api } from '../api/call.js'
-import type { Environment } from '../compose/env-file.js'
 import { locateProject } from '../compose/locate.js'
-import { ComposeError } from '../compose/positions.js'
+import { ComposeError } from '../../compose/positions.js'
 import { projectNameOf } from '../compose/project.js'
 import { readIfThere } from '../files.js'
+import type { Environment } from '../../compose/model.js'
 import {
   dataNamed,
   didYouMean,

@@ -9,7 +9,7 @@ import { escapedLine } from '../../model/printable.js'
 import { parseProjectPaths, projectPathsLabel, type StoredData } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
-import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
+import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 
 /** Decides what a name on the command line means. All functions are pure. docs/cli.md has the rules for users. */
 

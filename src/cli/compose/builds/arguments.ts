@@ -1,6 +1,5 @@
 import { posix } from 'node:path'
-import type { Environment } from '../env-file.js'
-import type { BuildModel, ComposeModel, ServiceModel } from '../model.js'
+import type { BuildModel, ComposeModel, ServiceModel, Environment } from '../../../compose/model.js'
 
 /** One `docker build` command, without its tags. */
 export interface BuildCall {

@@ -2,9 +2,9 @@ import { posix } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { findCycle } from '../../../model/dependencies.js'
 import { isSameTag, parseImageReference } from '../../../model/image-reference.js'
-import type { BuildModel, ComposeModel, ServiceModel } from '../model.js'
-import { ComposeError } from '../positions.js'
-import type { Project } from '../project.js'
+import type { BuildModel, ComposeModel, ServiceModel } from '../../../compose/model.js'
+import { ComposeError } from '../../../compose/positions.js'
+import type { Project } from '../../../compose/project.js'
 import {
   buildxKeys,
   contextOf,
@@ -13,7 +13,7 @@ import {
   toBuildCall,
   type BuildCall,
 } from './arguments.js'
-import { secretsInLabels } from '../references.js'
+import { secretsInLabels } from '../../../compose/references.js'
 
 export interface ImageBuild {
   /** The service's name in the Compose file. */

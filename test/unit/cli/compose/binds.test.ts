@@ -7,24 +7,24 @@ import {
   type FormerVolumes,
   type ImageVolumes,
 } from '../../../../src/cli/deploy/image-volumes.js'
-import { nameFor } from '../../../../src/cli/compose/files/archives.js'
+import { nameFor } from '../../../../src/compose/files/archives.js'
 import {
   bindsOf,
   constraintsOf,
   isBlank,
   mountsOf,
   type PathContent,
-} from '../../../../src/cli/compose/files/binds.js'
-import { keptTargets, withKeptVolumes } from '../../../../src/cli/compose/files/kept-volumes.js'
-import type { BindFacts } from '../../../../src/cli/compose/files/facts.js'
-import { placeBinds, type PlacedBinds } from '../../../../src/cli/compose/files/place.js'
-import { withLocalDataLabels } from '../../../../src/cli/compose/stack/local-data.js'
-import { toStack } from '../../../../src/cli/compose/stack/stack.js'
+} from '../../../../src/compose/files/binds.js'
+import { keptTargets, withKeptVolumes } from '../../../../src/compose/files/kept-volumes.js'
+import type { BindFacts } from '../../../../src/compose/files/facts.js'
+import { placeBinds, type PlacedBinds } from '../../../../src/compose/files/place.js'
+import { withLocalDataLabels } from '../../../../src/compose/stack/local-data.js'
+import { toStack } from '../../../../src/compose/stack/stack.js'
 import { shippedFilesLabel, unpackFiles, type ShippedEntry } from '../../../../src/model/shipped-files.js'
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackImageLabel, stackLabel } from '../../../../src/model/stack.js'
 import { projectOfText } from './stack-of.js'
-import { noteText } from '../../../../src/cli/compose/service-note.js'
+import { noteText } from '../../../../src/compose/service-note.js'
 
 const access = { mode: 0o644, uid: 0, gid: 0 }
 const entry = (path: string, data: string | Buffer): ShippedEntry => ({

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import schema from '../../../../src/cli/compose/compose-spec.json' with { type: 'json' }
-import { verdicts } from '../../../../src/cli/compose/stack/keys.js'
-import { toStack } from '../../../../src/cli/compose/stack/stack.js'
+import schema from '../../../../src/compose/compose-spec.json' with { type: 'json' }
+import { verdicts } from '../../../../src/compose/stack/keys.js'
+import { toStack } from '../../../../src/compose/stack/stack.js'
 import { projectOfText } from './stack-of.js'
 
 interface Schema {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FolderError } from '../../../../src/cli/compose/load.js'
 import { isOn, locateProject, type ComposeInvocation } from '../../../../src/cli/compose/locate.js'
 import { loadProject } from '../../../../src/cli/compose/project.js'
+import { FolderError } from '../../../../src/compose/project.js'
 import { projectOfText } from './stack-of.js'
 
 type Files = Readonly<Record<string, string>>

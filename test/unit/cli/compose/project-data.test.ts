@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { constraintsOf, mountsOf } from '../../../../src/cli/compose/files/binds.js'
-import type { DeployedService } from '../../../../src/cli/compose/files/facts.js'
-import { placeBinds } from '../../../../src/cli/compose/files/place.js'
-import { toStack } from '../../../../src/cli/compose/stack/stack.js'
+import { constraintsOf, mountsOf } from '../../../../src/compose/files/binds.js'
+import type { DeployedService } from '../../../../src/compose/files/facts.js'
+import { placeBinds } from '../../../../src/compose/files/place.js'
+import { toStack } from '../../../../src/compose/stack/stack.js'
 import { isWithin } from '../../../../src/model/local-volumes.js'
 import { placeOf, writableMounts, type DataHome } from '../../../../src/model/service-data.js'
 import { projectOfText } from './stack-of.js'
-import { noteText } from '../../../../src/cli/compose/service-note.js'
+import { noteText } from '../../../../src/compose/service-note.js'
 
 /** Where a user runs `skep deploy`: on a node, or on a laptop that talks to n1. */
 interface Place {

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { test } from 'node:test'
 import { parseDocuments } from '../../../../src/cli/compose/document.js'
-import type { Environment } from '../../../../src/cli/compose/env-file.js'
 import { loadProject } from '../../../../src/cli/compose/project.js'
+import type { Environment } from '../../../../src/compose/model.js'
 import {
   cases,
   casesFolder,

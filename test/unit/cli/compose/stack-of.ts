@@ -1,8 +1,8 @@
 import { posix } from 'node:path'
-import type { Environment } from '../../../../src/cli/compose/env-file.js'
-import type { ReadFile } from '../../../../src/cli/compose/load.js'
-import { loadProject, type Project } from '../../../../src/cli/compose/project.js'
-import { toStack, type Stack } from '../../../../src/cli/compose/stack/stack.js'
+import { loadProject } from '../../../../src/cli/compose/project.js'
+import { toStack, type Stack } from '../../../../src/compose/stack/stack.js'
+import type { Environment } from '../../../../src/compose/model.js'
+import type { Project, ReadFile } from '../../../../src/compose/project.js'
 
 /** Loads `compose.yaml` in `directory` as the project `shop`. */
 function projectOf(readFile: ReadFile, environment: Environment = {}, directory = '/project'): Project {

@@ -2,8 +2,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { test } from 'node:test'
-import { FolderError, type ReadFile } from '../../../../src/cli/compose/load.js'
-import { toStack, type Stack } from '../../../../src/cli/compose/stack/stack.js'
+import { toStack, type Stack } from '../../../../src/compose/stack/stack.js'
 import { normaliseServiceSpec } from '../../../../src/manager/control/services/normalise.js'
 import { checkLabels } from '../../../../src/model/labels/index.js'
 import {
@@ -15,6 +14,7 @@ import {
   type Mount,
   type ServiceSpec,
 } from '../../../../src/model/spec/index.js'
+import { FolderError, type ReadFile } from '../../../../src/compose/project.js'
 import { readProjectFile } from './project-files.js'
 import { projectOfText, stackOf, stackOfText } from './stack-of.js'
 import { stackRecordingsFolder, stacksFolder, type StackRecording } from './stacks.js'

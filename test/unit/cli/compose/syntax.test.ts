@@ -1,18 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  lookupIn,
-  parseEnvFile,
-  parseRawEnvFile,
-  type Environment,
-} from '../../../../src/cli/compose/env-file.js'
+import { lookupIn, parseEnvFile, parseRawEnvFile } from '../../../../src/cli/compose/env-file.js'
 import { interpolate } from '../../../../src/cli/compose/interpolate.js'
 import { merge, uniqueItems } from '../../../../src/cli/compose/merge.js'
-import { parsePort } from '../../../../src/cli/compose/ports.js'
-import { toBoolean, toNumber } from '../../../../src/cli/compose/scalars.js'
-import { shellWords } from '../../../../src/cli/compose/shell-words.js'
-import { textsOf, without, type Mapping } from '../../../../src/cli/compose/tree.js'
-import { parseVolume } from '../../../../src/cli/compose/volumes.js'
+import { parsePort } from '../../../../src/compose/ports.js'
+import { toBoolean, toNumber } from '../../../../src/compose/scalars.js'
+import { shellWords } from '../../../../src/compose/shell-words.js'
+import { textsOf, without, type Mapping } from '../../../../src/compose/tree.js'
+import { parseVolume } from '../../../../src/compose/volumes.js'
+import type { Environment } from '../../../../src/compose/model.js'
 
 const lookup = lookupIn({ SET: 'outer', EMPTY: '' })
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { withKeptVolumes } from '../../../../src/cli/compose/files/kept-volumes.js'
-import { withStartFirst } from '../../../../src/cli/compose/stack/update-order.js'
+import { withKeptVolumes } from '../../../../src/compose/files/kept-volumes.js'
+import { withStartFirst } from '../../../../src/compose/stack/update-order.js'
 import { stackOfText } from './stack-of.js'
 
 /** Returns the settings of updates and rollbacks for a service with these keys. */

@@ -1,0 +1,150 @@
+import { posix } from 'node:path'
+import { isWithin, targetOf } from '../../model/local-volumes.js'
+import { isDeclaredScratch } from '../../model/mount-kinds.js'
+import type { ServiceData } from '../../model/service-data.js'
+import type { ShippedEntry } from '../../model/shipped-files.js'
+import type { Mount, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
+import type { MountModel } from '../model.js'
+import { ComposeError } from '../positions.js'
+import type { Project } from '../project.js'
+
+/** What `skep deploy` found at a bind mount's source path on the machine where it runs. */
+export type PathContent =
+  | { readonly kind: 'missing' }
+  | { readonly kind: 'entries'; readonly entries: readonly ShippedEntry[] }
+  /** The files cannot be packed into a secret and sent to the nodes. Messages print `reason` right after the path. */
+  | { readonly kind: 'unshippable'; readonly reason: string }
+
+export interface Bind {
+  readonly service: ServiceSpec
+  /** The corresponding entry in the service's `Mounts`. */
+  readonly mount: Mount
+  readonly source: string
+  readonly target: string
+  /** The mount as written in the Compose file. */
+  readonly written: MountModel
+  /** The source path in a form that is the same on every machine: `./data`, `../app`, `~/data` or `/srv`. */
+  readonly name: string
+  /** Creates an error that points to this mount's line in the Compose file. */
+  readonly refusal: (text: string) => ComposeError
+}
+
+/** A bind mount of files in the user's project or home folder, as opposed to a path on the node. */
+export interface ProjectBind extends Bind {
+  readonly content: PathContent
+  /** Whether the files lie outside the project's folder. A symbolic link may lead there. */
+  readonly isOutside: boolean
+}
+
+/** The decision for one bind mount: ship its files as an archive, or mount a path on the node. */
+export interface BindDecision {
+  readonly bind: Bind
+  /** Explains the decision to the user. Messages show this text after the mount's path. */
+  readonly text: string
+  /** True if every deployment must show the text, and not only the first. */
+  readonly isWarning?: boolean
+  readonly archive?: SecretSpec
+  readonly mount?: Mount
+  /** The only node that has the files, or that will get them. */
+  readonly nodeId?: string | undefined
+  /** Whether a read-only mount ties its service to the files. A writable one does so anyway. */
+  readonly follows?: boolean
+  /** The IDs of the nodes that lack the path. */
+  readonly lacking?: readonly string[]
+}
+
+export function bindsOf(project: Project, services: readonly ServiceSpec[]): readonly Bind[] {
+  const { model, positions } = project
+  const all = Object.entries(model.services).flatMap(([key, { volumes = [] }]) =>
+    volumes.map((written, at) => ({ key, written, path: ['services', key, 'volumes', String(at)] })),
+  )
+  return services.flatMap((service) =>
+    mountsOf(service).flatMap((mount) => {
+      const { Type, Source: source = '', Target: target = '' } = mount
+      const same = all.filter(({ written }) => written.source === source && written.target === target)
+      const found = same.find(({ key }) => `${model.name}_${key}` === service.Name) ?? same[0]
+      if (Type !== 'bind' || found === undefined) return []
+      const { written, path } = found
+      const name = nameOf(project, source, written['x-origin'])
+      const refusal = (text: string) => new ComposeError(text, path, positions.at(path))
+      return [{ service, mount, source, target, written, name, refusal }]
+    }),
+  )
+}
+
+function nameOf({ directory, environment }: Project, source: string, origin: MountModel['x-origin']): string {
+  if (origin === undefined) return source
+  if (origin === 'home') return `~/${posix.relative(environment['HOME'] ?? '/', source)}`
+  return `${isWithin(source, directory) ? './' : ''}${posix.relative(directory, source)}`
+}
+
+/** Converts `Bind.name` back to a path of this machine. */
+export function sourceOf({ directory, environment }: Project, name: string): string {
+  return name.startsWith('~/')
+    ? posix.resolve(environment['HOME'] ?? '/', name.slice(2))
+    : posix.resolve(directory, name)
+}
+
+export function mountsOf({ TaskTemplate: task }: ServiceSpec): readonly Mount[] {
+  return task?.ContainerSpec?.Mounts ?? []
+}
+
+export function constraintsOf({ TaskTemplate: task }: ServiceSpec): readonly string[] {
+  return task?.Placement?.Constraints ?? []
+}
+
+/** Whether a constraint names the node of the service. */
+export function isPlaced(spec: ServiceSpec): boolean {
+  return constraintsOf(spec).some((text) => /^node\.(id|hostname)\s*==/.test(text))
+}
+
+export function isWritable({ mount }: Bind): boolean {
+  return mount.ReadOnly !== true
+}
+
+/** Whether a mount ties its service to no node, so that each node has its own files there. */
+export function isScratchBind({ service, mount }: Bind): boolean {
+  return isDeclaredScratch(service, targetOf(mount))
+}
+
+/** Whether one path contains the other. */
+export function overlap(a: string, b: string): boolean {
+  return isWithin(a, b) || isWithin(b, a)
+}
+
+/**
+ * Builds a bind mount of `source`, a path on the node.
+ * @param mayCreate whether the node may create a missing source path, if Compose's `create_host_path` asks for that.
+ * Ignored if the mount is already deployed, because changing the option would restart the tasks.
+ */
+export function nodeMount(
+  { service, mount, written }: Bind,
+  source: string,
+  mayCreate: boolean,
+  deployed: readonly ServiceData[],
+): Mount {
+  const before = deployed
+    .flatMap(({ spec, isRemoved }) => (spec.Name === service.Name && !isRemoved ? mountsOf(spec) : []))
+    .find(({ Source }) => Source === source)
+  const creates =
+    written.bind?.create_host_path === true &&
+    (before === undefined ? mayCreate : before.BindOptions?.CreateMountpoint === true)
+  return {
+    ...mount,
+    Source: source,
+    ...(creates && { BindOptions: { ...mount.BindOptions, CreateMountpoint: true } }),
+  }
+}
+
+/** Files such as `.gitkeep`, which only exist because Git cannot store empty folders. */
+const placeholder = /^\.\/\.(gitkeep|keep|gitignore)$/
+
+/**
+ * Whether the path holds no real data: it is missing, or is a folder that is empty except for files like `.gitkeep`.
+ */
+export function isBlank(content: PathContent): boolean {
+  if (content.kind !== 'entries') return content.kind === 'missing'
+  return content.entries.every(({ path, kind }) =>
+    path === '.' ? kind === 'folder' : placeholder.test(path),
+  )
+}

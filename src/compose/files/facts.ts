@@ -1,0 +1,42 @@
+import type { ServiceData } from '../../model/service-data.js'
+import type { PathContent } from './binds.js'
+
+/** A service that the swarm has. If it was removed, the swarm still has its data. */
+export interface DeployedService extends ServiceData {
+  /** The node of the service's most recent task that has started, or else of its data. */
+  readonly nodeId: string | undefined
+}
+
+export interface NamedNode {
+  readonly nodeId: string
+  readonly hostname: string
+}
+
+/** The paths that a node has, among those that it was asked for. `paths` is absent if the node did not answer. */
+export interface NodePaths extends NamedNode {
+  readonly paths?: readonly string[]
+  /** Those of `paths` that are not on a local disk. */
+  readonly shared?: readonly string[]
+  /** Those of `paths` that are on a local disk, and are not empty. */
+  readonly withData?: readonly string[]
+}
+
+/** Access to the files of the machine that runs `skep deploy`, and to the state of the swarm. */
+export interface BindFacts {
+  readonly read: (path: string) => PathContent
+  /** Resolves the symbolic links in a path of this machine. Returns undefined if the path is missing. */
+  readonly realPath: (path: string) => string | undefined
+  /** Asks the manager whether `path` on this machine is the very same file as its own `nodePath`, by default `path`. */
+  readonly compare: (path: string, nodePath?: string) => Promise<NamedNode & { readonly same: boolean }>
+  /** Asks every node which of the paths it has. */
+  readonly findPaths: (paths: readonly string[]) => Promise<readonly NodePaths[]>
+  /**
+   * The services of the stack. A service that another tool deployed is left out if it never started, because its mount
+   * paths may not exist on any node.
+   */
+  readonly deployed: readonly DeployedService[]
+  /** The services of other stacks, or of none, that have data. */
+  readonly others: readonly ServiceData[]
+  /** The mounts whose data the user gives up (`--leave-data`). */
+  readonly leaveData: readonly string[]
+}

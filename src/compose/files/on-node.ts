@@ -1,0 +1,203 @@
+import { isWithin } from '../../model/local-volumes.js'
+import { leaveDataFlags, mountName, type ServiceData, type StoredData } from '../../model/service-data.js'
+import { argv, inline } from '../../model/shell.js'
+import { isPlaced, isBlank, isWritable, mountsOf, overlap, type ProjectBind } from './binds.js'
+import type { BindFacts, NamedNode } from './facts.js'
+
+/** A bind mount of the user's files that Skep does not ship, so that they must be on the node itself. */
+export interface NodeBind extends ProjectBind {
+  /** Why Skep does not ship the files. Messages print it right after the path. */
+  readonly reason: string
+  /** How to deploy from a machine that is not the node. */
+  readonly wayOut: string
+  /** The mount's source path on the node. */
+  readonly nodePath: string
+}
+
+/** Where the files of a group of bind mounts are. */
+export interface BindLocation {
+  /** The mounts, each with its final path on the node. */
+  readonly binds: readonly NodeBind[]
+  /** The node that has the files, or that must get them. Absent if the scheduler may choose. */
+  readonly nodeId?: string | undefined
+  /** Tells the user where the files are. It is printed after the path, as in "./data stays on node-2". */
+  readonly text: string
+  readonly isWarning?: boolean
+}
+
+/** Data that a service has written to a path of a node. */
+export interface WrittenPath extends StoredData {
+  readonly writer: ServiceData
+}
+
+/** Returns the data that services have written to `path`, or to a folder above or below it. */
+export function writtenAt(path: string, services: readonly ServiceData[]): readonly WrittenPath[] {
+  return services.flatMap((writer) =>
+    writer.data.flatMap((data) =>
+      data.type === 'bind' && overlap(data.source, path) ? { ...data, writer } : [],
+    ),
+  )
+}
+
+/** Returns the nodes that have the data, each once. */
+export function nodesOf(data: readonly StoredData[]): readonly NamedNode[] {
+  return [...new Map(data.flatMap(({ nodes }) => nodes).map((node) => [node.nodeId, node])).values()]
+}
+
+/**
+ * Decides which node holds, or will hold, the files that a group of bind mounts share.
+ * @param written returns the data that services have written at a path of a node.
+ * @throws {ComposeError} if the files exist only on the machine that runs `skep deploy`, or both the swarm and this
+ *   manager have data.
+ */
+export async function locate(
+  group: readonly NodeBind[],
+  written: (nodePath: string) => readonly WrittenPath[],
+  facts: BindFacts,
+): Promise<BindLocation> {
+  const binds = (await takesOwnFiles(group, written, facts))
+    ? group.map((bind) => ({ ...bind, nodePath: bind.source }))
+    : group
+  const data = binds.flatMap(({ nodePath }) => written(nodePath))
+  const users = usersOf(binds, facts)
+  const usedPaths = binds.filter((bind) => usersOf([bind], facts).length > 0).map(({ nodePath }) => nodePath)
+  const isKnown = ({ nodePath }: NodeBind) =>
+    [...usedPaths, ...data.map(({ source }) => source)].some((path) => isWithin(nodePath, path))
+  if (users.length === 0) await mustNotCollide(binds, data, facts)
+
+  const fresh = binds.filter((bind) => !isKnown(bind))
+  const manager = await managerWith(fresh, binds, facts)
+  const [home, ...otherHomes] = nodesOf(data)
+  if (manager !== undefined && (home?.nodeId ?? manager.nodeId) === manager.nodeId) {
+    const text = `is on ${manager.hostname}, so the service runs there`
+    return { binds, nodeId: manager.nodeId, text }
+  }
+
+  if (home !== undefined || users.length > 0) {
+    const nodeId = otherHomes.length > 0 ? undefined : (home?.nodeId ?? users[0]?.nodeId)
+    const isElsewhere = await someOf(binds, async ({ content, source, nodePath }) => {
+      if (isBlank(content)) return false
+      const here = await facts.compare(source, nodePath)
+      return !here.same || here.nodeId !== nodeId
+    })
+    const where =
+      nodesOf(data)
+        .map(({ hostname }) => hostname)
+        .join(', ') || 'the node that has it'
+    const needsNode = needsOneNode(binds) || !binds.some(isWritable)
+    return {
+      binds,
+      // Without a record, the files may be on a file system that all nodes share.
+      nodeId: needsNode || home !== undefined ? nodeId : undefined,
+      text: `stays on ${where}${isElsewhere ? ': the files on this machine are not used' : ''}`,
+      isWarning: isElsewhere,
+    }
+  }
+  if (!needsOneNode(binds)) return { binds, text: 'is created on the node of the first task' }
+  const { nodeId, hostname } = await facts.compare('/')
+  return {
+    binds,
+    nodeId,
+    text: `is created on ${hostname}, where all services that share it run`,
+  }
+}
+
+/**
+ * Decides whether the files that this manager has replace those that an earlier deployment mounted.
+ * @throws {ComposeError} if both are data, and the user has not chosen.
+ */
+async function takesOwnFiles(
+  group: readonly NodeBind[],
+  written: (nodePath: string) => readonly WrittenPath[],
+  facts: BindFacts,
+): Promise<boolean> {
+  const data = group.flatMap(({ nodePath }) => written(nodePath))
+  const homes = nodesOf(data)
+  for (const { source, nodePath, content, name, isOutside, refusal } of group) {
+    if (isBlank(content)) continue
+    const { same, nodeId, hostname } = await facts.compare(source)
+    if (!same) continue
+    if (data.length === 0) {
+      // No service has written there, so this checkout only has a newer version of the project's files.
+      return !isOutside && usersOf(group, facts).every((user) => (user.nodeId ?? nodeId) === nodeId)
+    }
+    const isAtHome = homes.length === 0 || homes.some((home) => home.nodeId === nodeId)
+    if (isAtHome && (await facts.compare(source, nodePath)).same) continue
+    const mounts = [...new Set(data.map(({ writer, target }) => mountName(writer.spec, target)))]
+    if (source !== nodePath && mounts.every((mount) => facts.leaveData.includes(mount))) return true
+    const there = `${nodePath} on ${homes.map((home) => home.hostname).join(', ') || 'its node'}`
+    const switches =
+      source === nodePath
+        ? `run ${inline(argv('skep volume use', data[0]?.source ?? source, hostname))} first`
+        : `add ${leaveDataFlags(mounts)}`
+    throw refusal(
+      `${name} has files here, but the data of ${data[0]?.writer.spec.Name} is in ${there}. To keep that data, move ${source} on ${hostname} out of the way, or deploy from a machine that is not a node. To use the files here instead, ${switches}`,
+    )
+  }
+  return false
+}
+
+/**
+ * Refuses to give a project's folder the path at which another stack has its data. Unrelated projects often have the
+ * same path, for example in CI.
+ */
+async function mustNotCollide(
+  binds: readonly NodeBind[],
+  data: readonly WrittenPath[],
+  { others, compare }: BindFacts,
+): Promise<void> {
+  for (const { name, source, nodePath, refusal } of binds.filter(
+    (bind) => isWritable(bind) && !bind.isOutside,
+  )) {
+    const rival = data.find(
+      (one) => one.source === nodePath && !one.writer.isRemoved && others.includes(one.writer),
+    )
+    if (rival === undefined || (await compare(source)).same) continue
+    throw refusal(
+      `${name} would be ${nodePath} on the node, where ${rival.writer.spec.Name} has its data. Use a named volume or another folder. To share the data, write its absolute path in a project outside that folder`,
+    )
+  }
+}
+
+/**
+ * Returns the manager if it has the files of mounts that are new to the swarm.
+ * @throws {ComposeError} if a mount needs files that the manager lacks.
+ */
+async function managerWith(
+  fresh: readonly NodeBind[],
+  group: readonly NodeBind[],
+  { compare }: BindFacts,
+): Promise<NamedNode | undefined> {
+  let manager: NamedNode | undefined
+  for (const { source, nodePath, name, content, reason, wayOut, refusal } of fresh) {
+    const result = await compare(source, nodePath)
+    // If nobody writes to an empty folder, the files that the user means are probably on another node.
+    const isUseless = isBlank(content) && !group.some(isWritable)
+    if (result.same && content.kind !== 'missing' && !isUseless) manager = result
+    else if (isUseless || !isBlank(content))
+      throw refusal(
+        `${name} ${reason}, so Skep does not ship it, and ${result.hostname} ${result.same ? 'has no files there' : 'does not have it'}. ${wayOut}`,
+      )
+  }
+  return manager
+}
+
+function usersOf(binds: readonly NodeBind[], { deployed }: BindFacts): BindFacts['deployed'] {
+  return deployed.filter(({ spec }) =>
+    mountsOf(spec).some(({ Source }) => binds.some(({ nodePath }) => nodePath === Source)),
+  )
+}
+
+async function someOf<T>(items: readonly T[], test: (item: T) => Promise<boolean>): Promise<boolean> {
+  return (await Promise.all(items.map(test))).includes(true)
+}
+
+/**
+ * Whether services that share files need a node chosen for them. They do not if each is
+ * already pinned to a node, or if they all mount the same path read-write, which the scheduler handles by itself.
+ */
+function needsOneNode(group: readonly NodeBind[]): boolean {
+  const services = [...new Set(group.map(({ service }) => service))]
+  const hasOnePath = group.every((bind) => isWritable(bind) && bind.source === group[0]?.source)
+  return services.length > 1 && !hasOnePath && !services.every(isPlaced)
+}

@@ -1,0 +1,47 @@
+import { posix } from 'node:path'
+import { parseProjectPaths, projectPathsLabel } from '../../model/service-data.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { overlap, type ProjectBind } from './binds.js'
+import type { DeployedService } from './facts.js'
+
+/**
+ * Returns where a group of overlapping mounts is on the node, according to an earlier deployment. That deployment may
+ * have run in another folder, or on another machine.
+ * @param resolve turns a name such as `./data` into a path of this machine.
+ * @returns a function that converts a path of this machine. It changes nothing if no deployment knows the files.
+ */
+export function recordedPaths(
+  group: readonly ProjectBind[],
+  deployed: readonly DeployedService[],
+  resolve: (name: string) => string,
+): (source: string) => string {
+  const known = deployed
+    .flatMap(({ spec, data }) =>
+      Object.entries(projectPathsOf(spec)).map(([name, nodePath]) => ({
+        source: resolve(name),
+        nodePath,
+        hasData: data.some(({ source }) => source === nodePath),
+      })),
+    )
+    .filter((path) => group.some(({ source }) => overlap(source, path.source)))
+  const anchor = known.find(({ hasData }) => hasData) ?? known[0]
+  return (source) =>
+    anchor === undefined ? source : posix.resolve(anchor.nodePath, posix.relative(anchor.source, source))
+}
+
+/** Returns the label that `recordedPaths` reads in the next deployment. */
+export function projectPathsLabels(
+  paths: readonly (readonly [name: string, nodePath: string])[],
+): Readonly<Record<string, string>> {
+  const sorted = paths.toSorted(([a], [b]) => (a < b ? -1 : 1))
+  return paths.length === 0 ? {} : { [projectPathsLabel]: JSON.stringify(Object.fromEntries(sorted)) }
+}
+
+/** @throws {Error} if somebody has damaged the label. */
+function projectPathsOf({ Name, Labels }: ServiceSpec): Readonly<Record<string, string>> {
+  const paths = parseProjectPaths(Labels?.[projectPathsLabel])
+  if (paths !== undefined) return paths
+  throw new Error(
+    `service ${Name} has an invalid label ${projectPathsLabel}: want JSON such as {"./data":"/srv/shop/data"}`,
+  )
+}

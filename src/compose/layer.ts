@@ -1,0 +1,32 @@
+import { located, type Positions } from './positions.js'
+import {
+  isList,
+  isMapping,
+  mapValues,
+  type Mapping,
+  type Path,
+  type PathRules,
+  type Rewrite,
+} from './tree.js'
+
+/** One YAML document of a Compose file, or the result of merging several. */
+export interface Layer {
+  readonly tree: Mapping
+  readonly positions: Positions
+  /** Paths of the keys tagged `!reset` or `!override`. Merging drops the values that earlier files gave them. */
+  readonly resets: readonly Path[]
+}
+
+/** Applies `change` to every value in the tree. Adds the value's file and line to any error. */
+export function changed(layer: Layer, change: Rewrite): Layer {
+  const visit: Rewrite = (value, path) => {
+    const own = located(path, layer.positions, () => change(value, path))
+    if (isList(own)) return own.map((item, index) => visit(item, [...path, String(index)]))
+    return isMapping(own) ? mapValues(own, (item, key) => visit(item, [...path, key])) : own
+  }
+  return { ...layer, tree: mapValues(layer.tree, (value, key) => visit(value, [key])) }
+}
+
+export function changedByRules(layer: Layer, rules: PathRules<Rewrite>): Layer {
+  return changed(layer, (value, path) => (value === null ? null : (rules.at(path)?.(value, path) ?? value)))
+}

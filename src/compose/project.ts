@@ -1,0 +1,25 @@
+import type { ComposeModel, Environment } from './model.js'
+import type { Positions } from './positions.js'
+
+/** A model, and where it comes from. */
+export interface Project {
+  readonly model: ComposeModel
+  /** The base folder for relative paths. */
+  readonly directory: string
+  readonly positions: Positions
+  /** The variables that were available for interpolation, including those from `.env`. */
+  readonly environment: Environment
+  readonly warnings: readonly string[]
+  /** The services left out of `model` because none of their profiles is active. */
+  readonly inactive: ComposeModel['services']
+}
+
+/** Returns a file's content, or undefined if it does not exist. @throws {FolderError} for a folder. */
+export type ReadFile = (path: string) => Buffer | undefined
+
+/** Thrown when a path that must be a file is a folder. */
+export class FolderError extends Error {
+  constructor(path: string) {
+    super(`${path} is a folder, not a file`)
+  }
+}

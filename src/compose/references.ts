@@ -1,0 +1,88 @@
+import { siteSecrets } from '../model/sites.js'
+import { findCycle } from '../model/dependencies.js'
+import type { ComposeModel, Named, ServiceModel } from './model.js'
+import { ComposeError, type Positions } from './positions.js'
+import type { Path } from './tree.js'
+
+type Kind = 'networks' | 'volumes' | 'configs' | 'secrets'
+
+/**
+ * Checks that every resource and service that a service refers to exists.
+ * @param all all services, including those of inactive profiles.
+ * @throws {ComposeError} for the first invalid reference.
+ */
+export function checkReferences(model: ComposeModel, all: Named<ServiceModel>, positions: Positions): void {
+  const fail = (text: string, path: Path): never => {
+    throw new ComposeError(text, path, positions.at(path))
+  }
+  const { services } = model
+  if (Object.keys(services).length === 0) fail('no service is left to deploy', ['services'])
+  for (const [name, service] of Object.entries(services)) {
+    const path = ['services', name]
+    if (service.image === undefined && service.build === undefined && service.provider === undefined) {
+      fail('has neither an image nor a build', path)
+    }
+    for (const [kind, key] of references(service)) {
+      if (!Object.hasOwn(model[kind], key)) fail(`${kind} has no ${key}`, [...path, kind])
+    }
+    for (const [other, { required }] of Object.entries(service.depends_on ?? {})) {
+      if (Object.hasOwn(services, other) || (!required && Object.hasOwn(all, other))) continue
+      const reason = Object.hasOwn(all, other) ? 'belongs to a profile that is not active' : 'does not exist'
+      fail(`service ${other} ${reason}`, [...path, 'depends_on'])
+    }
+  }
+  const cycle = findCycle(Object.keys(services), (name) => Object.keys(services[name]?.depends_on ?? {}))
+  if (cycle !== undefined) {
+    fail(`services depend on each other: ${cycle.join(' -> ')}`, ['services', cycle[0] ?? '', 'depends_on'])
+  }
+  for (const kind of ['configs', 'secrets'] as const) {
+    for (const [key, { external, driver, file, environment, content }] of Object.entries(model[kind])) {
+      // `environment` and `content` count as one source, because the loader copies the variable's value to `content`.
+      const sources = [file, environment ?? content].filter((source) => source !== undefined)
+      if (external !== true && driver === undefined && sources.length !== 1) {
+        fail('needs one of file, environment and content', [kind, key])
+      }
+    }
+  }
+}
+
+/** Returns the keys of the secrets that sites name for the proxy. No container needs to mount them. */
+export function secretsInLabels({ services, secrets }: ComposeModel): readonly string[] {
+  const names = Object.values(services)
+    .flatMap(({ deploy }) => siteSecrets(deploy?.labels))
+    .map(({ name }) => name)
+  return Object.entries(secrets).flatMap(([key, { name }]) => (names.includes(name) ? key : []))
+}
+
+/** Leaves out networks, volumes, configs and secrets that no service uses. */
+export function withoutUnused(model: ComposeModel): ComposeModel {
+  const services = Object.values(model.services)
+  const used = [...services.flatMap(references), ...secretsInLabels(model).map((key) => ['secrets', key])]
+  const keep = <T>(kind: Kind, resources: Named<T>): Named<T> =>
+    Object.fromEntries(
+      Object.entries(resources).filter(([key]) =>
+        used.some(([other, name]) => other === kind && name === key),
+      ),
+    )
+  return {
+    ...model,
+    networks: keep('networks', model.networks),
+    volumes: keep('volumes', model.volumes),
+    configs: keep('configs', model.configs),
+    secrets: keep('secrets', model.secrets),
+  }
+}
+
+function references(service: ServiceModel): readonly (readonly [kind: Kind, key: string])[] {
+  const { networks = {}, volumes = [], configs = [], secrets = [] } = service
+  return [
+    ...Object.keys(networks).map((key) => ['networks', key] as const),
+    ...volumes.flatMap(({ type, source }) =>
+      source !== undefined && (type === 'volume' || (type === 'cluster' && !source.startsWith('group:')))
+        ? [['volumes', source] as const]
+        : [],
+    ),
+    ...configs.map(({ source }) => ['configs', source] as const),
+    ...[...secrets, ...(service.build?.secrets ?? [])].map(({ source }) => ['secrets', source] as const),
+  ]
+}

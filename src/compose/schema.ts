@@ -1,0 +1,70 @@
+import { Errors } from 'typebox/schema'
+import schema from './compose-spec.json' with { type: 'json' }
+import { ComposeError } from './positions.js'
+import { isMapping, type Mapping } from './tree.js'
+import type { Layer } from './layer.js'
+
+function schemaWithout(isDropped: (key: string, value: unknown) => boolean): typeof schema {
+  // Compose accepts duplicate list items, and merges them.
+  const text = JSON.stringify(schema, (key, value: unknown) =>
+    key === 'uniqueItems' || isDropped(key, value) ? undefined : value,
+  )
+  return JSON.parse(text) as typeof schema
+}
+
+const projectSchema = schemaWithout(() => false)
+/** Another file may have the `condition` of a dependency, or one half of a ulimit. */
+const fileSchema = schemaWithout(
+  (key, value) =>
+    key === 'required' && Array.isArray(value) && ['condition', 'soft'].some((one) => value.includes(one)),
+)
+
+/** Validates one file, which may leave keys out or empty because another file has them. Throws like `checkProject`. */
+export function checkFile(layer: Layer): void {
+  check(fileSchema, { ...layer, tree: withoutNulls(layer.tree) })
+}
+
+/**
+ * Validates the merged files against the schema of the Compose specification.
+ * @throws {ComposeError} for the most deeply nested invalid value.
+ */
+export function checkProject(layer: Layer): void {
+  check(projectSchema, layer)
+}
+
+function withoutNulls(tree: Mapping): Mapping {
+  const entries = Object.entries(tree).filter(([, value]) => value !== null)
+  return Object.fromEntries(
+    entries.map(([key, value]) => [key, isMapping(value) ? withoutNulls(value) : value]),
+  )
+}
+
+function check(rules: typeof schema, { tree, positions }: Layer): void {
+  const [, errors] = Errors(rules, tree)
+  const located = errors.map((error) => ({ ...error, path: pointer(error.instancePath) }))
+  const depth = Math.max(...located.map(({ path }) => path.length))
+  const innermost = located.filter(({ path }) => path.length === depth)
+  const [first] = innermost
+  if (first === undefined) return
+  const here = innermost.filter(({ instancePath }) => instancePath === first.instancePath)
+  const types = here.flatMap((error) => (error.keyword === 'type' ? [error.params.type].flat() : []))
+  throw new ComposeError(reason(first, types), first.path, positions.at(first.path))
+}
+
+function reason(
+  { keyword, message }: { readonly keyword: string; readonly message: string },
+  types: readonly string[],
+) {
+  // The validator reports an unknown key as a violation of the boolean schema `false`.
+  if (keyword === 'boolean') return 'unknown key'
+  if (types.length === 0) return message
+  const names = types.map((type) => (type === 'object' ? 'mapping' : type === 'array' ? 'list' : type))
+  return `must be ${[...new Set(names)].join(' or ')}`
+}
+
+function pointer(text: string): readonly string[] {
+  return text
+    .split('/')
+    .slice(1)
+    .map((key) => key.replaceAll('~1', '/').replaceAll('~0', '~'))
+}

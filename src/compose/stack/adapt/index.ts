@@ -1,0 +1,58 @@
+import type { ComposeModel } from '../../model.js'
+import { ComposeError, type Position } from '../../positions.js'
+import { checkKeys } from '../keys.js'
+import type { Project } from '../../project.js'
+import { checkMountTargets } from './mount-targets.js'
+import { adaptNames } from './names.js'
+import { adaptNetworks } from './networks.js'
+import { adaptPorts } from './ports.js'
+import type { Adaptation, KeyReport } from '../report.js'
+import { adaptSwarmNames } from './swarm-names.js'
+import { escapeTemplates } from './templates.js'
+import { adaptVolumesFrom } from './volumes-from.js'
+
+/** A Compose key that a swarm ignores, or treats differently. */
+export interface Unused {
+  /** The key's path, such as `web.cpu_shares`. */
+  readonly key: string
+  /** Tells the user how the swarm handles the key differently from Compose. Absent if the key is simply ignored. */
+  readonly text?: string
+  readonly position?: Position
+}
+
+/**
+ * The steps that adapt a Compose project to a swarm, in order. `adaptPorts` must run first, because it reads the
+ * networks as the user wrote them. `adaptSwarmNames` renames services, so it must run last.
+ */
+const adaptations: readonly Adaptation[] = [
+  adaptPorts,
+  adaptNetworks,
+  adaptNames,
+  checkMountTargets,
+  adaptVolumesFrom,
+  escapeTemplates,
+  adaptSwarmNames,
+]
+
+/**
+ * Rewrites the keys that have a different meaning in a swarm than in Compose, or no meaning.
+ * @throws {ComposeError} for features that a swarm cannot provide.
+ */
+export function adaptToSwarm({ model, positions }: Project): {
+  readonly model: ComposeModel
+  readonly unused: readonly Unused[]
+} {
+  const unused: Unused[] = []
+  const report: KeyReport = {
+    note(path, text) {
+      const position = positions.at(path)
+      const key = (path[0] === 'services' ? path.slice(1) : path).join('.')
+      unused.push({ key, ...(text !== undefined && { text }), ...(position && { position }) })
+    },
+    refuse(path, text) {
+      throw new ComposeError(text, path, positions.at(path))
+    },
+  }
+  checkKeys(model, report)
+  return { model: adaptations.reduce((adapted, adapt) => adapt(adapted, report), model), unused }
+}

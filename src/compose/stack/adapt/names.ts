@@ -1,0 +1,91 @@
+import { containerNameLabel } from '../../../model/network-labels.js'
+import type { ComposeModel, ServiceModel } from '../../model.js'
+import { mapServices, type Adaptation, type KeyReport } from '../report.js'
+
+/** An alias that service `from` gives to service `to` through `links`, in the networks that both share. */
+interface Link {
+  readonly from: string
+  readonly to: string
+  readonly alias: string
+  readonly networks: readonly string[]
+}
+
+/**
+ * Gives a service every name under which Compose would make its container reachable. The container's name becomes a
+ * label, because a new alias would restart the tasks of a stack that `docker stack deploy` has created.
+ */
+export const adaptNames: Adaptation = (model, report) => {
+  const links = linksIn(model)
+  for (const link of links) checkLink(link, links, model, report)
+  return mapServices(model, (service, key) => {
+    const containerName = service.container_name ?? `${model.name}-${key}-1`
+    const labels = { [containerNameLabel]: containerName, ...service.deploy?.labels }
+    const own = service.domainname && service.hostname ? [service.hostname] : []
+    const networks = Object.entries(service.networks ?? {}).map(([network, settings]) => {
+      const linked = links.filter(({ to, networks: shared }) => to === key && shared.includes(network))
+      const added = [...own, ...linked.map(({ alias }) => alias)].filter((name) => name !== key)
+      return [
+        network,
+        { ...settings, aliases: [...new Set([...(settings?.aliases ?? []), ...added])] },
+      ] as const
+    })
+    return {
+      ...withHostname(service, key, report),
+      deploy: { ...service.deploy, labels },
+      networks: Object.fromEntries(networks),
+    }
+  })
+}
+
+function linksIn({ services }: ComposeModel): readonly Link[] {
+  return Object.entries(services).flatMap(([from, { links = [], networks = {} }]) =>
+    links.map((link) => {
+      const [to = '', alias = to] = link.split(':')
+      const shared = Object.keys(networks).filter((key) => Object.hasOwn(services[to]?.networks ?? {}, key))
+      return { from, to, alias, networks: shared }
+    }),
+  )
+}
+
+/**
+ * Refuses links that cannot become network aliases. An alias is visible to the whole network, whereas a link is private
+ * to one service, so names can clash.
+ */
+function checkLink(link: Link, links: readonly Link[], { services }: ComposeModel, report: KeyReport): void {
+  const { from, to, alias, networks } = link
+  const path = ['services', from, 'links']
+  if (services[from]?.network_mode === 'bridge')
+    report.refuse(
+      path,
+      `the network \`bridge\` has no names in a swarm; remove network_mode from ${from} and ${to}`,
+    )
+  if (alias === to) return
+  const hasAlias = (
+    key: string,
+    { container_name: name, networks: joined = {} }: ServiceModel,
+    network: string,
+  ) => Object.hasOwn(joined, network) && [key, name, ...(joined[network]?.aliases ?? [])].includes(alias)
+  const rival = Object.entries(services).find(
+    ([key, service]) =>
+      key !== to &&
+      networks.some(
+        (network) =>
+          hasAlias(key, service, network) ||
+          links.some(
+            (other) => other.to === key && other.alias === alias && other.networks.includes(network),
+          ),
+      ),
+  )
+  if (rival !== undefined)
+    report.refuse(path, `${alias} would name both ${to} and ${rival[0]} in one network; choose another alias`)
+}
+
+/** Folds `domainname` and `uts` into the host name, because a service spec has no fields for them. */
+function withHostname(service: ServiceModel, key: string, report: KeyReport): ServiceModel {
+  const { hostname, domainname: domain = '', uts } = service
+  if (uts === 'host') return { ...service, hostname: '{{.Node.Hostname}}' }
+  if (domain === '') return service
+  const full = `${hostname ?? key}.${domain}`
+  report.note(['services', key, 'domainname'], `becomes part of the host name: ${full}`)
+  return { ...service, hostname: full }
+}

@@ -1,0 +1,63 @@
+import { ownValue } from '../../../env/own.js'
+import type { NetworkModel } from '../../model.js'
+import { mapServices, type Adaptation, type KeyReport } from '../report.js'
+
+export const bridgeOptionPrefix = 'com.docker.network.bridge.'
+
+/**
+ * Setting these bridge options to false isolates containers. Skep rejects that, and suggests the workaround given here.
+ */
+const isolatingOptions: Readonly<Record<string, string>> = {
+  enable_icc: 'put the services into different networks',
+  enable_ip_masquerade: 'use `internal: true`',
+}
+
+/** Whether Compose would create this network as a bridge network. */
+export function isBridge({ driver = 'bridge', external }: NetworkModel): boolean {
+  return driver === 'bridge' && external !== true
+}
+
+/**
+ * Converts bridge networks to overlay networks, because a bridge does not span nodes. A swarm has no `none` network, so
+ * a service with that mode gets its own internal network.
+ */
+export const adaptNetworks: Adaptation = (model, report) => {
+  const networks = Object.fromEntries(
+    Object.entries(model.networks).map(
+      ([key, network]) => [key, isBridge(network) ? toOverlay(key, network, report) : network] as const,
+    ),
+  )
+  const adapted = mapServices(model, ({ network_mode: mode, ...service }, key) => {
+    if (mode === undefined) return service
+    if (mode !== 'none') return { ...service, network_mode: mode === 'default' ? 'bridge' : mode }
+    const own = `${key}_none`
+    networks[own] = { name: `${model.name}_${own}`, driver: 'overlay', internal: true }
+    return { ...service, networks: { [own]: null } }
+  })
+  return { ...adapted, networks }
+}
+
+function toOverlay(
+  key: string,
+  { driver_opts: options, ...network }: NetworkModel,
+  report: KeyReport,
+): NetworkModel {
+  const kept = Object.entries(options ?? {}).filter(([name, value]) => {
+    if (!name.startsWith(bridgeOptionPrefix)) return true
+    const option = name.slice(bridgeOptionPrefix.length)
+    const path = ['networks', key, 'driver_opts', name]
+    const remedy = ownValue(isolatingOptions, option)
+    if (remedy !== undefined && /^(0|f|false)$/i.test(value))
+      report.refuse(path, `a network between nodes lacks this option; remove it, and ${remedy}`)
+    // Tell the user that the option is ignored. `host_binding_ipv4` is an exception: `adaptPorts` applies it.
+    if (remedy === undefined && option !== 'host_binding_ipv4') report.note(path)
+    return false
+  })
+  // Any container may join a bridge.
+  return {
+    attachable: true,
+    ...network,
+    driver: 'overlay',
+    ...(kept.length > 0 && { driver_opts: Object.fromEntries(kept) }),
+  }
+}

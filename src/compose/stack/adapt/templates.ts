@@ -1,0 +1,43 @@
+import {
+  dummyTemplateContext,
+  expandContainerSpec,
+  secretAction,
+  TemplateError,
+} from '../../../model/template.js'
+import { mapServices, type Adaptation } from '../report.js'
+
+/**
+ * Matches the start of a Go template that is meant for Swarm, and so must not be escaped. That is one which uses
+ * `.Service`, `.Node`, `.Task` or a secret, or one which is already escaped, like `{{"{{"}}`.
+ */
+const swarmAction = String.raw`${secretAction.source}|\{\{(?:(?:(?!\}\}).)*?(?<![\w)])\.(?:Service|Node|Task)\b|\s*["\x60]\{\{)`
+const anySwarmAction = new RegExp(swarmAction, 's')
+const actionStart = new RegExp(`(${swarmAction})|\\{\\{`, 'gs')
+
+/**
+ * Escapes `{{` in environment variables, because a swarm expands templates and Compose does not. Swarm's own
+ * placeholders, such as `{{.Task.Slot}}`, are left as they are.
+ */
+export const escapeTemplates: Adaptation = (model) =>
+  mapServices(model, ({ environment = {}, ...service }) => ({
+    ...service,
+    environment: Object.fromEntries(
+      Object.entries(environment).map(([name, value]) => [name, value === null ? null : escaped(value)]),
+    ),
+  }))
+
+function escaped(text: string): string {
+  // Leave a valid Swarm template alone. It may contain parts such as `{{end}}`, and escaping those would break it.
+  if (anySwarmAction.test(text) && isTemplate(text)) return text
+  return text.replace(actionStart, (_, own: string | undefined) => own ?? '{{"{{"}}')
+}
+
+function isTemplate(text: string): boolean {
+  try {
+    expandContainerSpec({ Hostname: text }, dummyTemplateContext)
+    return true
+  } catch (error) {
+    if (error instanceof TemplateError) return false
+    throw error
+  }
+}

@@ -1,0 +1,37 @@
+import { localMountsIn, type LocalMount } from '../../model/local-volumes.js'
+import { dataMountsIn, declaredKind, withDeclared } from '../../model/mount-kinds.js'
+import { protectStartLabel } from '../../model/protected-start.js'
+import { protectedMounts } from '../../model/service-data.js'
+import { isGlobal } from '../../model/service-mode.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+
+/** Whether the service stores data that outlives its tasks, on a node or elsewhere. */
+export function hasData(spec: ServiceSpec): boolean {
+  return protectedMounts(spec).length > 0
+}
+
+/** Lets a service with data take its time to start, as in Compose. The label in the Compose file takes precedence. */
+export function withProtectedStart(spec: ServiceSpec): ServiceSpec {
+  return hasData(spec) ? { ...spec, Labels: { [protectStartLabel]: 'true', ...spec.Labels } } : spec
+}
+
+/**
+ * Adds labels that make a service's local mounts behave as in Compose: bind mounts are data too, and all replicas share
+ * one copy. Labels in the Compose file take precedence.
+ */
+export function withLocalDataLabels(written: ServiceSpec): ServiceSpec {
+  const hasOpenBind = localMountsIn(written).some(
+    ({ type, target }) => type === 'bind' && declaredKind(written, target) === undefined,
+  )
+  const spec = hasOpenBind ? withDeclared(written, 'data', ['all']) : written
+  const { Mode, TaskTemplate, Labels } = spec
+  if (isGlobal(spec) || dataMountsIn(spec).length === 0) return spec
+  // If `max_replicas_per_node` forces the replicas onto several nodes, each node needs its own copy of the volume.
+  const mustSpread = (TaskTemplate?.Placement?.MaxReplicas || Infinity) < (Mode?.Replicated?.Replicas ?? 1)
+  return { ...spec, Labels: { 'skep.volume-copies': mustSpread ? 'per-node' : 'one', ...Labels } }
+}
+
+/** Returns the local mounts that will be data once the service is deployed. */
+export function deployedDataMounts(spec: ServiceSpec): readonly LocalMount[] {
+  return dataMountsIn(withLocalDataLabels(spec))
+}

@@ -1,0 +1,96 @@
+import type { Mount } from '../../model/spec/index.js'
+import { stackLabel } from '../../model/stack.js'
+import type { ComposeModel, MountModel, ServiceModel, Environment } from '../model.js'
+import { toBytes } from '../scalars.js'
+import { filled, present } from './present.js'
+
+export function toMounts(service: ServiceModel, model: ComposeModel): readonly Mount[] {
+  const { volumes = [], tmpfs = [] } = service
+  return [...volumes.map((mount) => toMount(mount, model)), ...tmpfs.map(toTmpfs)]
+}
+
+function toMount(mount: MountModel, model: ComposeModel): Mount {
+  const { type, source, target, read_only: readOnly, consistency, bind, tmpfs, image } = mount
+  const volume = source === undefined ? undefined : model.volumes[source]
+  return present<Mount>({
+    Type: type,
+    Source: volume?.name ?? source,
+    Target: target,
+    ReadOnly: readOnly,
+    Consistency: consistency,
+    BindOptions: type === 'bind' ? filled(bindOptions(bind ?? {})) : undefined,
+    VolumeOptions:
+      type === 'volume' && source !== undefined ? volumeOptions(mount, model) : clusterOptions(mount),
+    TmpfsOptions: filled(
+      present<NonNullable<Mount['TmpfsOptions']>>({
+        SizeBytes: tmpfs?.size === undefined ? undefined : Number(tmpfs.size),
+        Mode: tmpfs?.mode,
+      }),
+    ),
+    ImageOptions: image?.subpath === undefined ? undefined : { Subpath: image.subpath },
+  })
+}
+
+/**
+ * Cluster volumes do not support `subpath`. Passes it on anyway so that the swarm rejects the service, because dropping
+ * it would silently mount the whole volume.
+ */
+function clusterOptions({ type, volume }: MountModel): Mount['VolumeOptions'] {
+  return type === 'cluster' && volume?.subpath !== undefined ? { Subpath: volume.subpath } : undefined
+}
+
+function bindOptions({
+  propagation,
+  recursive,
+}: NonNullable<MountModel['bind']>): NonNullable<Mount['BindOptions']> {
+  return present<NonNullable<Mount['BindOptions']>>({
+    Propagation: propagation,
+    NonRecursive: recursive === 'disabled' ? true : undefined,
+    ReadOnlyNonRecursive: recursive === 'writable' ? true : undefined,
+    ReadOnlyForceRecursive: recursive === 'readonly' ? true : undefined,
+  })
+}
+
+/** Returns the options with which a node creates the volume if it does not exist there. */
+function volumeOptions(
+  { source = '', volume = {} }: MountModel,
+  model: ComposeModel,
+): NonNullable<Mount['VolumeOptions']> {
+  const { external, labels, driver, driver_opts: options } = model.volumes[source] ?? {}
+  const own = external === true ? undefined : { ...labels, ...volume.labels, [stackLabel]: model.name }
+  const custom = driver !== undefined || options !== undefined
+  return present<NonNullable<Mount['VolumeOptions']>>({
+    NoCopy: volume.nocopy,
+    Subpath: volume.subpath,
+    Labels: own,
+    DriverConfig: custom
+      ? present<{ Name?: string; Options?: Environment }>({ Name: driver, Options: options })
+      : undefined,
+  })
+}
+
+/** Parses a `tmpfs` entry such as `/run:size=64m,mode=1777`. */
+function toTmpfs(text: string): Mount {
+  const [target = '', options = ''] = text.split(':', 2)
+  const pairs = options
+    .split(',')
+    .filter((option) => option !== '')
+    .map((option) => option.split('=', 2))
+  // A percentage such as `size=50%` stays a mount option, because only the node can convert it to bytes.
+  const fields = pairs.filter(
+    ([name, value = '']) => name === 'mode' || (name === 'size' && !value.endsWith('%')),
+  )
+  const { size, mode } = Object.fromEntries(fields) as Environment
+  const others = pairs.filter((pair) => !fields.includes(pair))
+  return present<Mount>({
+    Type: 'tmpfs',
+    Target: target,
+    TmpfsOptions: filled(
+      present<NonNullable<Mount['TmpfsOptions']>>({
+        SizeBytes: size === undefined ? undefined : Number(toBytes(size)),
+        Mode: mode === undefined ? undefined : Number.parseInt(mode, 8),
+        Options: filled(others),
+      }),
+    ),
+  })
+}

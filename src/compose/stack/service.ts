@@ -1,0 +1,197 @@
+import { ownValue } from '../../env/own.js'
+import type {
+  EndpointSpec,
+  Placement,
+  ResourceRequirements,
+  RestartPolicy,
+  ServiceMode,
+  ServiceSpec,
+  TaskSpec,
+  UpdateConfig,
+} from '../../model/spec/index.js'
+import { stackImageLabel, stackLabel } from '../../model/stack.js'
+import type {
+  ComposeModel,
+  DeployModel,
+  PortModel,
+  ResourcesModel,
+  ServiceModel,
+  UpdateModel,
+} from '../model.js'
+import { nanos, toContainerSpec } from './container.js'
+import { mustComplete } from './dependencies.js'
+import { containerOptionLabels } from './labels.js'
+import { filled, present } from './present.js'
+
+/**
+ * Converts a Compose service to a service spec, as `docker stack deploy` does. Container options that Docker would drop
+ * are stored in labels.
+ */
+export function toServiceSpec(key: string, service: ServiceModel, model: ComposeModel): ServiceSpec {
+  const { deploy = {}, logging } = service
+  const taskTemplate = present<TaskSpec>({
+    ContainerSpec: toContainerSpec(service, model),
+    Resources: toResources(service),
+    RestartPolicy: toRestartPolicy(service) ?? (mustComplete(key, model) ? { Condition: 'none' } : undefined),
+    Placement: toPlacement(deploy.placement ?? {}, service.platform),
+    Networks: toNetworks(key, service, model),
+    LogDriver:
+      logging === undefined ? undefined : present({ Name: logging.driver, Options: logging.options }),
+    ForceUpdate: 0,
+  })
+  return present<ServiceSpec>({
+    Name: `${model.name}_${key}`,
+    Labels: {
+      ...containerOptionLabels(service),
+      ...deploy.labels,
+      [stackLabel]: model.name,
+      [stackImageLabel]: service.image ?? '',
+    },
+    TaskTemplate: taskTemplate,
+    Mode: toMode(deploy.mode, service.scale ?? deploy.replicas),
+    UpdateConfig: toUpdateConfig(deploy.update_config),
+    RollbackConfig: toUpdateConfig(deploy.rollback_config),
+    EndpointSpec: present<EndpointSpec>({
+      Mode: deploy.endpoint_mode,
+      Ports: filled((service.ports ?? []).map(toPort).sort(byPublishedPort)),
+    }),
+  })
+}
+
+function toMode(mode: string | undefined, replicas: number | undefined): ServiceMode {
+  switch (mode) {
+    case 'global':
+      return { Global: {} }
+    case 'global-job':
+      return { GlobalJob: {} }
+    case 'replicated-job':
+      return {
+        ReplicatedJob: replicas === undefined ? {} : { MaxConcurrent: replicas, TotalCompletions: replicas },
+      }
+    default:
+      return { Replicated: replicas === undefined ? {} : { Replicas: replicas } }
+  }
+}
+
+function toUpdateConfig(config: UpdateModel | undefined): UpdateConfig | undefined {
+  if (config === undefined) return undefined
+  return present<UpdateConfig>({
+    Parallelism: config.parallelism ?? 1,
+    Delay: nanos(config.delay),
+    FailureAction: config.failure_action,
+    Monitor: nanos(config.monitor),
+    MaxFailureRatio: config.max_failure_ratio,
+    Order: config.order,
+  })
+}
+
+const conditions: Readonly<Record<string, NonNullable<RestartPolicy['Condition']>>> = {
+  no: 'none',
+  always: 'any',
+  'unless-stopped': 'any',
+  'on-failure': 'on-failure',
+}
+
+function toRestartPolicy({ restart = '', deploy }: ServiceModel): RestartPolicy | undefined {
+  const policy = deploy?.restart_policy
+  if (policy !== undefined) {
+    return present<RestartPolicy>({
+      // Compose also allows `condition` to use the values of the `restart` key, such as `always`.
+      Condition: ownValue(conditions, policy.condition ?? '') ?? policy.condition,
+      Delay: nanos(policy.delay),
+      MaxAttempts: policy.max_attempts,
+      Window: nanos(policy.window),
+    })
+  }
+  const [name = '', attempts] = restart.split(':')
+  const condition = conditions[name]
+  if (condition === undefined) return undefined
+  return { Condition: condition, ...(attempts === undefined ? {} : { MaxAttempts: Number(attempts) }) }
+}
+
+function toPlacement(placement: NonNullable<DeployModel['placement']>, platform = ''): Placement {
+  const [OS = '', Architecture = ''] = platform.split('/')
+  return present<Placement>({
+    Constraints: placement.constraints,
+    Preferences: placement.preferences?.map(({ spread }) => ({ Spread: { SpreadDescriptor: spread } })),
+    MaxReplicas: placement.max_replicas_per_node,
+    Platforms: Architecture === '' ? undefined : [{ OS, Architecture }],
+  })
+}
+
+/** Converts `deploy.resources`, falling back to older Compose keys such as `mem_limit` for values that it omits. */
+function toResources(service: ServiceModel): ResourceRequirements {
+  const { limits, reservations } = service.deploy?.resources ?? {}
+  const { cpu_quota: quota = 0, cpu_period: period, mem_swappiness: swappiness } = service
+  const limit = present<ResourcesModel>({
+    cpus: service.cpus ?? (quota > 0 ? quota / (period || defaultCpuPeriod) : undefined),
+    memory: service.mem_limit,
+    pids: service.pids_limit,
+  })
+  const reserved = present<ResourcesModel>({ memory: service.mem_reservation })
+  return present<ResourceRequirements>({
+    Limits: filled(resources({ ...limit, ...limits })),
+    Reservations: filled(resources({ ...reserved, ...reservations })),
+    SwapBytes: swapBytes(Number(service.memswap_limit ?? 0), Number(limits?.memory ?? limit.memory ?? 0)),
+    MemorySwappiness: swappiness === undefined ? undefined : Number(swappiness),
+  })
+}
+
+/** The kernel's default CPU period, in microseconds. */
+const defaultCpuPeriod = 100_000
+
+/** Converts `memswap_limit`, which limits memory plus swap, to a limit for swap alone. -1 means no limit. */
+function swapBytes(sum: number, memory: number): number | undefined {
+  if (sum === 0 || memory === 0) return undefined
+  if (sum > 0 && sum < memory)
+    throw new Error('memswap_limit includes the memory; raise it to the memory limit or more')
+  return sum < 0 ? -1 : sum - memory
+}
+
+function resources({ cpus, memory, pids, generic_resources: generic }: ResourcesModel) {
+  return present({
+    NanoCPUs: cpus === undefined ? undefined : Math.round(cpus * 1e9),
+    MemoryBytes: memory === undefined ? undefined : Number(memory),
+    // In Compose, -1 means no limit.
+    Pids: pids === undefined || pids < 0 ? undefined : pids,
+    GenericResources: generic?.flatMap(({ discrete_resource_spec: resource }) =>
+      resource === undefined
+        ? []
+        : [{ DiscreteResourceSpec: { Kind: resource.kind, Value: resource.value } }],
+    ),
+  })
+}
+
+/** Predefined node-local networks, which do not support aliases. */
+export const nodeNetworks = ['host', 'bridge', 'none']
+
+function toNetworks(key: string, { network_mode: mode, networks = {} }: ServiceModel, model: ComposeModel) {
+  if (mode !== undefined) return [{ Target: mode }]
+  return Object.entries(networks)
+    .map(([network, settings]) => {
+      const target = model.networks[network]?.name ?? network
+      if (nodeNetworks.includes(target)) return { Target: target }
+      const options = settings?.driver_opts
+      return {
+        Target: target,
+        Aliases: [...(settings?.aliases ?? []), key],
+        ...(options && { DriverOpts: options }),
+      }
+    })
+    .sort((a, b) => (a.Target < b.Target ? -1 : 1))
+}
+
+type Port = NonNullable<EndpointSpec['Ports']>[number]
+
+function toPort({ target, published, protocol, mode }: PortModel): Port {
+  return present<Port>({
+    Protocol: protocol,
+    TargetPort: target,
+    PublishedPort: published === undefined ? undefined : Number(published),
+    PublishMode: mode,
+  })
+}
+
+function byPublishedPort(a: Port, b: Port): number {
+  return (a.PublishedPort ?? 0) - (b.PublishedPort ?? 0)
+}

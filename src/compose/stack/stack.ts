@@ -1,0 +1,114 @@
+import type { Dependency } from '../../model/dependencies.js'
+import type { ComposeService } from '../../model/objects.js'
+import type { DataHome } from '../../model/service-data.js'
+import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
+import { stackLabel } from '../../model/stack.js'
+import type { ComposeModel, Named, NetworkModel, SourceModel } from '../model.js'
+import { ComposeError, located } from '../positions.js'
+import { type Project, FolderError, type ReadFile } from '../project.js'
+import { adaptToSwarm, type Unused } from './adapt/index.js'
+import { toDependencies } from './dependencies.js'
+import { filled, present } from './present.js'
+import { toServiceSpec } from './service.js'
+
+/** The objects of a stack. It omits `external` objects, which already exist. */
+export interface Stack {
+  readonly networks: readonly NetworkSpec[]
+  readonly configs: readonly ConfigSpec[]
+  readonly secrets: readonly SecretSpec[]
+  readonly services: readonly ServiceSpec[]
+  readonly dependencies: readonly Dependency[]
+  readonly composeServices?: readonly ComposeService[]
+  readonly homes?: readonly DataHome[]
+  /** Compose keys that a swarm ignores, or treats differently. */
+  readonly unused: readonly Unused[]
+}
+
+/**
+ * Converts a project to Docker's specs, as `docker stack deploy` does.
+ * @throws {ComposeError} for features that a swarm cannot provide.
+ */
+export function toStack(project: Project, readFile: ReadFile): Stack {
+  const { positions } = project
+  const { model, unused } = adaptToSwarm(project)
+  const at = <T>(path: readonly string[], action: () => T) => located(path, positions, action)
+  for (const [key, { image }] of Object.entries(model.services)) {
+    const fail = (name: string, text: string) => {
+      throw new ComposeError(text, ['services', key, name], positions.at(['services', key, name]))
+    }
+    if (image === undefined) fail('image', 'must be set')
+  }
+  const sources = (kind: 'configs' | 'secrets') =>
+    own(model[kind]).map(([key, source]) => at([kind, key], () => toSourceSpec(source, model, readFile)))
+  return {
+    networks: own(model.networks).map(([, network]) => toNetworkSpec(network, model)),
+    configs: sources('configs'),
+    secrets: sources('secrets'),
+    services: Object.entries(model.services).map(([key, service]) =>
+      at(['services', key], () => toServiceSpec(key, service, model)),
+    ),
+    dependencies: toDependencies(model),
+    unused,
+  }
+}
+
+function own<T extends { readonly external?: boolean }>(
+  resources: Named<T>,
+): readonly (readonly [string, T])[] {
+  return Object.entries(resources).filter(([, { external }]) => external !== true)
+}
+
+function toNetworkSpec(network: NetworkModel, model: ComposeModel): NetworkSpec {
+  const { driver: ipamDriver, config } = network.ipam ?? {}
+  const pools = config?.map(({ subnet, gateway, ip_range: range, aux_addresses: others }) =>
+    present({ Subnet: subnet, Gateway: gateway, IPRange: range, AuxiliaryAddresses: others }),
+  )
+  return present<NetworkSpec>({
+    Name: network.name,
+    Driver: network.driver,
+    Internal: network.internal,
+    Attachable: network.attachable,
+    EnableIPv4: network.enable_ipv4,
+    EnableIPv6: network.enable_ipv6,
+    IPAM: filled(present<NonNullable<NetworkSpec['IPAM']>>({ Driver: ipamDriver, Config: pools })),
+    Options: network.driver_opts,
+    Labels: { ...network.labels, [stackLabel]: model.name },
+  })
+}
+
+function toSourceSpec(source: SourceModel, model: ComposeModel, readFile: ReadFile): ConfigSpec & SecretSpec {
+  const {
+    name,
+    file,
+    content,
+    environment,
+    labels,
+    driver,
+    driver_opts: options,
+    template_driver: template,
+  } = source
+  const data = file === undefined ? content : readSource(file, readFile)
+  if (data === undefined && driver === undefined) {
+    throw new Error(file === undefined ? `variable ${environment} is not set` : `cannot find ${file}`)
+  }
+  if (data?.length === 0)
+    throw new Error('is empty, and a swarm stores no empty data; give it a value, or remove it')
+  return present<ConfigSpec & SecretSpec>({
+    Name: name,
+    Labels: { ...labels, [stackLabel]: model.name },
+    Data: data === undefined ? undefined : Buffer.from(data).toString('base64'),
+    Driver: driver === undefined ? undefined : present({ Name: driver, Options: options }),
+    Templating: template === undefined ? undefined : { Name: template },
+  })
+}
+
+function readSource(file: string, readFile: ReadFile): Buffer | undefined {
+  try {
+    return readFile(file)
+  } catch (error) {
+    if (!(error instanceof FolderError)) throw error
+    const remedy =
+      'list the folder under the `volumes` of its services with :ro, and Skep ships it as a secret'
+    throw new Error(`${error.message}; ${remedy}`, { cause: error })
+  }
+}

@@ -1,0 +1,74 @@
+import { ownValue } from '../env/own.js'
+
+/** The content of a YAML file, after aliases and merge keys are resolved. */
+export type Value = string | number | boolean | null | readonly Value[] | Mapping
+
+export interface Mapping {
+  readonly [key: string]: Value
+}
+
+/** The location of a value in the tree, such as `['services', 'web', 'ports', '0']`. */
+export type Path = readonly string[]
+
+export function isMapping(value: Value | undefined): value is Mapping {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+export function isList(value: Value | undefined): value is readonly Value[] {
+  return Array.isArray(value)
+}
+
+/** Returns the mapping at `key`, or an empty mapping if there is none. */
+export function mappingAt(mapping: Mapping, key: string): Mapping {
+  const value = ownValue(mapping, key)
+  return isMapping(value) ? value : {}
+}
+
+export function valueAt(tree: Value | undefined, [key, ...rest]: Path): Value | undefined {
+  if (key === undefined) return tree
+  return isMapping(tree) ? valueAt(ownValue(tree, key), rest) : undefined
+}
+
+export function mapValues(mapping: Mapping, change: (value: Value, key: string) => Value): Mapping {
+  return Object.fromEntries(Object.entries(mapping).map(([key, value]) => [key, change(value, key)]))
+}
+
+/** Looks up a rule by a value's path. In a pattern such as `services.*.ports`, `*` matches any single key. */
+export class PathRules<T> {
+  readonly #rules: readonly (readonly [pattern: readonly string[], rule: T])[]
+
+  constructor(rules: Readonly<Record<string, T>>) {
+    this.#rules = Object.entries(rules).map(([pattern, rule]) => [pattern.split('.'), rule])
+  }
+
+  at(path: Path): T | undefined {
+    return this.#rules.find(
+      ([pattern]) =>
+        pattern.length === path.length && pattern.every((key, index) => key === '*' || key === path[index]),
+    )?.[1]
+  }
+}
+
+export type Rewrite = (value: Value, path: Path) => Value
+
+/** Returns `tree` without the value at the given path. */
+export function without(tree: Mapping, [key, ...rest]: Path): Mapping {
+  if (key === undefined || !Object.hasOwn(tree, key)) return tree
+  const { [key]: value, ...others } = tree
+  if (rest.length === 0) return others
+  return isMapping(value) ? { ...tree, [key]: without(value, rest) } : tree
+}
+
+/** Returns a scalar as a string, and undefined for mappings, lists and null. */
+export function textOf(value: Value | undefined): string | undefined {
+  return value === undefined || value === null || typeof value === 'object' ? undefined : String(value)
+}
+
+/** Returns the scalars of a list as strings. A single scalar counts as a list of one. */
+export function textsOf(value: Value | undefined): readonly string[] {
+  return (isList(value) ? value : [value]).flatMap((item) => textOf(item) ?? [])
+}
+
+export function asMapping(value: Value): Mapping {
+  return isMapping(value) ? value : {}
+}
