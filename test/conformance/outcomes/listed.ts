@@ -2,6 +2,7 @@
 import type { Difference } from './compare.js'
 import { outages } from './events.js'
 import { ends, type Service } from './project.js'
+import type { Turn } from './round.js'
 
 interface Rule {
   readonly covers: (difference: Difference) => boolean
@@ -18,6 +19,7 @@ interface KnownFault extends Rule {
 }
 
 const hasVolume = (service?: Service) => service !== undefined && service.volumes.length > 0
+const databaseOf = ({ services }: Turn) => services.find(({ kind }) => kind === 'database')
 
 export const accepted: readonly Accepted[] = [
   {
@@ -26,8 +28,7 @@ export const accepted: readonly Accepted[] = [
     covers: ({ aspect, service, turn }) =>
       (turn.what === 'the node is removed' || outages.some(([begin]) => begin === turn.what)) &&
       ((aspect === 'runs fewer' && hasVolume(service)) ||
-        (aspect === 'misses its database' &&
-          hasVolume(turn.services.find(({ kind }) => kind === 'database')))),
+        (aspect === 'misses its database' && hasVolume(databaseOf(turn)))),
   },
   {
     page: 'docs/differences.md',
@@ -44,13 +45,18 @@ export const accepted: readonly Accepted[] = [
     page: 'docs/contributing/minor-differences.md',
     quote: 'Update that only reorders mounts',
     // Docker's needless update also revives a task that had ended for good.
-    covers: ({ aspect, service, round, step, turn }) =>
-      aspect === 'runs fewer' &&
-      service?.deploy['restart_policy']?.includes('none') === true &&
-      service.volumes.length > 1 &&
-      round.steps
-        .slice(0, step + 1)
-        .some(({ turns }) => turns.some(({ scene, what }) => scene === turn.scene && what === 'add a label')),
+    covers: ({ aspect, service, round, step, turn }) => {
+      const ended = aspect === 'misses its database' ? databaseOf(turn) : service
+      if (!['runs fewer', 'does not run', 'misses its database'].includes(aspect)) return false
+      if (ended?.deploy['restart_policy']?.includes('none') !== true) return false
+      // `docker service update` rewrites the spec, and the next `docker stack deploy` writes it back.
+      const rewrites = ({ what, commands }: Turn, at: number) =>
+        commands.some(
+          ({ line }) => line.includes('service update') && line.endsWith(`${turn.scene}_${ended.kind}`),
+        ) &&
+        (at < step || (at === step && what === 'add a label'))
+      return round.steps.some(({ turns }, at) => turns.some((one) => rewrites(one, at)))
+    },
   },
   {
     page: 'docs/compose.md',
