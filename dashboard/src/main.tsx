@@ -2,7 +2,7 @@ import { effect } from '@preact/signals'
 import { render, type ComponentType } from 'preact'
 import { argv } from '../../src/model/shell.js'
 import { problemCount } from './api/derived.js'
-import { get } from './api/http.js'
+import { call } from './api/http.js'
 import { connection, connect, refreshStatus, swarm } from './api/live.js'
 import { useLoaded } from './api/use.js'
 import { user } from './api/user.js'
@@ -124,9 +124,7 @@ function Waiting() {
 
 /** The page that is shown when the node is not a manager. */
 function Refused({ reason }: { readonly reason: string }) {
-  const { data } = useLoaded(reason, () =>
-    get<{ readonly Swarm: { readonly LocalNodeState: string } }>('/info'),
-  )
+  const { data } = useLoaded(reason, () => call('GET /info'))
   return (
     <main class="refused">
       <img src={calmIcon} alt="" width="64" height="64" />

@@ -24,6 +24,11 @@ export const errorReasons = [
   'member-removed',
   'packs-lost',
   'port-in-use',
+  // The `field` or `parameter` of a request does not match its schema.
+  'missing',
+  'unknown',
+  'repeated',
+  'invalid',
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 
@@ -33,8 +38,10 @@ export interface ErrorDetails {
   /** The object that was refused, such as the `service` with the `name` `shop_db`. */
   readonly kind?: string
   readonly name?: string
-  /** The path of the refused field in the object's spec, such as `EndpointSpec.Ports[0]` or `Labels[skep.cron]`. */
+  /** The path of the refused field in a spec or a body, such as `EndpointSpec.Ports[0]` or `Labels[skep.cron]`. */
   readonly field?: string
+  /** The name of the refused query parameter. */
+  readonly parameter?: string
   /** The message without the object's name, for a client that names the object in its own way. */
   readonly text?: string
 }
@@ -69,7 +76,7 @@ export function editDetails(
 export function parseDetails(json: unknown): ErrorDetails {
   const sent = new Map<string, unknown>(Object.entries(json ?? {}))
   const reason = errorReasons.find((known) => known === sent.get('reason'))
-  const texts = ['kind', 'name', 'field', 'text'].flatMap((key) => {
+  const texts = ['kind', 'name', 'field', 'parameter', 'text'].flatMap((key) => {
     const text = sent.get(key)
     return typeof text === 'string' ? [[key, text] as const] : []
   })

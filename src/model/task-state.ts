@@ -22,14 +22,16 @@ export const TaskState = {
 
 export type TaskState = (typeof TaskState)[keyof typeof TaskState]
 
+type TaskStateName = Lowercase<keyof typeof TaskState>
+
 const names = new Map<TaskState, string>(
   Object.entries(TaskState).map(([name, state]) => [state, name.toLowerCase()]),
 )
 const byName = new Map([...names].map(([state, name]) => [name, state]))
 
 /** Returns Docker's name for a task state, such as `running`. */
-export function taskStateName(state: TaskState): string {
-  return names.get(state) ?? 'unknown'
+export function taskStateName(state: TaskState): TaskStateName {
+  return (names.get(state) ?? 'unknown') as TaskStateName
 }
 
 /** Parses Docker's name of a state, ignoring case. Returns undefined for an unknown name. */

@@ -7,7 +7,7 @@ import { Entrance, type Callers } from './access/entrance.js'
 import type { Backend } from './backend.js'
 import type { RouteContext, Routes } from './context.js'
 import { docsRoutes } from './docs/index.js'
-import { schemaController, useOwnCompilers } from './decode/compiler.js'
+import { schemaController } from './serve.js'
 import { EventHub } from './event-hub.js'
 import type { BrowserGuard } from './http/browsers.js'
 import { sendError } from './http/errors.js'
@@ -19,6 +19,9 @@ import { LocalExecs } from './local-execs.js'
 import { RemoteContainers } from './remote/remote-containers.js'
 import { acceptUpgrades } from './upgrades.js'
 import { WebSockets } from './web-sockets.js'
+import { undefinedRoute } from './access/roles.js'
+import { isOwnPath } from './schema/route-name.js'
+import { SwarmError } from '../model/errors.js'
 
 export interface AppOptions {
   /** Size limit for request bodies that Skep reads itself. Bodies passed through to the engine have no limit. */
@@ -94,18 +97,19 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
   })
   limitRequests(app.server, { allowHalfOpen: true, shareOf: (socket) => entrance.connect(socket) })
 
-  useOwnCompilers(app)
   app.decorateRequest('apiVersion', maxApiVersion)
   app.decorateRequest('rawBody', undefined)
   app.decorateRequest('access')
+  app.decorateRequest('definition')
   app.addHook('onRequest', (request, reply, done) => {
     request.apiVersion = versions.get(request.raw) ?? maxApiVersion
+    request.definition = request.routeOptions.config.definition ?? undefinedRoute
     options.guard?.check(request.raw, false)
     const admit = (access: FastifyRequest['access']) => {
       request.access = access
       done()
     }
-    const entered = entrance.enter(request.raw, `${request.method} ${request.routeOptions.url}`, reply)
+    const entered = entrance.enter(request.raw, request.definition, reply)
     if (entered instanceof Promise) entered.then(admit, done)
     else admit(entered)
   })
@@ -135,13 +139,14 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
 }
 
 /** Responds to an unknown path or method. Behaviour: moby's router, which omits the standard headers here. */
-function pageNotFound({ originalUrl }: FastifyRequest, reply: FastifyReply): FastifyReply {
+function pageNotFound({ originalUrl, url }: FastifyRequest, reply: FastifyReply): FastifyReply {
   const [path = '', query] = originalUrl.split(/\?(.*)/s)
   const clean = posix.normalize(path)
   if (clean !== path) {
     reply.raw.setHeader('Location', query === undefined ? clean : `${clean}?${query}`)
     return reply.code(301).send()
   }
+  if (isOwnPath(url)) throw new SwarmError('NotFound', 'page not found')
   reply.raw.setHeader('Content-Type', 'application/json')
   return reply.code(404).send(Buffer.from('{"message":"page not found"}\n'))
 }

@@ -3,9 +3,9 @@ import type { Env } from '../env/env.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { Backend } from './backend.js'
 import type { EventHub } from './event-hub.js'
-import type { Query } from './http/query.js'
 import type { LocalExecs } from './local-execs.js'
 import type { RemoteContainers } from './remote/remote-containers.js'
+import type { RouteDefinition } from './schema/operation.js'
 
 /** The dependencies that are available to every route. */
 export interface RouteContext {
@@ -22,26 +22,18 @@ export interface RouteContext {
 /** Registers a group of routes. */
 export type Routes = (app: FastifyInstance, context: RouteContext) => void
 
-/** Fastify request types: `Plain` has a query string, and `WithId` also has an `id` in its path. */
-export interface Plain {
-  Querystring: Query
-}
-
-export interface WithId extends Plain {
-  Params: { id: string }
-}
-
 declare module 'fastify' {
   interface FastifyRequest {
     /** The caller, and the swarm as it may use it. The entrance sets it before any route runs. */
     access: RequestAccess
+    /** The route that serves the request. */
+    definition: RouteDefinition
     /** The API version in the request's path, or the newest version if the path has none. */
     apiVersion: string
     /** The request body before decoding. */
     rawBody: Buffer | undefined
   }
   interface FastifyContextConfig {
-    /** The first API version that has this route. */
-    since?: string
+    definition?: RouteDefinition
   }
 }

@@ -1,10 +1,12 @@
 import type { FastifyInstance } from 'fastify'
 import { isOlderThan } from '../model/api-version.js'
 import { DockerClient } from '../client/client.js'
-import type { Plain, RouteContext } from './context.js'
+import type { RouteContext } from './context.js'
 import { handOver } from './engine.js'
-import { sendJson } from './http/response.js'
+import { sendUnchecked } from './http/response.js'
 import { lenientBoolean } from './http/query.js'
+import { intercept } from './serve.js'
+import { relayedRoutes } from './schema/engine/routes.js'
 
 /** The first API version in which the engine computes the disk usage totals. In older versions, the client does. */
 const sumsSince = '1.52'
@@ -35,25 +37,18 @@ interface Item {
 
 /** Handles `docker system df`. Adds the totals for an older engine, because current clients show zeros without them. */
 export function diskUsageRoute(app: FastifyInstance, { backend: { engine } }: RouteContext): void {
-  app.get<Plain>(
-    '/system/df',
-    {
-      schema: { hide: true },
-      onRequest: async (request, reply) => {
-        if (isOlderThan(request.apiVersion, sumsSince) || !isOlderThan(engine.apiVersion, sumsSince))
-          return handOver(engine, request, reply)
-        const usage = (await new DockerClient(engine).json('GET', request.url)) as Usage
-        const isVerbose = lenientBoolean(request.query, 'verbose')
-        const types = new URLSearchParams(request.url.split('?')[1]).getAll('type')
-        const selected = Object.entries(sums(usage, isVerbose)).filter(
-          ([, { type }]) => types.length === 0 || types.includes(type),
-        )
-        const response = Object.fromEntries(selected.map(([name, { sum }]) => [name, sum]))
-        return sendJson(reply, isVerbose ? response : { ...usage, ...response })
-      },
-    },
-    (_request, reply) => reply,
-  )
+  intercept(app, relayedRoutes.diskUsage, async (request, reply) => {
+    if (isOlderThan(request.apiVersion, sumsSince) || !isOlderThan(engine.apiVersion, sumsSince))
+      return handOver(engine, request, reply)
+    const usage = (await new DockerClient(engine).json('GET', request.url)) as Usage
+    const isVerbose = lenientBoolean(request.query, 'verbose')
+    const types = new URLSearchParams(request.url.split('?')[1]).getAll('type')
+    const selected = Object.entries(sums(usage, isVerbose)).filter(
+      ([, { type }]) => types.length === 0 || types.includes(type),
+    )
+    const response = Object.fromEntries(selected.map(([name, { sum }]) => [name, sum]))
+    return sendUnchecked(reply, isVerbose ? response : { ...usage, ...response })
+  })
 }
 
 /** Behaviour: docker/cli cli/command/formatter/disk_usage.go. */

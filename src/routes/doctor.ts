@@ -4,12 +4,12 @@ import { errorText, SwarmError } from '../model/errors.js'
 import { hostnameOf, type Node } from '../model/objects.js'
 import { doctorCall } from '../wire/calls/doctor-call.js'
 import type { SwarmBackend } from './backend.js'
-import type { Plain, RouteContext } from './context.js'
+import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
-import { strictBoolean } from './http/query.js'
 import { inTurns } from '../env/in-turns.js'
 import { doctorOperation } from './schema/doctor.js'
 import type { Examination } from './schema/types.js'
+import { serve } from './serve.js'
 
 type ExaminedNode = Examination['nodes'][number]
 
@@ -19,9 +19,9 @@ const nodesAtOnce = 100
 /** The route behind `skep doctor`: runs the health checks on this node, or on all nodes. */
 export function doctorRoute(app: FastifyInstance, { backend }: RouteContext): void {
   const { swarm, daemon, examine } = backend
-  app.get<Plain>('/skep/v1/doctor', { schema: doctorOperation }, async ({ query }, reply) => {
+  serve(app, doctorOperation, async ({ query }, reply) => {
     const { nodeId } = swarm.status()
-    const others = strictBoolean(query, 'all') ? otherNodes(swarm, nodeId) : []
+    const others = query.all ? otherNodes(swarm, nodeId) : []
     const nodes = await Promise.all([
       examine().then((findings) => ({ nodeId: nodeId ?? '', hostname: daemon.hostname, findings })),
       ...inTurns(others, nodesAtOnce, (node) => examineRemote(swarm, node)),

@@ -5,32 +5,38 @@ import { badRequest, SwarmError } from '../model/errors.js'
 import { parseImageReference } from '../model/image-reference.js'
 import { registryAuthHeader, type RegistryCredentials } from '../worker/executor/registry/credentials.js'
 import { nodeCredentials } from '../worker/executor/registry/docker-config.js'
-import type { Plain, RouteContext } from './context.js'
+import type { RouteContext } from './context.js'
 import { withBody } from './http/body.js'
 import { relay } from './http/engine.js'
 import { strictBoolean } from './http/query.js'
 import { takeOver } from './http/take-over.js'
+import type { Method } from './schema/route-name.js'
+import { intercept } from './serve.js'
+import { relayedRoutes } from './schema/engine/routes.js'
+import type { RouteDefinition } from './schema/operation.js'
 
-type Method = 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE'
+const forAdministrators = (path: `/${string}`, ...methods: readonly Method[]) =>
+  methods.map((method): RouteDefinition => ({ route: `${method} ${path}`, role: 'admin' }))
 
-/** The routes that Skep passes through to the engine. `*` matches the rest of the path. */
-const passThroughRoutes: readonly (readonly [
-  methods: readonly Method[],
-  paths: readonly string[],
-  since?: string,
-])[] = [
-  [['GET', 'POST', 'DELETE', 'HEAD', 'PUT'], ['/containers/*']],
-  [['GET', 'POST'], ['/exec/*']],
-  // These are parts of the two routes above. They have their own names, because deployers may call them.
-  [['POST'], ['/containers/:id/exec', '/containers/:id/attach', '/containers/:id/resize']],
-  [['POST'], ['/exec/:id/start', '/exec/:id/resize']],
-  [['GET'], ['/exec/:id/json']],
-  [['GET', 'POST', 'DELETE'], ['/images/*']],
-  [['POST'], ['/build/*', '/commit', '/auth', '/session', '/grpc']],
-  [['GET', 'POST', 'DELETE', 'PUT'], ['/plugins/*']],
-  [['POST'], ['/volumes/*']],
-  [['GET'], ['/plugins']],
-  [['GET'], ['/distribution/*'], '1.30'],
+/** The routes that Skep passes through to the engine. */
+const passThroughRoutes: readonly RouteDefinition[] = [
+  relayedRoutes.exec,
+  relayedRoutes.attach,
+  relayedRoutes.resize,
+  relayedRoutes.startExec,
+  relayedRoutes.resizeExec,
+  relayedRoutes.inspectExec,
+  relayedRoutes.auth,
+  relayedRoutes.session,
+  relayedRoutes.grpc,
+  ...forAdministrators('/containers/*', 'GET', 'POST', 'DELETE', 'HEAD', 'PUT'),
+  ...forAdministrators('/exec/*', 'GET', 'POST'),
+  ...forAdministrators('/images/*', 'GET', 'POST', 'DELETE'),
+  ...forAdministrators('/plugins', 'GET'),
+  ...forAdministrators('/plugins/*', 'GET', 'POST', 'DELETE', 'PUT'),
+  ...forAdministrators('/build/*', 'POST'),
+  ...forAdministrators('/commit', 'POST'),
+  ...forAdministrators('/volumes/*', 'POST'),
 ]
 
 /** Registers the routes that Skep passes through to the engine unchanged. */
@@ -39,29 +45,20 @@ export function engineRoutes(
   { env, backend: { engine }, remote, execs }: RouteContext,
 ): void {
   const credentials = nodeCredentials(env)
-  for (const [methods, paths, since] of passThroughRoutes) {
-    for (const url of paths) {
-      app.route<Plain>({
-        method: [...methods],
-        url,
-        schema: { hide: true },
-        ...(since !== undefined && { config: { since } }),
-        // Use `onRequest`, because it runs before Fastify reads the body.
-        onRequest: async (request, reply) => {
-          if (url === '/distribution/*' && request.access.restriction !== undefined)
-            return relay(reply, await inspectDistribution(engine, request))
-          if (url === '/distribution/*' && strictBoolean(request.query, 'nodeLogin')) {
-            mustBeAdministrator(request)
-            return relay(reply, await inspectDistribution(engine, request, credentials))
-          }
-          const call = remote.find(request.access, request.method, request.url)
-          if (call !== undefined) return remote.forward(call, reply)
-          await execs.admit(request.url, reply.raw)
-          return handOver(engine, request, reply)
-        },
-        handler: (_request, reply) => reply,
-      })
-    }
+  intercept(app, relayedRoutes.distribution, async (request, reply) => {
+    if (request.access.restriction !== undefined)
+      return relay(reply, await inspectDistribution(engine, request))
+    if (!strictBoolean(request.query, 'nodeLogin')) return handOver(engine, request, reply)
+    mustBeAdministrator(request)
+    return relay(reply, await inspectDistribution(engine, request, credentials))
+  })
+  for (const definition of passThroughRoutes) {
+    intercept(app, definition, async (request, reply) => {
+      const call = remote.find(request.access, request.method, request.url)
+      if (call !== undefined) return remote.forward(call, reply)
+      await execs.admit(request.url, reply.raw)
+      return handOver(engine, request, reply)
+    })
   }
 }
 

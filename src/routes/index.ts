@@ -5,14 +5,13 @@ import { isOlderThan } from '../model/api-version.js'
 import { badRequest } from '../model/errors.js'
 import { checkMembers } from './access/request-bounds.js'
 import type { RouteContext } from './context.js'
-import { checkContentType } from './decode/body.js'
 import { diskUsageRoute } from './disk-usage.js'
 import { doctorRoute } from './doctor.js'
 import { buildRoute } from './build.js'
 import { engineRoutes } from './engine.js'
 import { containerRoutes } from './containers/index.js'
 import { eventRoutes } from './events/index.js'
-import { readBody } from './http/body.js'
+import { readBody, maxValuesWithPorts } from './http/body.js'
 import { checkVersionRange, maxApiVersion } from './http/versions.js'
 import { keyRoutes } from './keys/index.js'
 import { networkDiffRoute } from './networks/diff.js'
@@ -36,6 +35,8 @@ import { pruneNodesRoute } from './prune-nodes.js'
 import { userRoutes } from './users.js'
 import { volumeRoutes } from './volumes.js'
 import { watchRoute } from './watch/index.js'
+import { archiveType } from './schema/operation.js'
+import { serve } from './serve.js'
 
 /** Bodies of this size or more take milliseconds to decode, so we yield to the event loop before handling them. */
 const longBodyBytes = 64 * 1024
@@ -67,25 +68,23 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
 
   // Read every body as raw bytes, whatever its media type. The route's schema decodes it later.
   app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', ({ access, routeOptions }: FastifyRequest, payload: IncomingMessage) => {
-    const { bytes = routeOptions.bodyLimit, values } = access.allowance?.body ?? {}
-    return readBody(context.env, payload, bytes, values)
-  })
-  app.addHook('preValidation', (request, _reply, done) => {
-    if (request.routeOptions.schema?.body !== undefined) {
-      const { body } = request
-      request.rawBody = Buffer.isBuffer(body) ? body : undefined
-      checkContentType(request.headers['content-type'] ?? '', (request.rawBody?.length ?? 0) > 0)
-    }
-    done()
-  })
+  app.addContentTypeParser(
+    '*',
+    ({ access, definition, headers, routeOptions }: FastifyRequest, payload: IncomingMessage) => {
+      if (definition.takesArchive && headers['content-type']?.startsWith(archiveType))
+        return Promise.resolve(payload)
+      const { bytes = routeOptions.bodyLimit, values = definition.takesPorts && maxValuesWithPorts } =
+        access.allowance?.body ?? {}
+      return readBody(context.env, payload, bytes, values)
+    },
+  )
   app.addHook('preHandler', ({ access: { allowance }, body, rawBody }, _reply, done) => {
     if (allowance !== undefined) checkMembers(allowance.body, body)
     // A large body is slow both to decode and to handle, so yield to the event loop between the two steps.
     if (rawBody === undefined || rawBody.length < longBodyBytes) done()
     else void ownTurn(allowance?.time ?? context.env).then(() => done())
   })
-  app.options('/*', { schema: { hide: true } }, (_request, reply) => reply.send())
+  serve(app, { route: 'OPTIONS /*', role: 'admin' }, (_request, reply) => reply.send())
 
   systemRoutes(app, context)
   swarmRoutes(app, context)
@@ -118,8 +117,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   engineRoutes(app, context)
 }
 
-function checkSince({ method, url, apiVersion, routeOptions }: FastifyRequest): void {
-  const { since } = routeOptions.config
+function checkSince({ method, url, apiVersion, definition: { since } }: FastifyRequest): void {
   if (since === undefined || !isOlderThan(apiVersion, since)) return
   const [path = ''] = url.split('?')
   throw badRequest(`${method} ${path} requires minimum API version ${since}`)

@@ -2,42 +2,37 @@ import type { FastifyInstance } from 'fastify'
 import { byText } from '../env/order.js'
 import { findNode } from '../manager/control/lookup.js'
 import type { Node } from '../model/objects.js'
-import type { NodeSpec } from '../model/spec/index.js'
 import type { ManagerReader } from './backend.js'
-import type { Plain, WithId } from './context.js'
 import { encodeNode } from './convert/node.js'
 import { sendList, sendNothing, sendObject } from './http/response.js'
 import { Filters } from '../model/filters.js'
 import { lenientBoolean, objectVersion } from './http/query.js'
 import { nodeOperations as operations } from './schema/nodes.js'
+import { serve } from './serve.js'
 
 const filterKeys = ['id', 'name', 'role', 'membership', 'label', 'node.label']
 
 /** Behaviour: moby daemon/server/router/swarm, daemon/cluster/nodes.go. */
 export function nodeRoutes(app: FastifyInstance): void {
-  app.get<Plain>('/nodes', { schema: operations.list }, async (request, reply) => {
+  serve(app, operations.list, async (request, reply) => {
     const filters = Filters.parse(request.query, filterKeys)
     const manager = await request.access.read()
     return sendList(reply, selectNodes(manager.view.nodes.list(), filters), encoder(manager))
   })
 
-  app.get<WithId>('/nodes/:id', { schema: operations.inspect }, async (request, reply) => {
+  serve(app, operations.inspect, async (request, reply) => {
     const manager = await request.access.read()
     return sendObject(reply, findNode(manager.view, request.params.id), encoder(manager))
   })
 
-  app.post<WithId & { Body: NodeSpec }>(
-    '/nodes/:id/update',
-    { schema: operations.update },
-    async (request, reply) => {
-      const version = objectVersion(request.query, 'node')
-      const { control } = await request.access.manager()
-      await control.updateNode({ id: request.params.id, version, spec: request.body })
-      return sendNothing(reply)
-    },
-  )
+  serve(app, operations.update, async (request, reply) => {
+    const version = objectVersion(request.query, 'node')
+    const { control } = await request.access.manager()
+    await control.updateNode({ id: request.params.id, version, spec: request.body })
+    return sendNothing(reply)
+  })
 
-  app.delete<WithId>('/nodes/:id', { schema: operations.remove }, async (request, reply) => {
+  serve(app, operations.remove, async (request, reply) => {
     const { control } = await request.access.manager()
     await control.removeNode({ id: request.params.id, force: lenientBoolean(request.query, 'force') })
     return sendNothing(reply)

@@ -4,11 +4,12 @@ import { inTurns } from '../env/in-turns.js'
 import { mayHaveData, type DataFacts } from '../model/data-check.js'
 import { parseVolumeName } from '../model/local-volumes.js'
 import { hostnameOf } from '../model/objects.js'
-import type { Plain, RouteContext } from './context.js'
+import type { RouteContext } from './context.js'
 import { lines } from './http/query.js'
 import { sendJson } from './http/response.js'
 import { inspectorOf } from './local-volumes/inspector.js'
 import { pathOperations as operations } from './schema/path.js'
+import { serve } from './serve.js'
 
 const nodesAtOnce = 100
 
@@ -16,16 +17,16 @@ const nodesAtOnce = 100
 export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm, daemon } = context.backend
 
-  app.get<Plain>('/skep/v1/path', { schema: operations.compare }, async ({ query }, reply) => {
+  serve(app, operations.compare, async ({ query }, reply) => {
     const { path = '', identity = '' } = query
     const same = (await fileIdentity(path)) === identity
     return sendJson(reply, { nodeId: swarm.status().nodeId ?? '', hostname: daemon.hostname, same })
   })
 
-  app.get<Plain>('/skep/v1/paths', { schema: operations.find }, async ({ access, query }, reply) => {
+  serve(app, operations.find, async ({ access, query }, reply) => {
     const { view } = await swarm.manager()
     const nodes = view.nodes.list().filter(({ witness }) => witness !== true)
-    const names = lines(query, 'paths')
+    const names = lines(query.paths)
     const asked = inTurns(nodes, nodesAtOnce, async (node) => {
       const named = { nodeId: node.id, hostname: hostnameOf(node) }
       const facts = await inspectorOf(context.env, access)(node, names.map(parseVolumeName))

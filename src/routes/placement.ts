@@ -2,74 +2,60 @@ import type { FastifyInstance } from 'fastify'
 import { findNode, findService, findTask } from '../manager/control/lookup.js'
 import { taskName } from '../model/objects.js'
 import { taskStateName } from '../model/task-state.js'
-import type { Plain, RouteContext, WithId } from './context.js'
+import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
-import { strictBoolean } from './http/query.js'
 import { drainPlanOperation } from './schema/drain.js'
 import { placementOperations as operations } from './schema/placement.js'
+import { serve } from './serve.js'
 
 /** Skep's own routes that explain and rebalance task placement. They work on any manager. */
 export function placementRoutes(app: FastifyInstance, context: RouteContext): void {
   const { env, closing } = context
 
-  app.get<WithId>(
-    '/skep/v1/tasks/:id/explain',
-    { schema: operations.explain },
-    async ({ access, params }, reply) => {
-      const { view, wholeView } = await access.manager()
-      const task = findTask(view, params.id)
-      const { explainTask } = await import('../manager/scheduler/index.js')
-      const specs = [task.spec, view.services.get(task.serviceId)?.spec]
-      const explanation = access.withoutOthers(
-        await explainTask(access.allowance?.time ?? env, wholeView, task, closing),
-        specs,
-      )
-      return sendJson(reply, {
-        taskId: task.id,
-        taskName: taskName(task),
-        ...(task.serviceId !== undefined && { serviceId: task.serviceId }),
-        ...(task.nodeId !== undefined && { nodeId: task.nodeId }),
-        state: taskStateName(task.status.state),
-        desiredState: taskStateName(task.desiredState),
-        message: task.status.message,
-        err: task.status.err ?? '',
-        ...explanation,
-      })
-    },
-  )
-  app.get<WithId>(
-    '/skep/v1/nodes/:id/drain-plan',
-    { schema: drainPlanOperation },
-    async ({ access, params, query }, reply) => {
-      const movesData = strictBoolean(query, 'moveData')
-      const calleeOf = strictBoolean(query, 'askNodes')
-        ? (id: string) => context.backend.swarm.calleeOf(id)
-        : undefined
-      const { view } = await access.manager()
-      const { DrainPlanner } = await import('./drain-plan.js')
-      return sendJson(
-        reply,
-        await new DrainPlanner(env, view, findNode(view, params.id), closing, calleeOf).plan(movesData),
-      )
-    },
-  )
-  app.post<Plain>(
-    '/skep/v1/rebalance',
-    { schema: operations.rebalance },
-    async ({ access, query }, reply) => {
-      const isDryRun = strictBoolean(query, 'dryRun')
-      const { view, control } = await access.manager()
-      const { service: ref = '' } = query
-      const services = ref === '' ? view.services.list() : [findService(view, ref)]
-      const { previewRebalance } = await import('../manager/scheduler/index.js')
-      const preview = await previewRebalance(env, view, services, closing)
-      if (!isDryRun) {
-        // If the user named a service, request a rebalance even if a temporary obstacle keeps its tasks from moving now.
-        const soon = ref === '' ? [] : preview.obstacles.filter(({ passes }) => passes)
-        const ids = new Set([...preview.moves, ...soon].map(({ serviceId }) => serviceId))
-        if (ids.size > 0) await control.requestRebalance({ ids: [...ids] })
-      }
-      return sendJson(reply, { dryRun: isDryRun, ...preview })
-    },
-  )
+  serve(app, operations.explain, async ({ access, params }, reply) => {
+    const { view, wholeView } = await access.manager()
+    const task = findTask(view, params.id)
+    const { explainTask } = await import('../manager/scheduler/index.js')
+    const specs = [task.spec, view.services.get(task.serviceId)?.spec]
+    const explanation = access.withoutOthers(
+      await explainTask(access.allowance?.time ?? env, wholeView, task, closing),
+      specs,
+    )
+    return sendJson(reply, {
+      taskId: task.id,
+      taskName: taskName(task),
+      ...(task.serviceId !== undefined && { serviceId: task.serviceId }),
+      ...(task.nodeId !== undefined && { nodeId: task.nodeId }),
+      state: taskStateName(task.status.state),
+      desiredState: taskStateName(task.desiredState),
+      message: task.status.message,
+      err: task.status.err ?? '',
+      ...explanation,
+    })
+  })
+  serve(app, drainPlanOperation, async ({ access, params, query }, reply) => {
+    const movesData = query.moveData
+    const calleeOf = query.askNodes ? (id: string) => context.backend.swarm.calleeOf(id) : undefined
+    const { view } = await access.manager()
+    const { DrainPlanner } = await import('./drain-plan.js')
+    return sendJson(
+      reply,
+      await new DrainPlanner(env, view, findNode(view, params.id), closing, calleeOf).plan(movesData),
+    )
+  })
+  serve(app, operations.rebalance, async ({ access, query }, reply) => {
+    const isDryRun = query.dryRun
+    const { view, control } = await access.manager()
+    const { service: ref = '' } = query
+    const services = ref === '' ? view.services.list() : [findService(view, ref)]
+    const { previewRebalance } = await import('../manager/scheduler/index.js')
+    const preview = await previewRebalance(env, view, services, closing)
+    if (!isDryRun) {
+      // If the user named a service, request a rebalance even if a temporary obstacle keeps its tasks from moving now.
+      const soon = ref === '' ? [] : preview.obstacles.filter(({ passes }) => passes)
+      const ids = new Set([...preview.moves, ...soon].map(({ serviceId }) => serviceId))
+      if (ids.size > 0) await control.requestRebalance({ ids: [...ids] })
+    }
+    return sendJson(reply, { dryRun: isDryRun, ...preview })
+  })
 }

@@ -5,10 +5,10 @@ import { errorText, SwarmError } from '../model/errors.js'
 import type { Node } from '../model/objects.js'
 import { pruneCall, type PruneReport } from '../wire/calls/prune-call.js'
 import type { SwarmBackend } from './backend.js'
-import type { Plain, RouteContext } from './context.js'
-import { strictBoolean } from './http/query.js'
+import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
 import { pruneOperation, type PruneResult } from './schema/prune.js'
+import { serve } from './serve.js'
 
 const nodesAtOnce = 32
 
@@ -21,8 +21,8 @@ interface Target {
 
 /** The route behind `skep prune`. */
 export function pruneNodesRoute(app: FastifyInstance, { backend: { swarm, daemon } }: RouteContext): void {
-  app.post<Plain>('/skep/v1/prune', { schema: pruneOperation }, async ({ query }, reply) => {
-    const dryRun = strictBoolean(query, 'dryRun')
+  serve(app, pruneOperation, async ({ query }, reply) => {
+    const { dryRun } = query
     const { node = '' } = query
     await swarm.resumeForRemoval?.()
     const { disk } = swarm

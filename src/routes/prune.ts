@@ -4,10 +4,12 @@ import { DockerClient, tolerating } from '../client/client.js'
 import type { HostEngine } from '../worker/engine/interface.js'
 import { badRequest } from '../model/errors.js'
 import { diskUsageShape, volumesShape } from '../client/responses.js'
-import type { Plain, RouteContext } from './context.js'
+import type { RouteContext } from './context.js'
 import { handOver } from './engine.js'
-import { sendJson } from './http/response.js'
+import { sendUnchecked } from './http/response.js'
 import { Filters, filtersQuery } from '../model/filters.js'
+import { intercept } from './serve.js'
+import { relayedRoutes } from './schema/engine/routes.js'
 
 /** From this API version on, a prune removes only anonymous volumes, unless the `all` filter is set. */
 const anonymousOnlySince = '1.42'
@@ -20,7 +22,6 @@ const newSpaces = ['max-used-space', 'min-free-space']
  * through unchanged could delete too much.
  */
 export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: RouteContext): void {
-  const hidden = { schema: { hide: true } }
   /**
    * Compares two API versions with `since`: the one that the client requested, and the one that we use to talk to the
    * engine. Returns, for each, whether it is older.
@@ -30,48 +31,32 @@ export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: Route
     return { client: isOlderThan(apiVersion, since), engine: isOlderThan(spoken, since) }
   }
 
-  app.post<Plain>(
-    '/volumes/prune',
-    {
-      ...hidden,
-      onRequest: async (request, reply) => {
-        const isOld = ages(request, anonymousOnlySince)
-        if (isOld.client === isOld.engine) return handOver(engine, request, reply)
-        const filters = Filters.parse(request.query, ['all', 'label', 'label!'])
-        if (isOld.engine) return sendJson(reply, await pruneVolumes(engine, filters))
-        const all = filtersQuery({ ...filters.all, all: ['true'] })
-        return handOver(engine, request, reply, `/volumes/prune?${all}`)
-      },
-    },
-    (_request, reply) => reply,
-  )
+  intercept(app, relayedRoutes.pruneVolumes, async (request, reply) => {
+    const isOld = ages(request, anonymousOnlySince)
+    if (isOld.client === isOld.engine) return handOver(engine, request, reply)
+    const filters = Filters.parse(request.query, ['all', 'label', 'label!'])
+    if (isOld.engine) return sendUnchecked(reply, await pruneVolumes(engine, filters))
+    const all = filtersQuery({ ...filters.all, all: ['true'] })
+    return handOver(engine, request, reply, `/volumes/prune?${all}`)
+  })
 
-  app.post<Plain>(
-    '/build/prune',
-    {
-      ...hidden,
-      onRequest: async (request, reply) => {
-        const isOld = ages(request, reservedSpaceSince)
-        const [path = '', search = ''] = request.url.split('?')
-        const query = new URLSearchParams(search)
-        const unknown = newSpaces.find((name) => !['', '0'].includes(query.get(name) ?? ''))
-        if (isOld.engine && unknown !== undefined) {
-          throw badRequest(
-            `${unknown} needs an engine with API ${reservedSpaceSince}, and this one has ${engine.apiVersion}: use reserved-space`,
-          )
-        }
-        const [from, to] = isOld.engine
-          ? ['reserved-space', 'keep-storage']
-          : ['keep-storage', 'reserved-space']
-        const space = query.get(from)
-        if (isOld.client === isOld.engine || space === null) return handOver(engine, request, reply)
-        query.delete(from)
-        query.set(to, space)
-        return handOver(engine, request, reply, `${path}?${query.toString()}`)
-      },
-    },
-    (_request, reply) => reply,
-  )
+  intercept(app, relayedRoutes.pruneBuilds, async (request, reply) => {
+    const isOld = ages(request, reservedSpaceSince)
+    const [path = '', search = ''] = request.url.split('?')
+    const query = new URLSearchParams(search)
+    const unknown = newSpaces.find((name) => !['', '0'].includes(query.get(name) ?? ''))
+    if (isOld.engine && unknown !== undefined) {
+      throw badRequest(
+        `${unknown} needs an engine with API ${reservedSpaceSince}, and this one has ${engine.apiVersion}: use reserved-space`,
+      )
+    }
+    const [from, to] = isOld.engine ? ['reserved-space', 'keep-storage'] : ['keep-storage', 'reserved-space']
+    const space = query.get(from)
+    if (isOld.client === isOld.engine || space === null) return handOver(engine, request, reply)
+    query.delete(from)
+    query.set(to, space)
+    return handOver(engine, request, reply, `${path}?${query.toString()}`)
+  })
 }
 
 /**

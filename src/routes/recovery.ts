@@ -1,17 +1,11 @@
 import { Readable } from 'node:stream'
-import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance } from 'fastify'
-import { badRequest } from '../model/errors.js'
-import type { Spec } from '../model/spec/schema.js'
-import type { Plain, RouteContext } from './context.js'
+import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
-import {
-  archiveType,
-  recoveryOperations as operations,
-  type BackupRequestSchema,
-  type RecoverRequestSchema,
-} from './schema/recovery.js'
+import { recoveryOperations as operations } from './schema/recovery.js'
 import type { RequestAccess } from './access/request-access.js'
+import { archiveType } from './schema/operation.js'
+import { serve } from './serve.js'
 
 /** Skep's own routes for disaster recovery: recover, backup and restore. Docker's API has no equivalent. */
 export function recoveryRoutes(
@@ -29,9 +23,9 @@ export function recoveryRoutes(
     }
   }
 
-  app.post<{ Body: Spec<typeof RecoverRequestSchema> }>(
-    '/skep/v1/recover',
-    { schema: operations.recover },
+  serve(
+    app,
+    operations.recover,
     async ({ body: { force = false, listenAddr = '', advertiseAddr = '' } }, reply) => {
       const recovered = await swarm.recover({ force, listenAddr, advertiseAddr })
       events.attach()
@@ -39,40 +33,25 @@ export function recoveryRoutes(
     },
   )
 
-  app.post<{ Body: Spec<typeof BackupRequestSchema> }>(
-    '/skep/v1/backup',
-    { schema: operations.backup },
-    async ({ access, body: { unlockKey = '', stale = false } }, reply) => {
-      const { content } = await swarm.backup({ unlockKey, stale })
-      reply.raw.setHeader('Content-Type', archiveType)
-      // With `stale`, the backup may miss recent changes, so do not record it as the swarm's latest backup.
-      const sent = stale ? content : noted(access, content)
-      return reply.send(Readable.from(sent, { objectMode: false }))
-    },
-  )
+  serve(app, operations.backup, async ({ access, body: { unlockKey = '', stale = false } }, reply) => {
+    const { content } = await swarm.backup({ unlockKey, stale })
+    reply.raw.setHeader('Content-Type', archiveType)
+    // With `stale`, the backup may miss recent changes, so do not record it as the swarm's latest backup.
+    const sent = stale ? content : noted(access, content)
+    return reply.send(Readable.from(sent, { objectMode: false }))
+  })
 
-  // Restore has its own Fastify scope, so that the archive is streamed instead of read into memory.
-  app.register(async (scope) => {
-    scope.addContentTypeParser(archiveType, (_request, payload: IncomingMessage, done) => done(null, payload))
-    scope.post<Plain & { Body: IncomingMessage | Buffer | undefined }>(
-      '/skep/v1/restore',
-      { schema: operations.restore },
-      async ({ body, query }, reply) => {
-        const { listenAddr = '', advertiseAddr = '' } = query
-        if (body === undefined || Buffer.isBuffer(body)) {
-          throw badRequest(`the body must be the backup, as ${archiveType}`)
-        }
-        const pieces = body.iterator({ destroyOnReturn: false })
-        const archive = { [Symbol.asyncIterator]: () => pieces }
-        const restoring = swarm.restore(archive, { listenAddr, advertiseAddr }).then((manifest) => {
-          events.attach()
-          return manifest
-        })
-        await Promise.allSettled([restoring])
-        // Drain the upload first. The response closes the connection, so a client still sending would get EPIPE.
-        for (let next = await pieces.next(); next.done !== true;) next = await pieces.next()
-        return sendJson(reply, await restoring)
-      },
-    )
+  serve(app, operations.restore, async ({ body, query }, reply) => {
+    const { listenAddr = '', advertiseAddr = '' } = query
+    const pieces = body.iterator({ destroyOnReturn: false })
+    const archive = { [Symbol.asyncIterator]: () => pieces }
+    const restoring = swarm.restore(archive, { listenAddr, advertiseAddr }).then((manifest) => {
+      events.attach()
+      return manifest
+    })
+    await Promise.allSettled([restoring])
+    // Drain the upload first. The response closes the connection, so a client still sending would get EPIPE.
+    for (let next = await pieces.next(); next.done !== true;) next = await pieces.next()
+    return sendJson(reply, await restoring)
   })
 }

@@ -6,26 +6,20 @@ import { badRequest } from '../model/errors.js'
 import type { Config, Secret } from '../model/objects.js'
 import type { ConfigSpec, SecretSpec } from '../model/spec/index.js'
 import type { View } from '../store/store.js'
-import type { Plain, WithId } from './context.js'
 import { encodeConfig, encodeSecret } from './convert/secret.js'
 import { sendJson, sendList, sendNothing, sendObject } from './http/response.js'
 import { Filters } from '../model/filters.js'
 import { dataVersion } from './http/query.js'
-import { configOperations, secretOperations, type DataOperations } from './schema/secrets.js'
+import { configOperations, secretOperations } from './schema/secrets.js'
+import { serve } from './serve.js'
 
 /** The API version that introduced templating. */
 const templatingSince = '1.37'
 
-interface WithSpec {
-  Body: SecretSpec | ConfigSpec
-}
-
 /** The differences between the routes of secrets and those of configs. */
 interface DataKind<T extends Secret | Config> {
   readonly kind: 'secret' | 'config'
-  /** The API version that introduced the routes. */
-  readonly since: string
-  readonly operations: DataOperations
+  readonly operations: typeof secretOperations | typeof configOperations
   readonly filters: readonly string[]
   readonly list: (view: View) => readonly T[]
   readonly find: (view: View, ref: string) => T
@@ -36,7 +30,6 @@ interface DataKind<T extends Secret | Config> {
 export function secretRoutes(app: FastifyInstance): void {
   dataRoutes(app, {
     kind: 'secret',
-    since: '1.25',
     operations: secretOperations,
     filters: ['id', 'name', 'names', 'label'],
     list: (view) => view.secrets.list(),
@@ -45,7 +38,6 @@ export function secretRoutes(app: FastifyInstance): void {
   })
   dataRoutes(app, {
     kind: 'config',
-    since: '1.30',
     operations: configOperations,
     filters: ['id', 'name', 'label'],
     list: (view) => view.configs.list(),
@@ -55,40 +47,38 @@ export function secretRoutes(app: FastifyInstance): void {
 }
 
 function dataRoutes<T extends Secret | Config>(app: FastifyInstance, data: DataKind<T>): void {
-  const { kind, since, operations, list, find, encode } = data
-  const path = `/${kind}s`
+  const { kind, operations, list, find, encode } = data
   const noun = kind === 'secret' ? 'Secret' : 'Config'
-  const options = (name: keyof DataOperations) => ({ schema: operations[name], config: { since } })
 
-  app.get<Plain>(path, options('list'), async (request, reply) => {
+  serve(app, operations.list, async (request, reply) => {
     const filters = Filters.parse(request.query, data.filters)
     const { view } = await request.access.manager()
     return sendList(reply, selectByName(list(view), filters), encode)
   })
 
-  app.get<WithId>(`${path}/:id`, options('inspect'), async (request, reply) => {
+  serve(app, operations.inspect, async (request, reply) => {
     const { view } = await request.access.manager()
     return sendObject(reply, find(view, request.params.id), encode)
   })
 
-  app.post<WithSpec>(`${path}/create`, options('create'), async ({ access, body, apiVersion }, reply) => {
+  serve(app, operations.create, async ({ access, body, apiVersion }, reply) => {
     checkTemplating(kind, body, apiVersion)
     const { control } = await access.manager()
     const { id } = await control[`create${noun}`]({ spec: body })
-    return sendJson(reply, { ID: id }, 201)
+    return sendJson(reply, { ID: id })
   })
 
-  app.post<WithId & WithSpec>(`${path}/:id/update`, options('update'), async (request, reply) => {
+  serve(app, operations.update, async (request, reply) => {
     const version = dataVersion(request.query, kind)
     const { control } = await request.access.manager()
     await control[`update${noun}`]({ id: request.params.id, version, spec: request.body })
     return sendNothing(reply)
   })
 
-  app.delete<WithId>(`${path}/:id`, options('remove'), async ({ access, params }, reply) => {
+  serve(app, operations.remove, async ({ access, params }, reply) => {
     const { control } = await access.manager()
     await control[`remove${noun}`]({ id: params.id })
-    return sendNothing(reply, 204)
+    return sendNothing(reply)
   })
 }
 

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { FastifyInstance, FastifyRequest } from 'fastify'
+import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import { isHostCaller } from '../model/access.js'
 import type { StackChange, StackSpec } from '../manager/control/interface.js'
@@ -19,12 +19,12 @@ import type { View } from '../store/store.js'
 import { registryAuthHeader } from '../worker/executor/registry/credentials.js'
 import type { CallerManager, RequestAccess } from './access/request-access.js'
 import { checkServices } from './access/request-bounds.js'
-import type { RouteContext, WithId } from './context.js'
+import type { RouteContext } from './context.js'
 import { stringifyExact } from './convert/json.js'
 import { localNetworks } from './local-networks.js'
 import { inspectorOf } from './local-volumes/inspector.js'
 import { sendEncoded, sendJson } from './http/response.js'
-import { lines, strictBoolean, type Query } from './http/query.js'
+import { lines } from './http/query.js'
 import { takenNames } from './networks/create.js'
 import { isNetworkPlugin } from './networks/plugins.js'
 import { inspectDeployment } from './schema/deployments.js'
@@ -35,85 +35,74 @@ import { checkPortsAreFree } from './taken-ports.js'
 import { reachWarning } from './networks/reach.js'
 import { printable } from '../model/printable.js'
 import { argv, inline } from '../model/shell.js'
+import { serve, type RequestOf } from './serve.js'
 
 const LoginsSchema = Type.Record(Type.String(), Type.Object({}))
 const loginsShape = new Shape(LoginsSchema)
 
 const longestAuthor = 100
 
-interface StackRequest {
-  readonly Params: { readonly id: string }
-  readonly Body: StackBody
-  readonly Querystring: Query
-}
+type StackRequest = RequestOf<typeof operations.plan | typeof operations.deploy>
 
 /** Skep's own routes that deploy a stack as a whole. */
 export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
   const { env, closing } = context
 
-  app.get<WithId>(
-    '/skep/v1/stacks/:id/history',
-    { schema: operations.history },
-    async ({ access, params }, reply) => {
-      const { view } = await access.manager()
-      const history = stackHistory(view, params.id)
-      if (history.length === 0) throw new SwarmError('NotFound', `stack ${params.id} not found`)
-      // Each deployment may have a megabyte of specs to compare and to encode.
-      const deployments: string[] = []
-      await inSlices(access.allowance?.time ?? env, history.entries(), ([at, state]) => {
-        // A viewer's specs lack their values, so different ones may look alike.
-        const twin = history
-          .slice(0, at)
-          .findLast(({ services }) => isDeepStrictEqual(services, state.services))
-        const deployment = {
-          deployment: state.number,
-          current: at === history.length - 1,
-          setAt: formatTime(state.setAtMs),
-          ...(state.author !== undefined && { author: state.author }),
-          ...(state.attempt && { state: state.attempt.state }),
-          ...(state.attempt?.cause && { cause: state.attempt.cause }),
-          ...(twin && access.role !== 'view' && { returnsTo: twin.number }),
-          changes: serviceChanges(history[at - 1]?.services ?? [], state.services).map(described),
-          stack: {
-            networks: state.networks,
-            configs: [],
-            secrets: [],
-            services: state.services,
-            dependencies: state.dependencies,
-            composeServices: state.composeServices ?? [],
-          },
-        }
-        deployments.unshift(stringifyExact(deployment))
-      })
-      return sendEncoded(
-        reply,
-        `{"stackName":${JSON.stringify(params.id)},"deployments":[${deployments.join(',')}]}\n`,
-      )
-    },
-  )
+  serve(app, operations.history, async ({ access, params }, reply) => {
+    const { view } = await access.manager()
+    const history = stackHistory(view, params.id)
+    if (history.length === 0) throw new SwarmError('NotFound', `stack ${params.id} not found`)
+    // Each deployment may have a megabyte of specs to compare and to encode.
+    const deployments: string[] = []
+    await inSlices(access.allowance?.time ?? env, history.entries(), ([at, state]) => {
+      // A viewer's specs lack their values, so different ones may look alike.
+      const twin = history
+        .slice(0, at)
+        .findLast(({ services }) => isDeepStrictEqual(services, state.services))
+      const deployment = {
+        deployment: state.number,
+        current: at === history.length - 1,
+        setAt: formatTime(state.setAtMs),
+        ...(state.author !== undefined && { author: state.author }),
+        ...(state.attempt && { state: state.attempt.state }),
+        ...(state.attempt?.cause && { cause: state.attempt.cause }),
+        ...(twin && access.role !== 'view' && { returnsTo: twin.number }),
+        changes: serviceChanges(history[at - 1]?.services ?? [], state.services).map(described),
+        stack: {
+          networks: state.networks,
+          configs: [],
+          secrets: [],
+          services: state.services,
+          dependencies: state.dependencies,
+          composeServices: state.composeServices ?? [],
+        },
+      }
+      deployments.unshift(stringifyExact(deployment))
+    })
+    return sendEncoded(
+      reply,
+      `{"stackName":${JSON.stringify(params.id)},"deployments":[${deployments.join(',')}]}\n`,
+    )
+  })
 
-  app.get<WithId>(
-    '/skep/v1/deployments/:id',
-    { schema: inspectDeployment },
-    async ({ access, params }, reply) => {
-      const { view } = await access.manager()
-      const found = view.deployments.get(params.id)
-      if (!isAttempted(found)) throw new SwarmError('NotFound', `deployment ${params.id} not found`)
-      const { state, cause, isRepaired = false, pruned } = found.attempt
-      return sendJson(reply, {
-        deploymentId: found.id,
-        stackName: found.stack,
-        deployment: found.number,
-        state,
-        cause,
-        isRepaired,
-        rollbackTo: rollbackTarget(view, found)?.number,
-        pruned: pruned.map(({ kind, name, obstacle }) => ({ kind, name, obstacle })),
-      })
-    },
-  )
+  serve(app, inspectDeployment, async ({ access, params }, reply) => {
+    const { view } = await access.manager()
+    const found = view.deployments.get(params.id)
+    if (!isAttempted(found)) throw new SwarmError('NotFound', `deployment ${params.id} not found`)
+    const { state, cause, isRepaired = false, pruned } = found.attempt
+    return sendJson(reply, {
+      deploymentId: found.id,
+      stackName: found.stack,
+      deployment: found.number,
+      state,
+      cause,
+      isRepaired,
+      rollbackTo: rollbackTarget(view, found)?.number,
+      pruned: pruned.map(({ kind, name, obstacle }) => ({ kind, name, obstacle })),
+    })
+  })
 
-  app.get<WithId>('/skep/v1/stacks/:id/logs', { schema: operations.logs }, (request, reply) =>
+  serve(app, operations.logs, (request, reply) =>
     streamLogs(context, request, reply, (view) => {
       const stack = view.services.by('stack', request.params.id)
       if (stack.length === 0) throw new SwarmError('NotFound', `stack ${request.params.id} not found`)
@@ -121,13 +110,13 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     }),
   )
 
-  app.get('/skep/v1/service-data', { schema: operations.data }, async ({ access }, reply) => {
+  serve(app, operations.data, async ({ access }, reply) => {
     const { view } = await access.manager()
     const { servicesWithData } = await import('../manager/data/services.js')
     return sendJson(reply, { services: servicesWithData(view) })
   })
 
-  app.post<StackRequest>('/skep/v1/stacks/:id/plan', { schema: operations.plan }, async (request, reply) => {
+  serve(app, operations.plan, async (request, reply) => {
     const { access, body } = request
     const manager = await access.manager()
     const { control, view, wholeView } = manager
@@ -148,7 +137,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     })
   })
 
-  app.post<StackRequest>('/skep/v1/stacks/:id', { schema: operations.deploy }, async (request, reply) => {
+  serve(app, operations.deploy, async (request, reply) => {
     const { access, query } = request
     const { basis = '', author = '' } = query
     const { name } = access.caller
@@ -167,7 +156,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
   })
 }
 
-async function checkData(env: Env, { access, body }: FastifyRequest<StackRequest>, view: View) {
+async function checkData(env: Env, { access, body }: StackRequest, view: View) {
   const { checkStackData } = await import('../manager/data/check-stack.js')
   await access.turn()
   return checkStackData(view, body.services ?? [], homesIn(body), inspectorOf(env, access))
@@ -214,11 +203,11 @@ function toDependency({
 /** Returns the arguments of `deployStack`. A deployer's stack must pass its checks before any node is asked about it. */
 async function deploymentOf(
   context: RouteContext,
-  { access, params, query, body }: FastifyRequest<StackRequest>,
+  { access, params, query, body }: StackRequest,
   { control, view, wholeView }: CallerManager,
 ) {
-  const prune = strictBoolean(query, 'prune')
-  const args = { name: params.id, stack: completed(body), prune, leaveData: lines(query, 'leaveData') }
+  const { prune } = query
+  const args = { name: params.id, stack: completed(body), prune, leaveData: lines(query.leaveData) }
   if (access.restriction !== undefined) {
     checkServices(args.stack.services)
     await control.deployStack({ ...args, dryRun: true })

@@ -24,7 +24,7 @@ import { currentRevision } from '../manager/policy/revisions.js'
 import type { View } from '../store/store.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { ManagerReader } from './backend.js'
-import type { Plain, RouteContext, WithId } from './context.js'
+import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
 import { countManagers, type ManagerCount } from './manager-count.js'
 import { mixedVersionsText, nodeVersions } from './node-versions.js'
@@ -32,13 +32,14 @@ import type { SiteResponse } from './schema/sites.js'
 import { statusOperations as operations } from './schema/status.js'
 import { cronStateOf } from './services/cron.js'
 import { revisionEntries } from './services/revision-entries.js'
+import { serve } from './serve.js'
 
 /** Workers never load this code. */
 const loadProblems = () => import('../manager/problems/index.js')
 
 /** The routes behind `skep status`. They work on any manager, and the status itself even without a leader. */
 export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContext): void {
-  app.get<Plain>('/skep/v1/status', { schema: operations.status }, async ({ access, query }, reply) => {
+  serve(app, operations.status, async ({ access, query }, reply) => {
     const { manager, hasLeader } = await lastKnown(access)
     const { view } = manager
     const { name = '' } = query
@@ -108,22 +109,18 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
       versions,
     })
   })
-  app.post<WithId>(
-    '/skep/v1/problems/:id/acknowledge',
-    { schema: operations.acknowledge },
-    async ({ access, params: { id } }, reply) => {
-      const manager = await access.manager()
-      const { findProblems } = await loadProblems()
-      const { open, acknowledged } = findProblems(problemFacts(env, manager, true))
-      const problem = [...open, ...acknowledged].find((other) => other.id === id)
-      if (problem === undefined) {
-        throw new SwarmError('NotFound', `problem ${id} not found: 'skep status' lists the current problems`)
-      }
-      const { kind, text, advice, services } = problem
-      await manager.control.acknowledgeProblem({ id, services })
-      return sendJson(reply, { id, kind, text, advice, services })
-    },
-  )
+  serve(app, operations.acknowledge, async ({ access, params: { id } }, reply) => {
+    const manager = await access.manager()
+    const { findProblems } = await loadProblems()
+    const { open, acknowledged } = findProblems(problemFacts(env, manager, true))
+    const problem = [...open, ...acknowledged].find((other) => other.id === id)
+    if (problem === undefined) {
+      throw new SwarmError('NotFound', `problem ${id} not found: 'skep status' lists the current problems`)
+    }
+    const { kind, text, advice, services } = problem
+    await manager.control.acknowledgeProblem({ id, services })
+    return sendJson(reply, { id, kind, text, advice, services })
+  })
 }
 
 export function problemFacts(

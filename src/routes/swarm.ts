@@ -1,72 +1,55 @@
 import type { FastifyInstance } from 'fastify'
 import { formatUnlockKey } from '../ca/index.js'
 import { existingCluster } from '../model/cluster-of.js'
-import type {
-  SwarmInitRequest,
-  SwarmJoinRequest,
-  SwarmSpec,
-  SwarmUnlockRequest,
-} from '../model/spec/index.js'
-import type { Plain, RouteContext } from './context.js'
+import type { RouteContext } from './context.js'
 import { toSwarm } from './convert/swarm.js'
 import { gateSwarmInit } from './decode/gates.js'
 import { sendJson, sendNothing } from './http/response.js'
 import { lenientBoolean, objectVersion, rotateFlag } from './http/query.js'
 import { swarmOperations as operations } from './schema/swarm.js'
+import { serve } from './serve.js'
 
 /** Behaviour: moby daemon/server/router/swarm, daemon/cluster/swarm.go. */
 export function swarmRoutes(app: FastifyInstance, { backend: { swarm }, events }: RouteContext): void {
-  app.get('/swarm', { schema: operations.inspect }, async (_request, reply) => {
+  serve(app, operations.inspect, async (_request, reply) => {
     const manager = await swarm.manager()
     return sendJson(reply, toSwarm(existingCluster(manager.view), manager))
   })
 
-  app.post<{ Body: SwarmInitRequest }>(
-    '/swarm/init',
-    { schema: operations.init },
-    async ({ body, apiVersion }, reply) => {
-      const nodeId = await swarm.init(gateSwarmInit(body, apiVersion))
-      events.attach()
-      return sendJson(reply, nodeId)
-    },
-  )
+  serve(app, operations.init, async ({ body, apiVersion }, reply) => {
+    const nodeId = await swarm.init(gateSwarmInit(body, apiVersion))
+    events.attach()
+    return sendJson(reply, nodeId)
+  })
 
-  app.post<{ Body: SwarmJoinRequest }>(
-    '/swarm/join',
-    { schema: operations.join },
-    async ({ body }, reply) => {
-      await swarm.join(body)
-      events.attach()
-      return sendNothing(reply)
-    },
-  )
+  serve(app, operations.join, async ({ body }, reply) => {
+    await swarm.join(body)
+    events.attach()
+    return sendNothing(reply)
+  })
 
-  app.post<Plain>('/swarm/leave', { schema: operations.leave }, async ({ query }, reply) => {
+  serve(app, operations.leave, async ({ query }, reply) => {
     await swarm.leave(lenientBoolean(query, 'force'))
     return sendNothing(reply)
   })
 
-  app.post<Plain & { Body: SwarmSpec }>(
-    '/swarm/update',
-    { schema: operations.update },
-    async ({ access, query, body }, reply) => {
-      const version = objectVersion(query, 'swarm')
-      const rotateWorkerToken = rotateFlag(query, 'rotateWorkerToken')
-      const rotateManagerToken = rotateFlag(query, 'rotateManagerToken')
-      const rotateManagerUnlockKey = rotateFlag(query, 'rotateManagerUnlockKey')
-      const { control } = await access.manager()
-      await control.updateSwarm({
-        version,
-        spec: body,
-        rotateWorkerToken,
-        rotateManagerToken,
-        rotateManagerUnlockKey,
-      })
-      return sendNothing(reply)
-    },
-  )
+  serve(app, operations.update, async ({ access, query, body }, reply) => {
+    const version = objectVersion(query, 'swarm')
+    const rotateWorkerToken = rotateFlag(query, 'rotateWorkerToken')
+    const rotateManagerToken = rotateFlag(query, 'rotateManagerToken')
+    const rotateManagerUnlockKey = rotateFlag(query, 'rotateManagerUnlockKey')
+    const { control } = await access.manager()
+    await control.updateSwarm({
+      version,
+      spec: body,
+      rotateWorkerToken,
+      rotateManagerToken,
+      rotateManagerUnlockKey,
+    })
+    return sendNothing(reply)
+  })
 
-  app.get('/swarm/unlockkey', { schema: operations.unlockKey }, async (_request, reply) => {
+  serve(app, operations.unlockKey, async (_request, reply) => {
     const { view } = await swarm.manager()
     const { unlockKey } = existingCluster(view)
     return sendJson(reply, {
@@ -74,13 +57,9 @@ export function swarmRoutes(app: FastifyInstance, { backend: { swarm }, events }
     })
   })
 
-  app.post<{ Body: SwarmUnlockRequest }>(
-    '/swarm/unlock',
-    { schema: operations.unlock },
-    async ({ body }, reply) => {
-      await swarm.unlock(body.UnlockKey ?? '')
-      events.attach()
-      return sendNothing(reply)
-    },
-  )
+  serve(app, operations.unlock, async ({ body }, reply) => {
+    await swarm.unlock(body.UnlockKey ?? '')
+    events.attach()
+    return sendNothing(reply)
+  })
 }

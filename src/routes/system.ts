@@ -5,31 +5,30 @@ import { brakeWarnings } from '../model/brake.js'
 import type { Backend, DaemonFacts, SwarmBackend } from './backend.js'
 import type { RouteContext } from './context.js'
 import { toClusterInfo, unknownCluster } from './convert/swarm.js'
-import { sendJson } from './http/response.js'
+import { sendUnchecked } from './http/response.js'
 import { contentOf, latestResponse } from './http/engine.js'
 import { maxApiVersion, minApiVersion } from './http/versions.js'
 import { systemOperations as operations } from './schema/system.js'
 import type { NodeStatus } from '../node/status.js'
+import { serve } from './serve.js'
 
 type Json = Readonly<Record<string, unknown>>
 
 /** `/_ping`, `/version`, `/info`. Behaviour: moby daemon/server/router/system. */
 export function systemRoutes(app: FastifyInstance, { backend }: RouteContext): void {
-  app.get('/_ping', { schema: operations.ping }, (_request, reply) =>
-    pingHeaders(backend, reply).send(Buffer.from('OK')),
-  )
+  serve(app, operations.ping, (_request, reply) => pingHeaders(backend, reply).send(Buffer.from('OK')))
 
-  app.head('/_ping', { schema: operations.pingHead }, (_request, reply) => {
+  serve(app, operations.pingHead, (_request, reply) => {
     reply.raw.setHeader('Content-Length', '0')
     return pingHeaders(backend, reply).send()
   })
 
-  app.get('/version', { schema: operations.version }, async ({ access }, reply) =>
-    sendJson(reply, await version(backend, access.role !== 'discover')),
+  serve(app, operations.version, async ({ access }, reply) =>
+    sendUnchecked(reply, await version(backend, access.role !== 'discover')),
   )
 
-  app.get('/info', { schema: operations.info }, async ({ access }, reply) =>
-    sendJson(reply, access.restriction === undefined ? await info(backend) : restrictedInfo(backend)),
+  serve(app, operations.info, async ({ access }, reply) =>
+    sendUnchecked(reply, access.restriction === undefined ? await info(backend) : restrictedInfo(backend)),
   )
 }
 

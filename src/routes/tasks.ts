@@ -7,7 +7,7 @@ import type { ServiceSpec } from '../model/spec/index.js'
 import { parseTaskState } from '../model/task-state.js'
 import { isTaskDirty } from '../manager/orchestrator/dirty.js'
 import type { View } from '../store/store.js'
-import type { Plain, RouteContext, WithId } from './context.js'
+import type { RouteContext } from './context.js'
 import { encodeTask } from './convert/task.js'
 import { sendList, sendObject } from './http/response.js'
 import { Filters } from '../model/filters.js'
@@ -15,6 +15,7 @@ import { WholeLists } from './http/whole-list.js'
 import { taskStates } from './schema/objects.js'
 import { taskOperations as operations } from './schema/tasks.js'
 import { streamLogs } from './services/logs.js'
+import { serve } from './serve.js'
 
 const filterKeys = ['_up-to-date', 'desired-state', 'id', 'label', 'name', 'node', 'runtime', 'service']
 
@@ -22,7 +23,7 @@ const filterKeys = ['_up-to-date', 'desired-state', 'id', 'label', 'name', 'node
 export function taskRoutes(app: FastifyInstance, context: RouteContext): void {
   const wholeLists = new WholeLists()
 
-  app.get<Plain>('/tasks', { schema: operations.list }, async (request, reply) => {
+  serve(app, operations.list, async (request, reply) => {
     const { view } = await request.access.read()
     const filters = Filters.parse(request.query, filterKeys)
     if (filters.isEmpty) {
@@ -38,12 +39,12 @@ export function taskRoutes(app: FastifyInstance, context: RouteContext): void {
     return sendList(reply, selectTasks(view, filters, labelsOf), encoder(view))
   })
 
-  app.get<WithId>('/tasks/:id', { schema: operations.inspect }, async ({ access, params }, reply) => {
+  serve(app, operations.inspect, async ({ access, params }, reply) => {
     const { view } = await access.manager()
     return sendObject(reply, findTask(view, params.id), encoder(view))
   })
 
-  app.get<WithId>('/tasks/:id/logs', { schema: operations.logs }, (request, reply) =>
+  serve(app, operations.logs, (request, reply) =>
     streamLogs(context, request, reply, (view) => ({ task: findTask(view, request.params.id) })),
   )
 }

@@ -10,15 +10,18 @@ import { checkVersionRange, splitVersion } from './http/versions.js'
 import type { LocalExecs } from './local-execs.js'
 import type { RemoteContainers } from './remote/remote-containers.js'
 import { webSocketRouteOf, type WebSockets } from './web-sockets.js'
+import { pathPattern, splitRoute } from './schema/route-name.js'
+import { undefinedRoute } from './access/roles.js'
+import { relayedRoutes } from './schema/engine/routes.js'
 
 /** The engine's routes on which a client may hijack the connection. */
-const upgradable = Object.entries({
-  '/containers/*': /^\/containers\/[^/]+\/attach\/ws$/,
-  '/containers/:id/attach': /^\/containers\/[^/]+\/attach$/,
-  '/exec/:id/start': /^\/exec\/[^/]+\/start$/,
-  '/session': /^\/session$/,
-  '/grpc': /^\/grpc$/,
-})
+const upgradable = [
+  { route: 'GET /containers/{id}/attach/ws', role: 'admin' } as const,
+  relayedRoutes.attach,
+  relayedRoutes.startExec,
+  relayedRoutes.session,
+  relayedRoutes.grpc,
+].map((definition) => ({ definition, pattern: pathPattern(definition.route) }))
 
 interface UpgradeContext {
   readonly engine: HostEngine
@@ -69,17 +72,18 @@ async function prepare(
   const [pathname = ''] = path.split('?')
   const webSocketRoute = webSocketRouteOf(request, pathname)
   if (webSocketRoute !== undefined) {
-    const access = await entrance.enter(request, `WS ${webSocketRoute}`)
+    const access = await entrance.enter(request, webSocketRoute)
     return () => webSockets.accept(access, request, socket, head, path)
   }
-  const [route] = upgradable.find(([, pattern]) => pattern.test(pathname)) ?? []
-  if (route === undefined) return undefined
+  const { definition } = upgradable.find(({ pattern }) => pattern.test(pathname)) ?? {}
+  if (definition === undefined) return undefined
+  const [method] = splitRoute(definition.route)
   checkVersionRange(version)
-  const access = await entrance.enter(request, `${request.method} ${route}`)
+  const access = await entrance.enter(request, request.method === method ? definition : undefinedRoute)
   const call = remote.find(access, request.method ?? '', path)
   if (call !== undefined) remote.mustBeAllowed(call)
   // An exec got its record when it was created.
-  if (route !== '/exec/:id/start') entrance.note(access, request, 'ok')
+  if (definition !== relayedRoutes.startExec) entrance.note(access, request, 'ok')
   if (call !== undefined) return () => remote.upgrade(call, request, socket, head, version)
   await execs.admit(path, socket)
   return () => engine.upgrade(request, socket, head, path, version)

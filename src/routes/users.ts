@@ -5,78 +5,66 @@ import { existingCluster } from '../model/cluster-of.js'
 import { badRequest } from '../model/errors.js'
 import { readLabel } from '../model/labels/index.js'
 import type { AuditRecord, User } from '../model/objects.js'
-import type { Spec } from '../model/spec/index.js'
 import { formatTime } from '../model/time.js'
 import { loginCallerName } from '../model/access.js'
 import { oldestFirst } from '../model/audit.js'
 import type { View } from '../store/store.js'
 import type { RequestAccess } from './access/request-access.js'
-import type { Plain, RouteContext, WithId } from './context.js'
-import { wholeNumber } from './http/query.js'
+import type { RouteContext } from './context.js'
 import { sendJson, sendList, sendNothing } from './http/response.js'
 import { listVolumes } from './local-volumes/list.js'
-import {
-  accessOperations as operations,
-  type AuditResponse,
-  type GrantRequestSchema,
-  type UserRequestSchema,
-  type UserResponse,
-} from './schema/access.js'
+import { accessOperations as operations, type AuditResponse, type UserResponse } from './schema/access.js'
 import { stackContents } from './stack-contents.js'
+import { serve } from './serve.js'
 
 const defaultAuditLimit = 100
 
 /** The routes behind `skep user`, `skep grant` and `skep audit`. */
 export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
-  app.get('/skep/v1/whoami', { schema: operations.whoami }, ({ access }, reply) => {
+  serve(app, operations.whoami, ({ access }, reply) => {
     const { name, fingerprint } = access.caller
     const user = fingerprint === undefined ? undefined : access.localManager()?.view.users.get(name)
     return sendJson(reply, user === undefined ? { name, role: 'admin', stacks: [] } : toUser(user))
   })
 
-  app.get('/skep/v1/users', { schema: operations.users }, async ({ access }, reply) =>
+  serve(app, operations.users, async ({ access }, reply) =>
     sendJson(reply, (await access.manager()).view.users.list().map(toUser)),
   )
 
-  app.post<{ Body: Spec<typeof UserRequestSchema> }>(
-    '/skep/v1/users',
-    { schema: operations.add },
-    async ({ access, body }, reply) => {
-      const { name = '', stacks = [], lifetimeSeconds = 0, csr: csrPem = '', replace = false } = body
-      const role = userRoles.find((known) => known === body.role)
-      if (role === undefined)
-        throw badRequest(`invalid role "${body.role ?? ''}": want ${userRoles.join(', ')}`)
-      const { view, control } = await access.manager()
-      // This can be slow, so it comes first: a client that gave up later would lose the credential.
-      const inherited = await contentsOf(
-        access,
-        view,
-        stacks.filter((stack) => !view.users.get(name)?.stacks.includes(stack)),
-      )
-      const { stackNeeds } = await import('../manager/access/needs.js')
-      const needs = role === 'deploy' ? stacks.map((stack) => stackNeeds(view, stack)) : []
-      const lifetimeMs = lifetimeSeconds * 1000
-      const added = await control.addUser({ name, role, stacks, lifetimeMs, csrPem, replace })
-      const user = toUser({ id: name, role, stacks, expiresAtMs: added.expiresAtMs })
-      const host = portAddress(view, swarm.status().nodeAddr)
-      return sendJson(
-        reply,
-        { user, certificate: added.certificatePem, ca: added.caPem, host, needs, ...inherited },
-        201,
-      )
-    },
-  )
+  serve(app, operations.add, async ({ access, body }, reply) => {
+    const { name = '', stacks = [], lifetimeSeconds = 0, csr: csrPem = '', replace = false } = body
+    const role = userRoles.find((known) => known === body.role)
+    if (role === undefined)
+      throw badRequest(`invalid role "${body.role ?? ''}": want ${userRoles.join(', ')}`)
+    const { view, control } = await access.manager()
+    // This can be slow, so it comes first: a client that gave up later would lose the credential.
+    const inherited = await contentsOf(
+      access,
+      view,
+      stacks.filter((stack) => !view.users.get(name)?.stacks.includes(stack)),
+    )
+    const { stackNeeds } = await import('../manager/access/needs.js')
+    const needs = role === 'deploy' ? stacks.map((stack) => stackNeeds(view, stack)) : []
+    const lifetimeMs = lifetimeSeconds * 1000
+    const added = await control.addUser({ name, role, stacks, lifetimeMs, csrPem, replace })
+    const user = toUser({ id: name, role, stacks, expiresAtMs: added.expiresAtMs })
+    const host = portAddress(view, swarm.status().nodeAddr)
+    return sendJson(reply, {
+      user,
+      certificate: added.certificatePem,
+      ca: added.caPem,
+      host,
+      needs,
+      ...inherited,
+    })
+  })
 
-  app.delete<WithId>(
-    '/skep/v1/users/:id',
-    { schema: operations.remove },
-    async ({ access, params }, reply) => {
-      await (await access.manager()).control.removeUser({ name: params.id })
-      return sendNothing(reply, 204)
-    },
-  )
+  serve(app, operations.remove, async ({ access, params }, reply) => {
+    await (await access.manager()).control.removeUser({ name: params.id })
+    return sendNothing(reply)
+  })
 
-  app.get('/skep/v1/grants', { schema: operations.grants }, async ({ access }, reply) => {
+  serve(app, operations.grants, async ({ access }, reply) => {
     const stacks = (await access.manager()).view.stacks.list().filter(({ grants }) => grants.length > 0)
     return sendJson(
       reply,
@@ -84,18 +72,18 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
     )
   })
 
-  app.post<WithId & { Body: Spec<typeof GrantRequestSchema> }>(
-    '/skep/v1/stacks/:id/grants',
-    { schema: operations.grant },
+  serve(
+    app,
+    operations.grant,
     async ({ access, params: { id: stack }, body: { add = [], remove = [] } }, reply) => {
       const { control } = await access.manager()
       return sendJson(reply, { stack, ...(await control.changeGrants({ stack, add, remove })) })
     },
   )
 
-  app.get<Plain>('/skep/v1/audit', { schema: operations.audit }, async ({ access, query }, reply) => {
+  serve(app, operations.audit, async ({ access, query }, reply) => {
     const { stack = '', user = '' } = query
-    const limit = wholeNumber(query, 'limit') ?? defaultAuditLimit
+    const limit = query.limit ?? defaultAuditLimit
     const records = (await access.manager()).view.audit
       .unsorted()
       .filter(

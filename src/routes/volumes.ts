@@ -3,27 +3,24 @@ import { findVolume } from '../manager/control/lookup.js'
 import { isOlderThan } from '../model/api-version.js'
 import { SwarmError } from '../model/errors.js'
 import type { Volume } from '../model/objects.js'
-import type { VolumeCreateOptions, VolumeUpdateOptions } from '../model/spec/index.js'
 import type { View } from '../store/store.js'
 import type { Backend } from './backend.js'
-import type { Plain, RouteContext } from './context.js'
+import type { RouteContext } from './context.js'
 import { toVolume } from './convert/volume.js'
 import { handOver } from './engine.js'
-import { sendJson, sendNothing } from './http/response.js'
+import { sendJson, sendNothing, sendUnchecked } from './http/response.js'
 import { contentOf, latestResponse, relay } from './http/engine.js'
 import { Filters } from '../model/filters.js'
 import { lenientBoolean, objectVersion } from './http/query.js'
 import { volumeOperations as operations } from './schema/volumes.js'
 import { viewIfManager } from './view-if-manager.js'
+import { serve, type RequestOf } from './serve.js'
 
-interface WithPath extends Plain {
-  /** A wildcard, because volume names may contain slashes. */
-  Params: { '*': string }
-}
+type VolumeRequest = Pick<RequestOf<typeof operations.inspect>, 'url' | 'params' | 'apiVersion'>
 
 const engineDownWarning = 'the container engine does not answer: its own volumes are missing'
 /** The first API version that supports cluster volumes. */
-const since = '1.42'
+const { since } = operations.update
 /** The list filters that apply to cluster volumes. A cluster volume is dangling if no service mounts it. */
 const filterKeys = ['dangling', 'driver', 'label', 'name']
 
@@ -34,9 +31,9 @@ const filterKeys = ['dangling', 'driver', 'label', 'name']
  */
 export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): void {
   const { engine, swarm } = backend
-  app.get<Plain>(
-    '/volumes',
-    { schema: operations.list, onRequest: unless(({ volumes }) => volumes.size > 0) },
+  serve(
+    app,
+    operations.list,
     async ({ access, url, query }, reply) => {
       const askEngine = async () => {
         const latest = await latestResponse(engine, url)
@@ -47,27 +44,29 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
       }
       const { view } = await access.manager()
       const shared = selectVolumes(view, Filters.parse(query, filterKeys)).map(toVolume)
-      return sendJson(reply, { ...local, Volumes: [...(local.Volumes ?? []), ...shared] })
+      return sendUnchecked(reply, { ...local, Volumes: [...(local.Volumes ?? []), ...shared] })
     },
+    unless(({ volumes }) => volumes.size > 0),
   )
 
-  app.get<WithPath>(
-    '/volumes/*',
-    { schema: operations.inspect, onRequest: unless(isShared) },
+  serve(
+    app,
+    operations.inspect,
     async ({ access, url, params }, reply) => {
       const response = access.restriction === undefined ? await latestResponse(engine, url) : undefined
       if (response !== undefined && response.status !== 404) return relay(reply, response)
       const { view } = await access.manager()
-      return sendJson(reply, toVolume(findVolume(view, params['*'])))
+      return sendJson(reply, toVolume(findVolume(view, params.id)))
     },
+    unless<FastifyRequest & VolumeRequest>(isShared),
   )
 
   createRoute(app, backend)
   updateRoute(app, backend)
 
-  app.delete<WithPath>(
-    '/volumes/*',
-    { schema: operations.remove, onRequest: unless(isShared, removeLocal) },
+  serve(
+    app,
+    operations.remove,
     async (request, reply) => {
       const { access, url, query, params } = request
       const force = lenientBoolean(query, 'force')
@@ -77,15 +76,16 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
       const { status } = await engine.ask(path)
       if (status !== 404) return removeLocal(request, reply)
       const { control } = await access.manager()
-      await control.removeVolume({ id: params['*'], force })
-      return sendNothing(reply, 204)
+      await control.removeVolume({ id: params.id, force })
+      return sendNothing(reply)
     },
+    unless<FastifyRequest & VolumeRequest>(isShared, removeLocal),
   )
 
   /** Removes a volume of the engine. In a swarm, that is the user's word that its data is no longer needed. */
-  async function removeLocal({ url, params, apiVersion }: FastifyRequest, reply: FastifyReply) {
+  async function removeLocal({ url, params, apiVersion }: VolumeRequest, reply: FastifyReply) {
     const response = await engine.call({ method: 'DELETE', path: url, apiVersion })
-    if (response.status === 204) await swarm.removals?.note((params as WithPath['Params'])['*'])
+    if (response.status === 204) await swarm.removals?.note(params.id)
     return relay(reply, response)
   }
 
@@ -94,8 +94,11 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
    * cluster volume (as decided by `concerns`) continue to our own handler instead.
    * @param inSwarm answers in place of the proxy, on a node of a swarm.
    */
-  function unless(concerns: (view: View, request: FastifyRequest) => boolean, inSwarm?: typeof removeLocal) {
-    return async (request: FastifyRequest, reply: FastifyReply) => {
+  function unless<Request extends FastifyRequest>(
+    concerns: (view: View, request: Request) => boolean,
+    inSwarm?: (request: Request, reply: FastifyReply) => Promise<unknown>,
+  ) {
+    return async (request: Request, reply: FastifyReply) => {
       if (request.access.restriction !== undefined) return
       const view = await viewFor(request)
       if (view !== undefined && concerns(view, request)) return
@@ -112,51 +115,43 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
 }
 
 function createRoute(app: FastifyInstance, { engine }: Backend): void {
-  app.post<{ Body: VolumeCreateOptions }>(
-    '/volumes/create',
-    { schema: operations.create },
-    async ({ access, body, rawBody, apiVersion }, reply) => {
-      if (body.ClusterVolumeSpec === undefined || isOlderThan(apiVersion, since)) {
-        const forwarded: unknown = JSON.parse(rawBody?.toString() || '{}')
-        return relay(reply, await engine.call({ method: 'POST', path: '/volumes/create', body: forwarded }))
-      }
-      const { control } = await access.manager()
-      const { id } = await control.createVolume({ options: body })
-      // Fetch a fresh view of the store, so that it includes the volume we just created.
-      const { view } = await access.manager()
-      return sendJson(reply, toVolume(findVolume(view, id)), 201)
-    },
-  )
+  serve(app, operations.create, async ({ access, body, rawBody, apiVersion }, reply) => {
+    if (body.ClusterVolumeSpec === undefined || isOlderThan(apiVersion, since)) {
+      const forwarded: unknown = JSON.parse(rawBody?.toString() || '{}')
+      return relay(reply, await engine.call({ method: 'POST', path: '/volumes/create', body: forwarded }))
+    }
+    const { control } = await access.manager()
+    const { id } = await control.createVolume({ options: body })
+    // Fetch a fresh view of the store, so that it includes the volume we just created.
+    const { view } = await access.manager()
+    return sendJson(reply, toVolume(findVolume(view, id)))
+  })
 }
 
 function updateRoute(app: FastifyInstance, { swarm }: Backend): void {
-  app.put<WithPath & { Body: VolumeUpdateOptions }>(
-    '/volumes/*',
-    { schema: operations.update, config: { since } },
-    async ({ access, params, query, body }, reply) => {
-      if (!swarm.status().controlAvailable) {
-        throw new SwarmError(
-          'Unavailable',
-          'volume update only valid for cluster volumes, but swarm is unavailable',
-        )
-      }
-      const version = objectVersion(query, 'swarm object')
-      const { control } = await access.manager()
-      const availability = body.Spec?.Availability
-      await control.updateVolume({
-        id: params['*'],
-        version,
-        ...(availability !== undefined && availability !== '' && { availability }),
-      })
-      return sendNothing(reply)
-    },
-  )
+  serve(app, operations.update, async ({ access, params, query, body }, reply) => {
+    if (!swarm.status().controlAvailable) {
+      throw new SwarmError(
+        'Unavailable',
+        'volume update only valid for cluster volumes, but swarm is unavailable',
+      )
+    }
+    const version = objectVersion(query, 'swarm object')
+    const { control } = await access.manager()
+    const availability = body.Spec?.Availability
+    await control.updateVolume({
+      id: params.id,
+      version,
+      ...(availability !== undefined && availability !== '' && { availability }),
+    })
+    return sendNothing(reply)
+  })
 }
 
 /** True if the volume name or ID in the URL matches at least one cluster volume. */
-function isShared(view: View, { params }: FastifyRequest): boolean {
+function isShared(view: View, { params }: VolumeRequest): boolean {
   try {
-    return findVolume(view, (params as WithPath['Params'])['*']) !== undefined
+    return findVolume(view, params.id) !== undefined
   } catch (error) {
     if (!(error instanceof SwarmError)) throw error
     return error.code !== 'NotFound'

@@ -10,18 +10,25 @@ import type { Entrance } from './access/entrance.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { BrowserGuard } from './http/browsers.js'
 import { httpStatus } from './http/errors.js'
-import { parseQuery } from './http/query.js'
-import { prepareWatch, watchPath } from './watch/index.js'
+import { prepareWatch } from './watch/index.js'
+import { pathPattern } from './schema/route-name.js'
+import { execSocket, watchOperation } from './schema/watch.js'
+import { decodeQuery } from './decode/strict.js'
+import type { RouteDefinition } from './schema/operation.js'
 
-const execPath = /^\/skep\/v1\/exec\/([0-9a-f]+)\/ws$/
+const execPath = pathPattern(execSocket.route, '[0-9a-f]+')
+const watchPath = pathPattern(watchOperation.route)
 /** Limits for incoming WebSocket messages, which carry typed or pasted terminal input. */
 const messageLimits = { maxPayload: 1024 * 1024, maxFragments: 256 }
 
 /** Returns the route of a request for one of Skep's WebSockets, or undefined for any other request. */
-export function webSocketRouteOf({ headers }: IncomingMessage, pathname: string): string | undefined {
+export function webSocketRouteOf(
+  { headers }: IncomingMessage,
+  pathname: string,
+): RouteDefinition | undefined {
   if (headers.upgrade?.toLowerCase() !== 'websocket') return undefined
-  if (execPath.test(pathname)) return '/skep/v1/exec/:id/ws'
-  return pathname === watchPath ? watchPath : undefined
+  if (execPath.test(pathname)) return execSocket
+  return watchPath.test(pathname) ? watchOperation : undefined
 }
 
 /** Serves watch and exec streams over WebSockets, because browsers cannot hijack an HTTP connection. */
@@ -42,11 +49,11 @@ export class WebSockets {
 
   /** Serves a request that has a `webSocketRouteOf`. `path` has no version prefix. */
   accept(access: RequestAccess, request: IncomingMessage, socket: Duplex, head: Buffer, path: string): void {
-    const [pathname = '', search = ''] = path.split('?')
+    const [pathname = ''] = path.split('?')
     const [, execId] = execPath.exec(pathname) ?? []
     const serving =
       execId === undefined
-        ? prepareWatch(this.#env, access, parseQuery(search)).then(sendLines)
+        ? this.#watch(access, path)
         : Promise.resolve((opened: WebSocket) => this.#attachToExec(access, execId, opened))
     serving.then(
       (serve) => {
@@ -65,6 +72,10 @@ export class WebSockets {
 
   close(): void {
     for (const socket of this.#sockets.clients) socket.terminate()
+  }
+
+  async #watch(access: RequestAccess, path: string) {
+    return sendLines(await prepareWatch(this.#env, access, decodeQuery(watchOperation, path).since))
   }
 
   /**

@@ -7,7 +7,6 @@ import { finished } from 'node:stream'
 import { test } from 'node:test'
 import { WebSocket } from 'ws'
 import { stackLabel } from '../../src/model/stack.js'
-import { operationsByRole } from '../../src/routes/access/roles.js'
 import type { AuditResponse } from '../../src/routes/schema/access.js'
 import { TestBrowser } from '../lib/browser.js'
 import { TestCluster } from '../lib/cluster.js'
@@ -18,6 +17,7 @@ import { skep } from '../lib/skep-cli.js'
 import { startUi } from '../lib/ui-process.js'
 import { addUser, callAs, callAsRoot, ok, openAs } from '../lib/users.js'
 import { assertNoWayOut, createOtherStack, marker, shopService } from '../lib/ways-out.js'
+import { operationsByRole } from '../lib/served-routes.js'
 
 test('users on two managers with simulated engines', { skip: needs('cli') }, async (t) => {
   const cluster = await TestCluster.start(2, ['--ui', 'full'])

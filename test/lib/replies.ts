@@ -1,4 +1,4 @@
-import { routes } from '../../src/cli/api/routes.js'
+import { operations, type ApiRoute } from '../../src/routes/schema/index.js'
 import type { ResponseSpec } from '../../src/routes/schema/operation.js'
 
 interface Schema {
@@ -9,8 +9,10 @@ interface Schema {
 }
 
 /** Returns a reply that the CLI accepts for a route. Each required field that `given` lacks gets its zero value. */
-export function replyTo(route: keyof typeof routes, given: unknown): unknown {
-  const [response] = Object.values<ResponseSpec>(routes[route].definition.responses)
+export function replyTo(route: ApiRoute, given: unknown): unknown {
+  const [response] = Object.values<ResponseSpec>(
+    operations.find((known) => known.route === route)?.responses ?? {},
+  )
   return typeof response === 'object' ? filled(response.schema, given) : undefined
 }
 

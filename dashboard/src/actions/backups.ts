@@ -1,11 +1,9 @@
 import { argv } from '../../../src/model/shell.js'
-import { call, get } from '../api/http.js'
-import type { BackupList, BackupSnapshot, BackupState, RestorePlan } from '../api/types.js'
+import { call } from '../api/http.js'
+import type { BackupSnapshot, BackupState } from '../api/types.js'
 import { ownerOf, volumesText } from '../model/backups.js'
 import { dateText, listText } from '../model/format.js'
 import type { Action } from '../parts/dialog.js'
-
-const path = '/skep/v1/backups'
 
 /** Backs up all replicas of a service, or without one, everything. */
 export function backUp(service = ''): Action {
@@ -13,7 +11,7 @@ export function backUp(service = ''): Action {
     title: `Back up ${service || 'everything'} now`,
     verb: 'Back up',
     preview: async () => {
-      const { backups } = await get<BackupList>(path)
+      const { backups } = await call('GET /skep/v1/backups')
       const chosen = backups.filter((one) => one.mode !== undefined && ['', ownerOf(one)].includes(service))
       const present = chosen.filter(({ lost }) => lost.length === 0)
       const missing = chosen.filter(({ lost }) => lost.length > 0)
@@ -33,7 +31,7 @@ export function backUp(service = ''): Action {
       }
     },
     command: () => argv('skep backup now', ...(service === '' ? [] : [service])),
-    run: () => call('POST', `${path}/run?name=${encodeURIComponent(service)}`),
+    run: () => call('POST /skep/v1/backups/run', { query: { name: service } }),
     done: 'The backup is about to start.',
   }
 }
@@ -45,10 +43,9 @@ export function restore({ name: replica, saved: names }: BackupState, { time: at
     verb: 'Replace the data',
     isDangerous: true,
     preview: async () => {
-      const { volumes, hostname, restoredFrom, stops, warnings } = await call<RestorePlan>(
-        'POST',
-        `${path}/restore-plan`,
-        request,
+      const { volumes, hostname, restoredFrom, stops, warnings } = await call(
+        'POST /skep/v1/backups/restore-plan',
+        { json: request },
       )
       return {
         notes: [
@@ -62,7 +59,7 @@ export function restore({ name: replica, saved: names }: BackupState, { time: at
       }
     },
     command: () => argv('skep volume restore', ...names, { '--replica': replica, '--at': at }),
-    run: () => call('POST', `${path}/restore-volumes`, request),
+    run: () => call('POST /skep/v1/backups/restore-volumes', { json: request }),
     done: 'The restore has started.',
   }
 }
@@ -77,6 +74,6 @@ export const takeOver: Action = {
     ],
   }),
   command: () => argv('skep backup take-over'),
-  run: () => call('POST', `${path}/take-over`),
+  run: () => call('POST /skep/v1/backups/take-over'),
   done: 'This swarm makes the backups from now on.',
 }

@@ -1,9 +1,9 @@
 import { ownValue } from '../../../src/env/own.js'
 import { argv, inline } from '../../../src/model/shell.js'
 import { hostname, nodeName, nodes, tasksByNode } from '../api/derived.js'
-import { call, get } from '../api/http.js'
+import { call } from '../api/http.js'
 import { swarm } from '../api/live.js'
-import type { DrainedTask, DrainPlan, Node } from '../api/types.js'
+import type { DrainedTask, Node } from '../api/types.js'
 import { count } from '../model/format.js'
 import { group } from '../model/group.js'
 import { isActive } from '../model/slots.js'
@@ -13,8 +13,12 @@ type Availability = 'active' | 'pause' | 'drain'
 
 /** Reads the node again before updating it, so that changes made while the dialog was open are kept. */
 async function update(id: string, change: (spec: Node['Spec']) => Partial<Node['Spec']>): Promise<void> {
-  const { Spec, Version } = await get<Node>(`/nodes/${id}`)
-  await call('POST', `/nodes/${id}/update?version=${Version.Index ?? 0}`, { ...Spec, ...change(Spec) })
+  const { Spec, Version } = await call('GET /nodes/{id}', { id })
+  await call('POST /nodes/{id}/update', {
+    id,
+    query: { version: Version.Index },
+    json: { ...Spec, ...change(Spec) },
+  })
 }
 
 const words: Readonly<Record<Availability, readonly [verb: string, done: string]>> = {
@@ -50,7 +54,7 @@ async function previewAvailability(node: Node, availability: Availability): Prom
       notes: [`${count(active.length, 'task')} will continue to run here. New tasks run on other nodes.`],
     }
   }
-  const { tasks } = await get<DrainPlan>(`/skep/v1/nodes/${node.ID}/drain-plan`)
+  const { tasks } = await call('GET /skep/v1/nodes/{id}/drain-plan', { id: node.ID })
   const isHarmless = ({ outcome }: DrainedTask) => outcome === 'move' || outcome === 'stop'
   const leavesData = tasks.some((task) => task.leavesData)
   return {
@@ -155,20 +159,11 @@ export function removeNode(node: Node, whenDone: () => void): Action {
         : { refusal: 'The node is a manager. Demote it first.' },
     command: () => argv('docker node rm', name),
     run: async () => {
-      await call('DELETE', `/nodes/${node.ID}`)
+      await call('DELETE /nodes/{id}', { id: node.ID })
       whenDone()
     },
     done: `${name} is removed.`,
   }
-}
-
-interface Rebalance {
-  readonly moves: readonly {
-    readonly taskName: string
-    readonly fromNodeId: string
-    readonly toNodeId: string
-  }[]
-  readonly obstacles: readonly { readonly serviceName: string; readonly text: string }[]
 }
 
 const listedMoves = 12
@@ -177,7 +172,7 @@ export const rebalance: Action = {
   title: 'Rebalance the swarm',
   verb: 'Move tasks',
   preview: async () => {
-    const { moves, obstacles } = await call<Rebalance>('POST', '/skep/v1/rebalance?dryRun=true')
+    const { moves, obstacles } = await call('POST /skep/v1/rebalance', { query: { dryRun: true } })
     if (moves.length === 0)
       return {
         refusal:
@@ -198,6 +193,6 @@ export const rebalance: Action = {
     }
   },
   command: () => argv('skep rebalance'),
-  run: () => call('POST', '/skep/v1/rebalance'),
+  run: () => call('POST /skep/v1/rebalance'),
   done: 'Tasks are moving.',
 }

@@ -19,7 +19,7 @@ export function removeObject(
         : { refusal: `It is in use by ${users.join(', ')}.` },
     command: () => argv(`docker ${kind} rm`, name),
     run: async () => {
-      await call('DELETE', `/${kind}s/${encodeURIComponent(id)}`)
+      await call(`DELETE /${kind}s/{id}`, { id })
       whenDone()
     },
     done: `${name} is removed.`,

@@ -2,20 +2,20 @@ import { argv } from '../../../src/model/shell.js'
 import { specChanges } from '../../../src/routes/services/spec-changes.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { serviceName } from '../api/derived.js'
-import { call, get } from '../api/http.js'
+import { call } from '../api/http.js'
 import { refreshStatus } from '../api/live.js'
-import type { History, Service } from '../api/types.js'
+import type { Service } from '../api/types.js'
 import { count } from '../model/format.js'
 import type { Action } from '../parts/dialog.js'
 
 /** Reads the service again before updating it, so that changes made while the dialog was open are kept. */
 async function update(id: string, change: (spec: ServiceSpec) => ServiceSpec): Promise<void> {
-  const { Spec, Version } = await get<Service>(`/services/${id}`)
-  await call(
-    'POST',
-    `/services/${id}/update?version=${Version.Index ?? 0}&registryAuthFrom=spec`,
-    change(Spec),
-  )
+  const { Spec, Version } = await call('GET /services/{id}', { id })
+  await call('POST /services/{id}/update', {
+    id,
+    query: { version: Version.Index, registryAuthFrom: 'spec' },
+    json: change(Spec),
+  })
   refreshStatus()
 }
 
@@ -140,7 +140,7 @@ export function rollBack(service: Service, revision: number): Action {
     title: `Go back to revision ${revision} of ${name}`,
     verb: 'Roll back',
     preview: async () => {
-      const { revisions } = await get<History>(`/skep/v1/services/${service.ID}/history`)
+      const { revisions } = await call('GET /skep/v1/services/{id}/history', { id: service.ID })
       const [now, wanted] = [revisions[0], revisions.find((one) => one.revision === revision)]
       return now && wanted
         ? { changes: specChanges(now.spec, wanted.spec) }
@@ -148,7 +148,7 @@ export function rollBack(service: Service, revision: number): Action {
     },
     command: () => argv('skep history', name, { '--rollback': String(revision) }),
     run: async () => {
-      await call('POST', `/skep/v1/services/${service.ID}/rollback?revision=${revision}`)
+      await call('POST /skep/v1/services/{id}/rollback', { id: service.ID, query: { revision } })
       refreshStatus()
     },
     done: `${name} goes back to revision ${revision}.`,
@@ -168,7 +168,7 @@ export function removeService(service: Service, tasks: number, whenDone: () => v
     }),
     command: () => argv('docker service rm', name),
     run: async () => {
-      await call('DELETE', `/services/${service.ID}`)
+      await call('DELETE /services/{id}', { id: service.ID })
       whenDone()
     },
     done: `${name} is removed.`,

@@ -1,18 +1,21 @@
 import { argv } from '../../../src/model/shell.js'
 import { call } from '../api/http.js'
-import type { Deployment, DeployPlan } from '../api/types.js'
+import type { Deployment } from '../api/types.js'
 import { user } from '../api/user.js'
 import { callerText } from '../model/users.js'
 import type { Action } from '../parts/dialog.js'
 
 /** Makes the calls of `skep history --rollback`. The daemon refuses the second if the stack has changed since the first. */
 export function rollBackStack(name: string, { deployment, state, stack }: Deployment): Action {
-  const path = `/skep/v1/stacks/${encodeURIComponent(name)}`
   return {
     title: `Roll ${name} back to deployment ${deployment}`,
     verb: 'Roll back',
     preview: async () => {
-      const plan = await call<DeployPlan>('POST', `${path}/plan?prune=true`, stack)
+      const plan = await call('POST /skep/v1/stacks/{id}/plan', {
+        id: name,
+        query: { prune: true },
+        json: stack,
+      })
       const objects = plan.changes.filter(({ action }) => action !== 'keep')
       if (objects.every(({ action }) => action === 'leave'))
         return { refusal: `${name} already runs as in this deployment.` }
@@ -29,12 +32,12 @@ export function rollBackStack(name: string, { deployment, state, stack }: Deploy
     },
     command: () => argv('skep history', name, { '--rollback': String(deployment) }),
     run: (_, { basis = '' }) => {
-      const query = new URLSearchParams({
-        prune: 'true',
+      const query = {
+        prune: true,
         basis,
         author: `${callerText(user.name)} (dashboard)`,
-      })
-      return call('POST', `${path}?${query}`, stack)
+      }
+      return call('POST /skep/v1/stacks/{id}', { id: name, query, json: stack })
     },
     done: `${name} goes back to deployment ${deployment}.`,
   }

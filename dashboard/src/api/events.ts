@@ -6,12 +6,12 @@ export async function eventsSince(
   sinceMs: number,
   filters: Readonly<Record<string, readonly string[]>>,
 ): Promise<readonly SwarmEvent[]> {
-  const query = new URLSearchParams({
+  const query = {
     since: String(Math.floor(sinceMs / 1000)),
     until: String(Date.now() / 1000),
-    filters: JSON.stringify({ scope: ['swarm'], ...filters }),
-  })
-  const text = await (await open('GET', `/events?${query}`)).text()
+    filters: { scope: ['swarm'], ...filters },
+  }
+  const text = await (await open('GET /events', { query })).text()
   return text
     .split('\n')
     .filter(Boolean)

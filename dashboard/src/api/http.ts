@@ -1,3 +1,12 @@
+import type { AnswerOf, CallArguments, ApiRoute } from '../../../src/routes/schema/index.js'
+import { splitRoute, urlOf } from '../../../src/routes/schema/route-name.js'
+
+export interface Options {
+  /** Aborts the call, even while its response is being read. */
+  readonly signal?: AbortSignal
+}
+type AnyRequest = Options & { readonly query?: object; readonly json?: unknown }
+
 /** An error response from the daemon, with the daemon's message. */
 export class ApiError extends Error {
   override readonly name = 'ApiError'
@@ -22,8 +31,9 @@ function session(): string | null {
 }
 
 /** Opens a WebSocket to the public API, at the address that served this page. */
-export function openSocket(path: string): WebSocket {
-  const address = new URL(path, location.href)
+export function openSocket<R extends ApiRoute>(route: R, ...request: CallArguments<R>): WebSocket
+export function openSocket(route: ApiRoute, request?: AnyRequest): WebSocket {
+  const address = new URL(urlOf(route, request), location.href)
   address.protocol = address.protocol.replace('http', 'ws')
   const secret = session()
   return new WebSocket(address, secret === null ? [] : [sessionName, secret])
@@ -31,20 +41,16 @@ export function openSocket(path: string): WebSocket {
 
 /**
  * Calls the public API, at the address that served this page.
- * @param signal aborts the call, even while its response is being read.
  * @throws {ApiError}
  */
-export async function open(
-  method: string,
-  path: string,
-  body?: unknown,
-  signal?: AbortSignal,
-): Promise<Response> {
+export function open<R extends ApiRoute>(route: R, ...request: CallArguments<R, Options>): Promise<Response>
+export async function open(route: ApiRoute, request: AnyRequest = {}): Promise<Response> {
+  const { json: body, signal } = request
   const secret = session()
   let response: Response
   try {
-    response = await fetch(path, {
-      method,
+    response = await fetch(urlOf(route, request), {
+      method: splitRoute(route)[0],
       ...(signal !== undefined && { signal }),
       headers: {
         ...(secret !== null && { [sessionName]: secret }),
@@ -61,12 +67,13 @@ export async function open(
 }
 
 /** Calls the API and parses its JSON response. The type is not checked, because the API description guarantees it. */
-export async function call<T>(method: string, path: string, body?: unknown): Promise<T> {
-  const text = await (await open(method, path, body)).text()
-  return (text === '' ? undefined : JSON.parse(text)) as T
+export async function call<R extends ApiRoute>(
+  route: R,
+  ...request: CallArguments<R, Options>
+): Promise<AnswerOf<R>> {
+  const text = await (await open(route, ...request)).text()
+  return (text === '' ? undefined : JSON.parse(text)) as AnswerOf<R>
 }
-
-export const get = <T>(path: string): Promise<T> => call<T>('GET', path)
 
 function messageOf(text: string): string | undefined {
   try {

@@ -1,6 +1,6 @@
 import { batch, signal, type Signal } from '@preact/signals'
-import { ApiError, get, openSocket } from './http.js'
-import type { Kind, Objects, SwarmState, Volume, WatchMessage } from './types.js'
+import { ApiError, call, openSocket } from './http.js'
+import type { Kind, Objects, SwarmState, WatchMessage } from './types.js'
 
 /** The page's copy of all swarm objects, kept up to date over one WebSocket. */
 
@@ -44,7 +44,7 @@ let retryMs = 250
 let current: WebSocket | undefined
 
 export function connect(): void {
-  const socket = openSocket(`/skep/v1/watch${version === undefined ? '' : `?since=${version}`}`)
+  const socket = openSocket('GET /skep/v1/watch', { query: { since: version } })
   current = socket
   const isCurrent = () => socket === current
   let wasOpen = false
@@ -78,7 +78,7 @@ async function explainLoss(wasOpen: boolean): Promise<void> {
   if (state === 'live') connection.value = { state: 'lost', since: new Date() }
   if (wasOpen) return
   try {
-    await get<SwarmState>('/skep/v1/status')
+    await call('GET /skep/v1/status')
   } catch (error) {
     if (error instanceof ApiError && [401, 403].includes(error.status))
       connection.value = { state: 'denied', reason: error.message }
@@ -112,16 +112,16 @@ function replace(kind: Kind, table: ReadonlyMap<string, Objects[Kind]>): void {
 }
 
 async function listAll(isWanted: () => boolean): Promise<void> {
-  const byId = async <T extends { readonly ID: string }>(path: string) =>
-    new Map((await get<readonly T[]>(path)).map((object) => [object.ID, object]))
+  const byId = <T extends { readonly ID: string }>(objects: readonly T[]) =>
+    new Map(objects.map((object) => [object.ID, object]))
   const [node, service, task, secret, config, network, volume] = await Promise.all([
-    byId<Objects['node']>('/nodes'),
-    byId<Objects['service']>('/services'),
-    byId<Objects['task']>('/tasks'),
-    byId<Objects['secret']>('/secrets'),
-    byId<Objects['config']>('/configs'),
-    get<readonly Objects['network'][]>(`/networks?filters=${encodeURIComponent('{"scope":["swarm"]}')}`),
-    get<{ readonly Volumes: readonly Volume[] | null }>('/volumes'),
+    call('GET /nodes').then(byId),
+    call('GET /services').then(byId),
+    call('GET /tasks').then(byId),
+    call('GET /secrets').then(byId),
+    call('GET /configs').then(byId),
+    call('GET /networks', { query: { filters: { scope: ['swarm'] } } }),
+    call('GET /volumes'),
   ])
   if (!isWanted()) return
   const clusterVolumes = (volume.Volumes ?? []).flatMap((one) =>
@@ -158,7 +158,7 @@ export function refreshStatus(delayMs = statusPauseMs): void {
       const isDeploying = swarm.value?.problems.some(({ kind }) => kind === 'deploying')
       refreshStatus(isStatusStale || isDeploying ? statusPauseMs : statusAgeMs)
     }
-    get<SwarmState>('/skep/v1/status').then(
+    call('GET /skep/v1/status').then(
       (state) => {
         swarm.value = state
         again()

@@ -1,29 +1,26 @@
 import { linesOf, type LogLine } from '../model/log-lines.js'
 import { open } from './http.js'
 
+export interface LogTarget {
+  readonly route: `GET /${'skep/v1/stacks' | 'services' | 'tasks'}/{id}/logs`
+  readonly id: string
+}
+
 const headerLength = 8
 const stderr = 2
 
 /**
  * Streams the logs of a stack, service or task, until they end or `signal` aborts.
- * @param target `skep/v1/stacks/NAME`, `services/ID` or `tasks/ID`
  * @throws {ApiError}
  */
 export async function readLogs(
-  target: string,
+  { route, id }: LogTarget,
   { tail, follow }: { readonly tail: number; readonly follow: boolean },
   signal: AbortSignal,
   onLines: (lines: readonly LogLine[]) => void,
 ): Promise<void> {
-  const query = new URLSearchParams({
-    stdout: 'true',
-    stderr: 'true',
-    details: 'true',
-    timestamps: 'true',
-    tail: String(tail),
-    follow: String(follow),
-  })
-  const response = await open('GET', `/${target}/logs?${query}`, undefined, signal)
+  const query = { stdout: true, stderr: true, details: true, timestamps: true, tail: String(tail), follow }
+  const response = await open(route, { id, query, signal })
   const isFramed = response.headers.get('content-type')?.includes('multiplexed') === true
   const reader = response.body?.getReader()
   if (reader === undefined) return

@@ -1,7 +1,9 @@
 import { computed, signal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
-import type { ResourceUsage, Usage } from '../../../src/routes/schema/usage.js'
+import type { ResourceUsage, Usage, usageOperation } from '../../../src/routes/schema/usage.js'
 import { poll, type Loaded } from './use.js'
+import { call } from './http.js'
+import type { QueryOf } from '../../../src/routes/schema/infer.js'
 
 export type { ResourceUsage }
 export type Resources = Pick<Usage['tasks'][number], 'nanoCpus' | 'memoryBytes'>
@@ -18,13 +20,14 @@ export const usageOfService = computed(
   () => new Map(usage.value.data?.services.map((row) => [row.serviceId, row])),
 )
 
-/** Keeps `usage` up to date while the page is open and visible. @param query such as `node=ID`. */
-export function useUsage(query = ''): void {
+/** Keeps `usage` up to date while the page is open and visible. */
+export function useUsage({ name, node, lastHour }: Partial<QueryOf<typeof usageOperation>> = {}): void {
   useEffect(() => {
-    const stop = poll<Usage>(`/skep/v1/usage?${query}`, minPauseMs, (loaded) => (usage.value = loaded))
+    const read = () => call('GET /skep/v1/usage', { query: { name, node, lastHour } })
+    const stop = poll(read, minPauseMs, (loaded) => (usage.value = loaded))
     return () => {
       stop()
       usage.value = {}
     }
-  }, [query])
+  }, [name, node, lastHour])
 }

@@ -1,6 +1,5 @@
 import { signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
-import { get } from './http.js'
 
 export interface Loaded<T> {
   readonly data?: T
@@ -27,14 +26,18 @@ export function useLoaded<T>(key: string, load: () => Promise<T>): Loaded<T> {
 /** A request may make the manager call every node. So a pause lasts this many times longer than the request took. */
 const pauseFactor = 10
 
-/** Reads a path again and again while the tab is visible. @returns a function that stops that. */
-export function poll<T>(path: string, minPauseMs: number, show: (loaded: Loaded<T>) => void): () => void {
+/** Reads again and again while the tab is visible. @returns a function that stops that. */
+export function poll<T>(
+  read: () => Promise<T>,
+  minPauseMs: number,
+  show: (loaded: Loaded<T>) => void,
+): () => void {
   let isOpen = true
   let timer: number | undefined
   async function load(): Promise<void> {
     const startMs = performance.now()
     if (!document.hidden) {
-      const loaded = await get<T>(path).then(
+      const loaded = await read().then(
         (data) => ({ data }),
         (error: unknown) => ({ error: (error as Error).message }),
       )
@@ -56,9 +59,10 @@ export function poll<T>(path: string, minPauseMs: number, show: (loaded: Loaded<
 /** The number of actions that the user has tried in this tab. */
 export const actionCount = signal(0)
 
-/** Follows data that is not in the watch. It is also read at once after each action. */
-export function usePolled<T>(path: string, minPauseMs = 10_000): Loaded<T> {
+/** Follows data that is not in the watch. It is also read at once after each action, and when `key` changes. */
+export function usePolled<T>(key: string, read: () => Promise<T>, minPauseMs = 10_000): Loaded<T> {
   const [loaded, setLoaded] = useState<Loaded<T>>({})
-  useEffect(() => poll<T>(path, minPauseMs, setLoaded), [path, minPauseMs, actionCount.value])
+  // oxlint-disable-next-line react-hooks/exhaustive-deps -- `key` says when `read` does something else.
+  useEffect(() => poll(read, minPauseMs, setLoaded), [key, minPauseMs, actionCount.value])
   return loaded
 }

@@ -1,8 +1,8 @@
-import { get } from './http.js'
+import { call } from './http.js'
 import type { User } from './types.js'
 
 // The page reports the cause of a failure when its other calls fail too. The daemon enforces the real role.
-export const user = await get<User>('/skep/v1/whoami').catch((): User => ({
+export const user = await call('GET /skep/v1/whoami').catch((): User => ({
   name: '',
   role: 'admin',
   stacks: [],

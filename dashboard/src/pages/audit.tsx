@@ -8,6 +8,7 @@ import { Choice, chosen, Filter, matchesFilter } from '../parts/filter.js'
 import { Ago, Await } from '../parts/layout.js'
 import { State } from '../parts/mark.js'
 import { Table, type Column } from '../parts/table.js'
+import { call } from '../api/http.js'
 
 const limit = 1000
 
@@ -38,8 +39,8 @@ const columns: readonly Column<AuditRecord>[] = [
 ]
 
 export function AuditPage() {
-  const query = new URLSearchParams({ user: chosen('user'), stack: chosen('stack'), limit: String(limit) })
-  const loaded = usePolled<readonly AuditRecord[]>(`/skep/v1/audit?${query}`)
+  const query = { user: chosen('user'), stack: chosen('stack'), limit }
+  const loaded = usePolled(JSON.stringify(query), () => call('GET /skep/v1/audit', { query }))
   const { data: records = [] } = loaded
   const found = records
     .filter((record) => ['', resultOf(record).verdict].includes(chosen('result')))

@@ -1,6 +1,6 @@
 import { restore } from '../actions/backups.js'
 import { serviceNamed } from '../api/derived.js'
-import { get } from '../api/http.js'
+import { call } from '../api/http.js'
 import type { BackupSnapshot, BackupState } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
 import { isAdministrator } from '../api/user.js'
@@ -112,11 +112,7 @@ function Snapshots({ backup }: { readonly backup: BackupState }) {
   } = backup
   // Each request runs restic, so the list is read again only after a new backup.
   const loaded = useLoaded(`${name} ${lastSuccessAt}`, async () =>
-    name === undefined
-      ? []
-      : get<readonly BackupSnapshot[]>(
-          `/skep/v1/backups/snapshots?${new URLSearchParams({ name, replica })}`,
-        ),
+    name === undefined ? [] : call('GET /skep/v1/backups/snapshots', { query: { name, replica } }),
   )
   const columns: readonly Column<BackupSnapshot>[] = [
     { title: 'Time', cell: ({ time }) => dateText(time) },

@@ -24,7 +24,7 @@ const columns: readonly Column<Task>[] = [
 ]
 
 export function NodePage({ id }: { readonly id: string }) {
-  useUsage(`node=${id}`)
+  useUsage({ node: id })
   const node = tables.node.value.get(id)
   if (node === undefined) return <p>This node does not exist. It may have been removed.</p>
   const tasks = (tasksByNode.value.get(id) ?? []).toSorted(

@@ -106,7 +106,7 @@ const capacityColumns: readonly Column<Node>[] = [
 
 /** Shows what the busiest hosts really use, now and in the last hour. */
 function Capacity() {
-  useUsage('lastHour=true')
+  useUsage({ lastHour: true })
   const share = (node: Node) =>
     Math.max(...Object.values(loadsOf(node)).map(({ used = 0, limit = Infinity }) => used / limit))
   const all = nodes.value

@@ -2,7 +2,7 @@ import { commandLine } from '../../../src/model/shell.js'
 import { changeImage, removeService, replicasOf, restart, rollBack, scale } from '../actions/services.js'
 import { now, serviceName, stackOf, stateOf, tasksByService } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'
-import { get } from '../api/http.js'
+import { call } from '../api/http.js'
 import { tables } from '../api/live.js'
 import type { Port, Revision, Service } from '../api/types.js'
 import { usageOfService, useUsage } from '../api/usage.js'
@@ -37,9 +37,9 @@ function Details({ service }: { readonly service: Service }) {
   const tasks = tasksByService.value.get(id) ?? []
   const state = stateOf.value.get(id)
   const history = useLoaded(`${id} ${Version.Index ?? 0}`, () =>
-    get<{ readonly revisions: readonly Revision[] }>(`/skep/v1/services/${id}/history`),
+    call('GET /skep/v1/services/{id}/history', { id }),
   )
-  useUsage(`name=${id}`)
+  useUsage({ name: id })
   const revisions = history.data?.revisions ?? []
   const slots = slotsOf(tasks, service.Spec.Mode)
   const active = tasks.filter(isActive).length

@@ -1,8 +1,8 @@
 import { rollBackStack } from '../actions/stacks.js'
 import { serviceName, servicesByStack } from '../api/derived.js'
-import { get } from '../api/http.js'
+import { call } from '../api/http.js'
 import { swarm } from '../api/live.js'
-import type { Deployment, Service, StackHistory } from '../api/types.js'
+import type { Deployment, Service } from '../api/types.js'
 import { useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
 import { isViewer } from '../api/user.js'
@@ -32,7 +32,7 @@ export function StackPage({ id }: { readonly id: string }) {
 }
 
 function Details({ name, services }: StackProps) {
-  useUsage(`name=${encodeURIComponent(name)}`)
+  useUsage({ name })
   const states = statesByStack.value.get(name) ?? []
   const names = services.map(serviceName)
   return (
@@ -77,9 +77,7 @@ function Deployments({ name, services }: StackProps) {
     services.some((service) => one.services.includes(serviceName(service))),
   )
   const key = [...services.map(({ Version }) => Version.Index), ...own.map(({ id }) => id)].join()
-  const loaded = useLoaded(key, () =>
-    get<StackHistory>(`/skep/v1/stacks/${encodeURIComponent(name)}/history`),
-  )
+  const loaded = useLoaded(key, () => call('GET /skep/v1/stacks/{id}/history', { id: name }))
   return (
     <Await loaded={loaded}>
       {({ deployments }) => (

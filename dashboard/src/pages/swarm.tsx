@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks'
 import { argv } from '../../../src/model/shell.js'
 import { rebalance } from '../actions/nodes.js'
 import { hostname, nodes } from '../api/derived.js'
-import { get } from '../api/http.js'
+import { call } from '../api/http.js'
 import { swarm } from '../api/live.js'
 import type { Node } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
@@ -14,17 +14,9 @@ import { ask, mayAdminister } from '../parts/dialog.js'
 import { Section } from '../parts/layout.js'
 import { State } from '../parts/mark.js'
 import { Table, type Column } from '../parts/table.js'
+import type { Examination } from '../../../src/routes/schema/types.js'
 
-interface SwarmInfo {
-  readonly JoinTokens: { readonly Worker: string; readonly Manager: string }
-}
-
-interface Finding {
-  readonly check: string
-  readonly result: 'ok' | 'skip' | 'warn' | 'fail'
-  readonly measured: string
-  readonly fix: string
-}
+type Finding = Examination['nodes'][number]['findings'][number]
 
 interface Examined extends Finding {
   readonly node: string
@@ -87,7 +79,7 @@ export function SwarmPage() {
 function Join({ address }: { readonly address: string }) {
   const [isOpen, setOpen] = useState(false)
   const { data, error } = useLoaded(String(isOpen), () =>
-    isOpen ? get<SwarmInfo>('/swarm') : Promise.resolve(undefined),
+    isOpen ? call('GET /swarm') : Promise.resolve(undefined),
   )
   if (!isOpen)
     return (
@@ -135,11 +127,7 @@ const findingColumns: readonly Column<Examined>[] = [
 /** Shows the findings of `skep doctor --all`, such as those about certificates, Raft lag, clocks and disks. */
 function Examination() {
   const [all, setAll] = useState(false)
-  const { data, error } = useLoaded(String(all), () =>
-    get<{ readonly nodes: readonly { readonly hostname: string; readonly findings: readonly Finding[] }[] }>(
-      `/skep/v1/doctor?all=${all}`,
-    ),
-  )
+  const { data, error } = useLoaded(String(all), () => call('GET /skep/v1/doctor', { query: { all } }))
   const worstFirst = { fail: 0, warn: 1, skip: 2, ok: 3 }
   const findings = (data?.nodes ?? [])
     .flatMap((node) => node.findings.map((finding) => ({ ...finding, node: node.hostname })))

@@ -34,13 +34,15 @@ export function UsersPage() {
 
 function AllUsers() {
   return (
-    <Await loaded={usePolled<readonly User[]>('/skep/v1/users')}>{(users) => <Users users={users} />}</Await>
+    <Await loaded={usePolled('users', () => call('GET /skep/v1/users'))}>
+      {(users) => <Users users={users} />}
+    </Await>
   )
 }
 
 function Users({ users }: { readonly users: readonly User[] }) {
   return (
-    <Await loaded={usePolled<readonly Grants[]>('/skep/v1/grants')}>
+    <Await loaded={usePolled('grants', () => call('GET /skep/v1/grants'))}>
       {(grants) => (
         <Table
           label="Users"
@@ -114,7 +116,7 @@ function removeUser(name: string): Action {
       warnings: name === self.name ? ['This is you. You will lose access to this page.'] : [],
     }),
     command: () => argv('skep user rm', name),
-    run: () => call('DELETE', `/skep/v1/users/${encodeURIComponent(name)}`),
+    run: () => call('DELETE /skep/v1/users/{id}', { id: name }),
     done: `${name} is removed.`,
   }
 }

@@ -1,6 +1,6 @@
 import { backUp } from '../actions/backups.js'
 import { now } from '../api/derived.js'
-import type { BackupList, BackupState } from '../api/types.js'
+import type { BackupState } from '../api/types.js'
 import { usePolled } from '../api/use.js'
 import { isAdministrator } from '../api/user.js'
 import { backupStatus, isRestoring, ownerOf, volumesText } from '../model/backups.js'
@@ -10,8 +10,9 @@ import { ActionButton, mayAdminister } from './dialog.js'
 import { Ago, Await, Section } from './layout.js'
 import { State } from './mark.js'
 import { Table, type Column } from './table.js'
+import { call } from '../api/http.js'
 
-export const useBackups = () => usePolled<BackupList>('/skep/v1/backups', 2000)
+export const useBackups = () => usePolled('backups', () => call('GET /skep/v1/backups'), 2000)
 
 const pageOf = ({ name }: BackupState) => `/ui/backups/${encodeURIComponent(name)}`
 

@@ -8,9 +8,10 @@ import type { Task } from '../api/types.js'
 import { slotName } from '../model/slots.js'
 import { Command } from './copy.js'
 import { Logs } from './logs.js'
+import type { LogTarget } from '../api/logs.js'
 
 type Content =
-  | { readonly kind: 'logs'; readonly target: string; readonly name: string; readonly command: Argv }
+  | { readonly kind: 'logs'; readonly target: LogTarget; readonly name: string; readonly command: Argv }
   | { readonly kind: 'terminal'; readonly containerId: string; readonly name: string }
 
 const content = signal<Content | undefined>(undefined)
@@ -18,12 +19,20 @@ const content = signal<Content | undefined>(undefined)
 type LogSource = { readonly stack: string } | { readonly service: string } | { readonly task: Task }
 
 export function showLogs(of: LogSource): void {
-  const show = (target: string, name: string, command = argv('skep logs --follow', name)) =>
+  const show = (target: LogTarget, name: string, command = argv('skep logs --follow', name)) =>
     (content.value = { kind: 'logs', target, name, command })
-  if ('stack' in of) show(`skep/v1/stacks/${encodeURIComponent(of.stack)}`, of.stack)
+  if ('stack' in of) show({ route: 'GET /skep/v1/stacks/{id}/logs', id: of.stack }, of.stack)
   else if ('task' in of)
-    show(`tasks/${of.task.ID}`, taskTitle(of.task), argv('docker service logs --follow', of.task.ID))
-  else show(`services/${of.service}`, tables.service.value.get(of.service)?.Spec.Name ?? of.service)
+    show(
+      { route: 'GET /tasks/{id}/logs', id: of.task.ID },
+      taskTitle(of.task),
+      argv('docker service logs --follow', of.task.ID),
+    )
+  else
+    show(
+      { route: 'GET /services/{id}/logs', id: of.service },
+      tables.service.value.get(of.service)?.Spec.Name ?? of.service,
+    )
 }
 
 export const LogsButton = (of: LogSource) => (
@@ -74,7 +83,7 @@ export function Drawer() {
         </button>
       </header>
       {shown.kind === 'logs' ? (
-        <Logs key={shown.target} target={shown.target} />
+        <Logs key={shown.target.id} {...shown.target} />
       ) : (
         <LazyTerminal key={shown.containerId} containerId={shown.containerId} />
       )}

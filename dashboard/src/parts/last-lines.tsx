@@ -30,8 +30,11 @@ export function hadContainer({ Status }: Task): boolean {
 function OfTask({ task: { ID, NodeID, Status } }: { readonly task: Task }) {
   const loaded = useLoaded(ID, async () => {
     const lines: string[] = []
-    await readLogs(`tasks/${ID}`, { tail, follow: false }, new AbortController().signal, (more) =>
-      lines.push(...more.map(({ text }) => text)),
+    await readLogs(
+      { route: 'GET /tasks/{id}/logs', id: ID },
+      { tail, follow: false },
+      new AbortController().signal,
+      (more) => lines.push(...more.map(({ text }) => text)),
     )
     return { event: `A task on ${nodeName(NodeID)} ended`, time: Status.Timestamp, lines }
   })

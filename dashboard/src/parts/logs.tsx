@@ -1,6 +1,6 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { tables } from '../api/live.js'
-import { readLogs } from '../api/logs.js'
+import { readLogs, type LogTarget } from '../api/logs.js'
 import type { LogLine } from '../model/log-lines.js'
 import { slotName } from '../model/slots.js'
 
@@ -15,7 +15,7 @@ interface Numbered extends LogLine {
  * Follows the logs of a stack, service or task. Only while its tab is visible: browsers allow six connections to one address,
  * and all tabs share them.
  */
-export function Logs({ target }: { readonly target: string }) {
+export function Logs({ route, id }: LogTarget) {
   const [lines, setLines] = useState<readonly Numbered[]>([])
   const [error, setError] = useState('')
   const isVisible = useVisibility()
@@ -28,12 +28,12 @@ export function Logs({ target }: { readonly target: string }) {
     let number = 0
     setLines([])
     setError('')
-    readLogs(target, { tail, follow: true }, stop.signal, (more) => {
+    readLogs({ route, id }, { tail, follow: true }, stop.signal, (more) => {
       const numbered = more.map((line) => ({ ...line, number: number++ }))
       setLines((known) => inOrder([...known, ...numbered]).slice(-keptLines))
     }).catch((failure: unknown) => stop.signal.aborted || setError((failure as Error).message))
     return () => stop.abort()
-  }, [target, isVisible])
+  }, [route, id, isVisible])
   useLayoutEffect(() => {
     if (isAtEnd.current && box.current !== null) box.current.scrollTop = box.current.scrollHeight
   }, [lines])

@@ -160,7 +160,7 @@ function acknowledge({ id, text }: Problem): Action {
     preview: () => ({ notes: [text, 'This repairs nothing. If the problem occurs again, it counts again.'] }),
     command: () => argv('skep status', { '--acknowledge': id }),
     run: async () => {
-      await call('POST', `/skep/v1/problems/${id}/acknowledge`)
+      await call('POST /skep/v1/problems/{id}/acknowledge', { id })
       refreshStatus(0)
     },
     done: 'The problem is acknowledged.',

@@ -1,8 +1,8 @@
 import { useState } from 'preact/hooks'
 import type { ContainerSpec } from '../../../src/model/spec/index.js'
 import { serviceName } from '../api/derived.js'
-import { get } from '../api/http.js'
-import type { Service, SwarmState } from '../api/types.js'
+import { call } from '../api/http.js'
+import type { Service } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
 import { isViewer } from '../api/user.js'
 import { DataSection } from './data.js'
@@ -58,7 +58,7 @@ function mountRows(
 export function Mounts({ service }: { readonly service: Service }) {
   const { ID, Version, Spec } = service
   const loaded = useLoaded(String(Version.Index), async () => {
-    const { services } = await get<SwarmState>(`/skep/v1/status?name=${ID}`)
+    const { services } = await call('GET /skep/v1/status', { query: { name: ID } })
     return mountRows(Spec.TaskTemplate?.ContainerSpec ?? {}, services[0]?.dataMounts ?? [])
   })
   return (

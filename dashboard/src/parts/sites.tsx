@@ -7,6 +7,7 @@ import { Missing } from './charts.js'
 import { First, Section } from './layout.js'
 import { State } from './mark.js'
 import { ServiceMark } from './problems.js'
+import { call } from '../api/http.js'
 
 interface SitesProps {
   readonly of: readonly ServiceState[]
@@ -26,7 +27,7 @@ export function SitesSection({ of, scope = '' }: SitesProps) {
 
 /** Shows a card for each service, because the proxies count all its routes together. */
 export function Sites({ of, scope = '' }: SitesProps) {
-  const traffic = usePolled<TrafficHistory>(`/skep/v1/traffic?name=${encodeURIComponent(scope)}`)
+  const traffic = usePolled(scope, () => call('GET /skep/v1/traffic', { query: { name: scope } }))
   const card = (service: ServiceState) => (
     <div key={service.serviceId} class="card site">
       <div class="head">

@@ -2,17 +2,9 @@ import { neverStarted } from '../../../src/model/task-failure.js'
 import { changeImage, reserve, rollBack } from '../actions/services.js'
 import { setAvailability, setLabel } from '../actions/nodes.js'
 import { hostname, lastChange, nodeName, now } from '../api/derived.js'
-import { get } from '../api/http.js'
+import { call } from '../api/http.js'
 import { tables } from '../api/live.js'
-import type {
-  Explanation,
-  NodeVerdict,
-  ResourceUse,
-  Revision,
-  Service,
-  ServiceState,
-  Task,
-} from '../api/types.js'
+import type { NodeVerdict, ResourceUse, Revision, Service, ServiceState, Task } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
 import { ago, bytes, cpus } from '../model/format.js'
 import { remedies, type Remedy } from '../model/remedies.js'
@@ -76,7 +68,7 @@ interface PlacementProps {
 function Placement({ service, task, count }: PlacementProps) {
   // Reload on every change, because the explanation depends on the nodes and on other services' reservations.
   const key = `${task.ID} ${task.Version.Index ?? 0} ${lastChange.value}`
-  const { data, error } = useLoaded(key, () => get<Explanation>(`/skep/v1/tasks/${task.ID}/explain`))
+  const { data, error } = useLoaded(key, () => call('GET /skep/v1/tasks/{id}/explain', { id: task.ID }))
   if (error !== undefined) return <p class="error">{error}</p>
   if (data === undefined) return <p class="quiet">Asking each node…</p>
   const help = remedies(data, service, (id) => tables.node.value.get(id), count)

@@ -52,20 +52,25 @@ export default function Terminal({ containerId }: { readonly containerId: string
 
 /** @throws {ApiError} if no process can be started in the container. */
 async function connect(terminal: Xterm, containerId: string, signal: AbortSignal): Promise<void> {
-  const { Id } = await call<{ readonly Id: string }>('POST', `/containers/${containerId}/exec`, {
-    AttachStdin: true,
-    AttachStdout: true,
-    AttachStderr: true,
-    Tty: true,
-    Env: ['TERM=xterm-256color'],
-    Cmd: shell,
+  const { Id } = await call('POST /containers/{id}/exec', {
+    id: containerId,
+    json: {
+      AttachStdin: true,
+      AttachStdout: true,
+      AttachStderr: true,
+      Tty: true,
+      Env: ['TERM=xterm-256color'],
+      Cmd: shell,
+    },
   })
   if (signal.aborted) return
-  const socket = openSocket(`/skep/v1/exec/${Id}/ws`)
+  const socket = openSocket('GET /skep/v1/exec/{id}/ws', { id: Id })
   socket.binaryType = 'arraybuffer'
   signal.addEventListener('abort', () => socket.close(), { once: true })
   const resize = () =>
-    call('POST', `/exec/${Id}/resize?h=${terminal.rows}&w=${terminal.cols}`).catch(() => undefined)
+    call('POST /exec/{id}/resize', { id: Id, query: { h: terminal.rows, w: terminal.cols } }).catch(
+      () => undefined,
+    )
   const encoder = new TextEncoder()
   terminal.onData((keys) => socket.readyState === WebSocket.OPEN && socket.send(encoder.encode(keys)))
   terminal.onResize(() => void resize())

@@ -1,30 +1,18 @@
 import type { Static, TSchema } from 'typebox'
 import type { DaemonClient } from '../../client/daemon-client.js'
-import type { EngineRequest } from '../../client/transport.js'
+import type { EngineStream } from '../../client/transport.js'
 import { memoize } from '../../env/memoize.js'
 import { Shape } from '../../model/shape.js'
-import type { Spec } from '../../model/spec/schema.js'
 import type { Operation } from '../../routes/schema/operation.js'
 import type { SendOptions } from '../../client/client.js'
-import { routes } from './routes.js'
+import { operations, type AnswerOf, type CallArguments, type ApiRoute } from '../../routes/schema/index.js'
+import { splitRoute, urlOf } from '../../routes/schema/route-name.js'
 
 /** The part of the client that `call` needs. */
 export type Api = Pick<DaemonClient, 'json'>
 
-type Route = keyof typeof routes
-type Definition<R extends Route> = (typeof routes)[R]['definition']
-
-type Request<R extends Route> = SendOptions &
-  (R extends `${string}{id}${string}` ? { readonly id: string } : unknown) &
-  (Definition<R> extends { readonly query: infer Query }
-    ? { readonly query?: { readonly [Name in keyof Query]?: QueryValue } }
-    : unknown)
-
-/** An object is the `filters` parameter. An undefined value is left out. */
-type QueryValue = string | number | boolean | Readonly<Record<string, readonly string[]>> | undefined
-
-type Body<Response> = Response extends { readonly schema: infer S extends TSchema } ? Spec<S> : undefined
-type Reply<R extends Route> = Body<Definition<R>['responses'][keyof Definition<R>['responses']]>
+type Options = Omit<SendOptions, 'json'>
+type AnyRequest = SendOptions & { readonly query?: object }
 
 /**
  * Calls a route of skepd. The parameters and the reply have the types of the route's operation, and the reply is
@@ -32,22 +20,30 @@ type Reply<R extends Route> = Body<Definition<R>['responses'][keyof Definition<R
  * @throws {DaemonError} if skepd refuses the request.
  * @throws {Error} if skepd cannot be reached, or its reply does not match the schema.
  */
-export function call<R extends Route>(
+export function call<R extends ApiRoute>(
   api: Api,
   route: R,
-  ...request: R extends `${string}{id}${string}` ? [Request<R>] : [Request<R>?]
-): Promise<Reply<R>>
-export async function call(
-  api: Api,
-  route: Route,
-  request: SendOptions & { readonly id?: string; readonly query?: Readonly<Record<string, QueryValue>> } = {},
-): Promise<unknown> {
-  const { id = '', query = {}, ...options } = request
-  const [method, pattern] = route.split(' ') as [EngineRequest['method'], string]
-  const path = pattern.replace('{id}', () => encodeURIComponent(id))
-  const reply = await api.json(method, path + queryString(query), options)
-  const shape = replyShape(routes[route].definition)
+  ...request: CallArguments<R, Options>
+): Promise<AnswerOf<R>>
+export async function call(api: Api, route: ApiRoute, request: AnyRequest = {}): Promise<unknown> {
+  const reply = await api.json(splitRoute(route)[0], urlOf(route, request), request)
+  const operation = operations.find((known) => known.route === route)
+  const shape = operation && replyShape(operation)
   return shape === undefined ? reply : checked(shape, route, reply)
+}
+
+/** Like `call`, for a response that is not one JSON value. Its body is still unread. */
+export function open<R extends ApiRoute>(
+  api: Pick<DaemonClient, 'open'>,
+  route: R,
+  ...request: CallArguments<R, Options>
+): Promise<EngineStream>
+export function open(
+  api: Pick<DaemonClient, 'open'>,
+  route: ApiRoute,
+  request: AnyRequest = {},
+): Promise<EngineStream> {
+  return api.open(splitRoute(route)[0], urlOf(route, request), request)
 }
 
 /** @throws {Error} if skepd's reply does not match the shape. */
@@ -56,14 +52,6 @@ export function checked<S extends TSchema>(shape: Shape<S>, route: string, reply
   throw new Error(
     `skepd gave an unexpected response to ${route}${shape.errors(reply)}. Check that skep and skepd have the same version`,
   )
-}
-
-function queryString(query: Readonly<Record<string, QueryValue>>): string {
-  const parameters = new URLSearchParams()
-  for (const [name, value] of Object.entries(query)) {
-    if (value !== undefined) parameters.set(name, typeof value === 'string' ? value : JSON.stringify(value))
-  }
-  return parameters.size === 0 ? '' : `?${parameters.toString()}`
 }
 
 const replyShape = memoize(({ responses }: Operation): Shape | undefined => {

@@ -27,17 +27,13 @@ import { mayRun } from '../../model/task-predicates.js'
 import { formatTime, parseTime } from '../../model/time.js'
 import { timetableOf } from '../../model/timetable.js'
 import type { ManagerReader } from '../../routes/backend.js'
-import type { Plain, RouteContext } from '../../routes/context.js'
-import { strictBoolean } from '../../routes/http/query.js'
+import type { RouteContext } from '../../routes/context.js'
 import { sendJson, sendNothing } from '../../routes/http/response.js'
 import { findReadyNode, moveResponse } from '../../routes/local-volumes/index.js'
 import {
   backupOperations as operations,
-  type BackupImageSchema,
   type BackupState,
   type BackupTargetSchema,
-  type SwarmRestoreRequestSchema,
-  type VolumeRestoreRequestSchema,
 } from '../../routes/schema/backups.js'
 import type { View } from '../../store/schema.js'
 import { inspectThrough } from '../../wire/calls/inspect-data.js'
@@ -56,12 +52,7 @@ import {
   type BackupPlan,
 } from './manager/plans.js'
 import { restoreSwarm } from './worker/restore-swarm.js'
-
-const path = '/skep/v1/backups'
-
-interface RestoreRequest {
-  readonly Body: Spec<typeof VolumeRestoreRequestSchema>
-}
+import { serve, type RequestOf } from '../../routes/serve.js'
 
 /** The routes behind `skep backup`, `skep volume restore` and `skep swarm restore --from`. */
 export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, events }: RouteContext): void {
@@ -113,7 +104,10 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
   }
 
   /** Chooses the snapshot of a restore, and makes the checks that need the target or the nodes. */
-  async function prepareRestore({ access, body }: FastifyRequest<RestoreRequest>) {
+  async function prepareRestore({
+    access,
+    body,
+  }: RequestOf<typeof operations.planRestore | typeof operations.restoreVolumes>) {
     const { at = '', node = '', as = '', rerunsJobs = false } = body
     const names = [...new Set(body.names?.map((name) => parseVolumeName(name).source))]
     if (names.length === 0 || (as !== '' && names.length > 1))
@@ -144,7 +138,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     return { names, as: parseVolumeName(as).source, node: nodeId, replica, snapshot, rerunsJobs }
   }
 
-  app.get(path, { schema: operations.list }, async ({ access }, reply) => {
+  serve(app, operations.list, async ({ access }, reply) => {
     const manager = await access.manager()
     const { url: target = '', image = '' } = existingCluster(manager.view).backupTarget ?? {}
     const savedNames = [...new Set(manager.view.backups.list().flatMap(({ volumes }) => volumes))]
@@ -160,46 +154,38 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     })
   })
 
-  app.post<{ Body: Spec<typeof BackupTargetSchema> }>(
-    `${path}/target`,
-    { schema: operations.setTarget },
-    async ({ access, body }, reply) => {
-      const target = targetOf(body)
-      const { isEmpty } = await tryTarget((await access.manager()).view, target)
-      await (await access.manager()).control.setBackupTarget({ target, isEmpty })
-      return sendNothing(reply, 204)
-    },
-  )
+  serve(app, operations.setTarget, async ({ access, body }, reply) => {
+    const target = targetOf(body)
+    const { isEmpty } = await tryTarget((await access.manager()).view, target)
+    await (await access.manager()).control.setBackupTarget({ target, isEmpty })
+    return sendNothing(reply)
+  })
 
-  app.post<{ Body: Spec<typeof BackupImageSchema> }>(
-    `${path}/image`,
-    { schema: operations.setImage },
-    async ({ access, body: { image } }, reply) => {
-      await renewTarget(access, { image: imageOf(image) })
-      return sendNothing(reply, 204)
-    },
-  )
+  serve(app, operations.setImage, async ({ access, body: { image } }, reply) => {
+    await renewTarget(access, { image: imageOf(image) })
+    return sendNothing(reply)
+  })
 
-  app.post(`${path}/take-over`, { schema: operations.takeOver }, async ({ access }, reply) => {
+  serve(app, operations.takeOver, async ({ access }, reply) => {
     const { view, control } = await access.manager()
     checkTakeOver(view)
     if (existingCluster(view).backupTarget === undefined) await control.setBackupTarget({ takesOver: true })
     else await renewTarget(access, {}, true)
-    return sendNothing(reply, 204)
+    return sendNothing(reply)
   })
 
-  app.delete(`${path}/target`, { schema: operations.removeTarget }, async ({ access }, reply) => {
+  serve(app, operations.removeTarget, async ({ access }, reply) => {
     await (await access.manager()).control.setBackupTarget({})
-    return sendNothing(reply, 204)
+    return sendNothing(reply)
   })
 
-  app.post<Plain>(`${path}/run`, { schema: operations.run }, async ({ access, query }, reply) => {
-    const args = { name: query['name'] ?? '', check: strictBoolean(query, 'check') }
+  serve(app, operations.run, async ({ access, query }, reply) => {
+    const args = { name: query.name ?? '', check: query.check }
     const { ids } = await (await access.manager()).control.startBackup(args)
-    return sendJson(reply, { names: ids }, 202)
+    return sendJson(reply, { names: ids })
   })
 
-  app.get<Plain>(`${path}/snapshots`, { schema: operations.snapshots }, async ({ access, query }, reply) => {
+  serve(app, operations.snapshots, async ({ access, query }, reply) => {
     const { name = '', replica } = query
     const { repository, snapshots } = await snapshotsOf(
       (await access.manager()).view,
@@ -217,48 +203,40 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     )
   })
 
-  app.post<RestoreRequest>(
-    `${path}/restore-plan`,
-    { schema: operations.planRestore },
-    async (request, reply) => {
-      const args = await prepareRestore(request)
-      const { planRestore } = await import('./manager/writes.js')
-      const { view } = await request.access.manager()
-      const plan = planRestore(view, args)
-      const {
-        volumes,
-        from,
-        to,
-        restore: { jobs = [], rerunsJobs },
-      } = plan
-      const tasks = volumes
-        .flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
-        .filter((task) => mayRun(task) && [from.nodeId, to.nodeId].includes(task.nodeId ?? ''))
-      const stops = [...new Set(tasks.map(replicaName))].toSorted()
-      return sendJson(reply, {
-        volumes,
-        hostname: to.hostname,
-        restoredFrom: secondOf(args.snapshot.atMs),
-        stops,
-        jobs: rerunsJobs ? [] : jobs,
-        warnings: restoreWarnings(view, plan),
-      })
-    },
-  )
+  serve(app, operations.planRestore, async (request, reply) => {
+    const args = await prepareRestore(request)
+    const { planRestore } = await import('./manager/writes.js')
+    const { view } = await request.access.manager()
+    const plan = planRestore(view, args)
+    const {
+      volumes,
+      from,
+      to,
+      restore: { jobs = [], rerunsJobs },
+    } = plan
+    const tasks = volumes
+      .flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
+      .filter((task) => mayRun(task) && [from.nodeId, to.nodeId].includes(task.nodeId ?? ''))
+    const stops = [...new Set(tasks.map(replicaName))].toSorted()
+    return sendJson(reply, {
+      volumes,
+      hostname: to.hostname,
+      restoredFrom: secondOf(args.snapshot.atMs),
+      stops,
+      jobs: rerunsJobs ? [] : jobs,
+      warnings: restoreWarnings(view, plan),
+    })
+  })
 
-  app.post<RestoreRequest>(
-    `${path}/restore-volumes`,
-    { schema: operations.restoreVolumes },
-    async (request, reply) => {
-      const args = await prepareRestore(request)
-      const { id } = await (await request.access.manager()).control.restoreVolume(args)
-      return sendJson(reply, moveResponse((await swarm.manager()).view, id), 202)
-    },
-  )
+  serve(app, operations.restoreVolumes, async (request, reply) => {
+    const args = await prepareRestore(request)
+    const { id } = await (await request.access.manager()).control.restoreVolume(args)
+    return sendJson(reply, moveResponse((await swarm.manager()).view, id))
+  })
 
-  app.post<{ Body: Spec<typeof SwarmRestoreRequestSchema> }>(
-    `${path}/restore-swarm`,
-    { schema: operations.restoreSwarm },
+  serve(
+    app,
+    operations.restoreSwarm,
     async ({ access, body: { at = '', listenAddr = '', advertiseAddr = '', ...body } }, reply) => {
       const target = targetOf(body)
       const manifest = await restoreSwarm(swarm, { target, atMs: limitOf(at), listenAddr, advertiseAddr })

@@ -4,10 +4,10 @@ import { currentRevision, revisionsOf } from '../../manager/policy/revisions.js'
 import { SwarmError } from '../../model/errors.js'
 import { isSite, routesOf, urlOf } from '../../model/sites.js'
 import { formatTime } from '../../model/time.js'
-import type { Plain, WithId } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
 import { probeOperation, trafficOperation } from '../../routes/schema/sites.js'
 import { selectServices } from '../../routes/status.js'
+import { serve } from '../../routes/serve.js'
 
 export function siteRoutes(app: FastifyInstance): void {
   trafficRoute(app)
@@ -16,15 +16,21 @@ export function siteRoutes(app: FastifyInstance): void {
 
 /** The route behind the dashboard's graphs of sites. */
 function trafficRoute(app: FastifyInstance): void {
-  app.get<Plain>('/skep/v1/traffic', { schema: trafficOperation }, async ({ access, query }, reply) => {
+  serve(app, trafficOperation, async ({ access, query }, reply) => {
     const { view, wholeView } = await access.manager()
-    const services = selectServices(view, query['name'] ?? '').filter(({ spec }) => isSite(spec.Labels))
+    const services = selectServices(view, query.name ?? '').filter(({ spec }) => isSite(spec.Labels))
     const { readTrafficHour } = await import('./manager/traffic.js')
     const ids = services.map(({ id }) => id)
     const { hours, warnings } = await readTrafficHour(wholeView, (id) => access.calleeOf(id), ids)
     const sites = services.map((service) => {
       const revisions = [...revisionsOf(view, service.id), currentRevision(view, service)]
-      return { ...hours.get(service.id), deployedAt: revisions.map(({ setAtMs }) => formatTime(setAtMs)) }
+      const { requests = [], errors = [] } = hours.get(service.id) ?? {}
+      return {
+        serviceId: service.id,
+        requests,
+        errors,
+        deployedAt: revisions.map(({ setAtMs }) => formatTime(setAtMs)),
+      }
     })
     return sendJson(reply, { sites, warnings })
   })
@@ -32,20 +38,16 @@ function trafficRoute(app: FastifyInstance): void {
 
 /** The route that tries a site on demand. It needs neither DNS nor a certificate. */
 export function probeRoute(app: FastifyInstance): void {
-  app.get<WithId>(
-    '/skep/v1/services/:id/probe',
-    { schema: probeOperation },
-    async ({ access, params, query }, reply) => {
-      const { view, wholeView } = await access.manager()
-      const service = findService(view, params.id)
-      const { spec } = service
-      const route = routesOf(spec.Labels).find((one) => urlOf(one, spec.Labels) === query['url'])
-      if (route === undefined)
-        throw new SwarmError('NotFound', `service ${spec.Name} has no route with this URL`)
-      // Imported lazily, because workers never need the manager's code.
-      const { probe } = await import('./manager/probe.js')
-      const { fault: reason } = await probe(wholeView, (id) => access.calleeOf(id), service, route)
-      return sendJson(reply, { reached: reason === undefined, ...(reason !== undefined && { reason }) })
-    },
-  )
+  serve(app, probeOperation, async ({ access, params, query }, reply) => {
+    const { view, wholeView } = await access.manager()
+    const service = findService(view, params.id)
+    const { spec } = service
+    const route = routesOf(spec.Labels).find((one) => urlOf(one, spec.Labels) === query.url)
+    if (route === undefined)
+      throw new SwarmError('NotFound', `service ${spec.Name} has no route with this URL`)
+    // Imported lazily, because workers never need the manager's code.
+    const { probe } = await import('./manager/probe.js')
+    const { fault: reason } = await probe(wholeView, (id) => access.calleeOf(id), service, route)
+    return sendJson(reply, { reached: reason === undefined, ...(reason !== undefined && { reason }) })
+  })
 }

@@ -1,15 +1,14 @@
-import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance } from 'fastify'
 import { reportingEvery } from '../../env/reporting.js'
 import { badRequest, errorText } from '../../model/errors.js'
 import { parseImageReference } from '../../model/image-reference.js'
-import type { Plain, RouteContext, Routes, WithId } from '../../routes/context.js'
+import type { RouteContext, Routes } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
 import { ResponseStream } from '../../routes/http/stream.js'
 import { storeImageOperation, uploadImageOperation } from '../../routes/schema/images.js'
 import { imagesOf } from './image-source.js'
+import { serve } from '../../routes/serve.js'
 
-const archiveType = 'application/x-tar'
 const progressEveryMs = 2000
 /** A deployer's upload is cut off after this time, so that it gives back its room. */
 const maxUploadMs = 3600_000
@@ -19,9 +18,9 @@ export const imageRoutes: Routes = (app, context) => {
   uploadImageRoute(app, context)
 }
 
-/** `POST /skep/v1/images/store`: lets `skep deploy` show the progress of a step that can take minutes. */
+/** Lets `skep deploy` show the progress of a step that can take minutes. */
 function storeImageRoute(app: FastifyInstance, { env, backend, closing }: RouteContext): void {
-  app.post<Plain>('/skep/v1/images/store', { schema: storeImageOperation }, async (request, reply) => {
+  serve(app, storeImageOperation, async (request, reply) => {
     const { name = '' } = request.query
     if (parseImageReference(name) === undefined) throw badRequest('invalid reference format')
     await request.access.manager()
@@ -41,30 +40,20 @@ function storeImageRoute(app: FastifyInstance, { env, backend, closing }: RouteC
   })
 }
 
-/** `POST /skep/v1/stacks/:id/images`: the only way in which a deployer's image gets into the swarm. */
+/** The only way in which a deployer's image gets into the swarm. */
 function uploadImageRoute(app: FastifyInstance, { env, backend }: RouteContext): void {
-  // The route has its own Fastify scope, so that the archive is streamed instead of read into memory.
-  app.register(async (scope) => {
-    scope.addContentTypeParser(archiveType, (_request, payload: IncomingMessage, done) => done(null, payload))
-    scope.post<WithId & { Body: IncomingMessage | Buffer | undefined }>(
-      '/skep/v1/stacks/:id/images',
-      { schema: uploadImageOperation },
-      async ({ access, body, params: { id: stack } }, reply) => {
-        if (body === undefined || Buffer.isBuffer(body))
-          throw badRequest(`the body must be the output of docker save, as ${archiveType}`)
-        const { control } = await access.manager()
-        access.attempt = { action: `upload image ${stack}`, stack }
-        await access.check(() => access.restriction?.mustDeploy(stack))
-        const isLimited = access.restriction !== undefined
-        const cutOff = () => body.destroy()
-        if (isLimited) body.once('close', env.after(maxUploadMs, cutOff))
-        // Read what is left before the response, because a client that still sends would get EPIPE.
-        const digest = await imagesOf(backend.swarm)
-          .receive(body.iterator({ destroyOnReturn: false }), isLimited ? stack : undefined)
-          .finally(() => body.resume())
-        await control.uploadImage({ stack, digest })
-        return sendJson(reply, { digest }, 201)
-      },
-    )
+  serve(app, uploadImageOperation, async ({ access, body, params: { id: stack } }, reply) => {
+    const { control } = await access.manager()
+    access.attempt = { action: `upload image ${stack}`, stack }
+    await access.check(() => access.restriction?.mustDeploy(stack))
+    const isLimited = access.restriction !== undefined
+    const cutOff = () => body.destroy()
+    if (isLimited) body.once('close', env.after(maxUploadMs, cutOff))
+    // Read what is left before the response, because a client that still sends would get EPIPE.
+    const digest = await imagesOf(backend.swarm)
+      .receive(body.iterator({ destroyOnReturn: false }), isLimited ? stack : undefined)
+      .finally(() => body.resume())
+    await control.uploadImage({ stack, digest })
+    return sendJson(reply, { digest })
   })
 }

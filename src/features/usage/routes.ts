@@ -1,18 +1,17 @@
 import type { FastifyInstance } from 'fastify'
 import { findNode } from '../../manager/control/lookup.js'
-import type { Plain } from '../../routes/context.js'
-import { strictBoolean } from '../../routes/http/query.js'
 import { sendJson } from '../../routes/http/response.js'
 import { usageOperation } from '../../routes/schema/usage.js'
 import { selectServices } from '../../routes/status.js'
+import { serve } from '../../routes/serve.js'
 
 /** The route behind `skep top` and the dashboard's charts. */
 export function usageRoute(app: FastifyInstance): void {
-  app.get<Plain>('/skep/v1/usage', { schema: usageOperation }, async ({ access, query }, reply) => {
+  serve(app, usageOperation, async ({ access, query }, reply) => {
     const { view, wholeView, parts } = await access.manager()
     const { name = '', node = '' } = query
     const selection = {
-      lastHour: strictBoolean(query, 'lastHour'),
+      lastHour: query.lastHour,
       ...(name !== '' && { serviceIds: selectServices(view, name).map(({ id }) => id) }),
       ...(node !== '' && { node: findNode(view, node) }),
     }

@@ -6,6 +6,7 @@ import type { AuditAttempt } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import { splitVersion } from '../http/versions.js'
 import { locate } from '../task-container.js'
+import { isOperation } from '../schema/operation.js'
 
 const kind = '(container|image|volume|network|plugin)s'
 
@@ -37,14 +38,15 @@ const naming = (path: string) => (path === '/build' ? ['t'] : ['name', 'fromImag
  */
 export function describeRequest(
   { method, url = '' }: Pick<IncomingMessage, 'method' | 'url'>,
-  route?: Pick<FastifyRequest, 'routeOptions' | 'params'>,
+  route?: Pick<FastifyRequest, 'definition' | 'params'>,
   view?: View,
 ): AuditAttempt {
   const [path = '', query] = splitVersion(url).path.split('?')
   const line = `${method} ${path}`
   const phrase = phrases.find(({ pattern }) => pattern.test(line))
   if (phrase === undefined) {
-    const summary = route?.routeOptions.schema?.summary?.toLowerCase()
+    const summary =
+      route && isOperation(route.definition) ? route.definition.summary.toLowerCase() : undefined
     return {
       action: summary === undefined ? line : [summary, ...Object.values(route?.params ?? {})].join(': '),
     }

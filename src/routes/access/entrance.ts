@@ -12,9 +12,10 @@ import { isInspectGuess } from './inspect-guess.js'
 import { OpenRequests } from './open-requests.js'
 import { RequestAccess } from './request-access.js'
 import { checkHead, checkUpgrade } from './request-bounds.js'
-import { mayCall, roleFor } from './roles.js'
+import { mayCall } from './roles.js'
 import { refusalOfTask, TaskRequests, type TaskCaller } from './task-requests.js'
 import { UserRequests } from './user-requests.js'
+import type { RouteDefinition } from '../schema/operation.js'
 
 export type ConnectionCaller = ApiCaller | TaskCaller
 /** The caller of each connection. A listener enters it before it passes the connection to the HTTP server. */
@@ -22,9 +23,8 @@ export type Callers = WeakMap<Duplex, ConnectionCaller>
 
 const inProcess: ApiCaller = { name: localCallerName, from: 'this process' }
 
-/** Requests that change nothing, although they are not a GET, and those that continue a recorded exec. */
-const unrecorded =
-  /^(GET|HEAD|OPTIONS) |^POST \/exec\/|^POST \/(auth|containers\/[^/]+\/(wait|resize)|skep\/v1\/(stacks\/[^/]+\/|backups\/restore-)plan)$/
+/** The engine's requests that change nothing, although they are not a GET, and those that continue a recorded exec. */
+const unrecorded = /^(GET|HEAD|OPTIONS) |^POST \/exec\/|^POST \/(auth|containers\/[^/]+\/(wait|resize))$/
 
 /** Every request and every upgrade passes here first. It learns who calls, and whether that role may. */
 export class Entrance {
@@ -55,24 +55,23 @@ export class Entrance {
 
   /**
    * Admits a request. An administrator of the host passes at once, so that it needs no quorum.
-   * @param operation as in `roles.ts`.
    * @param reply undefined for an upgrade. If that is refused, serve it as a plain request, which gets the record.
    * @throws {SwarmError} Unauthenticated; PermissionDenied; NotFound for `isInspectGuess`; the errors of `checkHead`,
    * `UserRequests.admit` and `SwarmBackend.manager`.
    */
   enter(
     request: IncomingMessage,
-    operation: string,
+    definition: RouteDefinition,
     reply?: FastifyReply,
   ): RequestAccess | Promise<RequestAccess> {
     const caller = this.#callerOf(request)
     if ('taskId' in caller) {
       if (reply === undefined) throw refusalOfTask()
       this.#tasks ??= new TaskRequests(this.#env)
-      const admitted = this.#tasks.admit(caller, operation, reply)
+      const admitted = this.#tasks.admit(caller, definition, reply)
       return admitted.then((discovered) => RequestAccess.ofTask(caller.taskId, discovered))
     }
-    if (caller.fingerprint !== undefined) return this.#enterAsUser(caller, request, operation, reply)
+    if (caller.fingerprint !== undefined) return this.#enterAsUser(caller, request, definition, reply)
     return this.#recorded(new RequestAccess(this.#swarm, caller), reply)
   }
 
@@ -111,19 +110,19 @@ export class Entrance {
   async #enterAsUser(
     caller: ApiCaller,
     request: IncomingMessage,
-    operation: string,
+    definition: RouteDefinition,
     reply: FastifyReply | undefined,
   ): Promise<RequestAccess> {
     const time = (this.#swarm.localManager() ?? (await this.#swarm.manager())).shares.of(caller)
-    const allowance = time && (await this.#users.admit(caller, time, operation, request, reply?.raw))
+    const allowance = time && (await this.#users.admit(caller, time, definition, request, reply?.raw))
     const manager = await (time?.resume(this.#swarm.manager()) ?? this.#swarm.manager())
     // An administrator may have lost its role meanwhile. No restricted request runs without an allowance.
     if (time === undefined && manager.shares.of(caller) !== undefined)
-      return this.#enterAsUser(caller, request, operation, reply)
+      return this.#enterAsUser(caller, request, definition, reply)
     try {
       const access = new RequestAccess(this.#swarm, caller, manager, allowance)
-      if (!mayCall(access.role, operation)) {
-        const text = `${caller.name} may not call ${actionOf(request)}: that needs the role ${roleFor(operation)}, not ${access.role}`
+      if (!mayCall(access.role, definition)) {
+        const text = `${caller.name} may not call ${actionOf(request)}: that needs the role ${definition.role}, not ${access.role}`
         const isGuess = access.restriction && isInspectGuess(access.restriction.view, actionOf(request))
         throw new SwarmError(isGuess ? 'NotFound' : 'PermissionDenied', text)
       }
@@ -142,7 +141,7 @@ export class Entrance {
   #recorded(access: RequestAccess, reply: FastifyReply | undefined): RequestAccess {
     if (reply === undefined || reply.request.method === 'GET') return access
     const { raw: response } = reply
-    if (unrecorded.test(actionOf(response.req))) return access
+    if (reply.request.definition.isReadOnly || unrecorded.test(actionOf(response.req))) return access
     response.once('close', () => {
       const { headersSent, statusCode } = response
       const failure = headersSent ? `failed: status ${statusCode}` : 'failed: the client hung up'

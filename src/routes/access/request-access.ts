@@ -6,9 +6,9 @@ import type { AuditAttempt } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import type { Callee } from '../../wire/rpc/index.js'
 import type { ManagerBackend, ManagerReader, SwarmBackend } from '../backend.js'
-import type { ApiRole } from './roles.js'
 import { refusalOfTask, type Discovered } from './task-requests.js'
 import type { Allowance } from './user-requests.js'
+import type { ApiRole } from '../schema/operation.js'
 
 /** A manager as one caller may use it. For a viewer or deployer, `view` lacks the other stacks. */
 export interface CallerManager extends ManagerReader, Pick<ManagerBackend, 'logs'> {

@@ -5,24 +5,11 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { kilobytes, megabytes } from '../../wire/rpc/index.js'
 import { BodyTooLargeError } from '../http/body.js'
 import { parseQuery } from '../http/query.js'
+import { each, nameLength as name, wordLength as word, type BodyBound } from '../schema/bounds.js'
+import type { RouteDefinition } from '../schema/operation.js'
 
-// The bounds of all that a viewer or deployer can send, except the fields of specs, which `src/manager/access` bounds.
-// A test demands an entry for each parameter, header and member that their routes declare.
-
-/** The most characters of a text, or items of a list, by name. */
-type Lengths = Readonly<Record<string, number>>
-
-export interface BodyBound {
-  readonly bytes: number
-  /** As `JsonValueCounter` counts them. */
-  readonly values: number
-  /** By the path of a member. `*` stands for each item of a list. */
-  readonly members?: Lengths
-}
-
-/** A flag, a number, a time or a keyword. */
-const word = 64
-const name = 512
+// The bounds of what a viewer or deployer can send to any route. A route's definition bounds its body, and
+// `src/manager/access` the fields of specs. A test demands a bound for each parameter, header and member.
 
 export const requestBounds = {
   /** The whole path, after the API version. It has at most one parameter. */
@@ -51,52 +38,9 @@ export const requestBounds = {
   bodyMs: 60_000,
 } as const
 
-const service: BodyBound = { bytes: megabytes, values: 10_000 }
-/** A config of 1 MB is 1.4 MB in base64. */
-const file: BodyBound = { bytes: 1.5 * megabytes, values: 2000 }
-const stack: BodyBound = {
-  bytes: 4 * megabytes,
-  values: 15_000,
-  members: {
-    ...each(200, 'networks services composeServices'),
-    ...each(500, 'configs secrets'),
-    dependencies: 1000,
-    ...each(name, 'dependencies.*.serviceName dependencies.*.dependsOn'),
-    'dependencies.*.condition': word,
-    'composeServices.*.serviceName': name,
-    homes: 1000,
-    ...each(name, 'homes.*.serviceName homes.*.nodeId'),
-    'homes.*.target': 4096,
-  },
-}
-
-export const bodyBounds: Readonly<Record<string, BodyBound>> = {
-  'POST /services/create': service,
-  'POST /services/:id/update': service,
-  'POST /networks/create': { bytes: 256 * kilobytes, values: 2000 },
-  'POST /secrets/create': file,
-  'POST /secrets/:id/update': file,
-  'POST /configs/create': file,
-  'POST /configs/:id/update': file,
-  'POST /skep/v1/stacks/:id': stack,
-  'POST /skep/v1/stacks/:id/plan': stack,
-  'POST /containers/:id/exec': {
-    bytes: 128 * kilobytes,
-    values: 4000,
-    members: {
-      ...each(1000, 'Cmd Env'),
-      ...each(64 * kilobytes, 'Cmd.* Env.*'),
-      ...each(name, 'User Container DetachKeys'),
-      WorkingDir: 4 * kilobytes,
-      ConsoleSize: 2,
-    },
-  },
-  'POST /exec/:id/start': { bytes: kilobytes, values: 32 },
-}
-
 /** Returns the bound of an operation's body. Some clients send `{}` or `null` to a route that takes none. */
-export function bodyBoundOf(operation: string): BodyBound {
-  return bodyBounds[operation] ?? { bytes: word, values: 1 }
+export function bodyBoundOf({ bounds }: RouteDefinition): BodyBound {
+  return bounds ?? { bytes: word, values: 1 }
 }
 
 /** @throws {SwarmError} InvalidArgument if the path, a parameter or a header exceeds its bound. */
@@ -160,8 +104,4 @@ function checkLength(what: string, value: string | readonly unknown[], most: num
 
 function tooLarge(what: string, limit: string) {
   return badRequest(`${what} is too large: the limit for viewers and deployers is ${limit}`)
-}
-
-function each(length: number, names: string): Lengths {
-  return Object.fromEntries(names.split(' ').map((key) => [key, length]))
 }

@@ -10,6 +10,9 @@ import type { View } from '../../store/schema.js'
 import type { ManagerStatus } from '../backend.js'
 import type { Query } from '../http/query.js'
 import { mayCall } from './roles.js'
+import { networkOperations } from '../schema/networks.js'
+import { systemOperations } from '../schema/system.js'
+import type { RouteDefinition } from '../schema/operation.js'
 
 /** The swarm's state as tasks may read it. In `view`, the tables of hidden objects are empty. */
 export interface Discovered {
@@ -39,6 +42,12 @@ const limits = {
 const cheapFilters = 'id name label mode role membership node.label service node desired-state'.split(' ')
 /** For networks, `id` and `name` are regular expressions, which can be very slow. */
 const networkFilters = ['driver', 'scope', 'label']
+/** These routes read no objects. */
+const aboutDaemon = new Set<RouteDefinition>([
+  systemOperations.ping,
+  systemOperations.pingHead,
+  systemOperations.version,
+])
 
 export const refusalOfTask = () =>
   new SwarmError(
@@ -60,7 +69,7 @@ export class TaskRequests {
    * Settles in the request's turn, with the objects that its route may read. Never settles if the connection closes first.
    * @throws {SwarmError} PermissionDenied; InvalidArgument for a filter; Unavailable; the errors of `read`.
    */
-  admit(task: TaskCaller, operation: string, reply: FastifyReply): Promise<Discovered | undefined> {
+  admit(task: TaskCaller, definition: RouteDefinition, reply: FastifyReply): Promise<Discovered | undefined> {
     const { taskId } = task
     const { raw: request } = reply.request
     const waiting = this.#waiting.get(taskId) ?? 0
@@ -70,7 +79,7 @@ export class TaskRequests {
     }
     this.#waiting.set(taskId, waiting + 1)
     const [share, socket] = [this.#shares.of(taskId), socketOf(request)]
-    const checked = check(task, operation, reply)
+    const checked = check(task, definition, reply)
     return new Promise((resolve) => {
       // The route waits for no I/O, so it responds within this turn.
       const serve = () => {
@@ -89,13 +98,13 @@ export class TaskRequests {
   }
 }
 
-async function check({ read }: TaskCaller, operation: string, { request, raw }: FastifyReply) {
+async function check({ read }: TaskCaller, definition: RouteDefinition, { request, raw }: FastifyReply) {
   if (hasBody(request.raw)) raw.setHeader('Connection', 'close')
-  if (hasBody(request.raw) || !mayCall('discover', operation)) throw refusalOfTask()
-  if (/ \/(_ping|version)$/.test(operation)) return undefined
+  if (hasBody(request.raw) || !mayCall('discover', definition)) throw refusalOfTask()
+  if (aboutDaemon.has(definition)) return undefined
   const filters = Filters.parse(
     request.query as Query,
-    operation === 'GET /networks' ? networkFilters : cheapFilters,
+    definition === networkOperations.list ? networkFilters : cheapFilters,
   )
   if (Object.values(filters.all).flat().length <= limits.filterValues) return read()
   throw new SwarmError(

@@ -10,7 +10,10 @@ import type { ApiCaller } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Call, Callee } from '../../wire/rpc/index.js'
 import { closingOf } from '../http/stream.js'
-import { bodyBoundOf, requestBounds, type BodyBound } from './request-bounds.js'
+import { bodyBoundOf, requestBounds } from './request-bounds.js'
+import type { BodyBound } from '../schema/bounds.js'
+import { parseQuery } from '../http/query.js'
+import type { RouteDefinition } from '../schema/operation.js'
 
 /** The places of all viewers and deployers on one manager. `Places` says how many of them one user gets. */
 export const userPlaces = {
@@ -29,8 +32,6 @@ export const userPlaces = {
 
 /** Estimates in ms for the work outside a user's turns: TLS handshakes, calls to the leader, and reads of the database. */
 const costs = { connection: 2, request: 0.2, nodeCall: 3, replay: 50 }
-const upload = 'POST /skep/v1/stacks/:id/images'
-const isStream = (operation: string) => /^WS |\/(events|logs|watch|start|attach)$/.test(operation)
 
 /** The limits of one request of a viewer or deployer. */
 export interface Allowance {
@@ -79,15 +80,15 @@ export class UserRequests {
   async admit(
     { name, fingerprint: user = '' }: ApiCaller,
     time: TimeShare,
-    operation: string,
+    definition: RouteDefinition,
     request: IncomingMessage,
     response: ServerResponse | undefined,
   ): Promise<Allowance> {
     time.spend(costs.request)
-    if (operation !== upload) this.#limitBodyTime(request)
+    if (!definition.takesArchive) this.#limitBodyTime(request)
     // A response that waits behind another one does not close with its connection.
     const { signal } = anySignal([closingOf(response ?? request.socket), closingOf(request.socket)])
-    const release = isStream(operation)
+    const release = isStream(definition, request)
       ? this.#streams.tryTake(user)
       : await this.#requests.take(user, signal)
     if (release === undefined)
@@ -99,7 +100,7 @@ export class UserRequests {
     return {
       user,
       time,
-      body: bodyBoundOf(operation),
+      body: bodyBoundOf(definition),
       signal,
       write: async (run) => {
         const releaseWrite = await this.#writes.take(user, signal)
@@ -138,6 +139,10 @@ export class UserRequests {
     this.#nodeCalls.set(key, places)
     return places
   }
+}
+
+function isStream({ isStream: test }: RouteDefinition, { url = '' }: IncomingMessage): boolean {
+  return typeof test === 'function' ? test(parseQuery(url.replace(/^[^?]*/, ''))) : test === true
 }
 
 /** Returns a `Callee` whose calls wait for `take`, and run in the user's turns. */

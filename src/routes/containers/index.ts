@@ -1,8 +1,8 @@
 import type { FastifyInstance } from 'fastify'
 import type { CreateBody } from '../../worker/engine/types.js'
-import type { Plain, RouteContext, WithId } from '../context.js'
+import type { RouteContext } from '../context.js'
 import { handOver, handOverWithBody } from '../engine.js'
-import { parseForEngine, readBody } from '../http/body.js'
+import { parseForEngine, readBody, maxValuesWithPorts } from '../http/body.js'
 import { relay } from '../http/engine.js'
 import { hostPortRewriter } from './host-ports.js'
 import { inspectRoutes } from './inspect.js'
@@ -11,6 +11,9 @@ import { createContainer, needsEmulation } from './old-engines.js'
 import { rewrite, type ContainerRewriter } from './rewriter.js'
 import { secretVariableRewriter } from './secret-variables.js'
 import { socketMountRewriter } from './socket-mounts.js'
+import { splitRoute } from '../schema/route-name.js'
+import { intercept } from '../serve.js'
+import { relayedRoutes } from '../schema/engine/routes.js'
 
 /** Registers the container routes whose requests or responses Skep modifies. */
 export function containerRoutes(app: FastifyInstance, context: RouteContext): void {
@@ -32,34 +35,27 @@ function createRoute(
   { env, backend: { engine, swarm } }: RouteContext,
   rewriters: readonly ContainerRewriter[],
 ): void {
-  app.post<Plain>(
-    '/containers/create',
-    {
-      schema: { hide: true },
-      onRequest: async (request, reply) => {
-        const bytes = await readBody(env, request.raw, request.routeOptions.bodyLimit)
-        const asked = parseForEngine<CreateBody>(bytes)
-        const body = await rewrite(rewriters, asked, (rewriter, value) => rewriter.create?.(value) ?? value)
-        const create = (final: CreateBody) => createContainer(engine, request, final)
-        const response = await swarm.attachments?.create(body, create)
-        if (response !== undefined) return relay(reply, response)
-        if (body === asked && !needsEmulation(engine, body))
-          return handOverWithBody(engine, request, reply, bytes)
-        return relay(reply, await create(body))
-      },
-    },
-    (_request, reply) => reply,
-  )
+  intercept(app, relayedRoutes.createContainer, async (request, reply) => {
+    const bytes = await readBody(env, request.raw, request.routeOptions.bodyLimit, maxValuesWithPorts)
+    const asked = parseForEngine<CreateBody>(bytes)
+    const body = await rewrite(rewriters, asked, (rewriter, value) => rewriter.create?.(value) ?? value)
+    const create = (final: CreateBody) => createContainer(engine, request, final)
+    const response = await swarm.attachments?.create(body, create)
+    if (response !== undefined) return relay(reply, response)
+    if (body === asked && !needsEmulation(engine, body))
+      return handOverWithBody(engine, request, reply, bytes)
+    return relay(reply, await create(body))
+  })
 }
 
-/** The routes to intercept, as [HTTP method, path, `ContainerAttachments` method that wraps the engine call]. */
+/** The routes to intercept, each with the method of `ContainerAttachments` that wraps the engine call. */
 const routes = [
-  ['POST', '/containers/:id/start', 'start'],
-  ['POST', '/containers/:id/restart', 'start'],
-  ['POST', '/containers/:id/stop', 'update'],
-  ['POST', '/containers/:id/kill', 'update'],
-  ['POST', '/containers/:id/rename', 'update'],
-  ['DELETE', '/containers/:id', 'update'],
+  [relayedRoutes.start, 'start'],
+  [relayedRoutes.restart, 'start'],
+  [relayedRoutes.stop, 'update'],
+  [relayedRoutes.kill, 'update'],
+  [relayedRoutes.rename, 'update'],
+  [relayedRoutes.removeContainer, 'update'],
 ] as const
 
 /**
@@ -67,19 +63,14 @@ const routes = [
  * these networks go straight to the engine.
  */
 function lifeCycleRoutes(app: FastifyInstance, { backend: { engine, swarm } }: RouteContext): void {
-  for (const [method, url, around] of routes) {
-    app.route<WithId>({
-      method,
-      url,
-      schema: { hide: true },
-      onRequest: async (request, reply) => {
-        const { params, url: path, apiVersion } = request
-        const response = await swarm.attachments?.[around](params.id, () =>
-          engine.call({ method, path, apiVersion }),
-        )
-        return response === undefined ? handOver(engine, request, reply) : relay(reply, response)
-      },
-      handler: (_request, reply) => reply,
+  for (const [definition, around] of routes) {
+    const [method] = splitRoute(definition.route)
+    intercept(app, definition, async (request, reply) => {
+      const { params, url: path, apiVersion } = request
+      const response = await swarm.attachments?.[around](params.id, () =>
+        engine.call({ method, path, apiVersion }),
+      )
+      return response === undefined ? handOver(engine, request, reply) : relay(reply, response)
     })
   }
 }

@@ -1,13 +1,15 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { RouteContext } from '../context.js'
 import { handOver } from '../engine.js'
-import { sendJson } from '../http/response.js'
+import { sendUnchecked } from '../http/response.js'
 import { contentOf, relay } from '../http/engine.js'
 import { containerQuery } from '../swarm-filters.js'
 import { withTaskNetworking } from './remote-task.js'
 import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
 import { withoutSecretValues } from './secret-variables.js'
 import { withUserSources } from './socket-mounts.js'
+import { intercept } from '../serve.js'
+import { relayedRoutes } from '../schema/engine/routes.js'
 
 /** Handles `docker ps` and `docker inspect` by forwarding them to the engine and rewriting its responses. */
 export function inspectRoutes(
@@ -26,7 +28,7 @@ export function inspectRoutes(
     if (response.status !== 200) return relay(reply, response)
     const content = contentOf(response)
     const changed = await change(content)
-    return changed === content ? relay(reply, response) : sendJson(reply, changed)
+    return changed === content ? relay(reply, response) : sendUnchecked(reply, changed)
   }
 
   const list = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
@@ -48,7 +50,7 @@ export function inspectRoutes(
         ...withoutSecretValues(withUserSources(contentOf(response) as InspectedContainer)),
         Id: call.container.containerId,
       }
-      return sendJson(
+      return sendUnchecked(
         reply,
         withTaskNetworking(container, request.access.localManager()?.view, call.container.task.id),
       )
@@ -59,8 +61,6 @@ export function inspectRoutes(
     )
   }
 
-  const routes = { '/containers/json': list, '/containers/:id/json': inspect }
-  for (const [url, onRequest] of Object.entries(routes)) {
-    app.get(url, { schema: { hide: true }, onRequest }, (_request, reply) => reply)
-  }
+  intercept(app, relayedRoutes.listContainers, list)
+  intercept(app, relayedRoutes.inspectContainer, inspect)
 }

@@ -10,7 +10,7 @@ export function versionObject(index: number): { readonly Index?: number } {
 export function head({ id, version, createdAtMs, updatedAtMs }: Meta) {
   return {
     ID: id,
-    Version: versionObject(version),
+    Version: { Index: version },
     CreatedAt: formatTime(createdAtMs),
     UpdatedAt: formatTime(updatedAtMs),
   }

@@ -7,7 +7,7 @@ import { head, unlessEmpty } from './meta.js'
  * Converts a cluster volume to Docker's JSON: an ordinary volume with an extra `ClusterVolume` field. `Status` reports
  * the volume plugin's errors, whereas dockerd only logs them. Shape: moby api/types/volume.
  */
-export function toVolume(volume: Volume): object {
+export function toVolume(volume: Volume) {
   const { spec, info, publishStatus } = volume
   const { Name, Labels, Driver, ...clusterSpec } = spec
   const errors = [volume, ...(publishStatus ?? []), ...(volume.unconfirmed ?? [])].flatMap(
@@ -40,7 +40,7 @@ export function toVolume(volume: Volume): object {
     Mountpoint: '',
     Name,
     Options: Driver.Options,
-    Scope: 'global',
+    Scope: 'global' as const,
     ...(errors.length > 0 && { Status: { Errors: errors } }),
   }
 }

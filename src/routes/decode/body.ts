@@ -1,18 +1,22 @@
 import type { TSchema } from 'typebox'
 import { badRequest } from '../../model/errors.js'
 import { DecodeError, decode } from './decode.js'
-import { JsonSyntaxError, hasMore, parseJson } from './json-syntax.js'
+import { JsonSyntaxError, hasMore, parseJson, type JsonValue } from './json-syntax.js'
 
 /**
  * Decodes a request body according to a schema. A missing body decodes to an empty object.
  * @throws {SwarmError} InvalidArgument. Texts: moby daemon/server/httputils, ReadJSON.
  */
-export function decodeBody(schema: TSchema, body: Buffer | undefined): object {
+export function decodeBody(
+  schema: TSchema,
+  body: Buffer | undefined,
+  read: (schema: TSchema, value: JsonValue) => unknown = decode,
+): unknown {
   if (body === undefined || body.length === 0) return {}
   const text = body.toString()
   try {
     const { value, end } = parseJson(text)
-    const decoded = decode(schema, value)
+    const decoded = read(schema, value)
     if (hasMore(text, end)) throw badRequest('unexpected content after JSON')
     return decoded
   } catch (error) {

@@ -186,7 +186,7 @@ const ranges: Readonly<Record<string, readonly [min: bigint, max: bigint]>> = {
 }
 
 /** Go accepts only plain digits for an integer: it rejects `1.0` and `1e3`. */
-function isInRange(text: string, format: string): boolean {
+export function isInRange(text: string, format: string): boolean {
   if (!/^-?\d{1,20}$/.test(text)) return false
   const value = BigInt(text)
   const [min, max] = ranges[format] ?? [-(2n ** 63n), 2n ** 63n - 1n]
@@ -245,7 +245,7 @@ function pathOf({ parent, field }: FieldPath): string {
   return parent === undefined ? field : `${pathOf(parent)}.${field}`
 }
 
-function toPlain(value: JsonValue): unknown {
+export function toPlain(value: JsonValue): unknown {
   if (value instanceof JsonNumber) return Number(value.text)
   if (value instanceof JsonObject) {
     return Object.fromEntries(value.fields.map(([name, field]) => [name, toPlain(field)]))

@@ -1,4 +1,4 @@
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyInstance, FastifyReply } from 'fastify'
 import { anySignal } from '../../env/any-signal.js'
 import { chunksOf } from '../../env/chunks.js'
 import { inTime } from '../../env/deadline.js'
@@ -8,7 +8,7 @@ import { isWithin, type TimeRange } from '../../manager/events/event-log.js'
 import { encodeEvent, type SwarmEvent } from '../../manager/events/event.js'
 import { isOlderThan } from '../../model/api-version.js'
 import { badRequest } from '../../model/errors.js'
-import type { Plain, RouteContext } from '../context.js'
+import type { RouteContext } from '../context.js'
 import { Filters } from '../../model/filters.js'
 import type { Query } from '../http/query.js'
 import { ResponseStream } from '../http/stream.js'
@@ -19,6 +19,7 @@ import { engineEvents } from './engine.js'
 import { networkEventRewriter } from './networks.js'
 import { EventQueue, type QueuedEvent } from './queue.js'
 import { taskHealth } from './task-health.js'
+import { serve, type RequestOf } from '../serve.js'
 
 const engineEndMs = 2000
 /** A client that falls further behind than this is disconnected. */
@@ -30,14 +31,12 @@ const eventsPerWrite = 200
  * Behaviour: moby daemon/server/router/system, daemon/events.go.
  */
 export function eventRoutes(app: FastifyInstance, context: RouteContext): void {
-  app.get<Plain>('/events', { schema: systemOperations.events }, (request, reply) =>
-    streamEvents(context, request, reply),
-  )
+  serve(app, systemOperations.events, (request, reply) => streamEvents(context, request, reply))
 }
 
 async function streamEvents(
   { env, backend, events, closing }: RouteContext,
-  request: FastifyRequest<Plain>,
+  request: RequestOf<typeof systemOperations.events>,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const { query } = request

@@ -21,11 +21,8 @@ const drainFactor = 16
 
 /** Limits the JSON values in a request body, because each costs time to parse and store. A service has about 100. */
 export const maxJsonValues = 10_000
-/**
- * Replaces `maxJsonValues` on routes that accept ports. Clients expand a port range into several JSON values per port.
- */
-const maxValuesWithPorts = 500_000
-const takesPorts = /^\/(containers\/create|services\/|skep\/v1\/stacks\/)/
+/** Replaces `maxJsonValues` on a route that `takesPorts`. */
+export const maxValuesWithPorts = 500_000
 
 /** Chunks are concatenated in groups of this size, because a tiny chunk uses far more memory than its content. */
 const chunksPerGroup = 1024
@@ -40,7 +37,7 @@ export function readBody(
   env: Env,
   request: IncomingMessage,
   limitBytes: number,
-  maxValues = takesPorts.test(request.url ?? '') ? maxValuesWithPorts : maxJsonValues,
+  maxValues = maxJsonValues,
 ): Promise<Buffer> {
   const drainLimitBytes = drainFactor * limitBytes
   if (Number(request.headers['content-length'] ?? 0) > drainLimitBytes)

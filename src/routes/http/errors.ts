@@ -1,10 +1,11 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
-import { SwarmError, errorText, type ErrorCode, type ErrorDetails } from '../../model/errors.js'
+import { SwarmError, errorText, type ErrorCode } from '../../model/errors.js'
 import { DaemonError } from '../../client/client.js'
 import { mediaTypeFault } from '../decode/body.js'
 import { BodyTooLargeError } from './body.js'
 import { hasPlainTextErrors } from './versions.js'
+import { isOwnPath } from '../schema/route-name.js'
 
 /** The HTTP status for each error code. All other codes map to 500. Source: moby daemon/server/httpstatus. */
 const statusOf: Partial<Record<ErrorCode, number>> = {
@@ -50,13 +51,14 @@ export function sendError(env: Env, error: unknown, request: FastifyRequest, rep
   }
   // Do not append a charset. Clients compare the header with `application/json` exactly before they parse the error.
   reply.raw.setHeader('Content-Type', 'application/json')
-  reply.send(Buffer.from(`${JSON.stringify({ message: text, details: detailsOf(error, request) })}\n`))
+  reply.send(Buffer.from(`${JSON.stringify({ message: text, ...factsOf(error, request) })}\n`))
 }
 
-/** Only Skep's own routes show details. The errors of Docker's routes are exactly Docker's. */
-function detailsOf(error: unknown, { routeOptions }: FastifyRequest): ErrorDetails | undefined {
-  if (!(error instanceof SwarmError) || routeOptions.url?.startsWith('/skep/') !== true) return undefined
-  return Object.keys(error.details).length > 0 ? error.details : undefined
+/** Only Skep's own routes show a code and details. The errors of Docker's routes are exactly Docker's. */
+function factsOf(error: unknown, { url }: FastifyRequest): Pick<SwarmError, 'code' | 'details'> | undefined {
+  if (!isOwnPath(url)) return undefined
+  if (error instanceof SwarmError) return { code: error.code, details: error.details }
+  return { code: httpStatus(error) < internalError ? 'InvalidArgument' : 'Internal', details: {} }
 }
 
 function readableText(error: unknown, request: FastifyRequest): string {

@@ -1,4 +1,5 @@
 import { badRequest, errorText } from '../../model/errors.js'
+import { parseGoBoolean } from '../decode/boolean.js'
 
 /** Query parameters. If one is repeated, the first value wins, as in Go's `FormValue`. */
 export type Query = Readonly<Record<string, string | undefined>>
@@ -11,19 +12,24 @@ export function parseQuery(text: string): Query {
 }
 
 const lenientlyFalse: ReadonlySet<string> = new Set(['', '0', 'no', 'false', 'none'])
-const strictlyTrue: ReadonlySet<string> = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
-const strictlyFalse: ReadonlySet<string> = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])
 
 /** Parses a boolean parameter such as `force` or `follow`. Anything except the values in `lenientlyFalse` is true. */
-export function lenientBoolean(query: Query, name: string): boolean {
-  return !lenientlyFalse.has((query[name] ?? '').trim().toLowerCase())
+export function lenientBoolean<Q extends Readonly<Record<string, string | boolean | undefined>>>(
+  query: Q,
+  name: keyof Q,
+): boolean {
+  return !lenientlyFalse.has(
+    String(query[name] ?? '')
+      .trim()
+      .toLowerCase(),
+  )
 }
 
 /**
  * Parses a boolean parameter such as `status` or `verbose`, and rejects values that Go's strconv.ParseBool rejects.
  * @throws {SwarmError} InvalidArgument `invalid value for status: zz: strconv.ParseBool: …`.
  */
-export function strictBoolean(query: Query, name: string): boolean {
+export function strictBoolean<Q extends Query>(query: Q, name: keyof Q & string): boolean {
   const value = query[name] ?? ''
   if (value === '') return false
   const parsed = parseGoBoolean(value)
@@ -37,7 +43,7 @@ export function strictBoolean(query: Query, name: string): boolean {
  * Like `strictBoolean`, with the shorter error message that Docker uses for the `rotate…` parameters.
  * @throws {SwarmError} InvalidArgument.
  */
-export function rotateFlag(query: Query, name: string): boolean {
+export function rotateFlag<Q extends Query>(query: Q, name: keyof Q & string): boolean {
   const value = query[name] ?? ''
   if (value === '') return false
   const parsed = parseGoBoolean(value)
@@ -46,13 +52,8 @@ export function rotateFlag(query: Query, name: string): boolean {
 }
 
 /** Parses a parameter that has one item per line. */
-export function lines(query: Query, name: string): readonly string[] {
-  return (query[name] ?? '').split('\n').filter((line) => line !== '')
-}
-
-function parseGoBoolean(value: string): boolean | undefined {
-  if (strictlyTrue.has(value)) return true
-  return strictlyFalse.has(value) ? false : undefined
+export function lines(text = ''): readonly string[] {
+  return text.split('\n').filter((line) => line !== '')
 }
 
 /**
@@ -83,13 +84,4 @@ function parseUint64(text: string): number {
   if (!/^\d+$/.test(text)) throw new Error(`strconv.ParseUint: parsing ${quoted}: invalid syntax`)
   if (BigInt(text) >= 2n ** 64n) throw new Error(`strconv.ParseUint: parsing ${quoted}: value out of range`)
   return Number(text)
-}
-
-/** Parses an optional query parameter. @throws {SwarmError} InvalidArgument unless it is a whole number. */
-export function wholeNumber(query: Query, name: string): number | undefined {
-  const text = query[name] ?? ''
-  if (text === '') return undefined
-  const number = Number(text)
-  if (/^\d+$/.test(text) && Number.isSafeInteger(number)) return number
-  throw badRequest(`invalid value for ${name}: "${text}" is not a whole number`)
 }

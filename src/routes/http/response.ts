@@ -1,19 +1,35 @@
 import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
 import { stringifyExact } from '../convert/json.js'
+import type { ExtraMembers, Sendable } from '../schema/infer.js'
 
 /** How much of a list to encode per turn of the event loop. This takes a few milliseconds, unless it is cached. */
 export const sliceLimits = { objects: 200, bytes: 512 * 1024 } as const
 
+declare const json: unique symbol
+/** A reply whose body must be a `T`. */
+export type JsonReply<T> = FastifyReply & { readonly [json]?: readonly [T] }
+
+/** Makes the compiler name the members that a response has, but its schema lacks. */
+type Without<Extra> = [Extra] extends [never] ? unknown : { readonly notInSchema: Extra }
+
 /** Sends JSON as Docker does: no HTML escapes, a trailing newline, and no charset in the content type. */
-export function sendJson(reply: FastifyReply, value: unknown, status = 200): FastifyReply {
-  return sendEncoded(reply, `${stringifyExact(value)}\n`, status)
+export function sendJson<Body, const T extends Sendable<Body>>(
+  reply: JsonReply<Body>,
+  value: T & NoInfer<Without<ExtraMembers<T, Body>>>,
+): FastifyReply {
+  return sendUnchecked(reply, value)
+}
+
+/** Like `sendJson`, for JSON that contains an answer of the engine. Its members vary between engines. */
+export function sendUnchecked(reply: FastifyReply, value: unknown): FastifyReply {
+  return sendEncoded(reply, `${stringifyExact(value)}\n`)
 }
 
 /** Like `sendJson`, for JSON that is already encoded. */
-export function sendEncoded(reply: FastifyReply, json: string | Buffer, status = 200): FastifyReply {
+export function sendEncoded(reply: FastifyReply, json: string | Buffer): FastifyReply {
   reply.raw.setHeader('Content-Type', 'application/json')
-  return reply.code(status).send(typeof json === 'string' ? Buffer.from(json) : json)
+  return reply.send(typeof json === 'string' ? Buffer.from(json) : json)
 }
 
 /** Sends one object, encoded with `encode`. */
@@ -22,8 +38,8 @@ export function sendObject<T>(reply: FastifyReply, object: T, encode: (object: T
 }
 
 /** Sends a success response without a body or content type. */
-export function sendNothing(reply: FastifyReply, status = 200): FastifyReply {
-  return reply.code(status).send()
+export function sendNothing(reply: JsonReply<undefined>): FastifyReply {
+  return reply.send()
 }
 
 const open = Buffer.from('[')
@@ -51,7 +67,7 @@ export function sendList<T>(
     }
   }
   reply.raw.setHeader('Content-Type', 'application/json')
-  return reply.code(200).send(Readable.from(slices(), { objectMode: false }))
+  return reply.send(Readable.from(slices(), { objectMode: false }))
 }
 
 /** Encodes a JSON array into one buffer, for a response that is cached. Yields to the event loop between slices. */

@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { findNode } from '../../manager/control/lookup.js'
 import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
 import { secondOf, stampOf } from '../../model/data-check.js'
-import { badRequest, SwarmError } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
 import { parseVolumeName, replicaName, volumeKey, type VolumeName } from '../../model/local-volumes.js'
 import { hostnameOf, type Node, type Stamp } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
@@ -14,12 +14,12 @@ import { restoreWarnings } from '../../manager/data/restore-warnings.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { RequestAccess } from '../access/request-access.js'
-import type { Plain, RouteContext, WithId } from '../context.js'
+import type { RouteContext } from '../context.js'
 import { sendJson } from '../http/response.js'
-import { strictBoolean, type Query } from '../http/query.js'
 import { localVolumeOperations as operations, type VolumeMoveResponse } from '../schema/local-volumes.js'
 import { inspectorOf } from './inspector.js'
 import { listVolumes } from './list.js'
+import { serve } from '../serve.js'
 
 /** The routes behind `skep volume`. They work on any manager. */
 export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): void {
@@ -27,22 +27,22 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
   // Reads a volume move after a write. The new `manager()` call waits until a follower has caught up with that write.
   const readMove = async (id: string) => moveResponse((await swarm.manager()).view, id)
 
-  app.get('/skep/v1/volumes', { schema: operations.list }, async ({ access }, reply) => {
+  serve(app, operations.list, async ({ access }, reply) => {
     const { volumes, warnings } = await listVolumes(access, (await access.manager()).view)
     const { restriction } = access
     const shown = volumes.filter(({ name }) => restriction?.seesLocalVolume(name) ?? true)
     const names = shown.map(({ name }) => name)
     return sendJson(reply, access.withoutOthers({ volumes: shown, warnings }, names))
   })
-  app.post<Plain>('/skep/v1/volumes/use', { schema: operations.use }, async ({ access, query }, reply) => {
+  serve(app, operations.use, async ({ access, query }, reply) => {
     const { view, control } = await access.manager()
-    const name = required(query, 'name')
-    const node = findReadyNode(view, required(query, 'node'))
+    const { name } = query
+    const node = findReadyNode(view, query.node)
     const stamp = await stampOn(inspectorOf(context.env, access), node, parseVolumeName(name))
     const { former, oldSinceMs } = await control.useVolume({
       name,
       nodeId: node.id,
-      from: query['from'] || undefined,
+      from: query.from || undefined,
       stamp,
     })
     const lastUsedMs = stamp.atMs || oldSinceMs
@@ -52,44 +52,28 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
       former,
     })
   })
-  app.post<Plain>(
-    '/skep/v1/volumes/forget',
-    { schema: operations.forget },
-    async ({ access, query }, reply) => {
-      const { control } = await access.manager()
-      const args = { name: required(query, 'name'), node: query['node'] || undefined }
-      return sendJson(reply, await control.forgetVolume(args))
-    },
-  )
-  app.post<Plain>('/skep/v1/volume-moves', { schema: operations.move }, async ({ access, query }, reply) => {
+  serve(app, operations.forget, async ({ access, query }, reply) => {
+    const { control } = await access.manager()
+    const args = { name: query.name, node: query.node || undefined }
+    return sendJson(reply, await control.forgetVolume(args))
+  })
+  serve(app, operations.move, async ({ access, query }, reply) => {
     const { view, control } = await access.manager()
     const args = {
-      name: required(query, 'name'),
-      to: required(query, 'to'),
-      replace: strictBoolean(query, 'replace'),
+      name: query.name,
+      to: query.to,
+      replace: query.replace,
     }
-    const from = query['from'] || (await findUnrecorded(access, view, args.name))
+    const from = query.from || (await findUnrecorded(access, view, args.name))
     const { id } = await control.moveVolume({ ...args, from })
-    return sendJson(reply, await readMove(id), 202)
+    return sendJson(reply, await readMove(id))
   })
-  app.get<WithId>('/skep/v1/volume-moves/:id', { schema: operations.inspect }, async ({ params }, reply) =>
-    sendJson(reply, await readMove(params.id)),
-  )
-  app.post<WithId>(
-    '/skep/v1/volume-moves/:id/cancel',
-    { schema: operations.cancel },
-    async ({ access, params }, reply) => {
-      const { control } = await access.manager()
-      const { id } = await control.cancelVolumeMove({ ref: params.id })
-      return sendJson(reply, await readMove(id))
-    },
-  )
-}
-
-function required(query: Query, name: string): string {
-  const value = query[name] ?? ''
-  if (value === '') throw badRequest(`the parameter ${name} is required`)
-  return value
+  serve(app, operations.inspect, async ({ params }, reply) => sendJson(reply, await readMove(params.id)))
+  serve(app, operations.cancel, async ({ access, params }, reply) => {
+    const { control } = await access.manager()
+    const { id } = await control.cancelVolumeMove({ ref: params.id })
+    return sendJson(reply, await readMove(id))
+  })
 }
 
 /** Finds a node like `findNode`. If a host has joined again, its hostname means the new node. */

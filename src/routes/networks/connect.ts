@@ -1,8 +1,8 @@
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyInstance, FastifyReply } from 'fastify'
 import { EngineApi } from '../../worker/engine/api.js'
 import { connectBodyShape } from '../../client/responses.js'
 import { SwarmError } from '../../model/errors.js'
-import type { RouteContext, WithId } from '../context.js'
+import type { RouteContext } from '../context.js'
 import { handOver, handOverWithBody } from '../engine.js'
 import { sendNothing } from '../http/response.js'
 import { parseForEngine, readBody } from '../http/body.js'
@@ -10,6 +10,7 @@ import { relay } from '../http/engine.js'
 import { networkOperations } from '../schema/networks.js'
 import { findNetworkToInspect } from '../find-network.js'
 import { localNetworks } from '../local-networks.js'
+import { intercept, type RequestOf } from '../serve.js'
 
 /** `docker network connect` and `disconnect`. The engine handles its own networks, and rejects malformed requests. */
 export function connectRoutes(app: FastifyInstance, { env, backend: { engine, swarm } }: RouteContext): void {
@@ -36,16 +37,16 @@ export function connectRoutes(app: FastifyInstance, { env, backend: { engine, sw
     )?.Id
   }
 
-  const connect = async (request: FastifyRequest<WithId>, reply: FastifyReply) => {
+  const connect = async (request: RequestOf<typeof networkOperations.connect>, reply: FastifyReply) => {
     const bytes = await readBody(env, request.raw, request.routeOptions.bodyLimit)
     const body = parseForEngine(bytes)
     const isConnected =
       connectBodyShape.validate(body) &&
       (await swarm.attachments?.connect(body.Container, request.params.id, body.EndpointConfig ?? {}))
-    return isConnected === true ? sendNothing(reply, 200) : handOverWithBody(engine, request, reply, bytes)
+    return isConnected === true ? sendNothing(reply) : handOverWithBody(engine, request, reply, bytes)
   }
 
-  const disconnect = async (request: FastifyRequest<WithId>, reply: FastifyReply) => {
+  const disconnect = async (request: RequestOf<typeof networkOperations.disconnect>, reply: FastifyReply) => {
     const carriers = await carriersOf(request.params.id)
     if (carriers.length === 0) return handOver(engine, request, reply)
     const body = parseForEngine(await readBody(env, request.raw, request.routeOptions.bodyLimit))
@@ -56,11 +57,6 @@ export function connectRoutes(app: FastifyInstance, { env, backend: { engine, sw
     return relay(reply, response ?? (await call()))
   }
 
-  for (const [action, onRequest] of Object.entries({ connect, disconnect })) {
-    app.post<WithId>(
-      `/networks/:id/${action}`,
-      { schema: networkOperations[action as 'connect' | 'disconnect'], onRequest },
-      (_request, reply) => reply,
-    )
-  }
+  intercept(app, networkOperations.connect, connect)
+  intercept(app, networkOperations.disconnect, disconnect)
 }

@@ -15,6 +15,7 @@ import { localNetworks } from '../local-networks.js'
 import { predefinedNames } from './match.js'
 import { isNetworkPlugin } from './plugins.js'
 import { reachWarning } from './reach.js'
+import { serve } from '../serve.js'
 
 const notManagerText = 'This node is not a swarm manager.'
 
@@ -22,29 +23,25 @@ const notManagerText = 'This node is not a swarm manager.'
 export function createRoute(app: FastifyInstance, { env, backend: { engine, swarm } }: RouteContext): void {
   const creations = new SerialQueue()
 
-  app.post<{ Body: NetworkSpec }>(
-    '/networks/create',
-    { schema: networkOperations.create },
-    async ({ access, body, rawBody, apiVersion }, reply) => {
-      const spec = gateNetworkSpec(body, apiVersion)
-      // A deployer's network never goes to the engine, and its name is checked only after the right to use it.
-      if (access.restriction !== undefined) {
-        const { id } = await (await access.manager()).control.createNetwork({ spec })
-        return sendJson(reply, { Id: id, Warning: '' }, 201)
-      }
-      const view = await viewIfManager(access)
-      const taken = takenNames(await localNetworks(env, engine), view)
-      checkNameIsFree(taken.swarm, spec.Name)
-      if (!belongsToSwarm(spec)) return createLocally(reply, rawBody, spec.Driver)
-      checkMayCreate(swarm, spec)
-      checkNameIsFree(taken.engine, spec.Name)
-      const manager = await access.manager()
-      const isPlugin = await isNetworkPlugin(engine, spec.Driver ?? '')
-      const { id } = await manager.control.createNetwork({ spec, isPlugin })
-      const warning = spec.Driver === 'overlay' ? reachWarning(manager.view) : undefined
-      return sendJson(reply, { Id: id, Warning: warning ?? '' }, 201)
-    },
-  )
+  serve(app, networkOperations.create, async ({ access, body, rawBody, apiVersion }, reply) => {
+    const spec = gateNetworkSpec(body, apiVersion)
+    // A deployer's network never goes to the engine, and its name is checked only after the right to use it.
+    if (access.restriction !== undefined) {
+      const { id } = await (await access.manager()).control.createNetwork({ spec })
+      return sendJson(reply, { Id: id, Warning: '' })
+    }
+    const view = await viewIfManager(access)
+    const taken = takenNames(await localNetworks(env, engine), view)
+    checkNameIsFree(taken.swarm, spec.Name)
+    if (!belongsToSwarm(spec)) return createLocally(reply, rawBody, spec.Driver)
+    checkMayCreate(swarm, spec)
+    checkNameIsFree(taken.engine, spec.Name)
+    const manager = await access.manager()
+    const isPlugin = await isNetworkPlugin(engine, spec.Driver ?? '')
+    const { id } = await manager.control.createNetwork({ spec, isPlugin })
+    const warning = spec.Driver === 'overlay' ? reachWarning(manager.view) : undefined
+    return sendJson(reply, { Id: id, Warning: warning ?? '' })
+  })
 
   /** Creates a network on the engine. Sets `CheckDuplicate`, because older engines otherwise allow duplicate names. */
   function createLocally(

@@ -1,8 +1,8 @@
 import type { FastifyInstance } from 'fastify'
 import { isOlderThan } from '../../model/api-version.js'
-import type { Plain, RouteContext } from '../context.js'
+import type { RouteContext } from '../context.js'
 import { toSummary } from '../convert/network.js'
-import { sendJson, sendNothing } from '../http/response.js'
+import { sendJson, sendNothing, sendUnchecked } from '../http/response.js'
 import { relay } from '../http/engine.js'
 import { Filters } from '../../model/filters.js'
 import { strictBoolean } from '../http/query.js'
@@ -16,11 +16,7 @@ import { listFilterKeys, selectNetworks, wantsDangling } from './match.js'
 import { ipamStatusOf, membersOf } from './members.js'
 import { pruneNetworks } from './prune.js'
 import type { RequestAccess } from '../access/request-access.js'
-
-interface WithPath extends Plain {
-  /** A wildcard, because network names may contain slashes. */
-  Params: { '*': string }
-}
+import { serve } from '../serve.js'
 
 /**
  * Registers the network routes. They combine cluster networks from the store with local networks from the engine.
@@ -33,40 +29,36 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
   const localOf = async ({ role }: RequestAccess, query?: string) =>
     role === 'admin' ? localNetworks(env, engine, query) : []
 
-  for (const url of ['/networks', '/networks/']) {
-    app.get<Plain>(
-      url,
-      { schema: url === '/networks' ? operations.list : { hide: true } },
-      async ({ access, query }, reply) => {
-        const filters = Filters.parse(query, listFilterKeys)
-        const dangling = wantsDangling(filters)
-        const local = await localOf(access, filters.toQuery(['dangling']))
-        // As in Docker, a cluster network that is not on this engine counts as dangling, even if other hosts use it.
-        const all = union(local, await viewIfManager(access))
-          .filter(({ engineId }) => engineId !== undefined || dangling !== false)
-          .map(({ network }) => network)
-        return sendJson(reply, selectNetworks(all, filters).map(toSummary))
-      },
-    )
+  for (const definition of [operations.list, { route: 'GET /networks/', role: 'view' } as const]) {
+    serve(app, definition, async ({ access, query }, reply) => {
+      const filters = Filters.parse(query, listFilterKeys)
+      const dangling = wantsDangling(filters)
+      const local = await localOf(access, filters.toQuery(['dangling']))
+      // As in Docker, a cluster network that is not on this engine counts as dangling, even if other hosts use it.
+      const all = union(local, await viewIfManager(access))
+        .filter(({ engineId }) => engineId !== undefined || dangling !== false)
+        .map(({ network }) => network)
+      return sendUnchecked(reply, selectNetworks(all, filters).map(toSummary))
+    })
   }
 
-  app.get<WithPath>('/networks/*', { schema: operations.inspect }, async (request, reply) => {
+  serve(app, operations.inspect, async (request, reply) => {
     const { params, query, apiVersion } = request
     const verbose = strictBoolean(query, 'verbose')
     const local = await localOf(request.access)
     const view = await viewIfManager(request.access)
-    const found = findNetworkToInspect(local, view, params['*'], query.scope ?? '')
+    const found = findNetworkToInspect(local, view, params.id, query.scope ?? '')
     const { network, owner, engineId } = found
     const own = engineId === undefined ? undefined : await localNetwork(engine, engineId, verbose)
-    if (owner === 'engine') return sendJson(reply, own ?? network)
+    if (owner === 'engine') return sendUnchecked(reply, own ?? network)
     const stored = view?.networks.get(network.Id)
     if (view === undefined || stored?.ipam === undefined)
-      return sendJson(reply, { ...network, Containers: own?.Containers ?? network.Containers })
+      return sendUnchecked(reply, { ...network, Containers: own?.Containers ?? network.Containers })
     const members = membersOf(view, stored, swarm.status().nodeId, verbose)
     // Merge both lists. The engine's entries take precedence: they have more detail, and include standalone containers.
     const containers = { ...members.Containers, ...(own?.Containers as object | undefined) }
     const isHere = own !== undefined || Object.keys(containers).length > 0
-    return sendJson(reply, {
+    return sendUnchecked(reply, {
       ...network,
       ...members,
       Containers: isHere ? containers : null,
@@ -76,9 +68,9 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
 
   createRoute(app, context)
 
-  app.delete<WithPath>('/networks/*', { schema: operations.remove }, async ({ access, params }, reply) => {
+  serve(app, operations.remove, async ({ access, params }, reply) => {
     const local = await localOf(access)
-    const { network, owner } = findNetworkToRemove(local, await viewIfManager(access), params['*'])
+    const { network, owner } = findNetworkToRemove(local, await viewIfManager(access), params.id)
     if (owner === 'engine') {
       const path = `/networks/${encodeURIComponent(network.Id)}`
       return relay(reply, await engine.call({ method: 'DELETE', path }))
@@ -86,13 +78,11 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
     const { control } = await access.manager()
     await swarm.attachments?.releaseStopped()
     await control.removeNetwork({ id: network.Id })
-    return sendNothing(reply, 204)
+    return sendNothing(reply)
   })
 
-  app.post<Plain>(
-    '/networks/prune',
-    { schema: operations.prune, config: { since: '1.25' } },
-    async ({ access, query }, reply) => sendJson(reply, await pruneNetworks(context, access, query)),
+  serve(app, operations.prune, async ({ access, query }, reply) =>
+    sendJson(reply, await pruneNetworks(context, access, query)),
   )
 
   connectRoutes(app, context)

@@ -8,6 +8,8 @@ import type { RouteContext } from '../context.js'
 import { Filters } from '../../model/filters.js'
 import type { Query } from '../http/query.js'
 import { visibleNetworks } from '../find-network.js'
+import type { networkOperations } from '../schema/networks.js'
+import type { ResponseOf } from '../schema/infer.js'
 
 const filterKeys = ['label', 'label!', 'until']
 
@@ -19,7 +21,7 @@ export async function pruneNetworks(
   { env, backend: { engine, swarm } }: RouteContext,
   access: RequestAccess,
   query: Query,
-): Promise<object> {
+): Promise<ResponseOf<typeof networkOperations.prune>> {
   const filters = Filters.parse(query, filterKeys)
   const untilMs = filters.untilMs(env.nowMs())
   await swarm.attachments?.releaseStopped()

@@ -111,14 +111,18 @@ const errors = [400, 500, 503]
 
 export const accessOperations = {
   whoami: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/whoami',
+    role: 'view',
+    tag: 'Access',
     id: 'UserWhoami',
     summary: 'Show the caller',
     description: 'Clients use it to offer only what the role allows.',
     responses: { 200: { description: 'The caller.', schema: UserSchema } },
   }),
   users: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/users',
+    role: 'admin',
+    tag: 'Access',
     id: 'UserList',
     summary: 'List users',
     description: 'The list includes users who have expired.',
@@ -126,7 +130,9 @@ export const accessOperations = {
     errors,
   }),
   add: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/users',
+    role: 'admin',
+    tag: 'Access',
     id: 'UserCreate',
     summary: 'Create a user, and sign its key',
     description: 'The swarm must have the label `skep.access.listen`.',
@@ -135,7 +141,9 @@ export const accessOperations = {
     errors: [...errors, 409],
   }),
   remove: operation({
-    tag: 'Skep',
+    route: 'DELETE /skep/v1/users/{id}',
+    role: 'admin',
+    tag: 'Access',
     id: 'UserDelete',
     summary: 'Remove a user',
     description: 'Its open streams end within two seconds.',
@@ -144,7 +152,9 @@ export const accessOperations = {
     errors: [...errors, 404],
   }),
   grants: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/grants',
+    role: 'view',
+    tag: 'Access',
     id: 'GrantList',
     summary: 'List the grants of stacks',
     description: 'A user with stacks gets only their grants.',
@@ -152,7 +162,9 @@ export const accessOperations = {
     errors,
   }),
   grant: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/stacks/{id}/grants',
+    role: 'admin',
+    tag: 'Access',
     id: 'GrantUpdate',
     summary: 'Open ports, networks or host names to the deployers of a stack',
     description: 'No grant opens a path or the network of a host.',
@@ -162,14 +174,16 @@ export const accessOperations = {
     errors: [...errors, 404],
   }),
   audit: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/audit',
+    role: 'view',
+    tag: 'Access',
     id: 'AuditList',
     summary: 'Read the audit log',
     description: 'A user with stacks gets only their records.',
     query: {
       stack: Type.String({ description: 'Only the records of this stack.' }),
       user: Type.String({ description: 'Only the records of this user.' }),
-      limit: Type.Integer({ description: 'Only so many of the newest records. Default: 100.' }),
+      limit: Type.Integer({ minimum: 0, description: 'Only so many of the newest records. Default: 100.' }),
     },
     responses: { 200: { description: 'The records, oldest first.', schema: list(AuditRecordSchema) } },
     errors,

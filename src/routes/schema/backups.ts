@@ -125,7 +125,9 @@ const StartedBackupsSchema = responseStruct(
 
 export const backupOperations = {
   list: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/backups',
+    role: 'view',
+    tag: 'Backup',
     id: 'BackupList',
     summary: 'List the local data and its backups',
     description:
@@ -134,7 +136,9 @@ export const backupOperations = {
     errors: [500, 503],
   }),
   setTarget: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/backups/target',
+    role: 'admin',
+    tag: 'Backup',
     id: 'BackupTargetSet',
     summary: 'Set the target of backups',
     description: 'This manager first writes to the target, and reads it. If that fails, nothing changes.',
@@ -143,7 +147,9 @@ export const backupOperations = {
     errors: [400, 500, 503],
   }),
   setImage: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/backups/image',
+    role: 'admin',
+    tag: 'Backup',
     id: 'BackupImageSet',
     summary: 'Change the image that makes backups',
     description: 'This manager first tries the target with the image. If that fails, nothing changes.',
@@ -152,7 +158,9 @@ export const backupOperations = {
     errors: [400, 500, 503],
   }),
   takeOver: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/backups/take-over',
+    role: 'admin',
+    tag: 'Backup',
     id: 'BackupTakeOver',
     summary: 'Let a restored swarm make backups',
     description:
@@ -161,7 +169,9 @@ export const backupOperations = {
     errors: [400, 500, 503],
   }),
   removeTarget: operation({
-    tag: 'Skep',
+    route: 'DELETE /skep/v1/backups/target',
+    role: 'admin',
+    tag: 'Backup',
     id: 'BackupTargetDelete',
     summary: 'End all backups',
     description: 'A running backup ends too, and the tasks that it has stopped start again.',
@@ -169,7 +179,9 @@ export const backupOperations = {
     errors: [500, 503],
   }),
   run: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/backups/run',
+    role: 'admin',
+    tag: 'Backup',
     id: 'BackupRun',
     summary: 'Start backups now',
     description: 'Does not wait for them. `BackupList` shows their progress and results.',
@@ -181,7 +193,9 @@ export const backupOperations = {
     errors: [400, 404, 500, 503],
   }),
   snapshots: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/backups/snapshots',
+    role: 'admin',
+    tag: 'Backup',
     id: 'BackupSnapshotList',
     summary: 'List the backups of a volume',
     description: 'This manager reads the list from the target. Unfinished copies are left out.',
@@ -193,7 +207,10 @@ export const backupOperations = {
     errors: [400, 404, 500, 503],
   }),
   planRestore: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/backups/restore-plan',
+    role: 'admin',
+    isReadOnly: true,
+    tag: 'Backup',
     id: 'BackupRestorePlan',
     summary: 'Preview the restore of volumes',
     description: 'Makes the checks of `BackupRestoreVolumes`, and changes nothing.',
@@ -202,7 +219,9 @@ export const backupOperations = {
     errors: [400, 404, 409, 500, 503],
   }),
   restoreVolumes: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/backups/restore-volumes',
+    role: 'admin',
+    tag: 'Backup',
     id: 'BackupRestoreVolumes',
     summary: 'Restore volumes from a backup',
     description:
@@ -212,7 +231,9 @@ export const backupOperations = {
     errors: [400, 404, 409, 500, 503],
   }),
   restoreSwarm: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/backups/restore-swarm',
+    role: 'admin',
+    tag: 'Backup',
     id: 'BackupRestoreSwarm',
     summary: 'Restore a swarm from its target',
     description:

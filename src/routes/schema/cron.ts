@@ -44,7 +44,9 @@ export const ServiceRunResultSchema = responseStruct(
 
 export const cronOperations = {
   run: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/services/{id}/run',
+    role: 'deploy',
+    tag: 'Service',
     id: 'ServiceRun',
     summary: 'Run a cron job now',
     description:

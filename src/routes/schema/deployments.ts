@@ -55,7 +55,9 @@ export const DeploymentSchema = responseStruct(
 )
 
 export const inspectDeployment = operation({
-  tag: 'Skep',
+  route: 'GET /skep/v1/deployments/{id}',
+  role: 'view',
+  tag: 'Stack',
   id: 'DeploymentInspect',
   summary: 'Get the state of a deployment',
   description:

@@ -36,7 +36,9 @@ export const ExaminationSchema = responseStruct(
 )
 
 export const doctorOperation = operation({
-  tag: 'Skep',
+  route: 'GET /skep/v1/doctor',
+  role: 'admin',
+  tag: 'Status',
   id: 'Doctor',
   summary: 'Check nodes for faults',
   description:

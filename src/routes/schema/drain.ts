@@ -66,7 +66,9 @@ const DrainPlanSchema = responseStruct(
 export type DrainPlan = Spec<typeof DrainPlanSchema>
 
 export const drainPlanOperation = operation({
-  tag: 'Skep',
+  route: 'GET /skep/v1/nodes/{id}/drain-plan',
+  role: 'admin',
+  tag: 'Placement',
   id: 'NodeDrainPlan',
   summary: 'Predict what a drain does',
   description:

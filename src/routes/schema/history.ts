@@ -68,7 +68,9 @@ export const leaveData = Type.String({
 
 export const historyOperations = {
   history: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/services/{id}/history',
+    role: 'view',
+    tag: 'Service',
     id: 'ServiceHistory',
     summary: 'List the revisions of a service',
     description: 'Shows when and why the spec of a service changed, and what changed.',
@@ -77,16 +79,19 @@ export const historyOperations = {
     errors: [400, 404, 500, 503],
   }),
   rollback: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/services/{id}/rollback',
+    role: 'deploy',
+    tag: 'Service',
     id: 'ServiceRollback',
     summary: 'Roll back a service to any revision',
     description:
       'Replaces the tasks as the `RollbackConfig` of that revision says. The restored spec becomes the newest revision.',
     params: idParams('service'),
     query: {
-      revision: Type.String({ description: '`revision` from the history of the service.' }),
+      revision: Type.Integer({ minimum: 1, description: '`revision` from the history of the service.' }),
       leaveData,
     },
+    required: ['revision'],
     responses: { 200: { description: 'The rollback has started.', schema: ServiceRollbackResultSchema } },
     errors: [400, 404, 500, 503],
   }),

@@ -14,7 +14,9 @@ const StoreProgressSchema = responseStruct(
 )
 
 export const storeImageOperation = operation({
-  tag: 'Skep',
+  route: 'POST /skep/v1/images/store',
+  role: 'admin',
+  tag: 'Image',
   id: 'ImageStore',
   summary: "Store an image of this manager's engine for a deployment",
   description:
@@ -38,7 +40,10 @@ const UploadSchema = responseStruct(
 )
 
 export const uploadImageOperation = operation({
-  tag: 'Skep',
+  route: 'POST /skep/v1/stacks/{id}/images',
+  role: 'deploy',
+  takesArchive: true,
+  tag: 'Image',
   id: 'ImageUpload',
   summary: 'Upload a built image for a stack',
   description:

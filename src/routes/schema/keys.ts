@@ -1,7 +1,7 @@
 import { keyKinds, rotationSteps } from '../../model/key-rotation.js'
-import { list, struct, text, texts, word, type Spec } from '../../model/spec/schema.js'
+import { list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { operation } from './operation.js'
-import { oneOf, optional, responseStruct, time } from './response.js'
+import { oneOf, optional, responseStruct, time, requestStruct } from './response.js'
 import { AdviceSchema } from './status.js'
 
 const KeySchema = responseStruct(
@@ -33,22 +33,24 @@ const KeyListSchema = responseStruct(
 )
 export type KeyList = Spec<typeof KeyListSchema>
 
-export const RotationRequestSchema = struct(
+const RotationRequestSchema = requestStruct(
   'KeyRotationRequest',
   {
-    step: word(rotationSteps, '`root` starts a new rotation. Afterwards, send its `nextStep`. Required.'),
-    backupKey: text(
-      'A new key, as `SWMKEY-1-…`. With a backup target, the steps `root` and `backups` need it.',
+    step: oneOf(rotationSteps, '`root` starts a new rotation. Afterwards, send its `nextStep`.'),
+    backupKey: optional(
+      text('A new key, as `SWMKEY-1-…`. With a backup target, the steps `root` and `backups` need it.'),
     ),
   },
-  { description: 'One step of a rotation of the keys.' },
+  'One step of a rotation of the keys.',
 )
 
 const errors = [400, 500, 503]
 
 export const keyOperations = {
   list: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/keys',
+    role: 'admin',
+    tag: 'Access',
     id: 'KeyList',
     summary: 'List the keys that the managers hold',
     description: 'It also shows the progress of their rotation.',
@@ -56,7 +58,9 @@ export const keyOperations = {
     errors,
   }),
   rotate: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/keys/rotate',
+    role: 'admin',
+    tag: 'Access',
     id: 'KeyRotate',
     summary: 'Run one step of a rotation of the keys',
     description:

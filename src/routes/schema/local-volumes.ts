@@ -111,7 +111,9 @@ const theMove = { description: 'The move.', schema: VolumeMoveSchema }
 
 export const localVolumeOperations = {
   list: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/volumes',
+    role: 'view',
+    tag: 'Data',
     id: 'NodeVolumeList',
     summary: 'List the volumes of all nodes',
     description: 'Asks every node for its volumes and their sizes, and adds what the swarm has recorded.',
@@ -119,7 +121,9 @@ export const localVolumeOperations = {
     errors: [500, 503],
   }),
   use: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/volumes/use',
+    role: 'admin',
+    tag: 'Data',
     id: 'NodeVolumeUse',
     summary: 'Name the right copy of a volume',
     description:
@@ -134,7 +138,9 @@ export const localVolumeOperations = {
     errors: [400, 404, 409, 500, 503],
   }),
   forget: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/volumes/forget',
+    role: 'admin',
+    tag: 'Data',
     id: 'NodeVolumeForget',
     summary: 'Let tasks start without their data',
     description: 'Gives up a copy of a volume. Its tasks then start empty. No files are deleted.',
@@ -149,7 +155,9 @@ export const localVolumeOperations = {
     errors: [400, 404, 409, 500, 503],
   }),
   move: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/volume-moves',
+    role: 'admin',
+    tag: 'Data',
     id: 'VolumeMoveCreate',
     summary: 'Move a volume to another node',
     description:
@@ -167,7 +175,9 @@ export const localVolumeOperations = {
     errors: [400, 404, 409, 500, 503],
   }),
   inspect: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/volume-moves/{id}',
+    role: 'admin',
+    tag: 'Data',
     id: 'VolumeMoveInspect',
     summary: 'Get the progress of a move',
     description: 'The swarm also keeps the latest moves that have ended.',
@@ -176,7 +186,9 @@ export const localVolumeOperations = {
     errors: [404, 500, 503],
   }),
   cancel: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/volume-moves/{id}/cancel',
+    role: 'admin',
+    tag: 'Data',
     id: 'VolumeMoveCancel',
     summary: 'Cancel a move',
     description: 'The tasks start again on the source. This also works while source or target is down.',

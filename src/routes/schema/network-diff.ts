@@ -29,7 +29,9 @@ export const NetworkDiffSchema = responseStruct(
 )
 
 export const networkDiffOperation = operation({
-  tag: 'Skep',
+  route: 'GET /skep/v1/network/diff',
+  role: 'admin',
+  tag: 'Status',
   id: 'NetworkDiff',
   summary: 'Find faults in the networks of this node',
   description:

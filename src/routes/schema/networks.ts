@@ -20,6 +20,7 @@ import {
 import { responseStruct, mapOf, nullable, oneOf, optional, time } from './response.js'
 import { EndpointSettingsSchema } from './engine/endpoint.js'
 import { filtersArgument, idParams, operation } from './operation.js'
+import { kilobytes } from '../../wire/rpc/call.js'
 
 export const NetworkIPAMConfigSchema = responseStruct(
   'NetworkIPAMConfig',
@@ -188,6 +189,8 @@ const params = idParams('network')
 
 export const networkOperations = {
   list: operation({
+    route: 'GET /networks',
+    role: 'discover',
     tag: 'Network',
     id: 'NetworkList',
     summary: 'List networks',
@@ -198,6 +201,9 @@ export const networkOperations = {
     errors: [400, 500],
   }),
   inspect: operation({
+    route: 'GET /networks/{id}',
+    role: 'view',
+    hasSlashes: true,
     tag: 'Network',
     id: 'NetworkInspect',
     summary: 'Inspect a network',
@@ -211,6 +217,9 @@ export const networkOperations = {
     errors: [400, 404, 500],
   }),
   create: operation({
+    route: 'POST /networks/create',
+    role: 'deploy',
+    bounds: { bytes: 256 * kilobytes, values: 2000 },
     tag: 'Network',
     id: 'NetworkCreate',
     summary: 'Create a network',
@@ -221,6 +230,9 @@ export const networkOperations = {
     errors: [400, 403, 404, 409, 500, 501, 503],
   }),
   remove: operation({
+    route: 'DELETE /networks/{id}',
+    role: 'deploy',
+    hasSlashes: true,
     tag: 'Network',
     id: 'NetworkDelete',
     summary: 'Remove a network',
@@ -230,6 +242,9 @@ export const networkOperations = {
     errors: [400, 403, 404, 500, 503],
   }),
   prune: operation({
+    route: 'POST /networks/prune',
+    role: 'admin',
+    since: '1.25',
     tag: 'Network',
     id: 'NetworkPrune',
     summary: 'Remove unused networks',
@@ -239,6 +254,8 @@ export const networkOperations = {
     errors: [400, 500],
   }),
   connect: operation({
+    route: 'POST /networks/{id}/connect',
+    role: 'admin',
     tag: 'Network',
     id: 'NetworkConnect',
     summary: 'Connect a container to a network',
@@ -249,6 +266,8 @@ export const networkOperations = {
     errors: [400, 403, 404, 500],
   }),
   disconnect: operation({
+    route: 'POST /networks/{id}/disconnect',
+    role: 'admin',
     tag: 'Network',
     id: 'NetworkDisconnect',
     summary: 'Disconnect a container from a network',

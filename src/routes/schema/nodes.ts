@@ -12,6 +12,8 @@ import {
 
 export const nodeOperations = {
   list: operation({
+    route: 'GET /nodes',
+    role: 'discover',
     tag: 'Node',
     id: 'NodeList',
     summary: 'List nodes',
@@ -23,6 +25,8 @@ export const nodeOperations = {
     errors: [400, 500, 503],
   }),
   inspect: operation({
+    route: 'GET /nodes/{id}',
+    role: 'discover',
     tag: 'Node',
     id: 'NodeInspect',
     summary: 'Inspect a node',
@@ -32,6 +36,8 @@ export const nodeOperations = {
     errors: [400, 404, 500, 503],
   }),
   update: operation({
+    route: 'POST /nodes/{id}/update',
+    role: 'admin',
     tag: 'Node',
     id: 'NodeUpdate',
     summary: 'Update a node',
@@ -39,11 +45,14 @@ export const nodeOperations = {
       'Changes labels, role and availability. The body replaces the whole spec, so it must contain `Role` and `Availability`.',
     params: idParams('node'),
     query: { version: versionArgument },
+    required: ['version'],
     body: NodeSpecSchema,
     responses: { 200: 'The node has been updated.' },
     errors: [400, 404, 500, 503],
   }),
   remove: operation({
+    route: 'DELETE /nodes/{id}',
+    role: 'admin',
     tag: 'Node',
     id: 'NodeDelete',
     summary: 'Remove a node',

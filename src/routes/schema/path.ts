@@ -4,7 +4,9 @@ import { optional, responseStruct } from './response.js'
 import { operation } from './operation.js'
 
 const compare = operation({
-  tag: 'Skep',
+  route: 'GET /skep/v1/path',
+  role: 'admin',
+  tag: 'Stack',
   id: 'PathCompare',
   summary: 'Check whether this node has a file of the client',
   description:
@@ -46,7 +48,9 @@ const NodePathsSchema = responseStruct(
 )
 
 const find = operation({
-  tag: 'Skep',
+  route: 'GET /skep/v1/paths',
+  role: 'admin',
+  tag: 'Stack',
   id: 'PathFind',
   summary: 'Ask all nodes which paths they have',
   description: '`skep deploy` keeps a service away from the nodes that lack a path that it reads.',

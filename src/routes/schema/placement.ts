@@ -121,7 +121,9 @@ export const RebalancePreviewSchema = responseStruct(
 
 export const placementOperations = {
   rebalance: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/rebalance',
+    role: 'admin',
+    tag: 'Placement',
     id: 'Rebalance',
     summary: 'Spread tasks evenly over the nodes',
     description:
@@ -136,7 +138,9 @@ export const placementOperations = {
     errors: [400, 404, 500, 503],
   }),
   explain: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/tasks/{id}/explain',
+    role: 'view',
+    tag: 'Placement',
     id: 'TaskExplain',
     summary: 'Explain why a task does not run, or runs on its node',
     description: 'Checks for each node whether it can run the task now.',

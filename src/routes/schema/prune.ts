@@ -44,7 +44,9 @@ const PruneResultSchema = responseStruct(
 export type PruneResult = Spec<typeof PruneResultSchema>
 
 export const pruneOperation = operation({
-  tag: 'Skep',
+  route: 'POST /skep/v1/prune',
+  role: 'admin',
+  tag: 'Node',
   id: 'Prune',
   summary: 'Remove the images that no service needs',
   description:

@@ -1,8 +1,8 @@
 import { Type } from 'typebox'
 import { flag, int64, list, struct, text } from '../../model/spec/schema.js'
-import { responseStruct, oneOf, time } from './response.js'
+import { responseStruct, oneOf, time, optional } from './response.js'
 import { nodeId } from './objects.js'
-import { operation } from './operation.js'
+import { operation, archiveType } from './operation.js'
 
 const listenAddr = (otherwise: string) =>
   text(`Address and port where this node accepts connections of other nodes. If empty, ${otherwise}.`)
@@ -63,6 +63,7 @@ export const BackupManifestSchema = responseStruct(
   {
     format: text('Always `skep-backup`.'),
     version: int64('Version of the format.'),
+    clusterVersion: optional(int64('The cluster version that a skepd must support to restore it.')),
     createdAt: time('Time at which the backup was made.'),
     clusterId: text('ID of the swarm.'),
     nodeId: text('ID of the manager that made the backup. The restored node has it, too.'),
@@ -75,12 +76,13 @@ export const BackupManifestSchema = responseStruct(
   'The restored backup.',
 )
 
-export const archiveType = 'application/x-tar'
 const archive = Type.String({ format: 'binary' })
 
 export const recoveryOperations = {
   recover: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/recover',
+    role: 'admin',
+    tag: 'Backup',
     id: 'SwarmRecover',
     summary: 'Recover a swarm that has lost its managers',
     description:
@@ -90,7 +92,9 @@ export const recoveryOperations = {
     errors: [400, 500, 503],
   }),
   backup: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/backup',
+    role: 'admin',
+    tag: 'Backup',
     id: 'SwarmBackup',
     summary: 'Back up a swarm',
     description:
@@ -100,7 +104,10 @@ export const recoveryOperations = {
     errors: [400, 500, 503],
   }),
   restore: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/restore',
+    role: 'admin',
+    takesArchive: true,
+    tag: 'Backup',
     id: 'SwarmRestore',
     summary: 'Restore a swarm from a backup',
     description:

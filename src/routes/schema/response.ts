@@ -1,10 +1,13 @@
 import { Type, type Static, type TProperties, type TSchema } from 'typebox'
 
-/** Building blocks for response schemas. Request schemas are in src/model/spec. */
+/** Building blocks for response schemas. Docker's request schemas are in src/model/spec. */
 
 /** Builds the schema of an object in a response. Every field is required unless it is marked `optional`. */
 export const responseStruct = <P extends TProperties>(title: string, fields: P, description: string) =>
   Type.Object(fields, { title, description })
+
+/** The same for a request to one of Skep's own routes. */
+export const requestStruct = responseStruct
 
 export const optional = Type.Optional
 

@@ -1,26 +1,23 @@
-import type { FastifySchema } from 'fastify'
 import { Type } from 'typebox'
 import { ConfigSpecSchema, SecretSpecSchema } from '../../model/spec/index.js'
 import { ConfigSchema, IdResponseSchema, SecretSchema } from './objects.js'
 import { filtersArgument, idParams, listOrder, operation, versionArgument } from './operation.js'
+import { megabytes } from '../../wire/rpc/call.js'
 
-export interface DataOperations {
-  readonly list: FastifySchema
-  readonly inspect: FastifySchema
-  readonly create: FastifySchema
-  readonly update: FastifySchema
-  readonly remove: FastifySchema
-}
+/** A config of 1 MB is 1.4 MB in base64. */
+const bounds = { bytes: 1.5 * megabytes, values: 2000 }
 
 const kinds = {
   secret: {
     tag: 'Secret',
+    since: '1.25',
     keys: '`label`, and `id`, `name` or `names` (whole names), of which one is enough',
     object: SecretSchema,
     spec: SecretSpecSchema,
   },
   config: {
     tag: 'Config',
+    since: '1.30',
     keys: '`label`, and `id` or `name`, of which one is enough',
     object: ConfigSchema,
     spec: ConfigSpecSchema,
@@ -32,10 +29,15 @@ const about = {
   config: 'The answer contains the data.',
 } as const
 
-function dataOperations(kind: 'secret' | 'config'): DataOperations {
-  const { tag, keys, object, spec } = kinds[kind]
+function dataOperations<Kind extends keyof typeof kinds>(kind: Kind) {
+  const { tag, since, keys } = kinds[kind]
+  const object: (typeof kinds)[Kind]['object'] = kinds[kind].object
+  const spec: (typeof kinds)[Kind]['spec'] = kinds[kind].spec
   return {
     list: operation({
+      route: `GET /${kind}s`,
+      role: 'view',
+      since,
       tag,
       id: `${tag}List`,
       summary: `List ${kind}s`,
@@ -45,6 +47,9 @@ function dataOperations(kind: 'secret' | 'config'): DataOperations {
       errors: [400, 500, 503],
     }),
     inspect: operation({
+      route: `GET /${kind}s/{id}`,
+      role: 'view',
+      since,
       tag,
       id: `${tag}Inspect`,
       summary: `Inspect a ${kind}`,
@@ -54,6 +59,10 @@ function dataOperations(kind: 'secret' | 'config'): DataOperations {
       errors: [400, 404, 500, 503],
     }),
     create: operation({
+      route: `POST /${kind}s/create`,
+      role: 'deploy',
+      bounds,
+      since,
       tag,
       id: `${tag}Create`,
       summary: `Create a ${kind}`,
@@ -63,17 +72,25 @@ function dataOperations(kind: 'secret' | 'config'): DataOperations {
       errors: [400, 409, 500, 503],
     }),
     update: operation({
+      route: `POST /${kind}s/{id}/update`,
+      role: 'deploy',
+      bounds,
+      since,
       tag,
       id: `${tag}Update`,
       summary: `Update a ${kind}`,
       description: `Changes the labels. The body must contain the current name. To change the data, create another ${kind}.`,
       params: idParams(kind),
       query: { version: versionArgument },
+      required: ['version'],
       body: spec,
       responses: { 200: `The ${kind} has been updated.` },
       errors: [400, 404, 500, 503],
     }),
     remove: operation({
+      route: `DELETE /${kind}s/{id}`,
+      role: 'deploy',
+      since,
       tag,
       id: `${tag}Delete`,
       summary: `Remove a ${kind}`,

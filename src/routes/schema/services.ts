@@ -11,6 +11,7 @@ import {
   operation,
   versionArgument,
 } from './operation.js'
+import { megabytes } from '../../wire/rpc/call.js'
 
 const warnings = nullable(
   texts('What may not work as expected, one sentence each. null if there is nothing.'),
@@ -62,8 +63,12 @@ export const logResponse = {
   mediaTypes: ['application/vnd.docker.multiplexed-stream', 'application/vnd.docker.raw-stream'],
 }
 
+const bounds = { bytes: megabytes, values: 10_000 }
+
 export const serviceOperations = {
   list: operation({
+    route: 'GET /services',
+    role: 'discover',
     tag: 'Service',
     id: 'ServiceList',
     summary: 'List services',
@@ -76,6 +81,8 @@ export const serviceOperations = {
     errors: [400, 500, 503],
   }),
   inspect: operation({
+    route: 'GET /services/{id}',
+    role: 'view',
     tag: 'Service',
     id: 'ServiceInspect',
     summary: 'Inspect a service',
@@ -86,6 +93,10 @@ export const serviceOperations = {
     errors: [400, 404, 500, 503],
   }),
   create: operation({
+    route: 'POST /services/create',
+    role: 'deploy',
+    bounds,
+    takesPorts: true,
     tag: 'Service',
     id: 'ServiceCreate',
     summary: 'Create a service',
@@ -96,6 +107,10 @@ export const serviceOperations = {
     errors: [400, 403, 409, 500, 503],
   }),
   update: operation({
+    route: 'POST /services/{id}/update',
+    role: 'deploy',
+    bounds,
+    takesPorts: true,
     tag: 'Service',
     id: 'ServiceUpdate',
     summary: 'Update a service',
@@ -118,11 +133,14 @@ export const serviceOperations = {
       }),
     },
     headers: registryAuth,
+    required: ['version'],
     body: ServiceSpecSchema,
     responses: { 200: { description: 'The update has started.', schema: ServiceUpdateResultSchema } },
     errors: [400, 403, 404, 500, 501, 503],
   }),
   remove: operation({
+    route: 'DELETE /services/{id}',
+    role: 'deploy',
     tag: 'Service',
     id: 'ServiceDelete',
     summary: 'Remove a service',
@@ -132,6 +150,9 @@ export const serviceOperations = {
     errors: [400, 404, 500, 503],
   }),
   logs: operation({
+    route: 'GET /services/{id}/logs',
+    role: 'view',
+    isStream: true,
     tag: 'Service',
     id: 'ServiceLogs',
     summary: 'Get the logs of a service',

@@ -26,7 +26,9 @@ export const SiteStateSchema = responseStruct(
 export type SiteResponse = Spec<typeof SiteStateSchema>
 
 export const probeOperation = operation({
-  tag: 'Skep',
+  route: 'GET /skep/v1/services/{id}/probe',
+  role: 'deploy',
+  tag: 'Site',
   id: 'ServiceProbe',
   summary: 'Try a route of a site',
   description:
@@ -68,7 +70,9 @@ const TrafficHistorySchema = responseStruct(
 export type TrafficHistory = Spec<typeof TrafficHistorySchema>
 
 export const trafficOperation = operation({
-  tag: 'Skep',
+  route: 'GET /skep/v1/traffic',
+  role: 'view',
+  tag: 'Site',
   id: 'Traffic',
   summary: 'Get the requests and errors of the last hour',
   description: 'Asks the nodes that run a proxy now. A node forgets its counts when its daemon restarts.',

@@ -7,12 +7,14 @@ import {
   ServiceSpecSchema,
   type Spec,
 } from '../../model/spec/index.js'
-import { example, flag, int64, list, struct, text } from '../../model/spec/schema.js'
+import { example, flag, int64, list, struct, text, word } from '../../model/spec/schema.js'
 import { responseStruct, oneOf, optional, time } from './response.js'
 import { CauseSchema, deploymentId, deploymentState } from './deployments.js'
 import { leaveData, SpecChangeSchema } from './history.js'
 import { flagArgument, operation } from './operation.js'
 import { logArguments, logResponse } from './services.js'
+import { each, nameLength, type BodyBound } from './bounds.js'
+import { megabytes } from '../../wire/rpc/call.js'
 
 const DependencySchema = struct(
   'StackDependency',
@@ -146,7 +148,7 @@ const DeploymentSchema = responseStruct(
 const StoredDataSchema = responseStruct(
   'StoredData',
   {
-    type: oneOf(['volume', 'bind', 'cluster'], 'Type of the mount.'),
+    type: word(['volume', 'bind', 'cluster'], 'Type of the mount.'),
     source: example('shop_data', text('Name of the volume, or path on the node.')),
     target: example('/data', text('Path in the container.')),
     nodes: list(
@@ -197,9 +199,26 @@ export const StackPlanSchema = responseStruct(
   'What a deployment would do.',
 )
 
+const bounds: BodyBound = {
+  bytes: 4 * megabytes,
+  values: 15_000,
+  members: {
+    ...each(200, 'networks services composeServices'),
+    ...each(500, 'configs secrets'),
+    dependencies: 1000,
+    ...each(nameLength, 'dependencies.*.serviceName dependencies.*.dependsOn'),
+    'composeServices.*.serviceName': nameLength,
+    homes: 1000,
+    ...each(nameLength, 'homes.*.serviceName homes.*.nodeId'),
+    'homes.*.target': 4096,
+  },
+}
+
 export const stackOperations = {
   data: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/service-data',
+    role: 'deploy',
+    tag: 'Stack',
     id: 'ServiceDataList',
     summary: 'List the services that have data',
     description: '`skep deploy` reads this list to keep each service with its data and its image.',
@@ -216,7 +235,9 @@ export const stackOperations = {
     errors: [500, 503],
   }),
   history: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/stacks/{id}/history',
+    role: 'view',
+    tag: 'Stack',
     id: 'StackHistory',
     summary: 'List the deployments of a stack',
     description:
@@ -228,7 +249,10 @@ export const stackOperations = {
     errors: [400, 404, 500, 503],
   }),
   logs: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/stacks/{id}/logs',
+    role: 'view',
+    isStream: true,
+    tag: 'Stack',
     id: 'StackLogs',
     summary: 'Get the logs of a stack',
     description:
@@ -239,7 +263,12 @@ export const stackOperations = {
     errors: [400, 404, 500, 503],
   }),
   plan: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/stacks/{id}/plan',
+    role: 'deploy',
+    bounds,
+    takesPorts: true,
+    isReadOnly: true,
+    tag: 'Stack',
     id: 'StackPlan',
     summary: 'Preview the deployment of a stack',
     description: 'Makes all checks of a deployment and changes nothing.',
@@ -252,7 +281,11 @@ export const stackOperations = {
     errors: [400, 403, 404, 409, 500, 503],
   }),
   deploy: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/stacks/{id}',
+    role: 'deploy',
+    bounds,
+    takesPorts: true,
+    tag: 'Stack',
     id: 'StackDeploy',
     summary: 'Deploy a stack',
     description:

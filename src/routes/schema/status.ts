@@ -199,7 +199,9 @@ export const SwarmStateSchema = responseStruct(
 
 export const statusOperations = {
   status: operation({
-    tag: 'Skep',
+    route: 'GET /skep/v1/status',
+    role: 'view',
+    tag: 'Status',
     id: 'SwarmStatus',
     summary: 'Say whether the swarm runs as it should',
     description:
@@ -213,7 +215,9 @@ export const statusOperations = {
     errors: [400, 404, 500, 503],
   }),
   acknowledge: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/problems/{id}/acknowledge',
+    role: 'admin',
+    tag: 'Status',
     id: 'ProblemAcknowledge',
     summary: 'Accept a problem',
     description:
@@ -223,7 +227,9 @@ export const statusOperations = {
     errors: [404, 500, 503],
   }),
   testNotification: operation({
-    tag: 'Skep',
+    route: 'POST /skep/v1/notify/test',
+    role: 'admin',
+    tag: 'Status',
     id: 'NotifyTest',
     summary: 'Send a test notification',
     description: "Posts a message from this manager to the URL of the swarm's label `skep.notify`.",

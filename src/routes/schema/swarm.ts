@@ -18,6 +18,8 @@ export const UnlockKeyResponseSchema = responseStruct(
 
 export const swarmOperations = {
   inspect: operation({
+    route: 'GET /swarm',
+    role: 'admin',
     tag: 'Swarm',
     id: 'SwarmInspect',
     summary: 'Inspect the swarm',
@@ -26,6 +28,8 @@ export const swarmOperations = {
     errors: [500, 503],
   }),
   init: operation({
+    route: 'POST /swarm/init',
+    role: 'admin',
     tag: 'Swarm',
     id: 'SwarmInit',
     summary: 'Initialize a swarm',
@@ -35,6 +39,8 @@ export const swarmOperations = {
     errors: [400, 500, 503],
   }),
   join: operation({
+    route: 'POST /swarm/join',
+    role: 'admin',
     tag: 'Swarm',
     id: 'SwarmJoin',
     summary: 'Join a swarm',
@@ -45,6 +51,8 @@ export const swarmOperations = {
     errors: [400, 500, 503],
   }),
   leave: operation({
+    route: 'POST /swarm/leave',
+    role: 'admin',
     tag: 'Swarm',
     id: 'SwarmLeave',
     summary: 'Leave the swarm',
@@ -59,6 +67,8 @@ export const swarmOperations = {
     errors: [500, 503],
   }),
   update: operation({
+    route: 'POST /swarm/update',
+    role: 'admin',
     tag: 'Swarm',
     id: 'SwarmUpdate',
     summary: 'Update the swarm',
@@ -70,11 +80,14 @@ export const swarmOperations = {
       rotateManagerToken: flagArgument('Replaces the join token of managers. The old one becomes invalid.'),
       rotateManagerUnlockKey: flagArgument('Replaces the unlock key of managers.'),
     },
+    required: ['version'],
     body: SwarmSpecSchema,
     responses: { 200: 'The swarm has been updated.' },
     errors: [400, 500, 503],
   }),
   unlockKey: operation({
+    route: 'GET /swarm/unlockkey',
+    role: 'admin',
     tag: 'Swarm',
     id: 'SwarmUnlockkey',
     summary: 'Get the unlock key',
@@ -83,6 +96,8 @@ export const swarmOperations = {
     errors: [500, 503],
   }),
   unlock: operation({
+    route: 'POST /swarm/unlock',
+    role: 'admin',
     tag: 'Swarm',
     id: 'SwarmUnlock',
     summary: 'Unlock a manager',

@@ -71,6 +71,8 @@ const pingText =
 
 export const systemOperations = {
   ping: operation({
+    route: 'GET /_ping',
+    role: 'discover',
     tag: 'System',
     id: 'SystemPing',
     summary: 'Check whether the daemon responds',
@@ -78,6 +80,8 @@ export const systemOperations = {
     responses: { 200: { description: 'Always `OK`.', schema: Type.String(), mediaTypes: ['text/plain'] } },
   }),
   pingHead: operation({
+    route: 'HEAD /_ping',
+    role: 'discover',
     tag: 'System',
     id: 'SystemPingHead',
     summary: 'Check whether the daemon responds, without a body',
@@ -85,6 +89,8 @@ export const systemOperations = {
     responses: { 200: 'The daemon responds.' },
   }),
   version: operation({
+    route: 'GET /version',
+    role: 'discover',
     tag: 'System',
     id: 'SystemVersion',
     summary: 'Get versions',
@@ -92,6 +98,8 @@ export const systemOperations = {
     responses: { 200: { description: 'The versions.', schema: SystemVersionSchema } },
   }),
   info: operation({
+    route: 'GET /info',
+    role: 'view',
     tag: 'System',
     id: 'SystemInfo',
     summary: 'Get information about this host',
@@ -99,6 +107,9 @@ export const systemOperations = {
     responses: { 200: { description: 'The information.', schema: SystemInfoSchema } },
   }),
   events: operation({
+    route: 'GET /events',
+    role: 'view',
+    isStream: true,
     tag: 'System',
     id: 'SystemEvents',
     summary: 'Monitor events',

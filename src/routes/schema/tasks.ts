@@ -5,6 +5,8 @@ import { logResponse, logArguments } from './services.js'
 
 export const taskOperations = {
   list: operation({
+    route: 'GET /tasks',
+    role: 'discover',
     tag: 'Task',
     id: 'TaskList',
     summary: 'List tasks',
@@ -18,6 +20,8 @@ export const taskOperations = {
     errors: [400, 404, 500, 503],
   }),
   inspect: operation({
+    route: 'GET /tasks/{id}',
+    role: 'view',
     tag: 'Task',
     id: 'TaskInspect',
     summary: 'Inspect a task',
@@ -27,6 +31,9 @@ export const taskOperations = {
     errors: [400, 404, 500, 503],
   }),
   logs: operation({
+    route: 'GET /tasks/{id}/logs',
+    role: 'view',
+    isStream: true,
     tag: 'Task',
     id: 'TaskLogs',
     summary: 'Get the logs of a task',

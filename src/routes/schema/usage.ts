@@ -101,7 +101,9 @@ const UsageSchema = responseStruct(
 export type Usage = Spec<typeof UsageSchema>
 
 export const usageOperation = operation({
-  tag: 'Skep',
+  route: 'GET /skep/v1/usage',
+  role: 'view',
+  tag: 'Status',
   id: 'Usage',
   summary: 'Get the use of CPUs, memory and disks',
   description:

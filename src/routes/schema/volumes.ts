@@ -93,6 +93,8 @@ const params = idParams('volume')
 
 export const volumeOperations = {
   list: operation({
+    route: 'GET /volumes',
+    role: 'view',
     tag: 'Volume',
     id: 'VolumeList',
     summary: 'List volumes',
@@ -103,6 +105,9 @@ export const volumeOperations = {
     errors: [400, 500],
   }),
   inspect: operation({
+    route: 'GET /volumes/{id}',
+    role: 'view',
+    hasSlashes: true,
     tag: 'Volume',
     id: 'VolumeInspect',
     summary: 'Inspect a volume',
@@ -112,6 +117,8 @@ export const volumeOperations = {
     errors: [400, 404, 500],
   }),
   create: operation({
+    route: 'POST /volumes/create',
+    role: 'admin',
     tag: 'Volume',
     id: 'VolumeCreate',
     summary: 'Create a volume',
@@ -122,17 +129,25 @@ export const volumeOperations = {
     errors: [400, 404, 409, 500, 503],
   }),
   update: operation({
+    route: 'PUT /volumes/{id}',
+    role: 'admin',
+    hasSlashes: true,
+    since: '1.42',
     tag: 'Volume',
     id: 'VolumeUpdate',
     summary: 'Update a volume of the swarm',
     description: 'Changes the availability. Other members of the body are ignored.',
     params,
     query: { version: versionArgument },
+    required: ['version'],
     body: VolumeUpdateOptionsSchema,
     responses: { 200: 'The volume has been updated.' },
     errors: [400, 404, 500, 503],
   }),
   remove: operation({
+    route: 'DELETE /volumes/{id}',
+    role: 'admin',
+    hasSlashes: true,
     tag: 'Volume',
     id: 'VolumeDelete',
     summary: 'Remove a volume',

@@ -34,8 +34,14 @@ export const WatchMessageSchema = responseStruct(
   'Changes in the swarm.',
 )
 
+/** A WebSocket for the terminal of an exec. OpenAPI cannot describe it. */
+export const execSocket = { route: 'GET /skep/v1/exec/{id}/ws', role: 'deploy', isStream: true } as const
+
 export const watchOperation = operation({
-  tag: 'Skep',
+  route: 'GET /skep/v1/watch',
+  role: 'view',
+  isStream: true,
+  tag: 'Status',
   id: 'SwarmWatch',
   summary: 'Watch the objects of the swarm',
   description:

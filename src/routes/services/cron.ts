@@ -3,23 +3,18 @@ import { findService } from '../../manager/control/lookup.js'
 import { cronRulesOf, nextRunMs, type EndedRun } from '../../model/cron.js'
 import type { Service } from '../../model/objects.js'
 import { formatTime } from '../../model/time.js'
-import type { WithId } from '../context.js'
-import { strictBoolean } from '../http/query.js'
 import { sendJson } from '../http/response.js'
 import { cronOperations as operations, type CronState } from '../schema/cron.js'
+import { serve } from '../serve.js'
 
 /** The route behind `skep run`. */
 export function runRoute(app: FastifyInstance): void {
-  app.post<WithId>(
-    '/skep/v1/services/:id/run',
-    { schema: operations.run },
-    async ({ access, params, query }, reply) => {
-      const replace = strictBoolean(query, 'replace')
-      const { view, control } = await access.manager()
-      const { id } = findService(view, params.id)
-      return sendJson(reply, { serviceId: id, ...(await control.runJob({ id, replace })) })
-    },
-  )
+  serve(app, operations.run, async ({ access, params, query }, reply) => {
+    const { replace } = query
+    const { view, control } = await access.manager()
+    const { id } = findService(view, params.id)
+    return sendJson(reply, { serviceId: id, ...(await control.runJob({ id, replace })) })
+  })
 }
 
 /** Describes a cron job for `/skep/v1/status`. Undefined for other services. @param nowMs Unix time. */

@@ -1,16 +1,15 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
-import { badRequest } from '../../model/errors.js'
 import { formatTime } from '../../model/time.js'
-import type { WithId } from '../context.js'
 import { lines } from '../http/query.js'
 import { sendJson } from '../http/response.js'
 import { historyOperations as operations } from '../schema/history.js'
 import { revisionEntries } from './revision-entries.js'
+import { serve } from '../serve.js'
 
 /** Skep's own routes that list a service's earlier specs and roll back to one of them. */
 export function historyRoutes(app: FastifyInstance): void {
-  app.get<WithId>('/skep/v1/services/:id/history', { schema: operations.history }, async (request, reply) => {
+  serve(app, operations.history, async (request, reply) => {
     const { view } = await request.access.manager()
     const service = findService(view, request.params.id)
     const entries = [...revisionEntries(view, service)]
@@ -29,22 +28,11 @@ export function historyRoutes(app: FastifyInstance): void {
     })
   })
 
-  app.post<WithId>(
-    '/skep/v1/services/:id/rollback',
-    { schema: operations.rollback },
-    async (request, reply) => {
-      const revision = revisionNumber(request.query)
-      const { view, control } = await request.access.manager()
-      const { id } = findService(view, request.params.id)
-      await control.rollbackService({ id, revision, leaveData: lines(request.query, 'leaveData') })
-      return sendJson(reply, { serviceId: id, revision })
-    },
-  )
-}
-
-/** Parses the `revision` parameter. @throws {SwarmError} InvalidArgument unless it is a positive integer. */
-function revisionNumber(query: unknown): number {
-  const { revision: text = '' } = query as { readonly revision?: string }
-  if (/^[1-9]\d{0,14}$/.test(text)) return Number(text)
-  throw badRequest(`invalid revision '${text}': must be a number from the service's history`)
+  serve(app, operations.rollback, async (request, reply) => {
+    const { revision } = request.query
+    const { view, control } = await request.access.manager()
+    const { id } = findService(view, request.params.id)
+    await control.rollbackService({ id, revision, leaveData: lines(request.query.leaveData) })
+    return sendJson(reply, { serviceId: id, revision })
+  })
 }

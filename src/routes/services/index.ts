@@ -4,7 +4,7 @@ import { guardWarnings } from '../../manager/policy/site-guards.js'
 import { second } from '../../model/duration.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import type { ContainerSpec, ServiceSpec, UpdateConfig } from '../../model/spec/index.js'
-import type { Plain, RouteContext, WithId } from '../context.js'
+import type { RouteContext } from '../context.js'
 import { encodeService, encodeServiceWithSpec } from '../convert/service.js'
 import { gateServiceSpec } from '../decode/gates.js'
 import { sendJson, sendNothing, sendObject } from '../http/response.js'
@@ -13,6 +13,7 @@ import { serviceReachWarnings } from '../networks/reach.js'
 import { serviceOperations as operations } from '../schema/services.js'
 import { listServices } from './list.js'
 import { streamLogs } from './logs.js'
+import { serve } from '../serve.js'
 
 const updateDefaults: UpdateConfig = {
   Parallelism: 1,
@@ -26,55 +27,43 @@ const updateDefaults: UpdateConfig = {
 export function serviceRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm } = context.backend
 
-  app.get<Plain>('/services', { schema: operations.list }, listServices)
+  serve(app, operations.list, listServices)
 
-  app.get<WithId>(
-    '/services/:id',
-    { schema: operations.inspect },
-    async ({ access, params, query }, reply) => {
-      const insertDefaults = strictBoolean(query, 'insertDefaults')
-      const { view } = await access.manager()
-      const service = findService(view, params.id)
-      if (!insertDefaults) return sendObject(reply, service, encodeService)
-      return sendObject(reply, service, ({ spec }) => encodeServiceWithSpec(service, withDefaults(spec)))
-    },
-  )
+  serve(app, operations.inspect, async ({ access, params, query }, reply) => {
+    const insertDefaults = strictBoolean(query, 'insertDefaults')
+    const { view } = await access.manager()
+    const service = findService(view, params.id)
+    if (!insertDefaults) return sendObject(reply, service, encodeService)
+    return sendObject(reply, service, ({ spec }) => encodeServiceWithSpec(service, withDefaults(spec)))
+  })
 
-  app.post<{ Body: ServiceSpec }>(
-    '/services/create',
-    { schema: operations.create },
-    async (request, reply) => {
-      const spec = gateServiceSpec(request.body, request.apiVersion)
-      const { control, view } = await request.access.manager()
-      const { id } = await control.createService({ spec, ...registryAuth(request) })
-      return sendJson(reply, { ID: id, Warnings: serviceReachWarnings(view, spec) }, 201)
-    },
-  )
+  serve(app, operations.create, async (request, reply) => {
+    const spec = gateServiceSpec(request.body, request.apiVersion)
+    const { control, view } = await request.access.manager()
+    const { id } = await control.createService({ spec, ...registryAuth(request) })
+    return sendJson(reply, { ID: id, Warnings: serviceReachWarnings(view, spec) })
+  })
 
-  app.post<WithId & { Body: ServiceSpec }>(
-    '/services/:id/update',
-    { schema: operations.update },
-    async (request, reply) => {
-      const { query } = request
-      const spec = gateServiceSpec(request.body, request.apiVersion)
-      const version = objectVersion(query, 'service')
-      const registryAuthFrom = registryAuthSource(query)
-      const rollback = rollbackOption(query)
-      const { control, wholeView } = await request.access.manager()
-      const warnings = guardWarnings(wholeView, spec)
-      await control.updateService({
-        id: request.params.id,
-        version,
-        spec,
-        ...registryAuth(request),
-        registryAuthFrom,
-        rollback,
-      })
-      return sendJson(reply, { Warnings: warnings.length > 0 ? warnings : null })
-    },
-  )
+  serve(app, operations.update, async (request, reply) => {
+    const { query } = request
+    const spec = gateServiceSpec(request.body, request.apiVersion)
+    const version = objectVersion(query, 'service')
+    const registryAuthFrom = registryAuthSource(query)
+    const rollback = rollbackOption(query)
+    const { control, wholeView } = await request.access.manager()
+    const warnings = guardWarnings(wholeView, spec)
+    await control.updateService({
+      id: request.params.id,
+      version,
+      spec,
+      ...registryAuth(request),
+      registryAuthFrom,
+      rollback,
+    })
+    return sendJson(reply, { Warnings: warnings.length > 0 ? warnings : null })
+  })
 
-  app.delete<WithId>('/services/:id', { schema: operations.remove }, async ({ access, params }, reply) => {
+  serve(app, operations.remove, async ({ access, params }, reply) => {
     const remove = async () => (await access.manager()).control.removeService({ id: params.id })
     await swarm.resumeForRemoval?.()
     await remove().catch(async (error: unknown) => {
@@ -86,7 +75,7 @@ export function serviceRoutes(app: FastifyInstance, context: RouteContext): void
     return sendNothing(reply)
   })
 
-  app.get<WithId>('/services/:id/logs', { schema: operations.logs }, (request, reply) =>
+  serve(app, operations.logs, (request, reply) =>
     streamLogs(context, request, reply, (view) => ({ service: findService(view, request.params.id) })),
   )
 }

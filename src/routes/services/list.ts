@@ -1,4 +1,4 @@
-import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyReply } from 'fastify'
 import { memoize } from '../../env/memoize.js'
 import { byText } from '../../env/order.js'
 import type { NodeOf } from '../../manager/orchestrator/node.js'
@@ -9,12 +9,13 @@ import { awaitsPorts, hasCompleted } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { isSeenRunning } from '../../manager/orchestrator/status/slot-state.js'
 import type { View } from '../../store/store.js'
-import type { Plain } from '../context.js'
 import { encodeService, encodeServiceWithStatus, type ServiceStatus } from '../convert/service.js'
 import { sendList } from '../http/response.js'
 import { Filters } from '../../model/filters.js'
 import { WholeLists } from '../http/whole-list.js'
 import { strictBoolean } from '../http/query.js'
+import type { serviceOperations } from '../schema/services.js'
+import type { RequestOf } from '../serve.js'
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime']
 const statusSince = '1.41'
@@ -22,7 +23,7 @@ const wholeLists = new WholeLists()
 
 /** `GET /services`. Behaviour: moby daemon/cluster/services.go, GetServices. */
 export async function listServices(
-  { access, query, apiVersion }: FastifyRequest<Plain>,
+  { access, query, apiVersion }: RequestOf<typeof serviceOperations.list>,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const filters = Filters.parse(query, filterKeys)

@@ -11,17 +11,22 @@ import {
 } from '../../model/logs.js'
 import type { Service, Task } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
-import type { RouteContext, WithId } from '../context.js'
-import { lenientBoolean, type Query } from '../http/query.js'
+import type { RouteContext } from '../context.js'
+import { lenientBoolean } from '../http/query.js'
 import { ResponseStream } from '../http/stream.js'
 import { timestampNs } from '../http/timestamps.js'
 import { LogEncoder } from './log-encoder.js'
+import type { serviceOperations } from '../schema/services.js'
+import type { stackOperations } from '../schema/stacks.js'
+import type { QueryOf } from '../schema/infer.js'
 
 /** The service, the task, or the services of the stack whose logs are requested. */
 export type LogTarget =
   | { readonly service: Service }
   | { readonly task: Task }
   | { readonly stack: readonly Service[] }
+
+type LogQuery = QueryOf<typeof serviceOperations.logs> | QueryOf<typeof stackOperations.logs>
 
 const multiplexedStream = 'application/vnd.docker.multiplexed-stream'
 const rawStream = 'application/vnd.docker.raw-stream'
@@ -35,7 +40,7 @@ const taskLogCostMs = 1
  */
 export async function streamLogs(
   { closing, env }: RouteContext,
-  request: FastifyRequest<WithId>,
+  request: FastifyRequest & { readonly query: LogQuery },
   reply: FastifyReply,
   find: (view: View) => LogTarget,
 ): Promise<FastifyReply> {
@@ -105,9 +110,9 @@ function absenceNotice(env: Env, view: View, place: TaskLocation): TaskLogMessag
   }
 }
 
-function logOptions(query: Query): Pick<LogOptions, 'follow' | 'sinceMs' | 'tail'> {
+function logOptions(query: LogQuery): Pick<LogOptions, 'follow' | 'sinceMs' | 'tail'> {
   const tail = query.tail ?? ''
-  const sinceNs = timestampNs(query, 'since', 'invalid value for "since"')
+  const sinceNs = timestampNs({ since: query.since }, 'since', 'invalid value for "since"')
   return {
     follow: lenientBoolean(query, 'follow'),
     ...(sinceNs !== undefined && sinceNs !== 0n && { sinceMs: Number(sinceNs) / 1e6 }),

@@ -1,4 +1,4 @@
-import type { Service } from '../../model/objects.js'
+import type { RevisionCause, Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { currentRevision, revisionsOf } from '../../manager/policy/revisions.js'
 import type { View } from '../../store/store.js'
@@ -14,7 +14,7 @@ export interface RevisionEntry {
    * The cause of this revision: `create`, `update`, `rollback`, or `failure` for an automatic rollback. Absent if that
    * is no longer known.
    */
-  readonly cause?: string
+  readonly cause?: 'create' | RevisionCause
   readonly spec: ServiceSpec
   /** The differences from the previous revision. Null for the oldest revision that is kept. */
   readonly changes: readonly SpecChange[] | null

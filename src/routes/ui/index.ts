@@ -2,6 +2,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import { errorText, SwarmError } from '../../model/errors.js'
 import { pageHeaders } from '../http/browsers.js'
 import { readPage, type Asset, type Page } from './page.js'
+import { serve } from '../serve.js'
 
 /** In `read` mode, the dashboard hides all actions and `skep ui` rejects them. The API itself is not restricted. */
 export type UiMode = 'read' | 'full'
@@ -30,13 +31,13 @@ export function uiRoutes(app: FastifyInstance, { mode, folder }: UiOptions): voi
     if (isCompressed) reply.header('Content-Encoding', 'gzip')
     return reply.send(isCompressed ? compressed : plain())
   }
-  app.get<{ Params: { name: string } }>('/ui/assets/:name', ({ params }, reply) => {
+  serve(app, { route: 'GET /ui/assets/{name}', role: 'view' }, ({ params }, reply) => {
     const asset = page().assets.get(params.name)
     // An unknown asset means that the page is from another build. The browser must reload it.
     if (asset === undefined) return reply.code(404).headers(pageHeaders).send('')
     return send(reply, asset, 'public, max-age=31536000, immutable')
   })
-  for (const url of ['/ui', '/ui/*']) {
-    app.get(url, (_request, reply) => send(reply, page().document, 'no-cache'))
+  for (const route of ['GET /ui', 'GET /ui/*'] as const) {
+    serve(app, { route, role: 'view' }, (_request, reply) => send(reply, page().document, 'no-cache'))
   }
 }

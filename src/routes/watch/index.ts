@@ -2,19 +2,17 @@ import type { FastifyInstance } from 'fastify'
 import { anySignal } from '../../env/any-signal.js'
 import type { Env } from '../../env/env.js'
 import type { RequestAccess } from '../access/request-access.js'
-import type { Plain, RouteContext } from '../context.js'
-import { wholeNumber, type Query } from '../http/query.js'
+import type { RouteContext } from '../context.js'
 import { ResponseStream } from '../http/stream.js'
 import { watchOperation } from '../schema/watch.js'
 import { changeLines } from './changes.js'
+import { serve } from '../serve.js'
 
-export const watchPath = '/skep/v1/watch'
-
-/** `GET /skep/v1/watch`: streams changes to the swarm's objects. Works on any manager. */
+/** Streams changes to the swarm's objects. Works on any manager. */
 export function watchRoute(app: FastifyInstance, { env, closing }: RouteContext): void {
-  app.get<Plain>(watchPath, { schema: watchOperation }, async (request, reply) => {
-    const timeoutSeconds = wholeNumber(request.query, 'timeout')
-    const linesUntil = await prepareWatch(env, request.access, request.query)
+  serve(app, watchOperation, async (request, reply) => {
+    const { since, timeout: timeoutSeconds } = request.query
+    const linesUntil = await prepareWatch(env, request.access, since)
     const stream = new ResponseStream(request, reply, 'application/jsonl', closing)
     const timeout = new AbortController()
     const cancel =
@@ -28,15 +26,14 @@ export function watchRoute(app: FastifyInstance, { env, closing }: RouteContext)
 }
 
 /**
- * Validates a watch request, and returns a function that streams the changes after `since` (by default, from now on).
- * @throws {SwarmError} if a parameter is malformed or this node is not a manager.
+ * Returns a function that streams the changes after `since` (by default, from now on).
+ * @throws {SwarmError} if this node is not a manager.
  */
 export async function prepareWatch(
   env: Env,
   access: RequestAccess,
-  query: Query,
+  since: number | undefined,
 ): Promise<(end: AbortSignal) => AsyncGenerator<string>> {
-  const since = wholeNumber(query, 'since')
   const manager = await access.manager()
   const isCurrent = () => access.localManager()?.changes === manager.changes
   const isRestricted = access.restriction !== undefined

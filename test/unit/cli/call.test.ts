@@ -1,21 +1,9 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { call } from '../../../src/cli/api/call.js'
-import { routes } from '../../../src/cli/api/routes.js'
 import { replyTo } from '../../lib/replies.js'
 
 const replying = (reply: unknown) => ({ json: () => Promise.resolve(reply) })
-
-test('each route of the CLI has the operation that skepd serves there', () => {
-  const { paths } = JSON.parse(readFileSync('openapi/openapi.json', 'utf8')) as {
-    paths: Record<string, Record<string, { operationId: string }>>
-  }
-  for (const [route, { definition }] of Object.entries(routes)) {
-    const [method = '', path = ''] = route.split(' ')
-    assert.equal(paths[path]?.[method.toLowerCase()]?.operationId, definition.id, route)
-  }
-})
 
 test('a call escapes the ID and the query, and leaves out undefined parameters', async () => {
   const paths: string[] = []
@@ -45,5 +33,5 @@ test('a reply may have new words and fields, and null where the schema allows it
   const user = replyTo('GET /skep/v1/whoami', { role: 'auditor', team: 'a' })
   assert.equal(await call(replying(user), 'GET /skep/v1/whoami'), user)
   const created = { ID: 'a', Warnings: null }
-  assert.equal(await call(replying(created), 'POST /services/create'), created)
+  assert.equal(await call(replying(created), 'POST /services/create', { json: {} }), created)
 })

@@ -4,6 +4,7 @@ import { ServiceSpecSchema, SwarmSpecSchema } from '../../../src/model/spec/inde
 import { engineOperations } from '../../../src/routes/schema/engine/index.js'
 import { testApp } from '../routes/fake-backend.js'
 import { allFeatures } from '../../lib/features.js'
+import { operations as ownOperations } from '../../../src/routes/schema/index.js'
 
 interface Schema {
   readonly $ref?: string
@@ -72,120 +73,10 @@ describe('the OpenAPI document', async () => {
     assert.equal(document.paths['/services/create']?.['post']?.['x-skep-role'], 'deploy')
   })
 
-  test('includes the routes that Skep passes to the engine', () => {
-    const passed = Object.keys(engineOperations)
-    assert.ok(passed.length > 30)
-    assert.deepEqual(
-      passed.filter((name) => !names.includes(name)),
-      [],
-    )
-  })
-
-  test("includes each of Skep's own routes exactly once", () => {
-    const own = names.filter((name) => !(name in engineOperations))
-    assert.deepEqual(own.sort(), [
-      'DELETE /configs/{id}',
-      'DELETE /networks/{id}',
-      'DELETE /nodes/{id}',
-      'DELETE /secrets/{id}',
-      'DELETE /services/{id}',
-      'DELETE /skep/v1/backups/target',
-      'DELETE /skep/v1/users/{id}',
-      'DELETE /volumes/{id}',
-      'GET /_ping',
-      'GET /configs',
-      'GET /configs/{id}',
-      'GET /events',
-      'GET /info',
-      'GET /networks',
-      'GET /networks/{id}',
-      'GET /nodes',
-      'GET /nodes/{id}',
-      'GET /secrets',
-      'GET /secrets/{id}',
-      'GET /services',
-      'GET /services/{id}',
-      'GET /services/{id}/logs',
-      'GET /skep/v1/audit',
-      'GET /skep/v1/backups',
-      'GET /skep/v1/backups/snapshots',
-      'GET /skep/v1/deployments/{id}',
-      'GET /skep/v1/doctor',
-      'GET /skep/v1/grants',
-      'GET /skep/v1/keys',
-      'GET /skep/v1/network/diff',
-      'GET /skep/v1/nodes/{id}/drain-plan',
-      'GET /skep/v1/path',
-      'GET /skep/v1/paths',
-      'GET /skep/v1/service-data',
-      'GET /skep/v1/services/{id}/history',
-      'GET /skep/v1/services/{id}/probe',
-      'GET /skep/v1/stacks/{id}/history',
-      'GET /skep/v1/stacks/{id}/logs',
-      'GET /skep/v1/status',
-      'GET /skep/v1/tasks/{id}/explain',
-      'GET /skep/v1/traffic',
-      'GET /skep/v1/usage',
-      'GET /skep/v1/users',
-      'GET /skep/v1/volume-moves/{id}',
-      'GET /skep/v1/volumes',
-      'GET /skep/v1/watch',
-      'GET /skep/v1/whoami',
-      'GET /swarm',
-      'GET /swarm/unlockkey',
-      'GET /tasks',
-      'GET /tasks/{id}',
-      'GET /tasks/{id}/logs',
-      'GET /version',
-      'GET /volumes',
-      'GET /volumes/{id}',
-      'HEAD /_ping',
-      'POST /configs/create',
-      'POST /configs/{id}/update',
-      'POST /networks/create',
-      'POST /networks/prune',
-      'POST /networks/{id}/connect',
-      'POST /networks/{id}/disconnect',
-      'POST /nodes/{id}/update',
-      'POST /secrets/create',
-      'POST /secrets/{id}/update',
-      'POST /services/create',
-      'POST /services/{id}/update',
-      'POST /skep/v1/backup',
-      'POST /skep/v1/backups/image',
-      'POST /skep/v1/backups/restore-plan',
-      'POST /skep/v1/backups/restore-swarm',
-      'POST /skep/v1/backups/restore-volumes',
-      'POST /skep/v1/backups/run',
-      'POST /skep/v1/backups/take-over',
-      'POST /skep/v1/backups/target',
-      'POST /skep/v1/images/store',
-      'POST /skep/v1/keys/rotate',
-      'POST /skep/v1/notify/test',
-      'POST /skep/v1/problems/{id}/acknowledge',
-      'POST /skep/v1/prune',
-      'POST /skep/v1/rebalance',
-      'POST /skep/v1/recover',
-      'POST /skep/v1/restore',
-      'POST /skep/v1/services/{id}/rollback',
-      'POST /skep/v1/services/{id}/run',
-      'POST /skep/v1/stacks/{id}',
-      'POST /skep/v1/stacks/{id}/grants',
-      'POST /skep/v1/stacks/{id}/images',
-      'POST /skep/v1/stacks/{id}/plan',
-      'POST /skep/v1/users',
-      'POST /skep/v1/volume-moves',
-      'POST /skep/v1/volume-moves/{id}/cancel',
-      'POST /skep/v1/volumes/forget',
-      'POST /skep/v1/volumes/use',
-      'POST /swarm/init',
-      'POST /swarm/join',
-      'POST /swarm/leave',
-      'POST /swarm/unlock',
-      'POST /swarm/update',
-      'POST /volumes/create',
-      'PUT /volumes/{id}',
-    ])
+  test('has exactly the operations that clients can call', () => {
+    const known = [...ownOperations, ...Object.values(engineOperations)].map(({ route }) => route)
+    assert.ok(known.length > 140)
+    assert.deepEqual(names.toSorted(), known.toSorted())
   })
 
   test('has the information that code generators need', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import type { FastifySchema, InjectOptions } from 'fastify'
+import type { InjectOptions } from 'fastify'
 import { connectionPair } from '../../../src/env/connection-pair.js'
 import {
   ConfigSpecSchema,
@@ -9,16 +9,18 @@ import {
   SecretSpecSchema,
   ServiceSpecSchema,
 } from '../../../src/model/spec/index.js'
-import { bodyBoundOf, bodyBounds, requestBounds } from '../../../src/routes/access/request-bounds.js'
-import { operationsByRole } from '../../../src/routes/access/roles.js'
+import { bodyBoundOf, requestBounds } from '../../../src/routes/access/request-bounds.js'
 import { harmlessExecOptions } from '../../../src/routes/remote/exec-options.js'
 import { engineOperations } from '../../../src/routes/schema/engine/index.js'
 import { runFor } from '../../lib/run-for.js'
 import { settle } from '../../lib/simulated-env.js'
 import { shopService } from '../../lib/ways-out.js'
-import { testApp } from '../routes/fake-backend.js'
 import { addOwnTask, root, userApp } from '../routes/user-app.js'
 import { allFeatures } from '../../lib/features.js'
+import { operationsByRole, servedRoutes } from '../../lib/served-routes.js'
+import type { Operation, RouteDefinition } from '../../../src/routes/schema/operation.js'
+import { isOwnPath } from '../../../src/routes/schema/route-name.js'
+import { relayedRoutes } from '../../../src/routes/schema/engine/routes.js'
 
 interface Schema {
   readonly type?: string
@@ -26,22 +28,12 @@ interface Schema {
   readonly items?: Schema
 }
 
-/** Returns the schema of each operation that has one. */
-async function declaredSchemas(): Promise<ReadonlyMap<string, FastifySchema>> {
-  const schemas = new Map<string, FastifySchema>()
-  const { app } = testApp(undefined, allFeatures)
-  app.addHook(
-    'onRoute',
-    ({ method, url, schema }) => void schemas.set(`${String(method)} ${url}`, schema ?? {}),
-  )
-  await app.ready()
-  await app.close()
-  for (const [name, schema] of Object.entries(engineOperations))
-    schemas.set(name.replace('/{name}/json', '/*').replace(/\{\w+\}/, ':id'), schema)
-  return schemas
+/** Returns the definition of a route, with its schemas if it has any. */
+function definitionOf(name: string): RouteDefinition & Partial<Operation> {
+  const served = servedRoutes.get(name) ?? assert.fail('no such route')
+  return Object.values(engineOperations).find(({ route }) => route === served.route) ?? served
 }
 
-const schemas = await declaredSchemas()
 const operations = [...operationsByRole.discover, ...operationsByRole.view, ...operationsByRole.deploy]
 const namesIn = (schema: unknown) => Object.keys((schema as Schema | undefined)?.properties ?? {})
 /** `manager/access/bounds.test.ts` walks these. */
@@ -52,7 +44,7 @@ const isSpec = (schema: Schema) =>
 
 /** Returns the paths of all texts and lists in a body, outside its specs. */
 function membersOf(schema: Schema, path: readonly string[] = []): readonly string[] {
-  if (isSpec(schema) || schema.type === 'boolean') return []
+  if (isSpec(schema) || schema.type === 'boolean' || 'enum' in schema) return []
   if (schema.properties === undefined)
     return [path.join('.'), ...(schema.items === undefined ? [] : membersOf(schema.items, [...path, '*']))]
   return Object.entries(schema.properties).flatMap(([name, member]) => membersOf(member, [...path, name]))
@@ -78,10 +70,11 @@ for (const operation of operations) {
       )
       return assert.match(head, /^HTTP\/1.1 40[03]/)
     }
+    const definition = definitionOf(operation)
     // The test's app has no dashboard.
-    if (route.startsWith('/ui')) return assert.equal(bodyBounds[operation], undefined)
+    if (route.startsWith('/ui')) return assert.equal(definition.bounds, undefined)
 
-    const { querystring, headers, body } = schemas.get(operation) ?? assert.fail('no such route')
+    const { query = {}, headers = {}, body } = definition
     const isRefused = async (options: InjectOptions) => {
       await runFor(env, 1000)
       const response = await app.inject({ method: method as 'GET', url, payloadAsStream: true, ...options })
@@ -110,18 +103,18 @@ for (const operation of operations) {
       }))
     await assertBound('other parameters', requestBounds.other, (size) => ({ query: { other: text(size) } }))
     await assertBound('other headers', requestBounds.other, (size) => ({ headers: { other: text(size) } }))
-    for (const name of namesIn(querystring)) {
+    for (const name of Object.keys(query)) {
       await assertBound(name, boundIn(requestBounds.query, name), (size) => ({
         query: { [name]: text(size) },
       }))
       const most = boundIn(requestBounds.numbers, name)
       if (most !== undefined) await assertBound(name, most, (size) => ({ query: { [name]: String(size) } }))
     }
-    for (const name of namesIn(headers).map((one) => one.toLowerCase()))
+    for (const name of Object.keys(headers).map((one) => one.toLowerCase()))
       await assertBound(name, boundIn(requestBounds.headers, name), (size) => ({
         headers: { [name]: text(size) },
       }))
-    if (namesIn(querystring).includes('filters')) {
+    if (Object.keys(query).includes('filters')) {
       const filtering = (filters: object) => ({ query: { filters: JSON.stringify(filters) } })
       const many = (size: number) => Array.from({ length: size }, (_, at) => String(at))
       const { values, length } = requestBounds.filters
@@ -132,10 +125,10 @@ for (const operation of operations) {
       await assertBound('a filter', length, (size) => filtering({ label: [text(size)] }))
     }
 
-    if (body !== undefined) assert.ok(operation in bodyBounds, 'state the bound of the body')
+    if (body !== undefined) assert.ok(definition.bounds, 'state the bound of the body')
     // These refuse an exec that the user has not created before they read the body. `user-shares.test.ts` creates one.
     if (method === 'GET' || method === 'HEAD' || route.startsWith('/exec/')) return
-    const { bytes, values, members = {} } = bodyBoundOf(operation)
+    const { bytes, values, members = {} } = bodyBoundOf(definition)
     const sending = (payload: string) => ({ payload, headers: { 'content-type': 'application/json' } })
     await assertBound('bytes', bytes, (size) => sending('{}'.padEnd(size)))
     await assertBound('JSON values', values, (size) => sending(JSON.stringify(Array(size).fill(0))))
@@ -144,7 +137,8 @@ for (const operation of operations) {
       const hasObjects = /^[a-z]\w*$/.test(path)
       const isList = path === 'ConsoleSize' || `${path}.*` in members || hasObjects
       const valueOf = (size: number) => (isList ? Array(size).fill(hasObjects ? {} : '') : text(size))
-      const nest = (inner: unknown, key: string) => (key === '*' ? [inner] : { [key.toUpperCase()]: inner })
+      const nest = (inner: unknown, key: string) =>
+        key === '*' ? [inner] : { [isOwnPath(route) ? key : key.toUpperCase()]: inner }
       await assertBound(path, members[path], (size) =>
         sending(JSON.stringify(path.split('.').reduceRight(nest, valueOf(size)))),
       )
@@ -153,9 +147,7 @@ for (const operation of operations) {
 }
 
 test('each option of an exec that a deployer may set is a flag, or has a bound', () => {
-  const bounded = Object.keys(bodyBoundOf('POST /containers/:id/exec').members ?? {}).map((name) =>
-    name.toLowerCase(),
-  )
+  const bounded = Object.keys(relayedRoutes.exec.bounds.members).map((name) => name.toLowerCase())
   const unbounded = [...harmlessExecOptions].filter((name) => !bounded.includes(name))
   assert.deepEqual(unbounded, ['attachstderr', 'attachstdin', 'attachstdout', 'detach', 'tty'])
 })

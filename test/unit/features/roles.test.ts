@@ -5,10 +5,9 @@ import { fileRule, networkRule, serviceRule } from '../../../src/manager/access/
 import { labelNamesOf } from '../../../src/model/labels/index.js'
 import { checkServiceOrNetworkName } from '../../../src/model/names.js'
 import { NetworkSpecSchema, SecretSpecSchema, ServiceSpecSchema } from '../../../src/model/spec/index.js'
-import { operationsByRole } from '../../../src/routes/access/roles.js'
 import { emptyTables } from '../../../src/store/schema.js'
-import { testApp } from '../routes/fake-backend.js'
-import { allFeatures } from '../../lib/features.js'
+import { operationsByRole } from '../../lib/served-routes.js'
+import { root, userApp } from '../routes/user-app.js'
 
 interface Schema {
   readonly type?: string
@@ -35,19 +34,30 @@ function samplesOf({ type, properties, items }: Schema): readonly unknown[] {
   )
 }
 
-test('every route has a role', async () => {
-  const { app } = testApp(undefined, allFeatures)
-  const routes: string[] = []
-  app.addHook(
-    'onRoute',
-    ({ method, url }) => void routes.push(...[method].flat().map((one) => `${one} ${url}`)),
+test('a route without a definition is only for administrators', async (t) => {
+  const { app, callers } = await userApp(t, 'deploy')
+  app.get('/forgotten', () => 'secret')
+  assert.equal((await app.inject('/forgotten')).statusCode, 403)
+  callers.caller = root
+  assert.equal((await app.inject('/forgotten')).body, 'secret')
+})
+
+test('viewers and tasks can call only routes that read', () => {
+  const { discover, view } = operationsByRole
+  assert.deepEqual(
+    [...discover, ...view].filter((name) => !/^(GET|HEAD) /.test(name)),
+    ['WS /skep/v1/watch'],
   )
-  await app.ready()
-  await app.close()
-  const listed = Object.values(operationsByRole).flat()
-  assert.equal(new Set(listed).size, listed.length)
-  // The test's app has no dashboard, and WebSockets bypass the router.
-  assert.deepEqual(routes.sort(), listed.filter((name) => !/^WS |\/ui/.test(name)).sort())
+  assert.deepEqual(discover.toSorted(), [
+    'GET /_ping',
+    'GET /networks',
+    'GET /nodes',
+    'GET /nodes/:id',
+    'GET /services',
+    'GET /tasks',
+    'GET /version',
+    'HEAD /_ping',
+  ])
 })
 
 test('every field of a spec and every label has a verdict', () => {

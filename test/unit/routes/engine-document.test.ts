@@ -10,7 +10,7 @@ const query = '?new-argument=1&all=perhaps&t='
 test('every documented operation of the engine reaches it byte for byte', async (t) => {
   const { app, engine } = testApp()
   t.after(() => app.close())
-  for (const name of Object.keys(engineOperations)) {
+  for (const { route: name } of Object.values(engineOperations)) {
     const [method = '', template = ''] = name.split(' ')
     const path = template.replace('{id}', 'registry.local%2Fa:b') + query
     const hasBody = method === 'POST' || method === 'PUT'

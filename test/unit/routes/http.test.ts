@@ -43,7 +43,7 @@ describe('query parameters', () => {
       assert.equal(lenientBoolean({ force: value }, 'force'), false, value)
     }
     for (const value of ['1', 'yes', 'zz']) assert.equal(lenientBoolean({ force: value }, 'force'), true)
-    assert.equal(lenientBoolean({}, 'force'), false)
+    assert.equal(lenientBoolean({ force: undefined }, 'force'), false)
   })
 
   test('strict booleans accept the same values as Go', () => {

@@ -5,7 +5,8 @@ import { filtersArgument, flagArgument, operation } from '../operation.js'
 import { ContainerCreateOptionsSchema } from './container-config.js'
 import { ContainerInspectSchema, ContainerSummarySchema } from './container.js'
 import { ContainerRestartPolicySchema, resources } from './host-config.js'
-import { containerParams as params, type EngineOperations } from './operation.js'
+import { containerParams as params } from './operation.js'
+import { relayedRoutes } from './routes.js'
 
 const ContainerCreateResultSchema = responseStruct(
   'ContainerCreateResult',
@@ -57,8 +58,9 @@ const signal = (description: string) =>
 const grace = int('Seconds before the engine kills the container. -1 means no limit.')
 
 /** The operations of a container's life cycle, from create to remove. */
-export const containerOperations: EngineOperations = {
-  'GET /containers/json': operation({
+export const containerOperations = {
+  containerList: operation({
+    ...relayedRoutes.listContainers,
     tag: 'Container',
     id: 'ContainerList',
     summary: 'List containers',
@@ -76,7 +78,8 @@ export const containerOperations: EngineOperations = {
     },
     errors: [400, 500],
   }),
-  'POST /containers/create': operation({
+  containerCreate: operation({
+    ...relayedRoutes.createContainer,
     tag: 'Container',
     id: 'ContainerCreate',
     summary: 'Create a container',
@@ -90,7 +93,8 @@ export const containerOperations: EngineOperations = {
     responses: { 201: { description: 'The container exists.', schema: ContainerCreateResultSchema } },
     errors: [400, 404, 409, 500],
   }),
-  'GET /containers/{id}/json': operation({
+  containerInspect: operation({
+    ...relayedRoutes.inspectContainer,
     tag: 'Container',
     id: 'ContainerInspect',
     summary: 'Inspect a container',
@@ -100,7 +104,8 @@ export const containerOperations: EngineOperations = {
     responses: { 200: { description: 'The container.', schema: ContainerInspectSchema } },
     errors: [404, 500],
   }),
-  'POST /containers/{id}/start': operation({
+  containerStart: operation({
+    ...relayedRoutes.start,
     tag: 'Container',
     id: 'ContainerStart',
     summary: 'Start a container',
@@ -109,7 +114,8 @@ export const containerOperations: EngineOperations = {
     responses: { 204: 'The container is started.', 304: 'The container was already running.' },
     errors: [400, 404, 500],
   }),
-  'POST /containers/{id}/stop': operation({
+  containerStop: operation({
+    ...relayedRoutes.stop,
     tag: 'Container',
     id: 'ContainerStop',
     summary: 'Stop a container',
@@ -120,7 +126,8 @@ export const containerOperations: EngineOperations = {
     responses: { 204: 'The container is stopped.', 304: 'The container was not running.' },
     errors: [404, 500],
   }),
-  'POST /containers/{id}/restart': operation({
+  containerRestart: operation({
+    ...relayedRoutes.restart,
     tag: 'Container',
     id: 'ContainerRestart',
     summary: 'Restart a container',
@@ -130,7 +137,8 @@ export const containerOperations: EngineOperations = {
     responses: { 204: 'The container is running again.' },
     errors: [404, 500],
   }),
-  'POST /containers/{id}/kill': operation({
+  containerKill: operation({
+    ...relayedRoutes.kill,
     tag: 'Container',
     id: 'ContainerKill',
     summary: 'Send a signal to a container',
@@ -140,7 +148,9 @@ export const containerOperations: EngineOperations = {
     responses: { 204: 'The engine has sent the signal.' },
     errors: [404, 409, 500],
   }),
-  'POST /containers/{id}/pause': operation({
+  containerPause: operation({
+    route: 'POST /containers/{id}/pause',
+    role: 'admin',
     tag: 'Container',
     id: 'ContainerPause',
     summary: 'Pause a container',
@@ -149,7 +159,9 @@ export const containerOperations: EngineOperations = {
     responses: { 204: 'The container is paused.' },
     errors: [404, 409, 500],
   }),
-  'POST /containers/{id}/unpause': operation({
+  containerUnpause: operation({
+    route: 'POST /containers/{id}/unpause',
+    role: 'admin',
     tag: 'Container',
     id: 'ContainerUnpause',
     summary: 'Resume a paused container',
@@ -158,7 +170,9 @@ export const containerOperations: EngineOperations = {
     responses: { 204: 'The container is running again.' },
     errors: [404, 500],
   }),
-  'POST /containers/{id}/wait': operation({
+  containerWait: operation({
+    route: 'POST /containers/{id}/wait',
+    role: 'admin',
     tag: 'Container',
     id: 'ContainerWait',
     summary: 'Wait for a container',
@@ -176,7 +190,8 @@ export const containerOperations: EngineOperations = {
     },
     errors: [400, 404, 500],
   }),
-  'POST /containers/{id}/rename': operation({
+  containerRename: operation({
+    ...relayedRoutes.rename,
     tag: 'Container',
     id: 'ContainerRename',
     summary: 'Rename a container',
@@ -187,7 +202,9 @@ export const containerOperations: EngineOperations = {
     responses: { 204: 'The container has its new name.' },
     errors: [404, 409, 500],
   }),
-  'POST /containers/{id}/update': operation({
+  containerUpdate: operation({
+    route: 'POST /containers/{id}/update',
+    role: 'admin',
     tag: 'Container',
     id: 'ContainerUpdate',
     summary: 'Change the limits of a container',
@@ -198,7 +215,8 @@ export const containerOperations: EngineOperations = {
     responses: { 200: { description: 'The limits are in force.', schema: ContainerUpdateResultSchema } },
     errors: [400, 404, 500],
   }),
-  'DELETE /containers/{id}': operation({
+  containerDelete: operation({
+    ...relayedRoutes.removeContainer,
     tag: 'Container',
     id: 'ContainerDelete',
     summary: 'Remove a container',
@@ -211,7 +229,9 @@ export const containerOperations: EngineOperations = {
     responses: { 204: 'The container is removed.' },
     errors: [400, 404, 409, 500],
   }),
-  'POST /containers/prune': operation({
+  containerPrune: operation({
+    route: 'POST /containers/prune',
+    role: 'admin',
     tag: 'Container',
     id: 'ContainerPrune',
     summary: 'Remove all stopped containers',

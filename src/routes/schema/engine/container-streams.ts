@@ -2,13 +2,8 @@ import { list, text, texts } from '../../../model/spec/schema.js'
 import { responseStruct, nullable } from '../response.js'
 import { flagArgument, operation } from '../operation.js'
 import { ContainerStatsSchema } from './container-stats.js'
-import {
-  containerParams as params,
-  outputResponse,
-  tarResponse,
-  tarBody,
-  type EngineOperations,
-} from './operation.js'
+import { containerParams as params, outputResponse, tarResponse, tarBody } from './operation.js'
+import { relayedRoutes } from './routes.js'
 
 const ContainerProcessesSchema = responseStruct(
   'ContainerProcesses',
@@ -27,8 +22,10 @@ const streams = {
 }
 
 /** Operations that move data into or out of a container: output, files and statistics. */
-export const containerStreamOperations: EngineOperations = {
-  'GET /containers/{id}/logs': operation({
+export const containerStreamOperations = {
+  containerLogs: operation({
+    route: 'GET /containers/{id}/logs',
+    role: 'admin',
     tag: 'Container',
     id: 'ContainerLogs',
     summary: 'Get the logs of a container',
@@ -46,7 +43,8 @@ export const containerStreamOperations: EngineOperations = {
     responses: { 200: outputResponse('The output.') },
     errors: [400, 404, 500],
   }),
-  'POST /containers/{id}/attach': operation({
+  containerAttach: operation({
+    ...relayedRoutes.attach,
     tag: 'Container',
     id: 'ContainerAttach',
     summary: 'Attach to a container',
@@ -63,7 +61,9 @@ export const containerStreamOperations: EngineOperations = {
     responses: { 200: outputResponse('The output.') },
     errors: [400, 404, 409, 500],
   }),
-  'GET /containers/{id}/top': operation({
+  containerTop: operation({
+    route: 'GET /containers/{id}/top',
+    role: 'admin',
     tag: 'Container',
     id: 'ContainerTop',
     summary: 'List the processes of a container',
@@ -73,7 +73,9 @@ export const containerStreamOperations: EngineOperations = {
     responses: { 200: { description: 'The processes.', schema: ContainerProcessesSchema } },
     errors: [404, 409, 500],
   }),
-  'GET /containers/{id}/stats': operation({
+  containerStats: operation({
+    route: 'GET /containers/{id}/stats',
+    role: 'admin',
     tag: 'Container',
     id: 'ContainerStats',
     summary: 'Get the resource usage of a container',
@@ -87,7 +89,9 @@ export const containerStreamOperations: EngineOperations = {
     responses: { 200: { description: 'The usage.', schema: ContainerStatsSchema } },
     errors: [404, 500],
   }),
-  'GET /containers/{id}/archive': operation({
+  containerArchive: operation({
+    route: 'GET /containers/{id}/archive',
+    role: 'admin',
     tag: 'Container',
     id: 'ContainerArchive',
     summary: 'Copy files out of a container',
@@ -98,7 +102,9 @@ export const containerStreamOperations: EngineOperations = {
     responses: { 200: tarResponse('A tar archive of the file or directory.') },
     errors: [400, 404, 500],
   }),
-  'HEAD /containers/{id}/archive': operation({
+  containerArchiveInfo: operation({
+    route: 'HEAD /containers/{id}/archive',
+    role: 'admin',
     tag: 'Container',
     id: 'ContainerArchiveInfo',
     summary: 'Get information about a file in a container',
@@ -110,7 +116,9 @@ export const containerStreamOperations: EngineOperations = {
     responses: { 200: 'The file exists.' },
     errors: [400, 404, 500],
   }),
-  'PUT /containers/{id}/archive': operation({
+  putContainerArchive: operation({
+    route: 'PUT /containers/{id}/archive',
+    role: 'admin',
     tag: 'Container',
     id: 'PutContainerArchive',
     summary: 'Copy files into a container',

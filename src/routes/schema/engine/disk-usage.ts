@@ -2,7 +2,7 @@ import { Type } from 'typebox'
 import { int64, texts } from '../../../model/spec/schema.js'
 import { responseStruct, nullable, optional } from '../response.js'
 import { filtersArgument, operation } from '../operation.js'
-import type { EngineOperations } from './operation.js'
+import { relayedRoutes } from './routes.js'
 
 const usageOf = (kind: string, title: string) =>
   optional(
@@ -38,8 +38,9 @@ const VolumePruneResultSchema = responseStruct(
   'The volumes that a prune removed.',
 )
 
-export const diskUsageOperations: EngineOperations = {
-  'GET /system/df': operation({
+export const diskUsageOperations = {
+  systemDataUsage: operation({
+    ...relayedRoutes.diskUsage,
     tag: 'System',
     id: 'SystemDataUsage',
     summary: 'Get disk usage',
@@ -52,7 +53,8 @@ export const diskUsageOperations: EngineOperations = {
     },
     responses: { 200: { description: 'The disk usage.', schema: DiskUsageSchema } },
   }),
-  'POST /volumes/prune': operation({
+  volumePrune: operation({
+    ...relayedRoutes.pruneVolumes,
     tag: 'Volume',
     id: 'VolumePrune',
     summary: 'Remove unused volumes of this host',

@@ -2,7 +2,8 @@ import { Type } from 'typebox'
 import { flag, int, struct, text, texts } from '../../../model/spec/schema.js'
 import { responseStruct, nullable } from '../response.js'
 import { operation } from '../operation.js'
-import { containerParams, outputResponse, type EngineOperations } from './operation.js'
+import { containerParams, outputResponse } from './operation.js'
+import { relayedRoutes } from './routes.js'
 
 const ExecCreateOptionsSchema = struct(
   'ExecCreateOptions',
@@ -51,8 +52,9 @@ const params = Type.Object({
   id: Type.String({ description: 'ID of the command, as `ContainerExec` returned it.' }),
 })
 
-export const execOperations: EngineOperations = {
-  'POST /containers/{id}/exec': operation({
+export const execOperations = {
+  containerExec: operation({
+    ...relayedRoutes.exec,
     tag: 'Exec',
     id: 'ContainerExec',
     summary: 'Create a command in a running container',
@@ -63,7 +65,8 @@ export const execOperations: EngineOperations = {
     responses: { 201: { description: 'The command exists.', schema: ExecCreateResultSchema } },
     errors: [400, 404, 409, 500],
   }),
-  'POST /exec/{id}/start': operation({
+  execStart: operation({
+    ...relayedRoutes.startExec,
     tag: 'Exec',
     id: 'ExecStart',
     summary: 'Start a command',
@@ -74,7 +77,8 @@ export const execOperations: EngineOperations = {
     responses: { 200: outputResponse('The output. Empty if `Detach` is set.') },
     errors: [400, 404, 409, 500],
   }),
-  'GET /exec/{id}/json': operation({
+  execInspect: operation({
+    ...relayedRoutes.inspectExec,
     tag: 'Exec',
     id: 'ExecInspect',
     summary: 'Inspect a command',

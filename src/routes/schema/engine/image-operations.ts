@@ -3,8 +3,9 @@ import { int, int64, list, text } from '../../../model/spec/schema.js'
 import { responseStruct, nullable } from '../response.js'
 import { filtersArgument, flagArgument, operation } from '../operation.js'
 import { ImageDeleteItemSchema, ImageInspectSchema, ImageSummarySchema } from './image.js'
-import { progressResponse, tarResponse, tarBody, type EngineOperations } from './operation.js'
+import { progressResponse, tarResponse, tarBody } from './operation.js'
 import { registryAuth } from './registry.js'
+import { relayedRoutes } from './routes.js'
 
 const ImagePruneResultSchema = responseStruct(
   'ImagePruneResult',
@@ -21,8 +22,10 @@ const params = Type.Object({
 
 const platform = text('Platform: `os[/arch[/variant]]`.')
 
-export const imageOperations: EngineOperations = {
-  'GET /images/json': operation({
+export const imageOperations = {
+  imageList: operation({
+    route: 'GET /images/json',
+    role: 'admin',
     tag: 'Image',
     id: 'ImageList',
     summary: 'List images',
@@ -35,7 +38,9 @@ export const imageOperations: EngineOperations = {
     responses: { 200: { description: 'The images.', schema: list(ImageSummarySchema) } },
     errors: [400, 500],
   }),
-  'POST /images/create': operation({
+  imageCreate: operation({
+    route: 'POST /images/create',
+    role: 'admin',
     tag: 'Image',
     id: 'ImageCreate',
     summary: 'Pull an image',
@@ -51,7 +56,9 @@ export const imageOperations: EngineOperations = {
     responses: { 200: progressResponse('The engine pulls the image.') },
     errors: [400, 404, 500],
   }),
-  'GET /images/{id}/json': operation({
+  imageInspect: operation({
+    route: 'GET /images/{id}/json',
+    role: 'admin',
     tag: 'Image',
     id: 'ImageInspect',
     summary: 'Inspect an image',
@@ -60,7 +67,9 @@ export const imageOperations: EngineOperations = {
     responses: { 200: { description: 'The image.', schema: ImageInspectSchema } },
     errors: [404, 500],
   }),
-  'POST /images/{id}/tag': operation({
+  imageTag: operation({
+    route: 'POST /images/{id}/tag',
+    role: 'admin',
     tag: 'Image',
     id: 'ImageTag',
     summary: 'Tag an image',
@@ -74,7 +83,9 @@ export const imageOperations: EngineOperations = {
     responses: { 201: 'The image has the new reference.' },
     errors: [400, 404, 409, 500],
   }),
-  'POST /images/{id}/push': operation({
+  imagePush: operation({
+    route: 'POST /images/{id}/push',
+    role: 'admin',
     tag: 'Image',
     id: 'ImagePush',
     summary: 'Push an image',
@@ -90,7 +101,9 @@ export const imageOperations: EngineOperations = {
     responses: { 200: progressResponse('The engine pushes the image.') },
     errors: [400, 404, 500],
   }),
-  'DELETE /images/{id}': operation({
+  imageDelete: operation({
+    route: 'DELETE /images/{id}',
+    role: 'admin',
     tag: 'Image',
     id: 'ImageDelete',
     summary: 'Remove an image',
@@ -105,7 +118,9 @@ export const imageOperations: EngineOperations = {
     },
     errors: [404, 409, 500],
   }),
-  'POST /images/prune': operation({
+  imagePrune: operation({
+    route: 'POST /images/prune',
+    role: 'admin',
     tag: 'Image',
     id: 'ImagePrune',
     summary: 'Remove unused images',
@@ -118,7 +133,8 @@ export const imageOperations: EngineOperations = {
     responses: { 200: { description: 'The removed images.', schema: ImagePruneResultSchema } },
     errors: [400, 500],
   }),
-  'POST /build': operation({
+  imageBuild: operation({
+    ...relayedRoutes.build,
     tag: 'Image',
     id: 'ImageBuild',
     summary: 'Build an image',
@@ -146,7 +162,9 @@ export const imageOperations: EngineOperations = {
     responses: { 200: progressResponse('The engine builds the image.') },
     errors: [400, 500],
   }),
-  'GET /images/{id}/get': operation({
+  imageGet: operation({
+    route: 'GET /images/{id}/get',
+    role: 'admin',
     tag: 'Image',
     id: 'ImageGet',
     summary: 'Export an image',
@@ -155,7 +173,9 @@ export const imageOperations: EngineOperations = {
     responses: { 200: tarResponse('A tar archive for `ImageLoad`.') },
     errors: [404, 500],
   }),
-  'POST /images/load': operation({
+  imageLoad: operation({
+    route: 'POST /images/load',
+    role: 'admin',
     tag: 'Image',
     id: 'ImageLoad',
     summary: 'Import an exported image',

@@ -3,14 +3,13 @@ import { containerStreamOperations } from './container-streams.js'
 import { diskUsageOperations } from './disk-usage.js'
 import { execOperations } from './exec-operations.js'
 import { imageOperations } from './image-operations.js'
-import type { EngineOperations } from './operation.js'
 import { registryOperations } from './registry.js'
 
 /**
  * The engine's operations, for the OpenAPI document only; `../../engine.ts` passes the requests through. The list
  * covers the operations that programs commonly need, not the whole engine API.
  */
-export const engineOperations: EngineOperations = {
+export const engineOperations = {
   ...registryOperations,
   ...containerOperations,
   ...containerStreamOperations,

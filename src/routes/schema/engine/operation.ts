@@ -1,20 +1,15 @@
-import type { FastifySchema } from 'fastify'
 import { Type, type TSchema } from 'typebox'
-import type { ResponseSpec } from '../operation.js'
+import { archiveType, type ResponseSpec } from '../operation.js'
 
-/** Operations keyed by method and path, such as `GET /containers/{id}/json`. */
-export type EngineOperations = Readonly<Record<string, FastifySchema>>
-
-const tarType = 'application/x-tar'
 const bytes = Type.String({ format: 'binary' })
 
 /** A request body that is a tar archive. */
-export const tarBody: TSchema = Type.Unsafe<unknown>({ content: { [tarType]: { schema: bytes } } })
+export const tarBody: TSchema = Type.Unsafe<unknown>({ content: { [archiveType]: { schema: bytes } } })
 
 export const tarResponse = (description: string): ResponseSpec => ({
   description,
   schema: bytes,
-  mediaTypes: [tarType],
+  mediaTypes: [archiveType],
 })
 
 /** A response with process output: framed to separate stdout from stderr, or raw if the process has a terminal. */

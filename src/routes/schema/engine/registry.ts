@@ -1,7 +1,7 @@
 import { struct, text } from '../../../model/spec/schema.js'
 import { responseStruct, optional } from '../response.js'
 import { operation } from '../operation.js'
-import type { EngineOperations } from './operation.js'
+import { relayedRoutes } from './routes.js'
 
 const AuthConfigSchema = struct(
   'AuthConfig',
@@ -30,8 +30,9 @@ export const registryAuth = {
   ),
 }
 
-export const registryOperations: EngineOperations = {
-  'POST /auth': operation({
+export const registryOperations = {
+  systemAuth: operation({
+    ...relayedRoutes.auth,
     tag: 'System',
     id: 'SystemAuth',
     summary: 'Check credentials for a registry',

@@ -1,0 +1,99 @@
+import type { FastifySchema } from 'fastify'
+import { Type, type TSchema } from 'typebox'
+import { errorCodes, errorReasons } from '../../model/errors.js'
+import { text } from '../../model/spec/schema.js'
+import { tarBody } from './engine/operation.js'
+import type { Operation, ResponseSpec } from './operation.js'
+import { responseStruct, oneOf, optional } from './response.js'
+import { isOwnPath, splitRoute } from './route-name.js'
+
+const ErrorDetailsSchema = responseStruct(
+  'ErrorDetails',
+  {
+    reason: optional(oneOf(errorReasons, 'Tells this failure from others with the same status.')),
+    kind: optional(text('The kind of the object that was refused, such as `service`.')),
+    name: optional(text('The name of that object.')),
+    field: optional(
+      text("The path of the refused field in the object's spec or in the body, such as `Labels[skep.cron]`."),
+    ),
+    parameter: optional(text('The name of the refused query parameter.')),
+    text: optional(text("The message without the object's name.")),
+  },
+  'The facts of an error for programs, which should not parse its message. Only routes below `/skep` send them.',
+)
+
+const ErrorResponseSchema = responseStruct(
+  'ErrorResponse',
+  {
+    message: text('What went wrong and, where possible, how to solve it.'),
+    code: optional(
+      oneOf(errorCodes, 'The kind of failure, as gRPC names it. Every error below `/skep` has it.'),
+    ),
+    details: optional(ErrorDetailsSchema),
+  },
+  'The body of every error.',
+)
+
+const errorTexts: Readonly<Record<number, string>> = {
+  400: 'The request is invalid, or not possible in the current state.',
+  401: 'The credential of the user is missing, removed or expired. Or a key, token or password is wrong.',
+  403: 'The role of the user does not allow this, or the operation is not allowed for this object.',
+  404: 'The object does not exist.',
+  409: 'The object already exists, is in use, or is not in the required state.',
+  413: 'The body is too large.',
+  500: 'The operation failed, or the swarm has no leader.',
+  501: 'This is not supported.',
+  503: 'This node is not in the required state. For most operations, it must be a manager of a running swarm.',
+}
+
+/** The OpenAPI description of status 500 for updates that take a `version` parameter. */
+const staleText =
+  'The operation failed. With the message `update out of sequence`, the object has changed since it was read: read it again and repeat the update.'
+
+/** Describes an operation for the OpenAPI document. */
+export function documentedSchema(op: Operation): FastifySchema & { readonly 'x-skep-role': string } {
+  const responses: Record<number, unknown> = {}
+  for (const [status, given] of Object.entries(op.responses)) responses[Number(status)] = responseOf(given)
+  for (const status of new Set([...commonErrors(op), ...(op.errors ?? [])])) {
+    const isStale = status === 500 && op.query?.version !== undefined
+    const description = isStale ? staleText : (errorTexts[status] ?? '')
+    responses[status] = responseOf({ description, schema: ErrorResponseSchema })
+  }
+  return {
+    'x-skep-role': op.role === 'discover' ? 'view' : op.role,
+    operationId: op.id,
+    tags: [op.tag],
+    summary: op.summary,
+    ...(op.description !== undefined && { description: op.description }),
+    ...(op.params !== undefined && { params: op.params }),
+    ...(op.query !== undefined && { querystring: argumentsOf(op.query, op.required) }),
+    ...(op.headers !== undefined && { headers: argumentsOf(op.headers, op.required) }),
+    ...(op.body !== undefined && { body: op.body }),
+    ...(op.takesArchive && { body: tarBody }),
+    response: responses,
+  }
+}
+
+/** Returns the statuses of the entrance, of the decoders, and of a failure. */
+function commonErrors({ route, role, body }: Operation): readonly number[] {
+  const [method, path] = splitRoute(route)
+  const isChecked = isOwnPath(path) || role !== 'admin'
+  const readsBody = body !== undefined || (isChecked && method !== 'GET' && method !== 'HEAD')
+  return [401, 403, 500, ...(isChecked ? [400, 503] : []), ...(readsBody ? [413] : [])]
+}
+
+function responseOf(given: ResponseSpec): unknown {
+  if (typeof given === 'string') return { description: given, type: 'null' }
+  const { description, schema, mediaTypes, itemSchema } = given
+  // OpenAPI 3.2 has `itemSchema` for streams. Our document is version 3.0, so it uses an `x-` extension.
+  const body = { schema, ...(itemSchema !== undefined && { 'x-itemSchema': itemSchema }) }
+  const content = (mediaTypes ?? ['application/json']).map((type) => [type, body] as const)
+  return { description, content: Object.fromEntries(content) }
+}
+
+function argumentsOf(fields: Readonly<Record<string, TSchema>>, required: readonly string[] = []): TSchema {
+  const entries = Object.entries(fields).map(
+    ([name, schema]) => [name, required.includes(name) ? schema : Type.Optional(schema)] as const,
+  )
+  return Type.Object(Object.fromEntries(entries))
+}

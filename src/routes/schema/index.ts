@@ -1,0 +1,83 @@
+import type { engineOperations } from './engine/index.js'
+import type { ArgumentsOf, ResponseOf } from './infer.js'
+import { accessOperations } from './access.js'
+import { backupOperations } from './backups.js'
+import { cronOperations } from './cron.js'
+import { inspectDeployment } from './deployments.js'
+import { doctorOperation } from './doctor.js'
+import { drainPlanOperation } from './drain.js'
+import { historyOperations } from './history.js'
+import { storeImageOperation, uploadImageOperation } from './images.js'
+import { keyOperations } from './keys.js'
+import { localVolumeOperations } from './local-volumes.js'
+import { networkDiffOperation } from './network-diff.js'
+import { networkOperations } from './networks.js'
+import { nodeOperations } from './nodes.js'
+import { pathOperations } from './path.js'
+import { placementOperations } from './placement.js'
+import { pruneOperation } from './prune.js'
+import { recoveryOperations } from './recovery.js'
+import { secretOperations, configOperations } from './secrets.js'
+import { serviceOperations } from './services.js'
+import { probeOperation, trafficOperation } from './sites.js'
+import { stackOperations } from './stacks.js'
+import { statusOperations } from './status.js'
+import { swarmOperations } from './swarm.js'
+import { systemOperations } from './system.js'
+import { taskOperations } from './tasks.js'
+import { usageOperation } from './usage.js'
+import { volumeOperations } from './volumes.js'
+import { watchOperation, type execSocket } from './watch.js'
+import type { relayedRoutes } from './engine/routes.js'
+
+/** The operations that Skep answers itself, for its clients. */
+export const operations = [
+  ...Object.values(accessOperations),
+  ...Object.values(backupOperations),
+  ...Object.values(cronOperations),
+  inspectDeployment,
+  doctorOperation,
+  drainPlanOperation,
+  ...Object.values(historyOperations),
+  storeImageOperation,
+  uploadImageOperation,
+  ...Object.values(keyOperations),
+  ...Object.values(localVolumeOperations),
+  networkDiffOperation,
+  ...Object.values(networkOperations),
+  ...Object.values(nodeOperations),
+  ...Object.values(pathOperations),
+  ...Object.values(placementOperations),
+  pruneOperation,
+  ...Object.values(recoveryOperations),
+  ...Object.values(secretOperations),
+  ...Object.values(configOperations),
+  ...Object.values(serviceOperations),
+  probeOperation,
+  trafficOperation,
+  ...Object.values(stackOperations),
+  ...Object.values(statusOperations),
+  ...Object.values(swarmOperations),
+  ...Object.values(systemOperations),
+  ...Object.values(taskOperations),
+  usageOperation,
+  ...Object.values(volumeOperations),
+  watchOperation,
+] as const
+
+type AnyOperation =
+  | (typeof operations)[number]
+  | (typeof engineOperations)[keyof typeof engineOperations]
+  | typeof relayedRoutes.resizeExec
+  | typeof execSocket
+type ByRoute = { [O in AnyOperation as O['route']]: O }
+
+/** A client names an operation by its method and path, and the compiler checks that name. */
+export type ApiRoute = keyof ByRoute
+export type AnswerOf<R extends ApiRoute> = ResponseOf<ByRoute[R]>
+
+/** The last argument of a client's call, with its own `Options`. It can be left out if the route requires nothing. */
+export type CallArguments<R extends ApiRoute, Options = unknown> =
+  object extends ArgumentsOf<ByRoute[R]>
+    ? [request?: ArgumentsOf<ByRoute[R]> & Options]
+    : [request: ArgumentsOf<ByRoute[R]> & Options]

@@ -1,0 +1,68 @@
+import type { TSchema } from 'typebox'
+import type { Spec } from '../../model/spec/schema.js'
+
+// The types that handlers and clients infer from the definition of a route, `O`.
+
+type NamesIn<Path> = Path extends `${string}{${infer Name}}${infer Rest}` ? Name | NamesIn<Rest> : never
+type ValueOf<S> = S extends TSchema ? Spec<S> : never
+type Declared<O> = O extends { readonly query: infer Query } ? Query : object
+type RequiredIn<O> = O extends { readonly required: readonly (infer Name)[] } ? Name : never
+type FlagsIn<Query> = {
+  [Name in keyof Query]: ValueOf<Query[Name]> extends boolean ? Name : never
+}[keyof Query]
+
+export type ParamsOf<O> = O extends { readonly route: infer Route }
+  ? { readonly [Name in NamesIn<Route>]: string }
+  : never
+
+/** The query as a handler gets it. Docker's routes get texts, because each of them parses in its own way. */
+export type QueryOf<O, Query = Declared<O>> = O extends { readonly route: `${string} /skep/${string}` }
+  ? {
+      readonly [Name in keyof Query]:
+        | ValueOf<Query[Name]>
+        | (Name extends RequiredIn<O> | FlagsIn<Query> ? never : undefined)
+    }
+  : O extends { readonly responses: object }
+    ? { readonly [Name in keyof Query]?: string }
+    : Readonly<Record<string, string | undefined>>
+
+type JsonIn<Response> = Response extends { readonly schema: infer S } ? ValueOf<S> : undefined
+
+/** The body of a success. */
+export type ResponseOf<O> = O extends { readonly responses: infer All } ? JsonIn<All[keyof All]> : unknown
+
+/** `T` before `JSON.stringify`, which leaves out the members that are undefined. */
+export type Sendable<T> = T extends object
+  ? { readonly [K in keyof T]: Sendable<T[K]> | (undefined extends T[K] ? undefined : never) }
+  : T
+
+/** The names of the members, at any depth, that `T` has and `Known` lacks. The compiler finds them only in literals. */
+export type ExtraMembers<T, Known> = unknown extends Known
+  ? never
+  : [keyof Known] extends [never]
+    ? never
+    : T extends readonly (infer Item)[]
+      ? ExtraMembers<Item, Known extends readonly (infer KnownItem)[] ? NonNullable<KnownItem> : unknown>
+      : T extends object
+        ? {
+            [K in keyof T]-?: K extends keyof Known
+              ? ExtraMembers<T[K], NonNullable<Known[K]>>
+              : string extends K
+                ? never
+                : K
+          }[keyof T]
+        : never
+
+type Filters = Readonly<Record<string, readonly string[]>>
+type SentQuery<O, Query = Declared<O>> = {
+  readonly [Name in keyof Query]?: (Name extends 'filters' ? Filters : ValueOf<Query[Name]>) | undefined
+} & { readonly [Name in RequiredIn<O> & keyof Query]: ValueOf<Query[Name]> }
+
+/** What a client passes: the parameters of the path by name, `query` and `json`. */
+export type ArgumentsOf<O> = ParamsOf<O> &
+  (O extends { readonly query: object }
+    ? [RequiredIn<O>] extends [never]
+      ? { readonly query?: SentQuery<O> }
+      : { readonly query: SentQuery<O> }
+    : { readonly query?: never }) &
+  (O extends { readonly body: infer S } ? { readonly json: Sendable<ValueOf<S>> } : unknown)

@@ -1,0 +1,30 @@
+export type Method = 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE' | 'OPTIONS'
+
+/** A method and a path, such as `GET /nodes/{id}`. A `*` matches the rest of the path. */
+export type RouteName<M extends Method = Method> = `${M} /${string}`
+
+export function splitRoute<M extends Method>(route: RouteName<M>): readonly [method: M, path: string] {
+  return route.split(' ') as [M, string]
+}
+
+/** Returns a pattern for the paths of a route, for requests that bypass the router. It captures each parameter. */
+export function pathPattern(route: RouteName, parameter = '[^/]+'): RegExp {
+  return new RegExp(`^${splitRoute(route)[1].replaceAll(/\{\w+\}/g, `(${parameter})`)}$`)
+}
+
+/** Whether a path is Skep's own. The others are Docker's, and keep its lenient decoding and its errors. */
+export const isOwnPath = (path: string): boolean => path.startsWith('/skep/')
+
+/** Returns the path and query of a request. An undefined parameter is left out, and an object is sent as JSON. */
+export function urlOf(route: RouteName, request: { readonly query?: object } = {}): string {
+  const params = new Map<string, unknown>(Object.entries(request))
+  const [, pattern] = splitRoute(route)
+  const path = pattern.replaceAll(/\{(\w+)\}/g, (_, name: string) =>
+    encodeURIComponent(String(params.get(name))),
+  )
+  const query = new URLSearchParams()
+  for (const [name, value] of Object.entries(request.query ?? {})) {
+    if (value !== undefined) query.set(name, typeof value === 'string' ? value : JSON.stringify(value))
+  }
+  return query.size === 0 ? path : `${path}?${query.toString()}`
+}

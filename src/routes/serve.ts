@@ -1,0 +1,102 @@
+import type { IncomingMessage } from 'node:http'
+import type {
+  FastifyInstance,
+  FastifyReply,
+  FastifyRequest,
+  FastifyTypeProvider,
+  RawServerDefault,
+  RouteGenericInterface,
+} from 'fastify'
+import type { TSchema } from 'typebox'
+import type { Spec } from '../model/spec/schema.js'
+import { requestDecoder } from './decode/request.js'
+import type { JsonReply } from './http/response.js'
+import type { ParamsOf, QueryOf, ResponseOf } from './schema/infer.js'
+import { isOperation, type RouteDefinition } from './schema/operation.js'
+import { splitRoute } from './schema/route-name.js'
+
+/** Tells Fastify the type of each part of a request after `requestDecoder`. */
+interface DecodedTypes extends FastifyTypeProvider {
+  readonly validator: this['schema'] extends readonly [infer O, infer Part extends keyof Parts<unknown>]
+    ? Parts<O>[Part]
+    : unknown
+}
+
+interface Parts<O> {
+  readonly params: ParamsOf<O>
+  readonly querystring: QueryOf<O>
+  readonly body: O extends { readonly takesArchive: true }
+    ? IncomingMessage
+    : O extends { readonly body: infer S extends TSchema; readonly isBodyRaw?: never }
+      ? Spec<S>
+      : unknown
+}
+
+export type RequestOf<O> = FastifyRequest<
+  RouteGenericInterface,
+  RawServerDefault,
+  IncomingMessage,
+  { [Part in keyof Parts<O>]: readonly [O, Part] },
+  DecodedTypes
+>
+export type ReplyOf<O> = JsonReply<ResponseOf<O>>
+
+/** A reply is a thenable without a value. So a handler cannot return JSON that `sendJson` has not checked. */
+type Handler<O> = (request: RequestOf<O>, reply: ReplyOf<O>) => FastifyReply | Promise<FastifyReply | void>
+type Hook<O> = (request: RequestOf<O>, reply: ReplyOf<O>) => Promise<unknown>
+
+/**
+ * Registers a route. The handler gets a decoded request, and a reply that has the status of a success.
+ * @param onRequest runs before the body is read, and may respond in the handler's place.
+ */
+export function serve<const O extends RouteDefinition>(
+  app: FastifyInstance,
+  definition: O,
+  handler: NoInfer<Handler<O>>,
+  onRequest?: NoInfer<Hook<O>>,
+): void {
+  // Fastify cannot work out the types of a request while `O` is open.
+  const typed = (request: FastifyRequest) => request as RequestOf<O>
+  const operation = isOperation(definition) ? definition : undefined
+  const [status = 200] = Object.keys(operation?.responses ?? {}).map(Number)
+  app.route({
+    method: splitRoute(definition.route)[0],
+    url: routerPath(definition),
+    config: { definition },
+    onRequest: [
+      ...(definition.hasSlashes ? [nameWildcard] : []),
+      ...(onRequest
+        ? [async (request: FastifyRequest, reply: FastifyReply) => onRequest(typed(request), reply)]
+        : []),
+    ],
+    preValidation: (operation && requestDecoder(operation)) ?? [],
+    handler: (request, reply) => handler(typed(request), reply.code(status)),
+  })
+}
+
+/** Registers a route that responds before Fastify reads the body, so that it can pass the request to the engine. */
+export function intercept<const O extends RouteDefinition>(
+  app: FastifyInstance,
+  definition: O,
+  respond: NoInfer<Hook<O>>,
+): void {
+  serve(app, definition, (_request, reply) => reply, respond)
+}
+
+/** Returns the path in the syntax of Fastify's router. */
+export function routerPath({ route, hasSlashes }: Pick<RouteDefinition, 'route' | 'hasSlashes'>): string {
+  return splitRoute(route)[1].replaceAll(/\{(\w+)\}/g, hasSlashes ? '*' : ':$1')
+}
+
+async function nameWildcard(request: FastifyRequest): Promise<void> {
+  request.params = { id: (request.params as { readonly '*': string })['*'] }
+}
+
+/** Keeps Fastify from loading its validator and its serializer, which no route uses. */
+export const schemaController = {
+  compilersFactory: { buildValidator: () => notUsed, buildSerializer: () => notUsed },
+}
+
+function notUsed(): never {
+  throw new Error('a route has passed a schema to Fastify: register it with serve')
+}
