@@ -41,6 +41,17 @@ export function isFinal(task: Task): boolean {
   return endedByItself(task) ? !shouldRestart(task) : runsOnlyOnce(task) && isAssigned(task)
 }
 
+/**
+ * Returns an ended task without its slot's earlier attempts, if its program is not to blame: its container was lost, as in
+ * a reboot, or a service that it needs is away. Waiting for that service instead would keep down a program that can do
+ * without it.
+ */
+export function withExcusedAttempts(task: Task, lacksDependency: () => boolean): Task {
+  if (task.restart === undefined || restartRules(task.spec.RestartPolicy).maxAttempts === 0) return task
+  const isExcused = task.status.failure === 'lost' || lacksDependency()
+  return isExcused ? { ...task, restart: { ...task.restart, attempts: 0, timesMs: [] } } : task
+}
+
 function withinWindow(timesMs: readonly number[], endMs: number, windowMs: number): readonly number[] {
   return timesMs.filter((timeMs) => timeMs > endMs - windowMs && timeMs < endMs)
 }

@@ -13,6 +13,7 @@ import { keepRevision } from '../policy/revisions.js'
 import { predecessorOf } from '../policy/successors.js'
 import type { Change, Store, Tx, View } from '../../store/store.js'
 import { hasDoneItsWork } from './completion.js'
+import { lacksDependency } from './dependencies/unavailable.js'
 import { planGlobalSlot, type GlobalPlan } from './global/plan.js'
 import { DirtySet } from './dirty-set.js'
 import { belongsOn, isInvalidNode, type NodeOf } from './node.js'
@@ -271,6 +272,7 @@ class ServiceLoop implements Loop {
       ranMs: (task) => this.#marks.ranMs(task),
       failedUpdate: failed,
       mayStop: () => mayStopAnother(tx, service, (other) => rollout?.skipped.has(other) === true),
+      lacksDependency: () => lacksDependency(tx, service, tx.clusterMs),
       fitsInsteadOf: (task, old) => this.#fitsInsteadOf(tx, task, old),
     })
     write.raise(plan.removeTaskIds, TaskState.Remove)

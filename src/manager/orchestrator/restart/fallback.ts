@@ -3,7 +3,7 @@ import { fallbackOf, isFallback } from '../../../model/releases.js'
 import { endedByItself, isServing, newestTask, standsBy } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { mayFallBack } from '../../policy/admission.js'
-import { isFinal, nextRestart } from '../restart-policy.js'
+import { isFinal, nextRestart, withExcusedAttempts } from '../restart-policy.js'
 import { blocksSuccessor, type SlotContext } from '../slot.js'
 import { updateRules } from '../spec.js'
 import type { NewTaskOptions } from '../task.js'
@@ -12,6 +12,7 @@ interface FallbackView extends SlotContext {
   readonly tasks: readonly Task[]
   readonly nowMs: number
   readonly ranMs: (task: Task) => number | undefined
+  readonly lacksDependency: () => boolean
 }
 
 /** How long a new task may be stuck in an empty slot. The scheduler needs a moment to use the old task's room. */
@@ -35,10 +36,12 @@ export function planFallback(
   // A new task that is told to run could start beside the old one.
   if (updateRules(service).order === 'stop-first' && left.some((task) => task.desiredState > TaskState.Ready))
     return {}
-  const old = newestTask(tasks.filter((task) => isFallback(service, task)))
+  const last = newestTask(tasks.filter((task) => isFallback(service, task)))
+  const hasJustEnded = last !== undefined && ended.includes(last)
+  const old = hasJustEnded ? withExcusedAttempts(last, view.lacksDependency) : last
   if (old !== undefined && isFinal(old)) return {}
   const fallback = { release, desiredState: TaskState.Ready }
-  if (old !== undefined && ended.includes(old)) {
+  if (old !== undefined && hasJustEnded) {
     if (!endedByItself(old)) return { fallback }
     const { restart, delayMs } = nextRestart(release, old, view.ranMs(old), nowMs, false)
     return { fallback: { ...fallback, restart, notBeforeMs: nowMs + delayMs } }

@@ -27,7 +27,7 @@ import {
   originOfNext,
 } from '../slot.js'
 import type { NewTaskOptions } from '../task.js'
-import { isFinal, movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
+import { isFinal, movedRestart, nextRestart, shouldRestart, withExcusedAttempts } from '../restart-policy.js'
 import { planFallback } from './fallback.js'
 
 export interface SlotView {
@@ -43,6 +43,7 @@ export interface SlotView {
   readonly failedUpdate: ReadonlySet<string>
   /** See `mayStopAnother`. */
   readonly mayStop: () => boolean
+  readonly lacksDependency: () => boolean
   readonly fitsInsteadOf: FitsInsteadOf
 }
 
@@ -225,8 +226,9 @@ function replacementFor(
   // A task that has only stood by has not had its run.
   if (!endedByItself(last) && isFinal(last) && last.desiredState !== TaskState.Ready) return undefined
   if (!endedByItself(last)) return { ...inherited, ...movedRestart(release, last) }
-  if (!shouldRestart(last) && !isNeeded) return undefined
-  const next = nextRestart(release, last, view.ranMs(last), nowMs, view.failedUpdate.has(last.id))
+  const counted = withExcusedAttempts(last, view.lacksDependency)
+  if (!shouldRestart(counted) && !isNeeded) return undefined
+  const next = nextRestart(release, counted, view.ranMs(last), nowMs, view.failedUpdate.has(last.id))
   return { ...inherited, restart: next.restart, notBeforeMs: nowMs + next.delayMs }
 }
 

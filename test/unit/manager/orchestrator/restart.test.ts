@@ -116,6 +116,64 @@ test('7.2 max attempts n give n+1 tasks', async () => {
   await h.stop()
 })
 
+/** Starts `web` with three attempts. It depends on `db`, through the services in `between`, which have no tasks. */
+async function withDatabase(between: readonly string[] = []) {
+  const { h, id, fail } = await running({ MaxAttempts: 3 })
+  const ids = [id]
+  for (const name of between) ids.push(await h.createService(replicated(name, 0)))
+  const db = await h.createService(
+    replicated('db', 1, { TaskTemplate: { ContainerSpec: { Image: 'db:1' } } }),
+  )
+  const linked = h.store.update((tx) => {
+    for (const [at, one] of ids.entries()) {
+      const rule = { serviceName: '', condition: 'started', required: true, restart: false } as const
+      tx.update('services', one, { dependsOn: [{ ...rule, dependsOn: between[at] ?? 'db' }] })
+    }
+  })
+  await Promise.all([linked, h.run(1000)])
+  h.behaviours.set('app:1', { endsAfterMs: 500 })
+  return { h, id, fail, failDatabase: () => h.report(h.running(db)[0]?.id ?? '', Failed) }
+}
+
+for (const [what, behaviour, between] of [
+  ['is not healthy yet', { startMs: 45_000 }, []],
+  ['recovers behind an open port', {}, []],
+  ['is an indirect dependency', { startMs: 45_000 }, ['migrate']],
+] as const) {
+  test(`a service keeps its attempts while it fails for a database that ${what}`, async () => {
+    const { h, id, fail, failDatabase } = await withDatabase(between)
+    h.behaviours.set('db:1', behaviour)
+    await fail()
+    await failDatabase()
+    await h.run(50_000)
+    h.behaviours.delete('app:1')
+    await h.run(15_000)
+    assert.equal(h.running(id).length, 1)
+    await h.stop()
+  })
+}
+
+test('a service that fails beside a working database uses up its attempts', async () => {
+  for (const hasRestarted of [false, true]) {
+    const { h, id, fail, failDatabase } = await withDatabase()
+    if (hasRestarted) await failDatabase()
+    await fail()
+    await h.run(hasRestarted ? 160_000 : 30_000)
+    assert.equal(h.live(id).length, 0)
+    await h.stop()
+  }
+})
+
+test('a service survives more reboots than it has attempts', async () => {
+  const { h, id } = await running({ MaxAttempts: 1 })
+  for (let reboots = 0; reboots < 3; reboots++) {
+    const [task = assert.fail('it stays down')] = h.running(id)
+    const status = { ...task.status, state: Failed, failure: 'lost' } as const
+    await Promise.all([h.store.update((tx) => void tx.update('tasks', task.id, { status })), h.run(10_000)])
+  }
+  await h.stop()
+})
+
 test('7.4 a new leader continues to count attempts', async () => {
   const { h, id, fail } = await running({ Delay: 100 * ms, MaxAttempts: 2 })
   for (let attempt = 0; attempt < 3; attempt++) {
@@ -271,6 +329,7 @@ test('7.10 an old task that ends while its successor starts gets no second succe
     service,
     nodeOf: () => aNode(),
     mayStop: () => true,
+    lacksDependency: () => false,
     fitsInsteadOf: () => false,
     isTied: () => false,
     nowMs: 0,
