@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, rmdirSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { eventually } from './eventually.js'
 
@@ -34,5 +34,29 @@ export async function removeCgroups(parent: string): Promise<void> {
       rmdirSync(tree)
       return true
     })
+  }
+}
+
+const isVersion2 = () => existsSync('/sys/fs/cgroup/cgroup.procs')
+const fileOf = (cgroup: string, name: string) =>
+  join('/sys/fs/cgroup', isVersion2() ? '' : name.replace(/\..*/, ''), cgroup, name)
+const limitFileOf = (cgroup: string) => fileOf(cgroup, isVersion2() ? 'memory.max' : 'memory.limit_in_bytes')
+
+/** Limits a cgroup to one core, and to this much memory without swap. Call it before its first container starts. */
+export function limitCgroup(cgroup: string, bytes: number): void {
+  writeFileSync(fileOf(cgroup, 'cpuset.cpus'), '0')
+  writeFileSync(limitFileOf(cgroup), String(bytes))
+  writeFileSync(fileOf(cgroup, isVersion2() ? 'memory.swap.max' : 'memory.swappiness'), '0')
+}
+
+/** Returns a cgroup's memory in bytes. The kernel cannot free `data`. `mapped` files are mostly the programs' code. */
+export function memoryOfCgroup(cgroup: string): Record<'limit' | 'data' | 'mapped', number> {
+  const stat = readFileSync(fileOf(cgroup, 'memory.stat'), 'utf8')
+  const field = (inVersion1: string, inVersion2: string) =>
+    Number(new RegExp(`^${isVersion2() ? inVersion2 : inVersion1} (\\d+)`, 'm').exec(stat)?.[1])
+  return {
+    limit: Number(readFileSync(limitFileOf(cgroup), 'utf8')),
+    data: field('total_rss', 'anon') + field('total_shmem', 'shmem'),
+    mapped: field('total_mapped_file', 'file_mapped'),
   }
 }

@@ -212,6 +212,11 @@ export class Debian {
     return stdout
   }
 
+  /** The cgroup of systemd and all that it starts. The scripts of `run` are outside. */
+  get cgroup(): string {
+    return cgroupParent(this.#dir)
+  }
+
   /** Converts a path in the Debian system to a path that this process can open. */
   path(path: string): string {
     return join('/proc', String(this.#initPid), 'root', path)

@@ -1,0 +1,97 @@
+// The tutorial on the smallest host that docs/install.md names. systemd, sshd, Docker, skepd and all containers share it.
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { after, before, suite } from 'node:test'
+import { limitCgroup, memoryOfCgroup } from '../lib/cgroups.js'
+import { eventually } from '../lib/eventually.js'
+import { importImages, labSteps, skip, TutorialLab } from './tutorial-lab.js'
+
+/** About what the kernel leaves of a server with 1 GiB. */
+const limitBytes = 1e9
+const rounds = 10
+const visitEveryMs = 500
+
+/** Counts for the whole machine, because a container's own count vanishes with its cgroup. */
+const oomKills = () =>
+  Number(/^oom_kill (\d+)/m.exec(readFileSync('/proc/vmstat', 'utf8'))?.[1] ?? assert.fail())
+const megabytes = (bytes: number) => `${Math.round(bytes / 1e6)} MB`
+
+suite('a host with 1 GB and one core', { skip }, () => {
+  let lab: TutorialLab
+  let sampler: NodeJS.Timeout | undefined
+  let killsBefore = 0
+  const peak = { data: 0, withCode: 0 }
+  const step = labSteps(() => lab)
+  const visit = () =>
+    lab.laptop
+      .exec(
+        'curl',
+        ...`-fsS -m 60 --noproxy * --cacert ${lab.pebble.rootFile} --connect-to ::10.201.0.1: https://hello.test`.split(
+          ' ',
+        ),
+      )
+      .catch(String)
+
+  /** Runs a command of the tutorial under traffic. @returns the errors of the visits. */
+  async function underTraffic(start: string): Promise<readonly string[]> {
+    const visits: Promise<string>[] = []
+    const timer = setInterval(() => visits.push(visit()), visitEveryMs)
+    await lab.run(lab.commandOf(start)).finally(() => clearInterval(timer))
+    const errors = (await Promise.all(visits)).filter((page) => !page.startsWith('Hello'))
+    console.log(
+      `${errors.length} of ${visits.length} visits failed. Peak: ${megabytes(peak.data)}, with code ${megabytes(peak.withCode)}`,
+    )
+    return errors
+  }
+
+  before(async () => {
+    lab = await TutorialLab.create({ servers: 1 })
+    const { cgroup } = lab.host(1)
+    limitCgroup(cgroup, limitBytes)
+    killsBefore = oomKills()
+    sampler = setInterval(() => {
+      const { data, mapped } = memoryOfCgroup(cgroup)
+      peak.data = Math.max(peak.data, data)
+      peak.withCode = Math.max(peak.withCode, data + mapped)
+    }, 100)
+  })
+  after(() => {
+    clearInterval(sampler)
+    return lab.stop()
+  })
+
+  step('runs the tutorial inside its limits', async () => {
+    const host = lab.host(1)
+    await lab.run(lab.commandOf('export PATH'))
+    await lab.run(`${lab.commandOf('skep host add')} --yes`)
+    await importImages(host)
+    for (const start of ['skep http on', 'skep backup target', 'DOMAIN=']) await lab.run(lab.commandOf(start))
+    assert.ok(memoryOfCgroup(host.cgroup).limit <= limitBytes)
+    for (const pid of [
+      'systemctl show -P MainPID skepd',
+      'pgrep -o dockerd',
+      'pgrep -o traefik',
+      'pgrep -o postgres',
+    ]) {
+      const facts = await host.run(`cd /proc/$(${pid}) && cat status cgroup`)
+      assert.match(facts, /^Cpus_allowed_list:\s0$/m, pid)
+      // The path of a cgroup outside the host's own begins with `/..`.
+      assert.doesNotMatch(facts, /:\/\.\./, pid)
+    }
+  })
+
+  step(`deploys and backs up ${rounds} times under traffic, and the kernel kills nothing`, async () => {
+    const errors: string[] = []
+    for (let round = 1; round <= rounds; round++) {
+      await lab.run(`sed -i 's/Hello[^,]*,/Hello ${round},/' examples/hello/app/page.sh`)
+      errors.push(...(await underTraffic('DOMAIN=')))
+      assert.match(await visit(), new RegExp(`^Hello ${round}, visitor`))
+      // The tutorial stops its database for a backup, so some of these visits fail.
+      await underTraffic('skep backup now')
+      await eventually('the database to run again', async () => (await visit()).startsWith('Hello'))
+      assert.equal(oomKills(), killsBefore)
+    }
+    assert.deepEqual(errors, [])
+    await eventually('a good status', () => lab.run('skep status'))
+  })
+})
