@@ -87,9 +87,11 @@ export interface DataPathEndpoint {
   readonly serving: boolean
   /**
    * The startup progress of a container that is not `serving` yet. `started` means that it is running and healthy, but
-   * not yet listening for connections. Absent once it is `serving`.
+   * frozen, or not yet listening for connections. Absent once it is `serving`.
    */
   readonly phase?: 'starting' | 'started'
+  /** Set if the task must stop, and its node is out of service. That node may never report the task's end. */
+  readonly isGivenUp?: true
   /** The published ports of the task's release, if they are not its service's. Only in the ingress network. */
   readonly ports?: readonly PortConfig[]
   /** The task's label `skep.http`. Only in the proxy network. */

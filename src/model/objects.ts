@@ -278,6 +278,8 @@ export interface TaskStatus {
   readonly portless?: true
   /** Why connections do not reach a `portless` container. Absent if it may simply be no server. Not in the API. */
   readonly portFault?: PortFault
+  /** Set while a proxy neither answers nor uses CPU time, as after `docker pause`. Not in the API. */
+  readonly frozen?: true
   /** The `Sites.protections` of a running proxy. Absent until it has loaded its first routes. Not in the API. */
   readonly protections?: readonly string[]
   /** The first open TCP port among those that are routed or published. Not in the API. */

@@ -53,6 +53,7 @@ const TaskStatusSchema = Type.Unsafe<TaskStatus>(
     ports: Type.Optional(bounded(Type.Array(PortConfigSchema))),
     serving: Type.Optional(Type.Literal(false)),
     portless: Type.Optional(Type.Literal(true)),
+    frozen: Type.Optional(Type.Literal(true)),
     protections: Type.Optional(Type.Array(Type.String({ maxLength: 12 }), { maxItems: maxProtections })),
     mainPort: Type.Optional(Type.Integer({ minimum: 1, maximum: 65535 })),
     portFault: Type.Optional(

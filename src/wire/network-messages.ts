@@ -78,6 +78,7 @@ const EndpointSchema = Type.Unsafe<DataPathEndpoint>(
     names: Type.Array(Type.String()),
     serving: Type.Boolean(),
     phase: Type.Optional(Type.Enum(['starting', 'started'])),
+    isGivenUp: FlagSchema,
     ports: Type.Optional(Type.Array(PortConfigSchema)),
     routes: Type.Optional(
       Type.Array(Type.Object({ ...place, port: Type.Integer(), scheme: Type.Optional(Type.Enum(schemes)) })),

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { DataPathLab, endpoint, network } from '../lib/dataplane-lab.js'
+import { eventually, waitTimeoutMs } from '../lib/eventually.js'
 import { dualStackGateway } from '../lib/gateway.js'
 import type { TrafficClient } from '../lib/traffic.js'
 import { needs } from '../lib/needs.js'
@@ -14,6 +15,7 @@ let lab: DataPathLab
 /** Containers 11 and 12 are on the first host, 13 on the second. */
 let client: TrafficClient
 let neighbour: TrafficClient
+let remote: TrafficClient
 const all = [endpoint(1, 11), endpoint(1, 12), endpoint(2, 13)]
 /** The client's own endpoint, which is not serving and so gets none of the service's connections. */
 const caller = endpoint(1, 11, false)
@@ -27,7 +29,8 @@ before(async () => {
   await client.call('listen', port)
   neighbour = await lab.container(1, 12)
   await neighbour.call('listen', port)
-  await (await lab.container(2, 13)).call('listen', port)
+  remote = await lab.container(2, 13)
+  await remote.call('listen', port)
 })
 
 after(async () => {
@@ -126,6 +129,45 @@ test('a connection survives its container’s drain, but not its removal', { ski
     await lab.setTables([caller, endpoint(1, 12)])
     assert.equal(await client.call('say'), 'ECONNRESET')
   }
+})
+
+for (const [what, rest] of [
+  ['given up', [{ ...endpoint(2, 13, false), isGivenUp: true }]],
+  ['replaced', [endpoint(1, 12)]],
+] as const) {
+  test(`a client that only waits gets a reset when its server is ${what}`, { skip }, async () => {
+    for (const address of [...virtualIps, ...endpoint(2, 13).addresses]) {
+      await lab.setTables([caller, endpoint(2, 13)])
+      assert.match(await client.call('keep', address, port), /^c13 /)
+      assert.equal(await client.call('hear', 100), 'timeout')
+      await lab.setTables([caller, ...rest])
+      assert.equal(await client.call('hear'), 'ECONNRESET', address)
+    }
+  })
+}
+
+test(
+  'a server loses the connections of a client that is given up, and so frees its locks',
+  { skip },
+  async () => {
+    const open = () => lab.run(1, 'ip netns exec c12 ss -Htn state established dst 10.0.2.13')
+    await lab.setTables([endpoint(1, 12), endpoint(2, 13, false)])
+    await remote.call('keep', '10.0.2.2', port)
+    assert.notEqual(open(), '')
+    await lab.setTables([endpoint(1, 12), { ...endpoint(2, 13, false), isGivenUp: true }])
+    await eventually('the reset', () => open() === '')
+  },
+)
+
+test('a connection survives the repair of its route', { skip }, async () => {
+  await lab.setTables(all)
+  await client.call('keep', '10.0.2.13', port)
+  lab.run(1, `ip -n ${namespace} route del 10.0.2.13/32`)
+  assert.equal(await client.call('say'), 'timeout')
+  await Promise.all([
+    client.call('hear', waitTimeoutMs).then((line) => assert.match(line, /^c13 /)),
+    lab.hosts[0]?.call('reconcile'),
+  ])
 })
 
 test('a reply that belongs to no connection does not reach the client untranslated', { skip }, async () => {

@@ -44,8 +44,8 @@ export class MeshBed {
   readonly services = new Map<string, DataPathService>()
   /** IDs of the tasks that get no new connections. */
   readonly draining = new Set<string>()
-  /** The published ports of the tasks of another release, by task ID. */
-  readonly ownPorts = new Map<string, Pick<DataPathEndpoint, 'ports'>>()
+  /** Other fields of the tasks' rows, by task ID. */
+  readonly overrides = new Map<string, Partial<DataPathEndpoint>>()
   readonly #dataPaths: readonly CallProcess<DataPathCalls>[]
   readonly #gateways: readonly Gateway[]
 
@@ -216,7 +216,7 @@ export class MeshBed {
       addresses: [`10.201.0.${index + 100}`],
       names: [],
       serving: !this.draining.has(id),
-      ...this.ownPorts.get(id),
+      ...this.overrides.get(id),
     }))
     const network = {
       id: 'ingress',

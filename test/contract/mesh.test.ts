@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
-import type { DataPathService, ServiceNetworkOptions } from '../../src/model/data-path.js'
+import type { DataPathEndpoint, DataPathService, ServiceNetworkOptions } from '../../src/model/data-path.js'
 import { gatewayOf } from '../../src/worker/dataplane/gateway.js'
 import { eventually } from '../lib/eventually.js'
 import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../lib/gateway.js'
@@ -115,6 +115,51 @@ describe('published ports', { skip: needs('nftables') }, () => {
     await bed.apply()
   })
 
+  /** Connects from outside through host 1, while only one task serves. */
+  async function connectTo(task: string, address: string, fields: Partial<DataPathEndpoint> = {}) {
+    for (const { id } of bed.tasks) bed.overrides.set(id, { ...fields, serving: id === task })
+    await bed.apply()
+    assert.equal(nameIn(await client('outside').call('keep', address, 8080)), task)
+  }
+  const change = (task: string, fields: Partial<DataPathEndpoint>) => {
+    bed.overrides.set(task, { ...bed.overrides.get(task), ...fields })
+    return bed.apply()
+  }
+  const restore = () => {
+    bed.overrides.clear()
+    return bed.apply()
+  }
+
+  test('a waiting client gets a reset only when its container is both given up and silent', async (t) => {
+    t.after(restore)
+    const silence = (...ids: string[]) => bed.dataPath(1).call('setSilentPeers', new Set(ids))
+    for (const address of [address4(1), address6(1)]) {
+      await connectTo('task2', address)
+      await silence('node2')
+      await silence()
+      await change('task2', { serving: false, isGivenUp: true })
+      assert.equal(nameIn(await client('outside').call('say')), 'task2')
+      assert.equal(await client('outside').call('hear', 300), 'timeout')
+      await silence('node2')
+      const heard = await client('outside').call('hear')
+      await silence()
+      assert.equal(heard, 'ECONNRESET', address)
+    }
+  })
+
+  test('the clients of a frozen proxy get a reset, unless it is the last one', async (t) => {
+    t.after(restore)
+    for (const task of ['task1', 'task2']) {
+      await connectTo(task, address4(1), { isProxy: true })
+      await change(task, { serving: false, phase: 'started' })
+      assert.equal(nameIn(await client('outside').call('say')), task)
+      await connectTo(task, address4(1), { isProxy: true })
+      await change('task3', { serving: true })
+      await change(task, { serving: false, phase: 'started' })
+      assert.equal(await client('outside').call('hear'), 'ECONNRESET', task)
+    }
+  })
+
   test('a service without containers refuses connections at once', async () => {
     bed.services.set('none', service('none', 8082))
     await bed.apply()
@@ -211,7 +256,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
     await bed.startTask('new2', 2, 'mixed')
     for (const host of [1, 2]) {
       await bed.startTask(`old${host}`, host, 'mixed', { port: 3000 })
-      bed.ownPorts.set(`old${host}`, { ports })
+      bed.overrides.set(`old${host}`, { ports })
     }
     await bed.apply()
     for (const address of [address4(1), address6(1)])

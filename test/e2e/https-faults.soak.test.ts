@@ -129,6 +129,29 @@ describe('HTTPS under faults', { skip: needs(...siteNeeds, 'wireguard') }, () =>
     await eventually('its end', async () => !(await isNamed()))
   })
 
+  test('another proxy serves the clients of one that is paused or stopped', async (t) => {
+    const [victim = assert.fail('no proxy')] = await bed.hostsOf('skep-http')
+    const [id] = await victim.containersOf('skep-http')
+    for (const [freeze, thaw, problem] of [
+      ['pause', 'unpause', 'the container is paused'],
+      ['kill -s STOP', 'kill -s CONT', 'the proxy on'],
+    ] as const) {
+      const isNamed = async () => (await bed.skep('status')).stdout.includes(problem)
+      const end = bed.post('shop.test')
+      await bed.serves(shop)
+      await victim.docker.ok(`${freeze} ${id}`)
+      const frozenAtMs = performance.now()
+      await eventually('the problem', isNamed)
+      const { failures } = await end()
+      const lastMs = Math.max(frozenAtMs, ...failures.map(({ endMs }) => endMs)) - frozenAtMs
+      t.diagnostic(`${freeze}: ${failures.length} POSTs failed, the last one after ${Math.round(lastMs)} ms`)
+      assert.doesNotMatch(failures.map(({ text }) => text).join(), /AbortError/)
+      await bed.serves(shop)
+      await victim.docker.ok(`${thaw} ${id}`)
+      await eventually('its end', async () => !(await isNamed()))
+    }
+  })
+
   test('skep http on starts a proxy that was scaled to 0', async () => {
     await bed.docker('service scale -d skep-http=0')
     succeeded(await bed.turnOn())

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { setTimeout as wait } from 'node:timers/promises'
 import Database from 'better-sqlite3'
 import type { TestCluster } from '../lib/cluster.js'
-import { eventually } from '../lib/eventually.js'
+import { eventually, waitTimeoutMs } from '../lib/eventually.js'
 import type { Hosts } from '../lib/hosts.js'
 import { assertShows, commandsOf } from '../lib/page-commands.js'
 import { skep } from '../lib/skep-cli.js'
@@ -103,5 +104,37 @@ suite('the network between hosts recovers', { skip }, () => {
     await bed.reach('node-1 node-2 node-3', [one])
     two.heal()
     await bed.allIsWell()
+  })
+
+  test('connections outlast a link loss of 8 s, and get a reset once their task is given up', async (t) => {
+    const [own, victim] = [hosts.host(1), hosts.host(2)]
+    const [[container = ''], [server = '']] = await Promise.all([
+      own.containersOf('web'),
+      victim.containersOf('web'),
+    ])
+    const addressOf = (name: string) =>
+      own.shellIn(container, `nslookup ${name} | awk '/^Address: /{printf $2; exit}'`)
+    // The task's own server closes each connection at once.
+    await (await victim.clientIn(server)).call('listen', 81)
+    const routes = [
+      [await own.clientIn(container), await addressOf('web'), 81],
+      [await own.clientIn(container), await addressOf(server.slice(0, 12)), 81],
+    ] as const
+    t.after(() => Promise.all(routes.map(([client]) => client.stop())))
+    for (const [client, ...target] of routes)
+      await eventually('a connection to the victim', async () =>
+        /^[\d.]+$/.test(await client.call('keep', ...target)),
+      )
+    const hear = (ms: number) => Promise.all(routes.map(([client]) => client.call('hear', ms)))
+
+    victim.cut('both')
+    await wait(8000)
+    victim.heal()
+    await bed.allIsWell()
+    for (const [client] of routes) assert.match(await client.call('say'), /^[\d.]+$/)
+    assert.deepEqual(await hear(300), ['timeout', 'timeout'])
+
+    await victim.losePower()
+    assert.deepEqual(await hear(waitTimeoutMs), ['ECONNRESET', 'ECONNRESET'])
   })
 })

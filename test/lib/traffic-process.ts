@@ -96,6 +96,13 @@ const calls = {
     kept = connect(port, address).on('error', () => undefined)
     return nextLine(kept).catch(codeOf)
   },
+  /** Waits for the end of the kept connection, and sends nothing. @returns the error's code, or `timeout`. */
+  hear(timeoutMs = waitTimeoutMs): Promise<string> {
+    if (kept === undefined) throw new Error('no connection is kept')
+    return kept.errored === null
+      ? nextLine(kept, timeoutMs).catch(codeOf)
+      : Promise.resolve(codeOf(kept.errored))
+  },
   say(): Promise<string> {
     if (kept === undefined) throw new Error('no connection is kept')
     if (kept.errored !== null) return Promise.resolve(codeOf(kept.errored))

@@ -17,7 +17,7 @@ export function reportedStatus(
 ): TaskStatus | undefined {
   if (reported.state < task.status.state) return undefined
   const { state, timestampMs, message, err, container, ports, serving, portless, isolated } = reported
-  const { localMounts, stamps, dataFault, portFault, mainPort, failure, protections } = reported
+  const { localMounts, stamps, dataFault, portFault, mainPort, failure, protections, frozen } = reported
   const why = err === undefined || err === '' ? task.stopReason : err
   const status: TaskStatus = {
     state,
@@ -35,6 +35,7 @@ export function reportedStatus(
     ...(portFault === undefined ? {} : { portFault }),
     ...(mainPort === undefined ? {} : { mainPort }),
     ...(protections && isProxy(task.serviceAnnotations.labels) && { protections }),
+    ...(frozen === undefined ? {} : { frozen }),
     ...(isolated === undefined ? {} : { isolated }),
   }
   const { appliedAtMs, appliedBy, ...known } = task.status

@@ -5,7 +5,7 @@ import type { Env } from '../../env/env.js'
 import { sleep } from '../../env/env.js'
 import type { ErrorBoundary } from '../../env/error-boundary.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
-import { measurable, type Meter } from '../executor/meter.js'
+import { measurable, type Counters, type Meter } from '../executor/meter.js'
 import { errorText } from '../../model/errors.js'
 import type { ContainerStatus, TaskStatus } from '../../model/objects.js'
 import { isInteractive } from '../../model/one-off.js'
@@ -148,6 +148,23 @@ export class TaskManager {
     const { state, timestampMs, protections } = this.#status
     const isKnown = isDeepStrictEqual(proxy?.protections ?? protections, protections)
     if (state === TaskState.Running && !this.#closed && !isKnown) this.#amend({}, timestampMs)
+  }
+
+  /** Reports whether a running container is frozen. It then gets connections only if no other can take them. */
+  reportFrozen(isFrozen: boolean): void {
+    const { frozen = false, timestampMs, ...status } = this.#status
+    if (status.state === TaskState.Running && !this.#closed && frozen !== isFrozen)
+      this.#record({ ...status, ...(isFrozen && { frozen: true }) }, timestampMs)
+  }
+
+  /** Returns the resources that the container uses, or undefined if the host does not tell. */
+  async measure(): Promise<Counters | undefined> {
+    try {
+      return (await this.#host.meter?.measure(measurable([this])))?.tasks.get(this.#task.id)
+    } catch (error) {
+      this.#env.log.debug({ task: this.#task.id, err: error }, 'cannot measure the task')
+      return undefined
+    }
   }
 
   /** Accepts a newer version of the task. The desired state never moves backwards. */
@@ -305,7 +322,8 @@ export class TaskManager {
           await this.#host.gate?.pass(this.#task, step.action, signal)
         await this.#guardData(this.#data, step, signal)
       }
-      if (step.action === 'shutdown' && this.#task.fromCompose) await this.#noteMemory()
+      if (step.action === 'shutdown' && this.#task.fromCompose)
+        this.#lastMemoryBytes ??= (await this.measure())?.memoryBytes
       if (setsUp) await this.#host.turn?.(this.#task, signal)
       const controller = this.resolve()
       // A task that was prepared while its predecessor had its cluster volumes has no container yet.
@@ -325,15 +343,6 @@ export class TaskManager {
     if (step.action === 'shutdown' && this.#stopReason !== undefined)
       await this.#fail(new TaskError(this.#stopReason))
     else await this.#reach(step)
-  }
-
-  async #noteMemory(): Promise<void> {
-    try {
-      const reading = await this.#host.meter?.measure(measurable([this]))
-      this.#lastMemoryBytes ??= reading?.tasks.get(this.#task.id)?.memoryBytes
-    } catch (error) {
-      this.#env.log.debug({ task: this.#task.id, err: error }, 'cannot measure the task before its stop')
-    }
   }
 
   async #awaitClient(signal: AbortSignal): Promise<void> {

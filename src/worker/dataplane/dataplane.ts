@@ -7,11 +7,12 @@ import type {
   DataPathDescription,
   DataPathEndpoint,
   DataPathNetwork,
+  NetworkTable,
   NetworkTables,
 } from '../../model/data-path.js'
 import { errorText, wrongState } from '../../model/errors.js'
 import type { Harm } from '../../model/harm.js'
-import { forgetConnections, forgetUnaccepted } from './apply/connections.js'
+import { forgetUnaccepted, resetConnections } from './apply/connections.js'
 import { Firewalld } from './apply/firewalld.js'
 import { findUnderlay, isIpv6Enabled } from './apply/host-addresses.js'
 import type { HostFacts } from './apply/probe.js'
@@ -28,14 +29,22 @@ import { namespaceOf, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
 import { namespaceAt } from './namespace-at.js'
 import { hostPart, Parts } from './parts.js'
+import { gatewayEndpointsOf } from './plan/gateway-endpoints.js'
 import { concernsHost, haveSameNodes } from './plan/host-tables.js'
 import { areSameForHost, planHost } from './plan/host.js'
-import { hasIpv6Mesh, planMesh, portsOf, type MeshInput } from './plan/mesh.js'
+import { hasIpv6Mesh, ingressTable, planMesh, portsOf, type MeshInput } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
 import { mtuOf, tunnelMtu, type Underlay } from './plan/underlay.js'
 import type { DesiredNamespace } from './plan/desired.js'
 import { memoize } from '../../env/memoize.js'
-import { claimOf, collide, meshAddresses, type HeldPorts, type PublishedPort } from './plan/published.js'
+import {
+  claimOf,
+  collide,
+  meshAddresses,
+  stalledProxies,
+  type HeldPorts,
+  type PublishedPort,
+} from './plan/published.js'
 import { PortHolder } from './ports/holder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
 import { hostListeners } from './ports/host-listeners.js'
@@ -285,6 +294,20 @@ export class KernelDataPath implements DataPath {
     )
     const parts = [...changed, ...this.#sharedIf(concernsHost(before, tables))]
     await Promise.all([this.#apply(parts), this.#updateDns()])
+    await this.#resetStalledProxies(ingressTable(before), ingressTable(tables))
+  }
+
+  /** A browser sends all requests over one connection, so it reaches another proxy only after a reset. */
+  async #resetStalledProxies(before: NetworkTable | undefined, now: NetworkTable | undefined): Promise<void> {
+    const { gateway } = this
+    if (before === undefined || now === undefined || before === now || gateway === undefined) return
+    const addresses = stalledProxies(before, now).flatMap((proxy) => {
+      const local = gatewayEndpointsOf(this.endpoints(), this.#networks, gateway).find(
+        ({ taskId }) => taskId === proxy.id,
+      )
+      return local?.addresses ?? meshAddresses(now.network, proxy, this.#hasIpv6Mesh)
+    })
+    await resetConnections(this.#kernel, namespaceOf(gatewayNetworkId), addresses)
   }
 
   async setSilentPeers(nodeIds: ReadonlySet<string>): Promise<void> {
@@ -301,7 +324,7 @@ export class KernelDataPath implements DataPath {
       await forgetUnaccepted(this.#kernel, name, behind.flatMap(addressesOf))
       // Other connections may outlast a short fault. But a browser sends all requests over one, and would hang.
       const proxies = behind.filter(({ isProxy }) => isProxy === true && network.ingress)
-      await forgetConnections(this.#kernel, name, proxies.flatMap(addressesOf))
+      await resetConnections(this.#kernel, name, proxies.flatMap(addressesOf))
     }
   }
 
@@ -709,6 +732,7 @@ export class KernelDataPath implements DataPath {
     const desired = planOverlay({
       ...this.#facts,
       silent: this.#silent,
+      lacksProbes: ingressTable(tables) === undefined,
       underlay: this.#underlay,
       network: table?.network ?? opened,
       endpoints: table?.endpoints ?? new Map(),

@@ -14,6 +14,7 @@ import { openDataPath } from './open.js'
 import { ProbeResponder } from './peers/host-probe.js'
 import { PeerProbes } from './peers/peer-probes.js'
 import { probePeer } from './peers/probe.js'
+import { ingressTable } from './plan/mesh.js'
 import { hostListeners, listenersInTheWay } from './ports/host-listeners.js'
 
 /** Combines a daemon's data path, DNS server, network plugin for the engine, and probes of other nodes. */
@@ -99,8 +100,7 @@ export class NodeNetwork {
     this.#tables = tables
     // Liveness probes to other nodes travel over the ingress network. If there is none, turn them off, or every peer
     // would appear to be down.
-    const hasIngress = [...tables.networks.values()].some(({ network }) => network.ingress)
-    this.#probes.update(hasIngress ? tables : undefined)
+    this.#probes.update(ingressTable(tables) && tables)
     await Promise.all([this.dataPath.setTables(tables), this.#responder?.respondAs(tables)])
   }
 

@@ -8,7 +8,7 @@ import {
   type ProblemFacts,
   type Warning,
 } from '../../../manager/problems/problem.js'
-import { hostnameOf, type HostCertificate, type Service } from '../../../model/objects.js'
+import { hostnameOf, type HostCertificate, type Service, type Task } from '../../../model/objects.js'
 import { argv, inline } from '../../../model/shell.js'
 import {
   challengePath,
@@ -194,12 +194,14 @@ export function outageProblems(service: Service): readonly Problem[] {
 
 /** Finds the proxies that do not work, and the nodes that do not lead to them. */
 export function proxyProblems(view: View): readonly Problem[] {
+  // A paused container has an error, which its service's state shows with the way out.
+  const hangs = ({ status }: Task) => status.frozen === true && status.err === undefined
   return proxyTasks(view)
-    .filter((task) => servesAsDesired(task) && task.status.portless === true)
-    .map(({ id, nodeId = '', serviceAnnotations: { name } }): Problem => ({
+    .filter((task) => servesAsDesired(task) && (task.status.portless === true || hangs(task)))
+    .map(({ id, nodeId = '', status, serviceAnnotations: { name } }): Problem => ({
       id: problemId('not-listening', id),
       kind: 'not-listening',
-      text: `the proxy on ${hostnameOf(view.nodes.get(nodeId) ?? { id: nodeId })} does not load its routes and certificates`,
+      text: `the proxy on ${hostnameOf(view.nodes.get(nodeId) ?? { id: nodeId })} does not ${status.portless ? 'load its routes and certificates' : 'answer'}`,
       advice: [
         { text: 'Read its log.', command: argv('docker service logs', name) },
         {

@@ -22,6 +22,7 @@ import type { ProxyRoutes } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 import { TaskError, type ProxyContainer, type ProxyLink } from '../../../worker/executor/interface.js'
 import { probeTimeoutMs, type ProxyAnswer, type SiteProbe, type TrafficReport } from '../calls.js'
+import { FreezeWatch } from './freeze-watch.js'
 import { TraefikLink } from './proxy-link.js'
 import { isGuarded, placeTargets } from './site-config.js'
 import { traefikConfig, type ProxyConfig } from './traefik-config.js'
@@ -42,6 +43,7 @@ export class Proxies implements ProxyRoutes {
   readonly #tasks: () => Iterable<TaskManager>
   /** By the service ID of a site. */
   readonly #errors: ErrorBoundary
+  readonly #freezes: FreezeWatch
   readonly #closing = new AbortController()
   readonly #changed = new Condition()
   #sites: Sites | undefined
@@ -55,6 +57,11 @@ export class Proxies implements ProxyRoutes {
   constructor(env: Env, tasks: () => Iterable<TaskManager>, sink?: FailureSink) {
     this.#errors = new ErrorBoundary(env, { sink, retry: () => this.#onChange() })
     this.meter = new TrafficMeter(env, () => this.#running())
+    this.#freezes = new FreezeWatch(
+      env,
+      () => this.#started(),
+      (manager) => this.#askForMarker(manager),
+    )
     this.#env = env
     this.#tasks = tasks
   }
@@ -78,6 +85,8 @@ export class Proxies implements ProxyRoutes {
   setSites(sites: Sites | undefined): void {
     this.#sites = sites
     this.meter.watch(sites?.services ?? [])
+    if (sites === undefined) this.#freezes.stop()
+    else this.#freezes.start()
     this.#onChange()
   }
 
@@ -105,6 +114,7 @@ export class Proxies implements ProxyRoutes {
     this.#closing.abort(new Error('the agent stops'))
     this.#cancelRetry()
     this.#errors.stop()
+    this.#freezes.stop()
     this.meter.watch([])
   }
 
@@ -160,6 +170,11 @@ export class Proxies implements ProxyRoutes {
     const takesIt = (other: SitePlace) =>
       other.host === host && other.path.length > path.length && next.pathname.startsWith(other.path)
     return this.#sites?.services.some(({ places }) => places.some(takesIt)) ? undefined : next
+  }
+
+  #askForMarker(manager: TaskManager): Promise<unknown> | undefined {
+    const url = this.config && new URL(this.config.markerPath, 'http://localhost')
+    return url && manager.resolve()?.proxy?.ask(url, this.#closing.signal, true)
   }
 
   /** Returns the links to the proxies that run, by task ID. */

@@ -99,7 +99,8 @@ export function endpointRow(
   const guards = guardsOf(labels)
   const ports = servicePorts.length > 0 && task.endpoint?.ports.filter(isOfMesh)
   const isWanted = isDesired(task) && status.isolated !== true && !isOutOfService(node)
-  const serving = isWanted && isRunning(task) && status.serving !== false && status.portFault === undefined
+  const answers = status.serving !== false && status.portFault === undefined && status.frozen !== true
+  const serving = isWanted && isRunning(task) && answers
   return {
     id,
     nodeId,
@@ -109,6 +110,7 @@ export function endpointRow(
     names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
     serving,
     ...(isWanted && !serving && { phase: isRunning(task) ? 'started' : 'starting' }),
+    ...(!isDesired(task) && isOutOfService(node) && { isGivenUp: true }),
     ...(ports && !isDeepStrictEqual(ports, servicePorts) && { ports }),
     ...(isProxy(labels) && { isProxy: true }),
     // All stacks share the proxy network, so it has no DNS names.

@@ -1,7 +1,11 @@
+import { groupBy } from '../../../env/group-by.js'
 import { formatIp, parseIp } from '../../../model/ip.js'
 import { isIpv6 } from '../addresses.js'
-import { enter } from './kernel.js'
+import { namespaceOf } from '../interface.js'
+import { gatewayNetworkId } from '../local-endpoint.js'
+import { enter, type Kernel } from './kernel.js'
 import { ProgramError, type Programs } from './programs.js'
+import type { Tickle } from './tickle.js'
 
 /** One end of a conntrack entry of a protocol that Skep forwards. */
 interface Connection {
@@ -12,27 +16,30 @@ interface Connection {
   readonly address: string
   /** The option of `conntrack` that selects this end: the server or the client. */
   readonly end: '--reply-src' | '--orig-src'
+  /** The packet for the other end, if this end is gone. Only for open TCP connections. */
+  readonly tickle?: Tickle
 }
 
-/** Matches a line of `conntrack -L`. Captures the protocol, the state if there is one, and three addresses. */
-const listedConnection = /^(tcp|udp|sctp) [ \d]+(?:(\w+) )?src=(\S+) dst=(\S+) .*? src=(\S+)/gm
+/** Matches a line of `conntrack -L`. Captures the protocol, and the state if there is one. */
+const listedConnection = /^(tcp|udp|sctp) [ \d]+(?:(\w+) )?src=.*/gm
+const listedDirection = /src=(\S+) dst=(\S+) sport=(\d+) dport=(\d+)/g
 
 /**
  * Deletes the conntrack entries of pending TCP handshakes and UDP flows to containers on an unreachable node. Otherwise
  * the client's retries, and later connections from the same port, would go to that node again.
  */
-export function forgetUnaccepted(
+export async function forgetUnaccepted(
   programs: Programs,
   name: string | undefined,
   addresses: readonly string[],
 ): Promise<void> {
   const isUnaccepted = ({ protocol, state }: Connection) => protocol === 'udp' || state === 'SYN_SENT'
-  return forgetMatching(programs, name, addresses, isUnaccepted)
+  await forgetMatching(programs, name, addresses, isUnaccepted)
 }
 
 /**
- * Deletes the conntrack entries of removed containers. A client's next packet to the service then
- * reaches another container, or is refused immediately.
+ * Deletes the conntrack entries of removed containers. The next packet of an open connection then gets a reset, from
+ * another container or from the namespace.
  *
  * Entries in TIME_WAIT stay, because a new connection from the same port replaces them. That can happen while
  * `conntrack -D` runs. It finds entries first and then deletes them by the client's port, so it would cut the new one.
@@ -41,29 +48,42 @@ export function forgetConnections(
   programs: Programs,
   name: string | undefined,
   addresses: readonly string[],
-): Promise<void> {
+): Promise<readonly Connection[]> {
   return forgetMatching(programs, name, addresses, ({ state }) => state !== 'TIME_WAIT')
 }
 
+/** Like `forgetConnections`, but also provokes the next packet of each open connection, whose other end may only wait. */
+export async function resetConnections(
+  kernel: Kernel,
+  name: string | undefined,
+  addresses: readonly string[],
+): Promise<void> {
+  const tickles = (await forgetConnections(kernel, name, addresses)).flatMap(({ tickle }) => tickle ?? [])
+  if (name !== undefined) await kernel.tickle(name, tickles)
+}
+
+/** @returns the deleted entries. */
 async function forgetMatching(
   programs: Programs,
   name: string | undefined,
   addresses: readonly string[],
   matches: (connection: Connection) => boolean,
-): Promise<void> {
+): Promise<readonly Connection[]> {
+  const done = new Map<string, readonly Connection[]>()
   for (const family of ['ipv4', 'ipv6']) {
     const gone = addresses.filter((address) => isIpv6(address) === (family === 'ipv6'))
-    const done = new Set<string>()
     // Lists again after deletions, because they miss an entry that has changed its state since the listing.
     for (let count = -1; count < done.size;) {
       count = done.size
       const connections = await connectionsOf(programs, name, family, gone)
-      for (const filter of connections.filter(matches).map(filterOf)) {
-        if (!done.has(filter)) await forget(programs, name, family, filter.split(' '))
-        done.add(filter)
+      for (const [filter, selected] of groupBy(connections.filter(matches), filterOf)) {
+        if (done.has(filter)) continue
+        await forget(programs, name, family, filter.split(' '))
+        done.set(filter, selected)
       }
     }
   }
+  return [...done.values()].flat()
 }
 
 /** Returns the addresses for which `forgetConnections` may find entries. */
@@ -97,15 +117,26 @@ async function connectionsOf(
 /** On the host, returns only the targets of translations. Other entries there are not Skep's, or stop at the gateway namespace. */
 function endsIn(listed: string, name: string | undefined): readonly Connection[] {
   return [...listed.matchAll(listedConnection)].flatMap(
-    ([, protocol = '', shown, client = '', dialled, address = '']): readonly Connection[] => {
-      const server = {
-        protocol,
-        state: protocol === 'tcp' ? shown : undefined,
-        address,
-        end: '--reply-src',
-      } as const
-      if (name === undefined) return dialled === address ? [] : [server]
-      return [server, { ...server, address: client, end: '--orig-src' }]
+    ([line, protocol = '', shown]): readonly Connection[] => {
+      const [original, reply] = Array.from(
+        line.matchAll(listedDirection),
+        ([, src = '', dst = '', sport, dport]) => ({
+          from: { address: src, port: Number(sport) },
+          to: { address: dst, port: Number(dport) },
+        }),
+      )
+      if (original === undefined || reply === undefined) return []
+      const state = protocol === 'tcp' ? shown : undefined
+      const server = { protocol, state, address: reply.from.address, end: '--reply-src' } as const
+      const client = { protocol, state, address: original.from.address, end: '--orig-src' } as const
+      if (name === undefined) return original.to.address === server.address ? [] : [server]
+      // A connection with a zone has entered the routing mesh at another node, which resets it.
+      if (state !== 'ESTABLISHED' || line.includes(' zone-orig=')) return [server, client]
+      const mayLeadOutside = name === namespaceOf(gatewayNetworkId)
+      return [
+        { ...server, tickle: { from: original.to, to: original.from } },
+        mayLeadOutside ? client : { ...client, tickle: { from: reply.to, to: reply.from } },
+      ]
     },
   )
 }

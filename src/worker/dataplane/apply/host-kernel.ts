@@ -1,9 +1,12 @@
 import { closeSync, openSync, write, writeSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { chunksOf } from '../../../env/chunks.js'
-import { libc, SystemCallError } from '../../../env/libc.js'
+import { groupBy } from '../../../env/group-by.js'
+import { cFunctionInPool, libc, SystemCallError } from '../../../env/libc.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { systemFiles } from '../../../env/system-files.js'
+import { isIpv6 } from '../addresses.js'
+import { AF_INET, AF_INET6, SOCK_RAW_NONBLOCK_CLOEXEC } from '../netlink/constants.js'
 import {
   operationText,
   ownProtocol,
@@ -11,14 +14,17 @@ import {
   type Link,
   type KernelOperation,
 } from '../netlink/entries.js'
-import type { NetlinkMessage } from '../netlink/messages.js'
+import { socketAddress, type NetlinkMessage } from '../netlink/messages.js'
 import { addLink, deleteLink, getLink, listEntries, listLinks, requestOf } from '../netlink/requests.js'
 import { linkEventOf, routeEventOf } from '../netlink/route-events.js'
 import { NetlinkSocket } from '../netlink/socket.js'
 import { KernelError, namespacePath, sysctlPath, type Kernel, type Listing } from './kernel.js'
 import { HostPrograms } from './programs.js'
+import { ticklePacket, type Tickle } from './tickle.js'
 
 const RTNLGRP_LINK = 1
+const IPPROTO_RAW = 255
+const sendInPool = cFunctionInPool('long', 'sendto', 'int, void *, size_t, int, void *, int')
 /** Number of requests per batch. All their responses must fit into a socket's default receive buffer. */
 const requestsAtOnce = 32
 /** Sysctls that the kernel sets without taking a lock. Writing other ones may block the thread. */
@@ -103,6 +109,25 @@ class HostKernel extends HostPrograms implements Kernel {
     } catch {
       // The caller then runs `conntrack`, which reports why the namespace cannot be entered.
       return true
+    }
+  }
+
+  async tickle(namespace: string, tickles: readonly Tickle[]): Promise<void> {
+    for (const [family, some] of groupBy(tickles, ({ to }) => (isIpv6(to.address) ? AF_INET6 : AF_INET))) {
+      let fd: number | undefined
+      try {
+        fd = libc.inNamespace(pathOf(namespace), () =>
+          libc.socket(family, SOCK_RAW_NONBLOCK_CLOEXEC, IPPROTO_RAW),
+        )
+        for (const tickle of some) {
+          const [packet, address] = [ticklePacket(tickle), socketAddress(tickle.to.address)]
+          await sendInPool(fd, packet, packet.length, 0, address, address.length)
+        }
+      } catch (error) {
+        throw new KernelError('reset connections', error)
+      } finally {
+        if (fd !== undefined) closeSync(fd)
+      }
     }
   }
 

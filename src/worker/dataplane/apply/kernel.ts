@@ -6,6 +6,7 @@ import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 import { hostMac } from '../plan/uplink.js'
 import { entriesOf, type Entries } from './entries.js'
 import type { Programs } from './programs.js'
+import type { Tickle } from './tickle.js'
 
 /**
  * Reads and changes network namespaces. Only firewalls, conntrack, WireGuard and the files of namespaces need programs.
@@ -30,6 +31,8 @@ export interface Kernel extends Programs {
   deleteLink(namespace: string | undefined, name: string): Promise<void>
   /** False if conntrack has no entry in the namespace. Much cheaper than a search with `conntrack`. Never throws. */
   mayHaveConnections(namespace: string | undefined): boolean
+  /** Sends each packet once. Like any packet, it may get lost, for example because its receiver is gone too. */
+  tickle(namespace: string, tickles: readonly Tickle[]): Promise<void>
 }
 
 export interface Listing {

@@ -1,6 +1,6 @@
 import { isInSubnet, parseIp, parseIpSubnet } from '../../../model/ip.js'
 import type { AddressUse } from '../plan/desired.js'
-import { forgetConnections, trackedAddresses } from './connections.js'
+import { resetConnections, trackedAddresses } from './connections.js'
 import type { Kernel } from './kernel.js'
 
 /**
@@ -47,7 +47,7 @@ export class StaleConnections {
     }
     const dirty = [...this.#dirty]
     if (dirty.length > 0 && this.#kernel.mayHaveConnections(this.#name))
-      await forgetConnections(this.#kernel, this.#name, dirty)
+      await resetConnections(this.#kernel, this.#name, dirty)
     for (const address of dirty) this.#dirty.delete(address)
   }
 

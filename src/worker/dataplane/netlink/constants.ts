@@ -9,6 +9,7 @@ export const NLM_F_DUMP = 0x300
 export const NLMSG_ERROR = 2
 
 export const SOCK_STREAM_NONBLOCK_CLOEXEC = 1 | 0x800 | 0x8_0000
+export const SOCK_RAW_NONBLOCK_CLOEXEC = 3 | 0x800 | 0x8_0000
 export const SOCK_DIAG_BY_FAMILY = 20
 
 /** The message types `RTM_NEW…`. The matching `RTM_DEL…` is one higher, and `RTM_GET…` two. */

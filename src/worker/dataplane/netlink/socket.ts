@@ -1,7 +1,7 @@
 import { closeSync, read, write } from 'node:fs'
 import { constants } from 'node:os'
 import { promisify } from 'node:util'
-import { NLM_F_REQUEST, NLMSG_ERROR } from './constants.js'
+import { NLM_F_REQUEST, NLMSG_ERROR, SOCK_RAW_NONBLOCK_CLOEXEC } from './constants.js'
 import { libc, SystemCallError } from '../../../env/libc.js'
 import {
   attributeText,
@@ -14,7 +14,6 @@ import {
 
 const { EAGAIN, ENOBUFS } = constants.errno
 const AF_NETLINK = 16
-const SOCK_RAW_NONBLOCK_CLOEXEC = 3 | 0x800 | 0x8_0000
 const SOL_SOCKET = 1
 const SO_RCVBUF = 8
 const SO_RCVBUFFORCE = 33

@@ -51,7 +51,7 @@ export class PeerProbes {
 
   /**
    * Updates the set of peers to probe: all other nodes that run a container serving traffic on one of this node's
-   * networks. Pass undefined to stop probing.
+   * networks, or one that is given up. Pass undefined to stop probing.
    *
    * A silent node stays until it responds or has no containers. The HTTPS proxies get new tables later than this class,
    * and would use that node's containers again in between.
@@ -60,9 +60,9 @@ export class PeerProbes {
     const before = this.#peers
     this.#peers = new Map()
     for (const { endpoints } of tables?.networks.values() ?? []) {
-      for (const { nodeId, serving } of endpoints.values()) {
+      for (const { nodeId, serving, isGivenUp } of endpoints.values()) {
         const node = tables?.nodes.get(nodeId)
-        const isWatched = serving || this.#silent.has(nodeId)
+        const isWatched = serving || isGivenUp === true || this.#silent.has(nodeId)
         if (!isWatched || nodeId === tables?.nodeId || node === undefined || node.simulated === true) continue
         const known = before.get(nodeId)
         this.#peers.set(nodeId, known?.index === node.index ? known : { index: node.index, missed: 0 })

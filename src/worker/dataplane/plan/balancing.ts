@@ -28,6 +28,16 @@ export function targetsOf(
   return (responsive.length > 0 ? responsive : ready).toSorted(byId)
 }
 
+/**
+ * Whether a container's connections must be reset. Silence alone may be a short fault of the network. And a node that
+ * has only lost its managers still serves its clients, who may have no other container to turn to.
+ * @param silent undefined if this node cannot probe its peers.
+ */
+export const isGone = (
+  { isGivenUp, nodeId }: DataPathEndpoint,
+  silent: Peers['silent'] | undefined,
+): boolean => isGivenUp === true && silent?.has(nodeId) !== false
+
 export const byId = (a: { readonly id: string }, b: { readonly id: string }): number => (a.id < b.id ? -1 : 1)
 
 /** A fixed seed for hashing source addresses. Without it, the kernel picks a new seed whenever the rule is loaded. */

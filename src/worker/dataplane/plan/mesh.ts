@@ -9,6 +9,7 @@ import type {
   NetworkTable,
   NetworkTables,
 } from '../../../model/data-path.js'
+import { isGone } from './balancing.js'
 import { gatewayFirewall, type PublishedContainer } from './firewall.js'
 import { replyRoutes } from './mesh-replies.js'
 import { meshRules } from './mesh-filter.js'
@@ -108,6 +109,10 @@ export function planMesh(input: MeshInput): DesiredNamespace {
   const mesh =
     tables === undefined ? undefined : meshOf(tables, ingress, gatewayEndpoints, input.underlay, ipv6)
   const serves = mesh?.tasks.some(isLocalTask) === true
+  const remote = (mesh?.tasks ?? []).filter((task) => {
+    const endpoint = ingress?.endpoints.get(task.id)
+    return !isLocalTask(task) && endpoint !== undefined && !isGone(endpoint, input.silent)
+  })
   return {
     name: namespaceOf(gatewayNetworkId),
     links: [
@@ -138,7 +143,7 @@ export function planMesh(input: MeshInput): DesiredNamespace {
       holders: new Map([
         ...subnets.flatMap(({ gateway, router }) => heldBy(uplinkDevice, [gateway, router])),
         ...gatewayEndpoints.flatMap(({ device, addresses }) => heldBy(device, addresses)),
-        ...(mesh?.tasks ?? []).flatMap((task) => (isLocalTask(task) ? [] : heldBy(task.id, task.addresses))),
+        ...remote.flatMap(({ id, addresses }) => heldBy(id, addresses)),
       ]),
     },
     nftables: [
@@ -175,7 +180,7 @@ const endpointEntries = memoize(
   }),
 )
 
-const ingressTable = (tables: NetworkTables | undefined) =>
+export const ingressTable = (tables: NetworkTables | undefined): NetworkTable | undefined =>
   [...(tables?.networks.values() ?? [])].find(({ network }) => network.ingress)
 
 /** Returns the ingress network's state. Removes the services' idle timeouts if the kernel does not support them. */

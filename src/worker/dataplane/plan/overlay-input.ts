@@ -22,6 +22,8 @@ export interface OverlayInput {
   readonly local: readonly LocalEndpoint[]
   /** IDs of the nodes that do not respond over the overlay network. */
   readonly silent: ReadonlySet<string>
+  /** True if `silent` tells nothing, because probes need an ingress network. */
+  readonly lacksProbes?: boolean
   readonly underlay: Underlay
   readonly ipv6: boolean
   /** Whether the kernel supports per-service idle timeouts for connections. */

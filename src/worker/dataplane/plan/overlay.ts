@@ -2,6 +2,7 @@ import { hostPrefix, isIpv6, nodeAddress, nodeAddress6, nodeMac } from '../addre
 import { namespaceOf } from '../interface.js'
 import type { DataPathEndpoint, DataPathNode } from '../../../model/data-path.js'
 import { proxyNetwork } from '../../../model/sites.js'
+import { isGone } from './balancing.js'
 import { broadcastRules } from './broadcast.js'
 import { dropForgedSource } from './firewall.js'
 import { routeTo, type MeshPeer } from './mesh-nodes.js'
@@ -33,6 +34,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   const guards = [
     sourceGuard,
     invalidGuard,
+    noContainer,
     ...(isForProxies ? proxyNetworkRules([...input.endpoints.values()], input) : []),
   ]
   const hasListeners = input.local.length > 1 && !isForProxies
@@ -51,7 +53,15 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
         gateways.map((address) => ({ device, address: hostPrefix(address) })),
       ),
     ],
-    routes: [...local.map(({ address, device }) => routeTo(address, device)), ...between.routes],
+    routes: [
+      ...local.map(({ address, device }) => routeTo(address, device)),
+      ...between.routes,
+      ...(ipv6 ? ([4, 6] as const) : ([4] as const)).map((family) => ({
+        destination: 'default',
+        family,
+        device: gatewayDevice,
+      })),
+    ],
     neighbours: [...local, ...between.neighbours],
     forwarding: between.forwarding,
     rules: [],
@@ -79,6 +89,17 @@ const sourceGuard = nftChain('sk_guard-addresses', [
 const invalidGuard = nftChain('sk_drop-invalid', [
   'type filter hook forward priority 2; policy accept;',
   'meta l4proto tcp ct state invalid drop',
+])
+
+/**
+ * Answers packets for addresses without a container, which the default routes bring here. An open TCP connection ignores
+ * ICMP errors, so it gets a reset. One that still has its conntrack entry does not, because its route may be under repair.
+ */
+const noContainer = nftChain('sk_no-container', [
+  'type filter hook forward priority -1; policy accept;',
+  `oifname != "${gatewayDevice}" accept`,
+  'ct state new,invalid tcp flags & syn == 0 reject with tcp reset',
+  'reject with icmpx type no-route',
 ])
 
 export const routing4 = {
@@ -155,11 +176,13 @@ interface RemoteEndpoint {
  * Returns the network's containers on other nodes, ignoring simulated nodes. If a remote container is listed with an
  * address that a local container now has, that entry is stale and is skipped.
  */
-function remoteEndpoints({ endpoints, nodes, nodeId, local }: OverlayInput): readonly RemoteEndpoint[] {
+function remoteEndpoints(input: OverlayInput): readonly RemoteEndpoint[] {
+  const { endpoints, nodes, nodeId, local, silent, lacksProbes } = input
   const here = new Set(local.flatMap(({ addresses }) => addresses))
   return [...endpoints.values()].flatMap((endpoint) => {
     const node = nodes.get(endpoint.nodeId)
     if (node === undefined || node.id === nodeId || node.simulated === true) return []
+    if (isGone(endpoint, lacksProbes === true ? undefined : silent)) return []
     return endpoint.addresses.some((address) => here.has(address)) ? [] : [{ endpoint, node }]
   })
 }

@@ -193,6 +193,17 @@ function serviceTargets(
   )
 }
 
+/** Returns the proxies that have just stopped serving without an order to stop, if another one can take their clients. */
+export function stalledProxies(before: NetworkTable, now: NetworkTable): readonly DataPathEndpoint[] {
+  const proxies = [...now.endpoints.values()].filter(({ isProxy }) => isProxy === true)
+  return proxies.filter(
+    ({ id, phase, serviceId }) =>
+      phase === 'started' &&
+      before.endpoints.get(id)?.serving === true &&
+      proxies.some((other) => other.serving && other.serviceId === serviceId),
+  )
+}
+
 /** Returns a task's addresses in the routing mesh, IPv4 first. Empty if the task has no address in this network. */
 export function meshAddresses(
   network: DataPathNetwork,

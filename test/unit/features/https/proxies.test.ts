@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { abortable } from '../../../../src/env/abortable.js'
+import { sleep } from '../../../../src/env/env.js'
 import type { DataPathEndpoint, NetworkTables } from '../../../../src/model/data-path.js'
 import { proxyNetwork, type ServedSite, type Sites } from '../../../../src/model/sites.js'
 import { TaskState } from '../../../../src/model/task-state.js'
@@ -72,7 +73,14 @@ function node(httpStatus = 200, schemes: readonly string[] = [], location?: stri
   const host = { controller: () => controller, onStatus: () => undefined, whenReady: () => Promise.resolve() }
   const manager = new TaskManager(env, host, proxy, status)
   const proxies = new Proxies(env, () => [manager])
-  return { env, manager, proxies, loads, targets: () => proxies.config?.text.match(/10\.0\.4\.\d+:\d+/g) }
+  return {
+    env,
+    manager,
+    link: controller.proxy,
+    proxies,
+    loads,
+    targets: () => proxies.config?.text.match(/10\.0\.4\.\d+:\d+/g),
+  }
 }
 
 test("a route leads to its service's serving tasks on responsive nodes, each at its own port", () => {
@@ -91,6 +99,27 @@ test("a route leads to its service's serving tasks on responsive nodes, each at 
   proxies.setSilent(new Set(['n2']))
   assert.deepEqual(targets(), ['10.0.4.1:80'])
 })
+
+for (const [what, cpuPerSecond, frozen] of [
+  ['is frozen if it uses no CPU time', 0, true],
+  ['is only slow if it uses CPU time', 0.01, undefined],
+] as const) {
+  test(`a proxy that does not answer ${what}`, async (t) => {
+    const { env, manager, link, proxies } = node()
+    t.mock.method(manager, 'measure', () =>
+      Promise.resolve({ cpuSeconds: (cpuPerSecond * env.monotonicMs()) / 1000, memoryBytes: 0 }),
+    )
+    const isFrozenAfter = (ms: number) => runFor(env, ms).then(() => manager.status.frozen)
+    proxies.setSites(sites)
+    proxies.setTables(tablesOf(task(1)), () => undefined)
+    assert.equal(await isFrozenAfter(3001), undefined)
+    const late = sleep(env, 10_000)
+    t.mock.method(link, 'ask', () => late.then(() => ({ status: 418 })))
+    assert.equal(await isFrozenAfter(2300), frozen)
+    assert.equal(await isFrozenAfter(7000), frozen)
+    assert.equal(await isFrozenAfter(1000), undefined)
+  })
+}
 
 test('tables count as applied only when the proxy has loaded them', async () => {
   const { env, proxies, loads } = node()

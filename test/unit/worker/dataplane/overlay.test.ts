@@ -83,6 +83,8 @@ test('a network connects a local container and one on another node', () => {
       { destination: 'fd00:2::11/128', family: 6, device: 'sko11' },
       { destination: '10.0.2.12/32', family: 4, device: 'vx0', via: '240.0.0.2' },
       { destination: 'fd00:2::12/128', family: 6, device: 'vx0', via: 'fd73:6b65:7000::2' },
+      { destination: 'default', family: 4, device: 'gw0' },
+      { destination: 'default', family: 6, device: 'gw0' },
     ],
     neighbours: [
       { device: 'sko11', mac: '02:42:0a:00:02:0b', address: '10.0.2.11' },
@@ -150,6 +152,12 @@ chain sk_drop-invalid {
   type filter hook forward priority 2; policy accept;
   meta l4proto tcp ct state invalid drop
 }
+chain sk_no-container {
+  type filter hook forward priority -1; policy accept;
+  oifname != "gw0" accept
+  ct state new,invalid tcp flags & syn == 0 reject with tcp reset
+  reject with icmpx type no-route
+}
 set sk_peers {
   type classid
   elements = { none, 5b01:2 }
@@ -182,6 +190,14 @@ test('silent peers are targets only when there is no other', () => {
   assert.deepEqual(chain({ endpoints, silent: new Set(['node2', 'node3']) }), chain({ endpoints }))
 })
 
+test('a container loses its route and its connections only when it is both given up and silent', () => {
+  const isKept = (changes: Partial<typeof input>) =>
+    planOverlay({ ...input, ...changes }).addressUse?.holders.has('10.0.2.12')
+  const endpoints = byId({ ...endpoint(2, 12), isGivenUp: true as const })
+  const silent = new Set([node(2).id])
+  assert.deepEqual([{ endpoints }, { silent }, { endpoints, silent }].map(isKept), [true, true, false])
+})
+
 test('simulated containers get neither connections nor routes', () => {
   const desired = {
     endpoints: byId(endpoint(2, 12)),
@@ -197,7 +213,7 @@ test('the address of a local container is routed locally, even if the table list
   const { routes } = planOverlay({ ...input, endpoints: byId(endpoint(2, 11)) })
   assert.deepEqual(
     routes.map(({ device }) => device),
-    ['sko11', 'sko11'],
+    ['sko11', 'sko11', 'gw0', 'gw0'],
   )
 })
 
@@ -211,7 +227,7 @@ test('before the first table, only the gateway and local containers are reachabl
     nodeId: '',
   })
   assert.deepEqual(links, [{ kind: 'bridge', name: 'gw0' }])
-  assert.equal(routes.length, 2)
+  assert.equal(routes.filter(({ device }) => device !== 'gw0').length, 2)
 })
 
 test('an encrypted network uses the tunnel, with a smaller MTU', () => {

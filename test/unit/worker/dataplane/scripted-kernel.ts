@@ -47,6 +47,10 @@ export class ScriptedKernel extends ScriptedPrograms implements Kernel {
     return true
   }
 
+  tickle(): Promise<void> {
+    return Promise.resolve()
+  }
+
   async #record(namespace: string | undefined, action: string): Promise<void> {
     await this.run(`${namespace ?? 'host'}:`, [action]).catch((error: unknown) => {
       throw new KernelError(action, error)

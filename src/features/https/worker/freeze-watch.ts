@@ -1,0 +1,72 @@
+import { sleep, type Env } from '../../../env/env.js'
+import type { TaskManager } from '../../../worker/agent/task-manager.js'
+
+const intervalMs = 1000
+/** A proxy is frozen if it uses no CPU time for this long, while a request waits. */
+const stillMs = 1000
+/** A request that ends sooner costs no reading of the CPU time. */
+const usualAnswerMs = 200
+
+/**
+ * Finds the proxies that are paused or stopped by a signal. The kernel still accepts their connections, so only a request
+ * shows it. A slow proxy does not count, because its clients would lose their connections, and overload the next one.
+ */
+export class FreezeWatch {
+  readonly #env: Env
+  readonly #proxies: () => readonly TaskManager[]
+  readonly #ask: (proxy: TaskManager) => Promise<unknown> | undefined
+  /** The proxies that owe an answer. */
+  readonly #asked = new Set<TaskManager>()
+  #cancelTimer: (() => void) | undefined
+
+  /** @param ask sends a request that the proxy answers by itself. Returns undefined if there is none yet. */
+  constructor(
+    env: Env,
+    proxies: () => readonly TaskManager[],
+    ask: (proxy: TaskManager) => Promise<unknown> | undefined,
+  ) {
+    this.#env = env
+    this.#proxies = proxies
+    this.#ask = ask
+  }
+
+  start(): void {
+    this.#cancelTimer ??= this.#env.after(intervalMs, () => {
+      this.#cancelTimer = undefined
+      this.start()
+      for (const proxy of this.#proxies()) if (!this.#asked.has(proxy)) void this.#check(proxy)
+    })
+  }
+
+  stop(): void {
+    this.#cancelTimer?.()
+    this.#cancelTimer = undefined
+  }
+
+  async #check(proxy: TaskManager): Promise<void> {
+    const answer = this.#ask(proxy)
+    if (answer === undefined) return
+    this.#asked.add(proxy)
+    let isOpen = true
+    const cancel = this.#env.after(usualAnswerMs, () => void this.#watchCpu(proxy, () => isOpen))
+    try {
+      await answer
+      proxy.reportFrozen(false)
+    } catch (error) {
+      // The task's own checks report a proxy that has ended, or does not listen.
+      this.#env.log.debug({ err: error }, 'cannot reach a proxy')
+    }
+    cancel()
+    isOpen = false
+    this.#asked.delete(proxy)
+  }
+
+  async #watchCpu(proxy: TaskManager, isWaiting: () => boolean): Promise<void> {
+    for (let before = await proxy.measure(); isWaiting();) {
+      await sleep(this.#env, stillMs)
+      const now = await proxy.measure()
+      if (isWaiting() && now?.cpuSeconds === before?.cpuSeconds) return proxy.reportFrozen(true)
+      before = now
+    }
+  }
+}
