@@ -14,6 +14,7 @@ export const causeKinds = [
   'site',
   'changed',
   'removed',
+  'stopped',
 ] as const
 
 export interface DeploymentCause {

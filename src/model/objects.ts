@@ -30,6 +30,7 @@ import type { Harm } from './harm.js'
 import type { Hold } from './hold.js'
 import type { TaskFailure } from './task-failure.js'
 import type { UpdateState } from './update-state.js'
+import type { RequestKey } from './request-key.js'
 
 /**
  * The objects of a cluster, as the store holds them.
@@ -87,6 +88,8 @@ export interface Service extends Meta, Release {
   /** Set for a job with the label `skep.cron`. Not in Docker's API. */
   readonly cron?: CronStatus
   readonly previousRegistryAuth?: string
+  /** Set from a user's stop until a start or the next spec. Meanwhile, no task runs. Not in Docker's API. */
+  readonly isStopped?: true
   /** When a user requested a rebalance, in cluster time. Cleared once it is done. Not in the API. */
   readonly rebalanceRequestedMs?: number
   /** The URLs of a site's routes that have ever answered the leader without 5xx. Not in the API. */
@@ -198,6 +201,8 @@ export interface Task extends Meta {
    * a delay, whatever its restart policy says. Not in the API.
    */
   readonly retry?: true
+  /** Set on a running task by a user's restart. The rollout replaces it in its turn. Not in the API. */
+  readonly mustRestart?: true
   /** The creation time in cluster time (see `ClusterClock`). Absent for standalone containers. Not in the API. */
   readonly madeAtMs?: number
   /**
@@ -935,6 +940,8 @@ export interface Deployment extends Meta {
   readonly setAtMs: number
   /** The user who deployed the stack. Absent if this entry records changes made directly to individual services. */
   readonly author?: string
+  /** The author's description of the release, such as its Git commit. */
+  readonly message?: string
   /** Absent if this entry only records changes of single services. */
   readonly attempt?: Attempt
   readonly networks: readonly NetworkSpec[]
@@ -985,6 +992,8 @@ export interface AuditRecord extends Meta {
   readonly result: string
   /** The number of refusals that share this record. `updatedAtMs` and `from` are those of the last. */
   readonly count: number
+  /** Lets a repeat of the request find that it is done, and which deployment it has begun. Not in the API. */
+  readonly request?: RequestKey & { readonly deploymentId?: string }
 }
 
 /** The certificate that the leader gets for a host name in a label `skep.http`. The ID is that name. */

@@ -8,7 +8,8 @@ import type { Tx } from './transaction.js'
 /** An action that a caller has done or tried. */
 export type AuditAttempt = Pick<AuditRecord, 'action' | 'stack'>
 /** `count` is the number of requests that the entry stands for. Default: 1. */
-export type AuditEntry = AuditAttempt & { readonly result: string; readonly count?: number }
+export type AuditEntry = AuditAttempt &
+  Pick<AuditRecord, 'request'> & { readonly result: string; readonly count?: number }
 
 /**
  * Each user has two logs, so that no flood erases another user's records, and no flood of refusals erases a write.
@@ -51,5 +52,5 @@ export function addAuditRecord(env: Env, tx: Tx, { name: user, from }: ApiCaller
     for (const { id } of tx.audit.by('log', log).toSorted(oldestFirst).slice(0, trimStep))
       tx.remove('audit', id)
   }
-  tx.create('audit', { id: newId(env), log, user, from, count: 1, ...entry })
+  tx.create('audit', { id: entry.request?.id ?? newId(env), log, user, from, count: 1, ...entry })
 }

@@ -25,6 +25,8 @@ interface Names {
   readonly step?: string
   readonly takesOver?: boolean
   readonly replica?: string
+  readonly action?: string
+  readonly withVolumes?: boolean
 }
 
 const finders: Readonly<Record<string, (view: View, ref: string) => Labelled>> = {
@@ -58,6 +60,8 @@ export function describeWrite(view: View, write: keyof Control, args: unknown): 
     step,
     replica,
     takesOver,
+    action,
+    withVolumes,
   } = args as Names
   if (write === 'setBackupTarget' && takesOver === true) return { action: 'take over backups' }
   const [verb, ...nouns] = write.split(/(?=[A-Z])/).map((word) => word.toLowerCase())
@@ -66,13 +70,14 @@ export function describeWrite(view: View, write: keyof Control, args: unknown): 
   const data = write === 'startBackup' ? name : replica && serviceNameIn(replica)
   const owned = data ? tryFind(view, 'service', data) : object
   const namesStack =
-    write === 'deployStack' || (write === 'startBackup' && view.services.countBy('stack', name ?? '') > 0)
+    write.endsWith('Stack') || (write === 'startBackup' && view.services.countBy('stack', name ?? '') > 0)
   const owner = namesStack ? name : (named ?? (owned && stackOf({ spec: owned })))
   const words = [
-    rollback === 'previous' ? 'rollback' : verb,
+    rollback === 'previous' ? 'rollback' : (action ?? verb),
     ...nouns,
     write === 'updateSwarm' ? undefined : (object?.Name ?? name ?? named ?? id ?? ref),
     ...names,
+    withVolumes && 'with its volumes',
     role && `as ${role}`,
     digest,
     step && `(${step})`,

@@ -8,10 +8,13 @@ import { controlOf, writeOf } from '../forwarding-control.js'
 import { userOf } from './admission.js'
 import { checkChanges, checkNewStacks } from './changes.js'
 import { describeWrite } from './describe.js'
+import { SwarmError } from '../../model/errors.js'
+import type { RequestKey } from '../../model/request-key.js'
 
 /** The arguments that matter here, in the writes that have them. */
 interface CommonArgs {
   readonly dryRun?: boolean
+  readonly request?: RequestKey
   readonly registryAuth?: string
   readonly registryAuths?: Readonly<Record<string, string>>
 }
@@ -27,17 +30,27 @@ export function guardedControl(
   caller: ApiCaller,
 ): Control {
   return controlOf(async (name, args) => {
-    const { dryRun, registryAuth, registryAuths = {} } = args as CommonArgs
+    const { dryRun, request, registryAuth, registryAuths = {} } = args as CommonArgs
     let entry: AuditEntry | undefined
     let isRecorded = false
     const record = (tx: Tx) => {
-      if (entry !== undefined) addAuditRecord(env, tx, caller, entry)
+      const begun = tx.changes.findLast(
+        ({ table, after }) => table === 'deployments' && after?.attempt?.state === 'running',
+      )
+      const receipt = request && { request: { ...request, ...(begun && { deploymentId: begun.id }) } }
+      if (entry !== undefined) addAuditRecord(env, tx, caller, { ...entry, ...receipt })
       isRecorded = true
     }
     let checkResult: () => void = () => undefined
     const update: Store['update'] = (write) =>
       store.update((tx) => {
         const user = userOf(tx, caller, tx.nowMs)
+        // The route answers a repeat by itself, unless the first request was still under way when it looked.
+        if (request !== undefined && tx.audit.get(request.id) !== undefined)
+          throw new SwarmError(
+            'Unavailable',
+            'a request with this Idempotency-Key is in progress: send it again',
+          )
         const sentLogins = [registryAuth, ...Object.values(registryAuths)]
         checkResult = () =>
           user === undefined || user.role === 'admin'
@@ -46,7 +59,7 @@ export function guardedControl(
         entry ??= { ...describeWrite(tx, name, args), result: 'ok' }
         const result = write(tx)
         checkResult()
-        if (!isRecorded && tx.changes.length > 0) record(tx)
+        if (!isRecorded && (tx.changes.length > 0 || request !== undefined)) record(tx)
         return result
       })
 

@@ -73,7 +73,8 @@ export class AccessControl {
       try {
         if (restriction === undefined) return await write(args)
         const result = await write(confineRequest(restriction.user, view, name, args))
-        return name === 'deployStack' ? withNotes(result as StackPlan, restriction.hideOthers(args)) : result
+        const hasNotes = name === 'deployStack' || name === 'removeStack'
+        return hasNotes ? withNotes(result as StackChanges, restriction.hideOthers(args)) : result
       } catch (error) {
         const shown =
           restriction !== undefined && error instanceof SwarmError
@@ -160,7 +161,9 @@ const restrictionOf = memoize((user: User, whole: View): Restriction => {
   }
 })
 
-function withNotes({ changes, ...rest }: StackPlan, hide: (text: string) => string): StackPlan {
+type StackChanges = Pick<StackPlan, 'changes'>
+
+function withNotes({ changes, ...rest }: StackChanges, hide: (text: string) => string): StackChanges {
   return {
     ...rest,
     changes: changes.map((change) =>

@@ -72,6 +72,14 @@ function confinersOf(user: User, view: View): Confiners {
       return { ...args, id: ownServiceId(args.id) }
     },
     runJob: (args) => ({ ...args, id: ownServiceId(args.id) }),
+    operateService: (args) => ({ ...args, id: ownServiceId(args.id) }),
+    operateStack(args) {
+      // A restart changes only tasks, so the leader's check would not see whose services they are.
+      for (const { id } of view.services.by('stack', mustDeploy(user, 'stack', args.name, args.name)))
+        ownServiceId(id)
+      return args
+    },
+    removeStack: (args) => ({ ...args, name: mustDeploy(user, 'stack', args.name, args.name) }),
     removeService: ({ id }) => ({ id: ownServiceId(id) }),
     createNetwork: ({ spec }) => ({ spec: checked('network', spec) }),
     removeNetwork: ({ id }) => ({ id: findNetwork(view, id).id }),

@@ -25,6 +25,8 @@ import { acknowledgeProblem, noteBackup, updateSwarm } from './swarm.js'
 import { addUser, changeGrants, removeUser, uploadImage } from './users.js'
 import { cancelVolumeMove, moveVolume } from './volume-moves.js'
 import { createVolume, removeVolume, updateVolume } from './volumes.js'
+import { operateService, operateStack } from './services/operate.js'
+import { removeStack } from './stacks/remove.js'
 
 export type ControlOptions = Partial<Omit<ControlContext, 'env' | 'store'>>
 
@@ -51,6 +53,7 @@ export function createControl(
     updateService: (args) => updateService(context, args),
     rollbackService: (args) => rollbackService(context, args),
     runJob: (args) => runJob(context, args),
+    operateService: (args) => operateService(context, args),
     removeService: (args) => removeService(context, args),
     requestRebalance: (args) => requestRebalance(context, args),
     updateNode: (args) => updateNode(context, args),
@@ -71,6 +74,8 @@ export function createControl(
     useVolume: (args) => store.update((tx) => useCopy(tx, { ...args, nodeId: findNode(tx, args.nodeId).id })),
     forgetVolume: ({ name, node }) => store.update((tx) => ({ forgotten: forgetCopies(tx, name, node) })),
     deployStack: (args) => deployStack(context, args),
+    operateStack: (args) => operateStack(context, args),
+    removeStack: (args) => removeStack(context, args),
     acknowledgeProblem: (args) => acknowledgeProblem(context, args),
     noteBackup: () => noteBackup(context),
     setBackupTarget: lacksFeature,

@@ -22,6 +22,7 @@ import type {
   VolumeCreateOptions,
 } from '../../model/spec/index.js'
 import type { AuditEntry } from '../../store/audit.js'
+import type { RequestKey } from '../../model/request-key.js'
 
 /** The objects of a stack. Its services refer to its configs, secrets and networks by name. */
 export interface StackSpec {
@@ -33,6 +34,8 @@ export interface StackSpec {
   readonly composeServices?: readonly ComposeService[]
   readonly homes?: readonly DataHome[]
 }
+
+export type ServiceAction = 'stop' | 'start' | 'restart'
 
 export interface StackPlan {
   /** The plan's fingerprint: a SHA-256 hash (hex) of each change's kind, name, action and old service spec. */
@@ -70,6 +73,7 @@ export interface StackChange {
  *   InvalidArgument if several objects match.
  * - A `version` argument is the object's `Version.Index` that the client read. If the spec has changed since then,
  *   the call throws Unknown (`update out of sequence`).
+ * - A write with a `request` commits at most once. A second one throws Unavailable.
  *
  * Errors are `SwarmError`s with Docker's texts. On a manager, every method can also throw Unknown (no leader, or
  * leadership lost), DeadlineExceeded or Unavailable; the write may then still have been committed. It throws
@@ -123,6 +127,7 @@ export interface Control {
   rollbackService(args: {
     readonly id: string
     readonly revision: number
+    readonly request?: RequestKey
     readonly leaveData?: readonly string[]
   }): Promise<void>
   /**
@@ -132,6 +137,16 @@ export interface Control {
    *   running, unless `replace` or its labels say to replace that run.
    */
   runJob(args: { readonly id: string; readonly replace?: boolean }): Promise<{ readonly iteration: number }>
+  /**
+   * Stops, starts or restarts a service, and keeps its spec. A start includes the services that it requires, and a
+   * restart those that depend on it with `restart`. Docker has no such call.
+   * @throws {SwarmError} FailedPrecondition for the restart of a job.
+   */
+  operateService(args: {
+    readonly id: string
+    readonly action: ServiceAction
+    readonly request?: RequestKey
+  }): Promise<void>
   /**
    * Removes a service and its revisions. The orchestrator stops its tasks afterwards.
    * Behaviour: moby/swarmkit manager/controlapi/service.go, RemoveService.
@@ -269,11 +284,27 @@ export interface Control {
     readonly networkPlugins?: readonly string[]
     /** The user to record in the stack's history. */
     readonly author?: string
+    readonly message?: string
+    readonly request?: RequestKey
     /** Runs all checks and returns the plan, but changes nothing. */
     readonly dryRun: boolean
     /** The fingerprint (`StackPlan.basis`) from an earlier dry run. The call fails if it no longer matches. */
     readonly basis?: string
   }): Promise<StackPlan>
+  /** Like `operateService`, for all services of a stack but its one-off tasks. A restart skips its jobs. */
+  operateStack(args: {
+    readonly name: string
+    readonly action: ServiceAction
+    readonly request?: RequestKey
+  }): Promise<void>
+  /** Removes the objects and the history of a stack, except objects that others use. Docker has no such call. */
+  removeStack(args: {
+    readonly name: string
+    readonly dryRun: boolean
+    /** For the audit log: the caller goes on to delete the volumes on the nodes. */
+    readonly withVolumes: boolean
+    readonly request?: RequestKey
+  }): Promise<Pick<StackPlan, 'changes'>>
   /**
    * Starts moving a local volume to the node `to`. Other volumes that the same tasks mount move with it. Nodes are
    * given by ID or hostname. Docker has no such call.

@@ -2,6 +2,7 @@ import { badRequest, SwarmError } from '../../model/errors.js'
 import type { Config, Meta, Network, Node, Secret, Service, Task, Volume } from '../../model/objects.js'
 import { taskName } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
+import { isOneOff } from '../../model/one-off.js'
 
 /**
  * Finds an object by full ID, else by full name, else by ID prefix.
@@ -72,4 +73,15 @@ export function findNetwork(view: View, ref: string): Network {
 export function findVolume(view: View, ref: string): Volume {
   const named = view.volumes.by('name', ref.toLowerCase()).filter(({ spec }) => spec.Name === ref)
   return find('volume', { get: (id) => view.volumes.get(id), byIdPrefix: () => [] }, ref, named)
+}
+
+/** Returns the services of a stack, without its one-off tasks. @throws {SwarmError} NotFound if it has none. */
+export function findStack(view: Pick<View, 'services'>, name: string): readonly Service[] {
+  const services = view.services.by('stack', name).filter(({ spec }) => !isOneOff(spec))
+  if (services.length === 0) throw stackNotFound(name)
+  return services
+}
+
+export function stackNotFound(name: string): SwarmError {
+  return new SwarmError('NotFound', `stack ${name} not found`, { details: { kind: 'stack', name } })
 }

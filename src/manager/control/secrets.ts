@@ -14,6 +14,7 @@ import { checkVersion, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findConfig, findSecret } from './lookup.js'
 import { sitesWithSecret } from './services/http-label.js'
+import type { Tx } from '../../store/store.js'
 
 /**
  * Secrets and configs are both named data. Only their labels can change.
@@ -102,28 +103,14 @@ export async function removeSecret(
   { store }: ControlContext,
   { id: ref }: { readonly id: string },
 ): Promise<void> {
-  await store.update((tx) => {
-    const { id, spec } = findSecret(tx, ref)
-    checkUnused('secret', spec.Name ?? '', [
-      ...new Set([...servicesNeeding(tx, 'secret', id), ...sitesWithSecret(tx, spec.Name ?? '')]),
-    ])
-    // Refuses to remove a secret of a cluster volume, because the CSI plugin needs it to detach and delete the volume.
-    const volume = tx.volumes.list().find((one) => one.spec.Secrets?.some(({ Secret }) => Secret === id))
-    if (volume !== undefined)
-      throw badSpec(`secret '${spec.Name}' is in use by the cluster volume ${volume.spec.Name}`)
-    tx.remove('secrets', id)
-  })
+  await store.update((tx) => removeFile(tx, 'secret', findSecret(tx, ref)))
 }
 
 export async function removeConfig(
   { store }: ControlContext,
   { id: ref }: { readonly id: string },
 ): Promise<void> {
-  await store.update((tx) => {
-    const { id, spec } = findConfig(tx, ref)
-    checkUnused('config', spec.Name ?? '', servicesNeeding(tx, 'config', id))
-    tx.remove('configs', id)
-  })
+  await store.update((tx) => removeFile(tx, 'config', findConfig(tx, ref)))
 }
 
 function checkSize(kind: Kind, base64 = ''): void {
@@ -146,14 +133,23 @@ function relabelled<S extends SecretSpec | ConfigSpec>(current: S, { Labels: lab
   return { ...current, Labels: labels }
 }
 
-function checkUnused(
+function removeFile(tx: Tx, kind: Kind, file: Secret | Config): void {
+  const obstacle = obstacleToFileRemoval(tx, kind, file)
+  if (obstacle !== undefined) throw badSpec(obstacle)
+  tx.remove(`${kind}s`, file.id)
+}
+
+/** Returns Docker's error text if the secret or config is in use, otherwise undefined. */
+export function obstacleToFileRemoval(
+  tx: Tx,
   kind: Kind,
-  name: string,
-  services: readonly { readonly spec: { readonly Name?: string } }[],
-) {
-  if (services.length === 0) return
-  const names = services.map(({ spec }) => spec.Name ?? '')
-  throw badSpec(
-    `${kind} '${name}' is in use by the following ${names.length === 1 ? 'service' : 'services'}: ${names.join(', ')}`,
-  )
+  { id, spec: { Name = '' } }: Secret | Config,
+): string | undefined {
+  const sites = kind === 'secret' ? sitesWithSecret(tx, Name) : []
+  const names = [...new Set([...servicesNeeding(tx, kind, id), ...sites])].map(({ spec }) => spec.Name)
+  if (names.length > 0)
+    return `${kind} '${Name}' is in use by the following ${names.length === 1 ? 'service' : 'services'}: ${names.join(', ')}`
+  // The CSI plugin needs the secret to detach and delete the volume.
+  const volume = tx.volumes.list().find(({ spec }) => spec.Secrets?.some(({ Secret }) => Secret === id))
+  return volume && `secret '${Name}' is in use by the cluster volume ${volume.spec.Name}`
 }

@@ -55,6 +55,7 @@ export function closeDeployment(tx: Tx, stack: string): number | undefined {
 
 interface Deployed {
   readonly author: string | undefined
+  readonly message: string | undefined
   readonly lastGood: number | undefined
   /** The changes of the stack's services. */
   readonly listed: readonly StackChange[]
@@ -66,7 +67,7 @@ interface Deployed {
 export function beginDeployment(
   tx: Tx,
   stack: string,
-  { author, lastGood, listed, dropped }: Deployed,
+  { author, message, lastGood, listed, dropped }: Deployed,
 ): void {
   const pruned = dropped.flatMap(({ kind, name, isDeferred }) =>
     isDeferred && (kind === 'service' || kind === 'network')
@@ -78,11 +79,11 @@ export function beginDeployment(
   const kept = deploymentsOf(tx, stack)
   const [own, good] = [kept.at(-1), kept.find(({ number }) => number === lastGood)]
   if (own === undefined) return
-  const unproven =
-    openDeployment(tx, stack)?.attempt.services.flatMap((one) => (one.isChanged ? one.name : [])) ?? []
-  const displaced = dropped.flatMap(({ kind, name, note }) =>
-    kind === 'service' && note !== undefined ? name : [],
-  )
+  const repeated = openDeployment(tx, stack)?.attempt
+  const unproven = repeated?.services.flatMap((one) => (one.isChanged ? one.name : [])) ?? []
+  const displaced = dropped
+    .flatMap(({ kind, name, note }) => (kind === 'service' && note !== undefined ? name : []))
+    .concat(repeated?.displaced ?? [])
   const attempt: Attempt = {
     state: 'running',
     startedAtMs: tx.clusterMs,
@@ -94,7 +95,7 @@ export function beginDeployment(
     ...(displaced.length > 0 && { displaced }),
     ...(good && { lastGood: (hasSameServices(good, own) ? own : good).number }),
   }
-  tx.update('deployments', own.id, { attempt })
+  tx.update('deployments', own.id, { attempt, ...(message && own.message === undefined && { message }) })
   const surplus = kept.filter((one) => one !== good).slice(0, Math.max(0, kept.length - deploymentLimit))
   for (const { id } of surplus) tx.remove('deployments', id)
 }

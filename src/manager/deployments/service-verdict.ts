@@ -11,6 +11,7 @@ import { slotFacts } from '../orchestrator/status/slot-state.js'
 import { slotStability, stabilityOf } from '../orchestrator/status/stability.js'
 import { mustComplete } from '../policy/completion.js'
 import { lastUndoneRevision } from '../policy/revisions.js'
+import { hasYetToEnd } from '../orchestrator/stop.js'
 
 /** `isTimed` is true if the verdict may change merely because time passes. */
 export type ReleaseVerdict =
@@ -27,6 +28,8 @@ const graceMs = 30_000
  * @param sinceMs earlier failures do not count.
  */
 export function judgeService(view: View, service: Service, nowMs: number, sinceMs = 0): ReleaseVerdict {
+  if (service.isStopped)
+    return hasYetToEnd(view, service) ? { state: 'running', isTimed: false } : { state: 'done' }
   // Deploying a cron job does not run it.
   if (service.cron !== undefined) return { state: 'done' }
   const current = serviceState(view, service, nowMs)

@@ -14,9 +14,13 @@ export function judgeDeployment(view: View, deployment: Attempted, nowMs: number
   const verdict = worstOf(
     listed.map(({ name: serviceName }): ReleaseVerdict => {
       const service = services.get(serviceName)
-      if (service && (hasNamedRelease(view, deployment, service) || hasUndoneItself(view, service)))
+      if (
+        service &&
+        !service.isStopped &&
+        (hasNamedRelease(view, deployment, service) || hasUndoneItself(view, service))
+      )
         return judgeService(view, service, nowMs, startedAtMs)
-      const kind = service === undefined ? 'removed' : 'changed'
+      const kind = service === undefined ? 'removed' : service.isStopped ? 'stopped' : 'changed'
       return {
         state: 'superseded',
         cause: { kind, serviceName, text: `it was ${kind} during the deployment` },
@@ -29,10 +33,16 @@ export function judgeDeployment(view: View, deployment: Attempted, nowMs: number
 
 /** Judges whether a stack works again after its deployment has ended badly, whichever releases it has by now. */
 export function judgeRepair(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict {
-  return worstOf(deployedServices(view, deployment).map((service) => judgeService(view, service, nowMs)))
+  const services = deployedServices(view, deployment)
+  // Stopping the culprit repairs nothing, so the services that it holds back must go on waiting.
+  if (
+    services.some(({ spec, isStopped }) => isStopped && spec.Name === deployment.attempt.cause?.serviceName)
+  )
+    return { state: 'running', isTimed: false }
+  return worstOf(services.map((service) => judgeService(view, service, nowMs)))
 }
 
-function worstOf(verdicts: readonly ReleaseVerdict[]): ReleaseVerdict {
+export function worstOf(verdicts: readonly ReleaseVerdict[]): ReleaseVerdict {
   return (
     verdicts.find((one) => 'cause' in one) ??
     verdicts.find((one) => one.state === 'running' && one.isTimed) ??

@@ -84,6 +84,7 @@ export class DirtySet {
     const specChanged =
       before?.spec !== after.spec ||
       before.specVersion !== after.specVersion ||
+      before.isStopped !== after.isStopped ||
       before.compose !== after.compose
     // A commit that only counts a failure can arrive after its rollout has ended. It must not begin another one.
     const isNewState = before?.updateStatus?.state !== after.updateStatus?.state
@@ -108,7 +109,8 @@ export class DirtySet {
         this.#ranMs.set(after.id, ranFor(before, after))
       }
       if (this.#concernsSlot(before, after, serviceId)) this.#markSlotOf(after)
-      if (after.status.isolated !== before.status.isolated) this.services.add(serviceId)
+      if (after.status.isolated !== before.status.isolated || after.mustRestart !== before.mustRestart)
+        this.services.add(serviceId)
       // When the rebalancer starts moving a task to another node, reconcile the whole service, because such moves count
       // against the service's update parallelism. Cancelling a move affects only that task's slot.
       if (before.moveTo !== after.moveTo) {

@@ -40,6 +40,7 @@ import { afterUpdateFailure, isUpdateFailure } from './update/failure.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
 import { TaskWriter, tasksPerTransaction } from './write.js'
 import type { Work } from '../loop/work.js'
+import { awaitsDependents, planStop } from './stop.js'
 
 /** Reconciling a slot takes about as long as reading this many tasks. */
 const costToReconcileSlot = 10
@@ -48,6 +49,9 @@ const tasksPerSlice = 1000
 /** When scanning a service for slots to update, each step examines this many. */
 const slotsPerStep = 100
 const costPerSlot = 5
+
+/** How often a stopped service asks again whether its dependents have ended. */
+const dependentsCheckMs = 250
 
 /** Whether stopping `old` would let `task` be scheduled. Must depend only on its arguments. */
 export type PlacementCheck = (view: View, task: Task, old: Task) => boolean
@@ -133,6 +137,12 @@ class ServiceLoop implements Loop {
       this.#marks.rollouts.forget(id)
       const left = tasks.filter((task) => !isMarkedForRemoval(task))
       return left.map((task) => ({ cost: 1, run: (_, write) => write.raise([task.id], TaskState.Remove) }))
+    }
+    if (service.isStopped) {
+      this.#rollouts.delete(id)
+      if (!awaitsDependents(tx, service)) return planStop(tasks)
+      this.#marks.services.addAfter(id, dependentsCheckMs)
+      return []
     }
     switch (modeOf(service.spec)) {
       case 'replicated':
@@ -260,7 +270,7 @@ class ServiceLoop implements Loop {
       if (tasks.some((task) => !isMarkedForRemoval(task))) this.#marks.services.add(serviceId)
       return
     }
-    if (isJob(found.spec)) return
+    if (isJob(found.spec) || found.isStopped) return
     const good = 'slot' in place && withOvertakenSlot(tx, found, place.slot, tasks)
     const current = good ? tx.update('services', serviceId, { good }) : found
     const { service, failed } = this.#countFailures(tx, current, key, tasks)
@@ -320,7 +330,7 @@ class ServiceLoop implements Loop {
     const rollout = this.#rollouts.get(id)
     const service = tx.services.get(id)
     if (rollout === undefined) return 0
-    if (service === undefined || !rollout.matches(service)) {
+    if (service === undefined || service.isStopped || !rollout.matches(service)) {
       this.#rollouts.delete(id)
       return 0
     }

@@ -95,7 +95,12 @@ export function blocksSuccessor(task: Task, nodeOf: NodeOf): boolean {
  */
 export function isLeaving(task: Task, nodeOf: NodeOf): boolean {
   const isMoving = task.moveTo !== undefined && runsAsDesired(task)
-  return isMoving || isDrained(task, nodeOf) || isReconnecting(task, nodeOf)
+  return isMoving || isDrained(task, nodeOf) || isRestarting(task, nodeOf)
+}
+
+/** Whether a running task is due to be replaced, although its spec and its node are right. */
+export function isRestarting(task: Task, nodeOf: NodeOf): boolean {
+  return (task.mustRestart === true && isMovable(task)) || isReconnecting(task, nodeOf)
 }
 
 /**

@@ -24,7 +24,8 @@ export function withDeployment(
 ): readonly Problem[] {
   const { id, stack, number, attempt } = deployment
   const { state, cause, startedAtMs } = attempt
-  const services = deployedServices(facts.view, deployment)
+  const services = deployedServices(facts.view, deployment).filter(({ isStopped }) => !isStopped)
+  if (services.length === 0) return found
   const title = `deployment ${number} of ${stack}`
   if (state === 'running' || cause === undefined) {
     const names = services.map(nameOf)
@@ -46,7 +47,9 @@ export function withDeployment(
 
   const ofCulprit = found.find((one) => isAbout(one, 'service', [culprit]))
   // Only the leader's check knows whether a site works again.
-  const lasts = state === 'failed' && (ofCulprit !== undefined || cause.kind === 'site')
+  const lasts =
+    state === 'failed' &&
+    (ofCulprit !== undefined || (cause.kind === 'site' && services.map(nameOf).includes(culprit)))
   if (!lasts && held.length === 0) return found
   const names = [culprit, ...held]
   const fresh = services

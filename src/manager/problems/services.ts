@@ -38,7 +38,7 @@ export function serviceProblems(facts: ProblemFacts, service: Service): readonly
     ...(isSettled(state) || runsCommand ? [] : [unsettled(facts, service, state)]),
     ...(isIdle ? unreachableDataProblems(view, service) : []),
     ...secondWriterProblems(view, service),
-    ...skippedRun(service),
+    ...(service.isStopped ? [] : skippedRun(service)),
   ]
 }
 

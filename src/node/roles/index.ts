@@ -71,6 +71,7 @@ export async function startRoles(
     parts: parts.worker,
     managerHandlers: [handle(dataKeyCall, () => manager.replaceDataKey().then(() => null))],
     onRemoved,
+    onVolumeRemoved: (name) => removals.note(name),
   })
   const manager = new ManagerRole(env, membership, {
     directory,

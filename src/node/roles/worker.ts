@@ -15,6 +15,7 @@ import { NodeVolumes } from '../../worker/transfer/volumes/node-volumes.js'
 import { defaultClusterPort, parseHostPort } from '../cluster-port/addresses.js'
 import type { Host } from '../host/host.js'
 import type { Membership } from '../membership/membership.js'
+import { volumeCalls } from '../../wire/calls/volume-calls.js'
 
 type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine' | 'findTakenPorts'> &
   Pick<PartHost, 'swarmFolder' | 'archiveState'> &
@@ -23,6 +24,7 @@ type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examin
     readonly parts: readonly NewWorkerPart[]
     /** Handles the calls that this node serves only while it is a manager. */
     readonly managerHandlers?: readonly Handler[]
+    readonly onVolumeRemoved?: (name: string) => Promise<void>
   }
 
 /** Runs the node's tasks, and lets managers reach its engine. Managers have this role too. */
@@ -114,7 +116,7 @@ export class WorkerRole {
 
   /** Returns the server of all calls that managers may make to this node. */
   #callServer(): CallServer {
-    const { engine, examine, findTakenPorts, managerHandlers = [] } = this.#options
+    const { engine, examine, findTakenPorts, onVolumeRemoved, managerHandlers = [] } = this.#options
     const volumes = new NodeVolumes(this.#env, engine, this.agent.deployerFiles)
     return new CallServer(this.#env, [
       ...new EngineProxy(this.#env, engine, (containerId) => this.agent.taskOfContainer(containerId))
@@ -123,6 +125,11 @@ export class WorkerRole {
       handle(portsCall, async (ports) => (await findTakenPorts?.(ports)) ?? []),
       ...managerHandlers,
       ...volumes.handlers,
+      handle(volumeCalls.remove, async ({ name }, { signal }) => {
+        await volumes.remove(name, signal)
+        await onVolumeRemoved?.(name)
+        return null
+      }),
       ...this.#inspector.handlers,
       ...(this.agent.disk === undefined ? [] : [this.agent.disk.handler]),
       ...this.agent.handlers,

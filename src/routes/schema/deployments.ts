@@ -13,7 +13,7 @@ export const CauseSchema = responseStruct(
         '`crashing`: its tasks keep failing. `exiting`: it exits with 0, but is not meant to end. ' +
         '`image-denied`: the registry refuses its node. `half-initialized`: its first start failed halfway. ' +
         '`memory`: the kernel killed another service beside it. `site`: requests to its site fail. ' +
-        '`changed`, `removed`: somebody did that to the service meanwhile.',
+        '`changed`, `removed`, `stopped`: somebody did that to the service meanwhile.',
     ),
     serviceName: example('shop_web', text('Name of the service.')),
     text: text('What has happened, for people.'),

@@ -17,10 +17,10 @@ export function runRoute(app: FastifyInstance): void {
   })
 }
 
-/** Describes a cron job for `/skep/v1/status`. Undefined for other services. @param nowMs Unix time. */
-export function cronStateOf({ spec, cron }: Service, nowMs: number): CronState | undefined {
+/** Describes a cron job for `/skep/v1/status`. Undefined for other services, and while it is stopped. @param nowMs Unix time. */
+export function cronStateOf({ spec, cron, isStopped }: Service, nowMs: number): CronState | undefined {
   const rules = cron && cronRulesOf(spec.Labels)
-  if (cron === undefined || rules === undefined) return undefined
+  if (cron === undefined || rules === undefined || isStopped) return undefined
   const { handled, run, lastRun } = cron
   return {
     schedule: rules.schedule,

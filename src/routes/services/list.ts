@@ -82,7 +82,7 @@ function statusOf(service: Service, tasks: readonly Task[], view: View): Service
   const desired = mode.ReplicatedJob?.MaxConcurrent ?? mode.Replicated?.Replicas ?? 0
   return {
     RunningTasks: running,
-    DesiredTasks: isGlobal(service.spec) ? desiredGlobal : desired,
+    DesiredTasks: service.isStopped ? 0 : isGlobal(service.spec) ? desiredGlobal : desired,
     CompletedTasks: completed,
   }
 }

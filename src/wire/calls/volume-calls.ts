@@ -18,6 +18,8 @@ const NodeVolumeSchema = Type.Object({
   name: Type.String(),
   driver: Type.String(),
   sizeBytes: Type.Optional(Bytes),
+  /** The stack whose task has created it. */
+  stack: Type.Optional(Type.String()),
   /** The names of the standalone containers that mount the volume, running or not. */
   containers: Type.Array(Type.String()),
 })
@@ -66,6 +68,12 @@ export const volumeCalls = {
     request: Type.Object({ name: DataName, retiredAtMs: Time }),
     reply: Nothing,
     limits: { requestBytes: 64 * kilobytes, replyBytes: kilobytes, timeoutMs: 10_000, perPeer: 8 },
+  }),
+  remove: defineNodeCall({
+    name: 'remove-volume',
+    request: Type.Object({ name: Name }),
+    reply: Nothing,
+    limits: { requestBytes: 8 * kilobytes, replyBytes: kilobytes, timeoutMs: 600_000, perPeer: 8 },
   }),
   checkSource: defineNodeCall({
     name: 'check-volume-source',

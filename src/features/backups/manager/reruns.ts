@@ -29,6 +29,7 @@ export function endedAfter(task: Task, { atMs, clusterMs }: Snapshot): boolean {
 
 /** Returns the task that stands for each slot. */
 export function lastTasks(view: View, service: Service): readonly Task[] {
+  if (service.isStopped) return []
   return slotsOf(view, service)
     .flatMap((tasks) => newestTask(tasks.filter(isActiveTask)) ?? newestTask(tasks) ?? [])
     .filter((task) => !isMarkedForRemoval(task))
@@ -48,7 +49,7 @@ export function jobsUndoneBy(view: View, replica: string, snapshot: Snapshot): r
 /** Whether a job has done all its work in tasks from `sinceMs` or later. Both times are cluster time. */
 export function hasRunSince(view: View, job: Service, sinceMs: number, nowMs: number): boolean {
   const done = lastTasks(view, job).filter((task) => hasCompleted(task) && madeAtMs(task) >= sinceMs)
-  return done.length >= serviceState(view, job, nowMs).desired
+  return !job.isStopped && done.length >= serviceState(view, job, nowMs).desired
 }
 
 /** Finds the one-off job that `rerun` has created in the place of `job`. */

@@ -59,7 +59,7 @@ export function imageUse(view: View): ImageUse {
   const all = [...specs.map(({ spec }) => spec), ...deployed]
   const idle = view.services
     .unsorted()
-    .filter(({ spec }) => isJob(spec) || spec.Mode?.Replicated?.Replicas === 0)
+    .filter(({ spec, isStopped }) => isStopped || isJob(spec) || spec.Mode?.Replicated?.Replicas === 0)
   const built = new Set(all.flatMap((spec) => localDigestOf(spec) ?? []))
   const recent = recentSpecs(view)
   const withPins = view.localImages.unsorted().filter(({ pins }) => pins !== undefined)

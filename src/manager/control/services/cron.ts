@@ -23,7 +23,7 @@ export function scheduleJob(
   const [rules, former] = [cronRulesOf(spec.Labels), cronRulesOf(before?.spec.Labels)]
   if (rules === undefined) return undefined
   const isSame = rules.schedule === former?.schedule && rules.timezone === former.timezone
-  const kept = isSame ? before?.cron?.handled : undefined
+  const kept = isSame && !before?.isStopped ? before?.cron?.handled : undefined
   return {
     cron: { ...before?.cron, handled: kept ?? [{ fromMs: 0, untilMs: timetableOf(rules).after(nowMs) }] },
     // Report the update as completed, because the Docker CLI would otherwise block until the job's tasks have run.
@@ -50,6 +50,8 @@ export function runJob(
         `service ${spec.Name} has no label ${cronLabel}; to run another job again, use 'docker service update --force'`,
       )
     }
+    if (service.isStopped)
+      throw clusterError('FailedPrecondition', `service ${spec.Name} is stopped: start it first`)
     if (cron.run !== undefined && !replace && cronRulesOf(spec.Labels)?.overlap === 'skip') {
       throw clusterError(
         'AlreadyExists',

@@ -23,6 +23,7 @@ import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } fro
 import { checkImageExists } from './validate-image.js'
 import { checkReferencesExist } from './validate-references.js'
 import { checkDeclaredData, validateServiceSpec } from './validate-spec.js'
+import { isPaused } from '../../../model/update-state.js'
 
 type Args = Parameters<Control['updateService']>[0]
 type RollbackArgs = Parameters<Control['rollbackService']>[0]
@@ -95,6 +96,14 @@ export async function rollbackService({ store }: ControlContext, args: RollbackA
       )
     }
     const { spec, specVersion } = revision
+    // A repeat must neither run a job again, nor make this spec the previous one.
+    if (
+      kept.at(-1)?.replacedBy === 'rollback' &&
+      isDeepStrictEqual(spec, service.spec) &&
+      !isPaused(service) &&
+      !service.isStopped
+    )
+      return
     checkReferencesExist(tx, spec)
     checkPortConflicts(tx, spec, service.id)
     checkIngressPresent(tx, spec)
@@ -109,12 +118,15 @@ export async function rollbackService({ store }: ControlContext, args: RollbackA
   })
 }
 
-/** Applies a new spec to a service, and saves the old spec as a revision. */
+/**
+ * Applies a new spec to a service, and saves the old spec as a revision. It ends a stop, because Docker's CLI would
+ * otherwise wait forever for the tasks.
+ */
 function replace(tx: Tx, service: Service, patch: Patch<Service>, cause: RevisionCause): void {
   checkImageExists(tx, patch.spec ?? service.spec, service.spec)
   if (!isDeepStrictEqual(patch.spec, service.spec)) keepRevision(tx, service, cause)
   const job = scheduleJob(patch.spec ?? service.spec, tx.nowMs, service) ?? nextIteration(tx, service)
-  tx.update('services', service.id, { ...patch, ...job })
+  tx.update('services', service.id, { ...patch, ...job, isStopped: undefined })
 }
 
 /**

@@ -21,37 +21,20 @@ import { applyNetwork, dropNetworks } from './networks.js'
 import { checkLabelled, nameConflict } from './ownership.js'
 import { dropServices } from './prune.js'
 import { applyServices } from './services.js'
+import { writeOrPreview } from './dry-run.js'
 
 type Args = Parameters<Control['deployStack']>[0]
 
-/** Thrown to roll back the transaction of a dry run. */
-class DryRun extends Error {
-  readonly plan: StackPlan
-
-  constructor(plan: StackPlan) {
-    super('dry run')
-    this.plan = plan
-  }
-}
-
-/** Implements `Control.deployStack`. A dry run executes the same transaction and then rolls it back. */
-export async function deployStack(context: ControlContext, args: Args): Promise<StackPlan> {
-  try {
-    return await context.store.update((tx) => {
-      const changes = [...applyStack(context, tx, args)]
-      const last = deploymentsOf(tx, args.name).at(-1)
-      const plan = { basis: basisOf(changes), ...(last && { deploymentId: last.id }), changes }
-      if (args.basis !== undefined && args.basis !== plan.basis) {
-        throw new SwarmError('Aborted', `stack ${args.name} has changed since the plan was made`)
-      }
-      if (!args.dryRun) return plan
-      context.checkDryRun?.()
-      throw new DryRun(plan)
-    })
-  } catch (error) {
-    if (error instanceof DryRun) return error.plan
-    throw error
-  }
+export function deployStack(context: ControlContext, args: Args): Promise<StackPlan> {
+  return writeOrPreview(context, args.dryRun, (tx) => {
+    const changes = [...applyStack(context, tx, args)]
+    const last = deploymentsOf(tx, args.name).at(-1)
+    const plan = { basis: basisOf(changes), ...(last && { deploymentId: last.id }), changes }
+    if (args.basis !== undefined && args.basis !== plan.basis) {
+      throw new SwarmError('Aborted', `stack ${args.name} has changed since the plan was made`)
+    }
+    return plan
+  })
 }
 
 /**
@@ -81,7 +64,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   leaveDroppedData(tx, leaveData)
   recordHomes(tx, tx.services.by('stack', name), stack.homes ?? [])
   dropped.push(...dropNetworks(tx, args))
-  beginDeployment(tx, name, { author: args.author, lastGood, listed, dropped })
+  beginDeployment(tx, name, { author: args.author, message: args.message, lastGood, listed, dropped })
   yield* [...listed, ...dropped]
   yield* dropUnusedFiles(tx, 'config', name, configs)
   yield* dropUnusedFiles(tx, 'secret', name, secrets)

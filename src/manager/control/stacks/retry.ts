@@ -5,20 +5,23 @@ import type { Tx } from '../../../store/store.js'
 import { planRetry } from '../../orchestrator/index.js'
 import type { StackChange } from '../interface.js'
 import { resumeUpdate } from '../services/release.js'
+import { resumeService } from '../services/operate.js'
 
 /**
- * Has the orchestrator start the service's slots that are down, and resumes a paused update. The spec stays as
+ * Has the orchestrator start the service's slots that are down or stopped, and resumes a paused update. The spec stays as
  * it is, so the other slots keep their tasks.
  * @returns how this shows in the deployment's plan.
  */
 export function retrySlots(tx: Tx, service: Service): Partial<StackChange> {
   const tasks = planRetry(tx, service)
   if (isPaused(service) || isRolledBack(service)) tx.update('services', service.id, resumeUpdate(tx, service))
-  if (tasks.length === 0)
+  if (service.isStopped) resumeService(tx, service)
+  else if (tasks.length === 0)
     return isPaused(service) ? { action: 'update', note: 'continues its paused update' } : {}
   for (const { id } of tasks) tx.update('tasks', id, { retry: true })
   const waitsFor = waitingText(service.dependsOn ?? [])
   if (waitsFor !== undefined) tx.update('services', service.id, { waitsFor })
+  if (service.isStopped) return { action: 'update', note: 'starts again after its stop' }
   const replicas = tasks.length === 1 ? '1 replica that is' : `${tasks.length} replicas that are`
   return { action: 'update', note: `starts ${replicas} down` }
 }

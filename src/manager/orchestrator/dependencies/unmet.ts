@@ -16,17 +16,18 @@ import { hasNamedRelease } from './named-release.js'
  * @param nowMs cluster time.
  */
 export function stillWaitsFor(view: View, service: Service, nowMs: number): string | undefined {
+  if (service.isStopped) return service.waitsFor
   const own = serviceState(view, service, nowMs)
   // It has nothing new to start.
   if (isRollback(service) || (isSettled(own) && own.running > 0 && service.cron === undefined))
     return undefined
   const deployment = openDeployment(view, stackOf(service))
-  const unmet = (service.dependsOn ?? []).filter((dependency) => {
+  const unmet = dependenciesOf(view, service, nowMs).filter((dependency) => {
     const [other] = view.services.by('name', dependency.dependsOn.toLowerCase())
     const named = deployment?.services.find(({ Name }) => Name === dependency.dependsOn)
     if (deployment !== undefined && named !== undefined && dependency.required) {
       if (other === undefined || !hasNamedRelease(view, deployment, other)) return true
-      if (isStopped(other.spec) && !isStopped(named)) return true
+      if (hasNoReplicas(other.spec) && !hasNoReplicas(named)) return true
     }
     return other !== undefined && !isMet(view, other, dependency, nowMs)
   })
@@ -36,10 +37,22 @@ export function stillWaitsFor(view: View, service: Service, nowMs: number): stri
   )
 }
 
-const isStopped = ({ Mode }: Service['spec']) => Mode?.Replicated?.Replicas === 0
+/** A migration that has completed earlier does not run again, so the service itself waits for that one's database. */
+function dependenciesOf(view: View, { dependsOn = [] }: Service, nowMs: number): readonly Dependency[] {
+  const all = new Map(dependsOn.map((one) => [one.dependsOn, one]))
+  for (const name of all.keys()) {
+    const [other] = view.services.by('name', name.toLowerCase())
+    if (other === undefined || serviceState(view, other, nowMs).state !== 'complete') continue
+    for (const next of other.dependsOn ?? []) if (!all.has(next.dependsOn)) all.set(next.dependsOn, next)
+  }
+  return [...all.values()]
+}
+
+const hasNoReplicas = ({ Mode }: Service['spec']) => Mode?.Replicated?.Replicas === 0
 
 /** One ready replica is enough, because it makes the service reachable. Its update must have ended, though. */
 function isMet(view: View, other: Service, { condition, required }: Dependency, nowMs: number): boolean {
+  if (other.isStopped) return !required
   const { state } = serviceState(view, other, nowMs)
   const wasUndone = state === 'paused' || state === 'rolled-back'
   if (state === 'stopped' || state === 'complete') return true

@@ -57,7 +57,7 @@ class JobLoop implements Loop {
     if (!isJob(after.spec)) return
     this.#jobs.add(after.id)
     if (modeOf(after.spec) === 'global-job') this.#globalJobs.add(after.id)
-    const fields = ['spec', 'jobStatus', 'cron', 'waitsFor'] as const
+    const fields = ['spec', 'jobStatus', 'cron', 'waitsFor', 'isStopped'] as const
     if (fields.some((field) => before?.[field] !== after[field])) this.#dirty.add(after.id)
   }
 
@@ -93,7 +93,8 @@ class JobLoop implements Loop {
   #reconcile(tx: Tx, id: string): number {
     this.#dirty.forget(id)
     const service = tx.services.get(id)
-    if (service === undefined) return 0
+    // The service loop ends the tasks of removed and stopped jobs.
+    if (service === undefined || service.isStopped) return 0
     const tasks = tx.tasks.by('service', id)
     const nodeOf: NodeOf = (nodeId) => tx.nodes.get(nodeId)
     const nodes = this.#globalJobs.has(id) ? tx.nodes.list() : []

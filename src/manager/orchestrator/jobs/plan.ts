@@ -178,7 +178,8 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   if (task === undefined) {
     const last = newestTask(tasks)
     const isOver = last !== undefined && (runsOnce || (isFinal(last) && last.retry !== true))
-    return { state: isOver ? 'given up' : 'empty', shutdown: [] }
+    if (isOver) return { state: 'given up', shutdown: [] }
+    return { state: tasks.some((one) => blocksSuccessor(one, nodeOf)) ? 'running' : 'empty', shutdown: [] }
   }
   if (needsNewSpec(task, service)) return { state: 'empty', shutdown: desired }
   const lost = !isDead(task) && task.nodeId !== undefined && isInvalidNode(nodeOf(task.nodeId))

@@ -44,7 +44,7 @@ export interface ServiceState {
    * - `converged`: every replica runs with the current spec, or rests between two rounds.
    * - `complete`: a job or a set-up service has done all its work.
    * - `scheduled`: a cron job runs or waits for its time, and its last run did not fail.
-   * - `stopped`: the service is scaled to zero.
+   * - `stopped`: the service is stopped, or scaled to zero.
    * - `updating`: an update, a rollback or a job is in progress.
    * - `pending`: tasks are missing, but none has failed.
    * - `failing`: a task has failed and no replacement runs, or tasks keep ending soon after they start.
@@ -104,6 +104,7 @@ export const unknownState: ServiceState = {
 
 function determine(view: View, facts: SlotFacts): ServiceState {
   const { service } = facts
+  if (service.isStopped) return { state: 'stopped', reason: '', running: 0, desired: 0 }
   const slots = slotStates(view, facts)
   const desired = desiredSlots(service, slots.length)
   const running = Math.min(slots.filter(isJob(service.spec) ? isDone : isSatisfied).length, desired)

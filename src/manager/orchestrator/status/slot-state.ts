@@ -159,7 +159,7 @@ function lastFailure(tasks: readonly Task[], task: Task): Task | undefined {
 function mustBeReplaced(task: Task, { service, nodeOf }: SlotContext): boolean {
   const node = nodeOf(task.nodeId)
   const isLeft = modeOf(service.spec) === 'global' && node?.spec.Availability === 'pause'
-  return !isLeft && isTaskDirty(service, task, node)
+  return !isLeft && ((task.mustRestart === true && isLive(task)) || isTaskDirty(service, task, node))
 }
 
 /** Explains why a task is not yet running or accepting connections, such as `web.1: no suitable node (…)`. */

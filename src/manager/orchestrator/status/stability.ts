@@ -34,6 +34,7 @@ export type Stability = (typeof stabilityNames)[number]
  * @param nowMs the current time on the `ClusterClock`.
  */
 export function stabilityOf(view: View, service: Service, state: ServiceState, nowMs: number): Stability {
+  if (service.isStopped) return 'stable'
   const facts = slotFacts(view, service, nowMs)
   const slots = slotsOf(view, service).flatMap((tasks) => slotStability(tasks, facts) ?? [])
   const found = new Set(slots)

@@ -26,6 +26,8 @@ export function lastGoodRelease(view: View, service: Service, nowMs: number): Go
   const current = { spec, specVersion, ...(registryAuth !== undefined && { registryAuth }), untilMs: nowMs }
   if (service.cron !== undefined) return service.waitsFor === undefined ? current : good
   if (isJob(spec)) return undefined
+  // A user may stop a service so that its old release does not run during a migration.
+  if (service.isStopped && good === undefined) return undefined
   const tasks = view.tasks.by('service', id)
   const hasWorked = isUnfinished(view, service, nowMs)
     ? good?.specVersion === specVersion

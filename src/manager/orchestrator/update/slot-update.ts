@@ -18,7 +18,7 @@ import {
   isDrained,
   isLeaving,
   isOutdated,
-  isReconnecting,
+  isRestarting,
   moveTargetOf,
   orderOf,
   originOfNext,
@@ -56,11 +56,11 @@ function targetOf(tasks: readonly Task[], { service }: SlotContext): Release {
 }
 
 /**
- * Whether the task must be replaced, either to move to another node or to join its overlay networks. Only the second
+ * Whether the task must be replaced, either to move to another node or to restart. Only the second
  * reason applies to tasks of global services, because a drain simply stops those.
  */
 function leaves(place: Place, task: Task, { nodeOf }: SlotContext): boolean {
-  return 'slot' in place ? isLeaving(task, nodeOf) : isReconnecting(task, nodeOf)
+  return 'slot' in place ? isLeaving(task, nodeOf) : isRestarting(task, nodeOf)
 }
 
 /** Whether this is a global service's slot on a paused node. Rollouts skip such slots. */
@@ -76,7 +76,7 @@ export function leavingTasks({ place, tasks }: RolloutSlot, { nodeOf }: SlotCont
 /**
  * Returns the work that a slot needs, if any:
  * - `update`: it has an outdated task, or several tasks that are meant to run.
- * - `move`: its task must leave its node, or restart to join its overlay networks.
+ * - `move`: its task must leave its node, or restart.
  */
 export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'move' | undefined {
   const { service } = context

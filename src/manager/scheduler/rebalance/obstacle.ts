@@ -32,6 +32,7 @@ export function obstacleOf(
 ): Obstacle | undefined {
   const { Mode } = service.spec
   if (Mode?.Global !== undefined) return never('runs on every node')
+  if (service.isStopped) return never('is stopped')
   if (isJob(service.spec)) return never('is a job')
   const isDone = !tasks.some(isLive) && tasks.some((task) => hasCompleted(task) && mayComplete(task))
   if (isDone || mustComplete(facts.view, service)) return never('ends when its work is done')

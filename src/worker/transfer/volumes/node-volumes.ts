@@ -3,7 +3,7 @@ import type { EngineVolume } from '../../../client/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { inTime, withDeadline } from '../../../env/deadline.js'
-import type { Env } from '../../../env/env.js'
+import { sleep, type Env } from '../../../env/env.js'
 import type { AskDeployerFiles } from '../../../model/access.js'
 import { isBelow, isPlainVolume } from '../../../model/local-volumes.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
@@ -14,10 +14,13 @@ import { handle, handleStream, type CallContext, type Handler } from '../../../w
 import { SimulatedPaths, stagingPath, VolumesAndPaths } from './volumes-and-paths.js'
 import { volumeCalls, type ArgsOf, type NodeVolume } from '../../../wire/calls/volume-calls.js'
 import { hostFiles, simulatedFiles, type VolumeFiles } from './volume-files.js'
+import { stackLabel } from '../../../model/stack.js'
 
 /** Time limit for measuring volumes. A volume list omits the sizes that are not known by then. */
 const measureTimeoutMs = 10_000
 const roomCheckMs = 250
+/** The wait for the agent to delete the containers of removed tasks. */
+const release = { checkMs: 250, patienceMs: 30_000 }
 
 type Copy = ArgsOf<'send'>
 
@@ -26,8 +29,8 @@ const stagingName = ({ moveId, name }: Copy) =>
 const backupName = ({ moveId, name }: Copy) => setAsideName(name, moveId)
 
 /**
- * Handles the leader's RPCs to list and move this node's volumes. The only files it ever deletes are those in staging
- * volumes, the temporary copies made during a move.
+ * Handles the leader's RPCs to list and move this node's volumes. Apart from `remove`, it deletes only the files in
+ * staging volumes, the temporary copies made during a move.
  */
 export class NodeVolumes {
   readonly #env: Env
@@ -87,6 +90,19 @@ export class NodeVolumes {
     })
   }
 
+  /** Deletes a volume with its files, if it exists. @throws the engine's error if a container still has it. */
+  async remove(name: string, signal: AbortSignal): Promise<void> {
+    const untilMs = this.#env.monotonicMs() + release.patienceMs
+    const isHeld = async () =>
+      (await this.#volumes.users()).some(
+        ({ taskId, volumes }) => taskId !== undefined && volumes.includes(name),
+      )
+    while (this.#env.monotonicMs() < untilMs && (await isHeld()))
+      await sleep(this.#env, release.checkMs, signal)
+    signal.throwIfAborted()
+    await this.#volumes.remove(name)
+  }
+
   async #list(dataPaths: readonly string[]): Promise<NodeVolume[]> {
     const [named, users] = await Promise.all([this.#volumes.list(), this.#volumes.users()])
     const setAside = await Promise.all(dataPaths.map((path) => this.#volumes.setAsideFrom(path)))
@@ -96,12 +112,14 @@ export class NodeVolumes {
       this.#files.measure(paths, signal),
     )
     const sizeByPath = new Map(paths.map((path, at) => [path, sizes[at]]))
-    return volumes.map(({ Name, Driver, Mountpoint }) => {
+    return volumes.map(({ Name, Driver, Mountpoint, Labels }) => {
+      const stack = Labels?.[stackLabel]
       const sizeBytes = sizeByPath.get(Mountpoint)?.bytes
       return {
         name: Name,
         driver: Name.startsWith('/') ? 'bind' : Driver,
         ...(sizeBytes !== undefined && { sizeBytes }),
+        ...(stack !== undefined && { stack }),
         containers: users
           .filter((user) => user.taskId === undefined && user.volumes.includes(Name))
           .map(({ name }) => name),

@@ -15,6 +15,7 @@ import type { Dependency } from '../../../../src/model/dependencies.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stack.js'
 import { Harness, type Behaviour } from '../../../sim/orchestrator/harness.js'
+import type { ServiceAction } from '../../../../src/manager/control/interface.js'
 
 /** Returns a service that is named after its image, such as `web:1`. */
 export function service(Image: string, more: ServiceSpec = {}): ServiceSpec {
@@ -88,6 +89,11 @@ export async function openStack(
         .list()
         .flatMap(({ id }) => h.running(id).map(({ spec }) => spec.ContainerSpec?.Image ?? ''))
         .sort(),
+    /** Acts on one service, or on the whole stack. */
+    operate: (action: ServiceAction, id?: string) =>
+      written(
+        id ? control().operateService({ id, action }) : control().operateStack({ name: 'shop', action }),
+      ),
     remove: (id: string) => written(control().removeService({ id })),
     update: (spec: ServiceSpec, rollback: 'none' | 'previous' = 'none') => {
       const { id, version } = named(spec.Name ?? '')

@@ -1,0 +1,110 @@
+// Stops, starts and restarts services. None of this changes a spec, so releases and replicas stay as they are.
+import { waitingText } from '../../../model/dependencies.js'
+import { wrongState } from '../../../model/errors.js'
+import type { Service, Task } from '../../../model/objects.js'
+import { argv, inline } from '../../../model/shell.js'
+import { stackOf } from '../../../model/stack.js'
+import { isLive, isRunning, runsOnlyOnce } from '../../../model/task-predicates.js'
+import { TaskState } from '../../../model/task-state.js'
+import type { Tx } from '../../../store/store.js'
+import { hasDoneItsWork } from '../../orchestrator/completion.js'
+import { planRetry } from '../../orchestrator/index.js'
+import { placeOf } from '../../orchestrator/slot.js'
+import { isPausedNode } from '../../orchestrator/update/slot-update.js'
+import { mustComplete } from '../../policy/completion.js'
+import { withEndedRun } from '../../policy/cron-runs.js'
+import { openDeployment } from '../../policy/deployments.js'
+import type { ControlContext } from '../context.js'
+import type { Control, ServiceAction } from '../interface.js'
+import { findService, findStack } from '../lookup.js'
+import { scheduleJob } from './cron.js'
+import { relatedServices } from '../../orchestrator/dependencies/related.js'
+
+export function operateStack(
+  { store }: ControlContext,
+  { name, action }: Parameters<Control['operateStack']>[0],
+): Promise<void> {
+  return store.update((tx) => actions[action](tx, findStack(tx, name)))
+}
+
+export function operateService(
+  { store }: ControlContext,
+  { id, action }: Parameters<Control['operateService']>[0],
+): Promise<void> {
+  return store.update((tx) => {
+    const service = findService(tx, id)
+    if (action === 'restart' && mustComplete(tx, service)) {
+      const { Name = '' } = service.spec
+      throw wrongState(
+        `service ${Name} is meant to end, so it cannot restart: to run it again, use ${inline(argv('skep run', Name))}`,
+      )
+    }
+    actions[action](tx, [service])
+  })
+}
+
+const actions: Readonly<Record<ServiceAction, (tx: Tx, services: readonly Service[]) => void>> = {
+  stop(tx, services) {
+    const outcome = { result: 'failed', error: 'the job was stopped' } as const
+    for (const { id, cron } of services.filter(({ isStopped }) => !isStopped))
+      tx.update('services', id, {
+        isStopped: true,
+        outage: undefined,
+        cron: cron && withEndedRun(cron, outcome, tx.nowMs),
+      })
+  },
+  start(tx, services) {
+    const all = distinct([
+      ...services,
+      ...relatedServices(tx, services, 'dependencies', (one) => one.required),
+    ])
+    const stopped = all.filter(({ isStopped }) => isStopped)
+    for (const service of stopped) resumeService(tx, service)
+    for (const service of all) retry(tx, service, (task) => !hasDoneItsWork(tx, service, task))
+    startInOrder(tx, stopped)
+  },
+  restart(tx, services) {
+    actions.start(
+      tx,
+      services.filter(({ isStopped }) => isStopped),
+    )
+    const dependents = relatedServices(tx, services, 'dependents', (one) => one.restart)
+    const servers = distinct([...services, ...dependents]).filter(
+      (one) => !one.isStopped && !mustComplete(tx, one),
+    )
+    for (const service of servers) {
+      retry(tx, service, () => true)
+      for (const task of tx.tasks.by('service', service.id).filter(isLive)) restartTask(tx, task)
+    }
+    startInOrder(tx, servers)
+  },
+}
+
+/** Ends a stop. A cron job does not make up for the runs that it has left out. */
+export function resumeService(tx: Tx, service: Service): void {
+  tx.update('services', service.id, { isStopped: undefined, ...scheduleJob(service.spec, tx.nowMs, service) })
+}
+
+/** Starts the slots of a server that are down. Only a deployment runs a failed migration again. */
+function retry(tx: Tx, service: Service, isWanted: (task: Task) => boolean): void {
+  if (mustComplete(tx, service)) return
+  for (const { id } of planRetry(tx, service).filter(isWanted)) tx.update('tasks', id, { retry: true })
+}
+
+function restartTask(tx: Tx, task: Task): void {
+  if (isPausedNode(placeOf(task), { nodeOf: (id) => tx.nodes.get(id) })) return
+  if (isRunning(task) && !runsOnlyOnce(task)) tx.update('tasks', task.id, { mustRestart: true })
+  else if (task.status.state >= TaskState.Starting) tx.update('tasks', task.id, { retry: true })
+}
+
+/** Has services wait for each other. Under a failed deployment, they would wait for a release that never comes. */
+function startInOrder(tx: Tx, services: readonly Service[]): void {
+  const names = new Set(services.map(({ spec }) => spec.Name))
+  for (const service of services) {
+    const waitsFor = waitingText(service.dependsOn?.filter(({ dependsOn }) => names.has(dependsOn)) ?? [])
+    if (waitsFor !== undefined && openDeployment(tx, stackOf(service)) === undefined)
+      tx.update('services', service.id, { waitsFor })
+  }
+}
+
+const distinct = (services: readonly Service[]) => [...new Map(services.map((one) => [one.id, one])).values()]

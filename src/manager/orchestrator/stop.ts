@@ -1,0 +1,46 @@
+import type { Service, Task } from '../../model/objects.js'
+import { fallbackOf, isFallback } from '../../model/releases.js'
+import { isActiveTask, isDead, isLive, runsOnlyOnce } from '../../model/task-predicates.js'
+import { TaskState } from '../../model/task-state.js'
+import { slotKey } from '../../store/index-keys.js'
+import type { Tx, View } from '../../store/store.js'
+import { mayFallBack } from '../policy/admission.js'
+import { blocksSuccessor } from './slot.js'
+import type { PlanStep } from './steps.js'
+import { relatedServices } from './dependencies/related.js'
+
+/** Whether a task of the service runs, or is about to. Nobody can report the end of one on a lost node. */
+export function hasYetToEnd(view: View, { id }: Pick<Service, 'id'>): boolean {
+  return view.tasks
+    .by('service', id)
+    .some((task) => isActiveTask(task) || blocksSuccessor(task, (node) => view.nodes.get(node)))
+}
+
+/** Whether a service must run on, because one that depends on it is still shutting down. */
+export function awaitsDependents(view: View, service: Service): boolean {
+  const dependents = relatedServices(view, [service], 'dependents')
+  // A service that the stack no longer lists can close a cycle.
+  if (dependents.includes(service)) return false
+  return dependents.some((one) => one.isStopped && hasYetToEnd(view, one))
+}
+
+/** Returns the steps that shut the tasks of a stopped service down. They stay as history, with their logs. */
+export function planStop(tasks: readonly Task[]): readonly PlanStep[] {
+  return tasks.filter(needsStop).map(({ id }) => ({ cost: 1, run: (tx) => stop(tx, id) }))
+}
+
+/** A job's finished tasks keep their desired state. */
+const needsStop = (task: Task) => isLive(task) || isActiveTask(task)
+
+function stop(tx: Tx, id: string): void {
+  const task = tx.tasks.get(id)
+  const service = tx.services.get(task?.serviceId)
+  if (task === undefined || !service?.isStopped || !needsStop(task)) return
+  const isNewer = fallbackOf(service) !== undefined && !isFallback(service, task)
+  tx.update('tasks', id, {
+    desiredState: TaskState.Shutdown,
+    // The slot must start again with the release that it has now, whatever its restart policy says.
+    ...(isNewer && !mayFallBack(service, tx.tasks.by('slot', slotKey(task))) && { admitted: true }),
+    ...(runsOnlyOnce(task) && !isDead(task) && { retry: true }),
+  })
+}

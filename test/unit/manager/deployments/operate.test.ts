@@ -1,0 +1,173 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Dependency } from '../../../../src/model/dependencies.js'
+import { isRunning, mayRun } from '../../../../src/model/task-predicates.js'
+import { fails, once, succeeds } from '../orchestrator/shop.js'
+import { openStack, service } from './stack.js'
+
+type Stack = Awaited<ReturnType<typeof openStack>>
+
+const three = { Mode: { Replicated: { Replicas: 3 } } }
+const job = { Mode: { ReplicatedJob: {} } }
+const needs = (
+  serviceName: string,
+  dependsOn: string,
+  condition: Dependency['condition'],
+  restart = false,
+) => ({ serviceName, dependsOn, condition, required: true, restart })
+const tasksOf = ({ h, named }: Stack, name: string) => h.store.view.tasks.by('service', named(name).id)
+const runningIds = (stack: Stack, name: string) =>
+  tasksOf(stack, name)
+    .filter(isRunning)
+    .map(({ id }) => id)
+
+/** Lets a minute pass, and returns the distinct values that `look` has had in a row. */
+async function seen({ h }: Stack, look: () => unknown): Promise<readonly string[]> {
+  const values = [String(look())]
+  const unwatch = h.store.watch(() => void values.push(String(look())))
+  await h.run(60_000)
+  unwatch()
+  return values.filter((value, at) => value !== values[at - 1])
+}
+
+for (const [kind, spec] of Object.entries({
+  replicated: three,
+  global: { Mode: { Global: {} } },
+  'never restarted': once,
+})) {
+  test(`a ${kind} service stops, starts and restarts with its spec and its history`, async (t) => {
+    const stack = await openStack(t)
+    const { h, deploy, operate, running, problems, history, named } = stack
+    for (const image of ['web:1', 'web:2']) assert.equal(await deploy([service(image, spec)]), 'done')
+    const facts = () => [running(), named('web').spec, named('web').previousSpec, history(), problems()]
+    const before = facts()
+    await operate('stop')
+    await h.changeLeader()
+    await h.run(60_000)
+    assert.deepEqual(facts(), before.with(0, []))
+    await operate('start')
+    await h.run(60_000)
+    assert.deepEqual(facts(), before)
+
+    const ids = runningIds(stack, 'web')
+    await operate('start')
+    assert.deepEqual(await seen(stack, () => runningIds(stack, 'web')), [String(ids)])
+    await operate('restart')
+    await h.changeLeader()
+    const counts = await seen(stack, () => runningIds(stack, 'web').length)
+    assert.equal(Math.min(...counts.map(Number)), ids.length - 1)
+    assert.deepEqual([facts(), runningIds(stack, 'web').filter((id) => ids.includes(id))], [before, []])
+  })
+}
+
+test('services stop and start in the order of their dependencies, and a migration does not run again', async (t) => {
+  const stack = await openStack(t, {
+    'migrate:1': succeeds,
+    'db:1': { startMs: 3000 },
+    'web:1': { stopMs: 3000 },
+  })
+  const services = [service('db:1'), service('migrate:1', once), service('web:1')]
+  const order = [needs('migrate', 'db', 'healthy'), needs('web', 'migrate', 'completed')]
+  assert.equal(await stack.deploy(services, order), 'done')
+  const up = () => ['db', 'migrate', 'web'].filter((name) => runningIds(stack, name).length > 0)
+  for (const start of [
+    () => stack.operate('start'),
+    () => stack.operate('start', 'web'),
+    () => stack.operate('restart'),
+    () => stack.begin(services, order),
+  ]) {
+    await stack.operate('stop')
+    assert.deepEqual(await seen(stack, up), ['db,web', 'db', ''])
+    await start()
+    assert.deepEqual(await seen(stack, up), ['', 'db', 'db,web'])
+    assert.deepEqual([stack.problems(), stack.history().length], [[], 1])
+  }
+})
+
+test('a restart takes along the dependents that ask for it, afterwards', async (t) => {
+  const stack = await openStack(t, { 'db:1': { startMs: 3000 } })
+  const names = ['db', 'web', 'other']
+  await stack.deploy(
+    names.map((name) => service(`${name}:1`)),
+    [needs('web', 'db', 'healthy', true), needs('other', 'db', 'healthy')],
+  )
+  const old = names.flatMap((name) => runningIds(stack, name))
+  await stack.operate('restart', 'db')
+  const renewed = () => names.filter((name) => runningIds(stack, name).some((id) => !old.includes(id)))
+  assert.deepEqual(await seen(stack, renewed), ['', 'db', 'db,web'])
+})
+
+test('a failed release is no problem while it is stopped, and a start brings back what ran', async (t) => {
+  const stack = await openStack(t, { 'migrate:1': succeeds, 'migrate:2': fails })
+  const deploy = (n: number) =>
+    stack.deploy([service(`migrate:${n}`, once), service(`web:${n}`)], [needs('web', 'migrate', 'completed')])
+  await deploy(1)
+  assert.match(await deploy(2), /^failed/)
+  await stack.operate('stop')
+  await stack.h.run(60_000)
+  assert.deepEqual(stack.problems(), [])
+  await stack.operate('start')
+  assert.deepEqual(await seen(stack, stack.running), ['', 'web:1'])
+  assert.deepEqual(
+    stack.problems().map(({ kind }) => kind),
+    ['deployment'],
+  )
+})
+
+test('the old release of a stopped service does not run during the next migration', async (t) => {
+  const stack = await openStack(t, { 'migrate:1': succeeds, 'migrate:2': { ...succeeds, endsAfterMs: 9000 } })
+  const release = (n: number) =>
+    [[service(`migrate:${n}`, once), service(`web:${n}`)], [needs('web', 'migrate', 'completed')]] as const
+  await stack.deploy(...release(1))
+  await stack.h.run(60_000)
+  await stack.operate('stop', 'web')
+  await stack.h.run(1000)
+  await stack.begin(...release(2))
+  assert.deepEqual(await seen(stack, stack.running), ['', 'migrate:2', '', 'web:2'])
+})
+
+test('a stop supersedes a running deployment, and an updated slot starts with the new release', async (t) => {
+  const stack = await openStack(t)
+  await stack.deploy([service('web:1')])
+  await stack.begin([service('web:2')])
+  await stack.h.until('the update', () => stack.running().join() === 'web:2')
+  await stack.operate('stop')
+  assert.equal(await stack.verdict(), 'superseded stopped web')
+  await stack.h.run(1000)
+  await stack.operate('start')
+  assert.deepEqual(await seen(stack, stack.running), ['', 'web:2'])
+  assert.deepEqual([stack.problems(), stack.named('web').updateStatus?.state], [[], 'completed'])
+})
+
+test('an interrupted job runs again after its old task has ended, and a finished one does not', async (t) => {
+  const stack = await openStack(t, { 'job:1': { ...succeeds, endsAfterMs: 20_000, stopMs: 3000 } })
+  await stack.begin([service('job:1', { ...job, ...once })])
+  await stack.h.run(1000)
+  for (const counts of [['1', '0', '1', '0'], ['0']]) {
+    await stack.operate('stop')
+    await stack.h.run(500)
+    await stack.operate('start')
+    assert.deepEqual(await seen(stack, () => tasksOf(stack, 'job').filter(mayRun).length), counts)
+  }
+  await assert.rejects(stack.operate('restart', 'job'), /is meant to end/)
+})
+
+test('a stopped cron job leaves its runs out, and does not make up for them', async (t) => {
+  const stack = await openStack(t, { 'report:1': succeeds })
+  await stack.deploy([service('report:1', { ...job, Labels: { 'skep.cron': '0 * * * *' } })])
+  await stack.operate('stop')
+  await stack.h.run(2.5 * 3600_000)
+  await stack.operate('start')
+  await stack.h.run(1000)
+  assert.deepEqual([tasksOf(stack, 'report'), stack.problems()], [[], []])
+  await stack.h.run(3600_000)
+  assert.equal(tasksOf(stack, 'report').length, 1)
+})
+
+test("an update through Docker's API starts a stopped service", async (t) => {
+  const { h, deploy, operate, update, running } = await openStack(t)
+  await deploy([service('web:1')])
+  await operate('stop')
+  await update(service('web:1', three))
+  await h.until('three replicas', () => running().length === 3)
+})
