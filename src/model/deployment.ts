@@ -1,6 +1,14 @@
 /** A deployment is `superseded` if another one, or a change of one of its services, came before its verdict. */
 export const deploymentStates = ['running', 'done', 'failed', 'superseded'] as const
 
+/** What a client that waits is told. Unlike the stored state, it also counts certificates and open problems. */
+export const outcomes = ['running', 'converged', 'troubled', 'failed'] as const
+
+/** Translates a verdict, before anything else is counted. */
+export function outcomeOf(state: Attempt['state']): (typeof outcomes)[number] {
+  return ({ running: 'running', done: 'converged', failed: 'failed', superseded: 'failed' } as const)[state]
+}
+
 /** Why a deployment is not done. `routes/schema/deployments.ts` describes each kind. */
 export const causeKinds = [
   'paused',

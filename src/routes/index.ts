@@ -37,6 +37,8 @@ import { volumeRoutes } from './volumes.js'
 import { watchRoute } from './watch/index.js'
 import { archiveType } from './schema/operation.js'
 import { serve } from './serve.js'
+import { progressRoutes } from './progress/index.js'
+import { stackRemovalRoute } from './stack-removal.js'
 
 /** Bodies of this size or more take milliseconds to decode, so we yield to the event loop before handling them. */
 const longBodyBytes = 64 * 1024
@@ -101,6 +103,8 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   placementRoutes(app, context)
   localVolumeRoutes(app, context)
   stackRoutes(app, context)
+  stackRemovalRoute(app, context)
+  progressRoutes(app, context)
   statusRoutes(app, context)
   userRoutes(app, context)
   keyRoutes(app, context)

@@ -3,8 +3,7 @@ import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import { isHostCaller } from '../model/access.js'
 import type { StackChange, StackSpec } from '../manager/control/interface.js'
-import { stackHistory } from '../manager/control/stack-history.js'
-import { isAttempted, rollbackTarget } from '../manager/policy/deployments.js'
+import { stackHistory, type StackState } from '../manager/control/stack-history.js'
 import type { Env } from '../env/env.js'
 import { inSlices } from '../env/turns.js'
 import { dependencyConditions, type Dependency } from '../model/dependencies.js'
@@ -27,7 +26,6 @@ import { sendEncoded, sendJson } from './http/response.js'
 import { lines } from './http/query.js'
 import { takenNames } from './networks/create.js'
 import { isNetworkPlugin } from './networks/plugins.js'
-import { inspectDeployment } from './schema/deployments.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { streamLogs } from './services/logs.js'
 import { specChanges } from './services/spec-changes.js'
@@ -36,22 +34,38 @@ import { reachWarning } from './networks/reach.js'
 import { printable } from '../model/printable.js'
 import { argv, inline } from '../model/shell.js'
 import { serve, type RequestOf } from './serve.js'
+import { stackNotFound } from '../manager/control/lookup.js'
+import { awaitDeployment } from './progress/index.js'
+import { writeOnce } from './repeats.js'
 
 const LoginsSchema = Type.Record(Type.String(), Type.Object({}))
 const loginsShape = new Shape(LoginsSchema)
 
 const longestAuthor = 100
+const longestMessage = 200
 
-type StackRequest = RequestOf<typeof operations.plan | typeof operations.deploy>
+type DeployRequest = RequestOf<typeof operations.deploy | typeof operations.rollback>
+type StackRequest = Pick<DeployRequest, 'access' | 'params'>
+
+/** What a request asks to deploy. */
+interface StackDraft {
+  readonly stack: StackSpec
+  readonly prune: boolean
+  readonly leaveData: readonly string[]
+  readonly warnings?: readonly string[]
+  /** Applies if the request has none. */
+  readonly message?: string | undefined
+}
+type Drafter = (view: View) => StackDraft | Promise<StackDraft>
 
 /** Skep's own routes that deploy a stack as a whole. */
 export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
-  const { env, closing } = context
+  const { env } = context
 
   serve(app, operations.history, async ({ access, params }, reply) => {
     const { view } = await access.manager()
     const history = stackHistory(view, params.id)
-    if (history.length === 0) throw new SwarmError('NotFound', `stack ${params.id} not found`)
+    if (history.length === 0) throw stackNotFound(params.id)
     // Each deployment may have a megabyte of specs to compare and to encode.
     const deployments: string[] = []
     await inSlices(access.allowance?.time ?? env, history.entries(), ([at, state]) => {
@@ -64,18 +78,12 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         current: at === history.length - 1,
         setAt: formatTime(state.setAtMs),
         ...(state.author !== undefined && { author: state.author }),
+        ...(state.message !== undefined && { message: state.message }),
         ...(state.attempt && { state: state.attempt.state }),
         ...(state.attempt?.cause && { cause: state.attempt.cause }),
         ...(twin && access.role !== 'view' && { returnsTo: twin.number }),
         changes: serviceChanges(history[at - 1]?.services ?? [], state.services).map(described),
-        stack: {
-          networks: state.networks,
-          configs: [],
-          secrets: [],
-          services: state.services,
-          dependencies: state.dependencies,
-          composeServices: state.composeServices ?? [],
-        },
+        stack: specsOf(state),
       }
       deployments.unshift(stringifyExact(deployment))
     })
@@ -85,27 +93,10 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     )
   })
 
-  serve(app, inspectDeployment, async ({ access, params }, reply) => {
-    const { view } = await access.manager()
-    const found = view.deployments.get(params.id)
-    if (!isAttempted(found)) throw new SwarmError('NotFound', `deployment ${params.id} not found`)
-    const { state, cause, isRepaired = false, pruned } = found.attempt
-    return sendJson(reply, {
-      deploymentId: found.id,
-      stackName: found.stack,
-      deployment: found.number,
-      state,
-      cause,
-      isRepaired,
-      rollbackTo: rollbackTarget(view, found)?.number,
-      pruned: pruned.map(({ kind, name, obstacle }) => ({ kind, name, obstacle })),
-    })
-  })
-
   serve(app, operations.logs, (request, reply) =>
     streamLogs(context, request, reply, (view) => {
       const stack = view.services.by('stack', request.params.id)
-      if (stack.length === 0) throw new SwarmError('NotFound', `stack ${request.params.id} not found`)
+      if (stack.length === 0) throw stackNotFound(request.params.id)
       return { stack }
     }),
   )
@@ -116,50 +107,104 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     return sendJson(reply, { services: servicesWithData(view) })
   })
 
-  serve(app, operations.plan, async (request, reply) => {
-    const { access, body } = request
-    const manager = await access.manager()
-    const { control, view, wholeView } = manager
-    const { basis, deploymentId, changes } = await control.deployStack({
-      ...(await deploymentOf(context, request, manager)),
-      dryRun: true,
-    })
-    const unplaced = access.withoutOthers(await findUnplaced(env, access, wholeView, changes, closing), body)
-    const notes = await checkData(env, request, view)
-    const { volumeNotes } = await import('../manager/data/plan-notes.js')
-    return sendJson(reply, {
-      basis,
-      deploymentId,
-      changes: changes.map(described),
-      volumeNotes: [...volumeNotes(view, body.services ?? [], homesIn(body)), ...notes],
-      unplaced,
-      warnings: [reachWarning(view) ?? []].flat(),
-    })
+  const sent = ({
+    body,
+    query,
+  }: RequestOf<typeof operations.plan | typeof operations.deploy>): StackDraft => ({
+    stack: completed(body),
+    prune: query.prune,
+    leaveData: lines(query.leaveData),
   })
-
-  serve(app, operations.deploy, async (request, reply) => {
-    const { access, query } = request
-    const { basis = '', author = '' } = query
-    const { name } = access.caller
-    const manager = await access.manager()
-    const args = await deploymentOf(context, request, manager)
-    await checkData(env, request, manager.view)
-    const { deploymentId, changes } = await manager.control.deployStack({
-      ...args,
-      dryRun: false,
-      registryAuths: registryAuths(request.headers['x-registry-config']),
-      ...(basis !== '' && { basis }),
-      // Strip control characters, because other users see the author in their terminals.
-      author: printable(isHostCaller(name) ? author : name).slice(0, longestAuthor),
-    })
-    return sendJson(reply, { deploymentId, changes: changes.map(described) })
-  })
+  serve(app, operations.plan, async (request, reply) =>
+    sendJson(reply, await plan(context, request, () => sent(request))),
+  )
+  serve(app, operations.deploy, async (request, reply) =>
+    sendJson(reply, await deploy(context, request, () => sent(request))),
+  )
+  serve(app, operations.planRollback, async (request, reply) =>
+    sendJson(reply, await plan(context, request, (view) => earlierStack(view, request))),
+  )
+  serve(app, operations.rollback, async (request, reply) =>
+    sendJson(reply, await deploy(context, request, (view) => earlierStack(view, request))),
+  )
 }
 
-async function checkData(env: Env, { access, body }: StackRequest, view: View) {
+async function plan(context: RouteContext, request: StackRequest, draftOf: Drafter) {
+  const { env, closing } = context
+  const { access } = request
+  const manager = await access.manager()
+  const { control, view, wholeView } = manager
+  const draft = await draftOf(view)
+  const { stack, warnings = [] } = draft
+  const args = await deploymentOf(context, request, manager, draft)
+  const { basis, deploymentId, changes } = await control.deployStack({ ...args, dryRun: true })
+  const unplaced = access.withoutOthers(await findUnplaced(env, access, wholeView, changes, closing), stack)
+  const notes = await checkData(env, access, view, stack)
+  const { volumeNotes } = await import('../manager/data/plan-notes.js')
+  return {
+    basis,
+    deploymentId,
+    changes: changes.map(described),
+    volumeNotes: [...volumeNotes(view, stack.services, stack.homes ?? []), ...notes],
+    unplaced,
+    warnings: [...warnings, reachWarning(view) ?? []].flat(),
+  }
+}
+
+async function deploy(context: RouteContext, request: DeployRequest, draftOf: Drafter) {
+  const { access, query, headers } = request
+  const { basis = '', author = '' } = query
+  const { name } = access.caller
+  const { result, earlier } = await writeOnce(request, async (manager, key) => {
+    const draft = await draftOf(manager.view)
+    const args = await deploymentOf(context, request, manager, draft)
+    await checkData(context.env, access, manager.view, draft.stack)
+    const stored = await manager.control.deployStack({
+      ...args,
+      ...key,
+      dryRun: false,
+      registryAuths: registryAuths(headers['x-registry-config']),
+      ...(basis !== '' && { basis }),
+      // Strip control characters, because other users see these texts in their terminals.
+      author: printable(isHostCaller(name) ? author : name).slice(0, longestAuthor),
+      message: printable(query.message ?? draft.message ?? '', ' ').slice(0, longestMessage),
+    })
+    return { ...stored, warnings: draft.warnings }
+  })
+  const { changes = [], warnings = [] } = result ?? {}
+  const deployment = await awaitDeployment(context, request, (result ?? earlier)?.deploymentId ?? '')
+  return { ...deployment, changes: changes.map(described), warnings: [...warnings, ...deployment.warnings] }
+}
+
+/** @throws {SwarmError} NotFound if the history lacks the stack or the deployment. */
+function earlierStack(
+  view: View,
+  { params: { id: name }, query }: RequestOf<typeof operations.planRollback | typeof operations.rollback>,
+): StackDraft {
+  const history = stackHistory(view, name)
+  if (history.length === 0) throw stackNotFound(name)
+  const found = history.find(({ number }) => number === query.deployment)
+  if (found === undefined) {
+    const known = history
+      .map(({ number }) => number)
+      .reverse()
+      .join(', ')
+    throw new SwarmError('NotFound', `stack ${name} has no deployment ${query.deployment}: it has ${known}`, {
+      details: { kind: 'stack', name, parameter: 'deployment' },
+    })
+  }
+  return { stack: specsOf(found), prune: true, leaveData: lines(query.leaveData), message: found.message }
+}
+
+/** The services name the versions of their configs and secrets, which still exist. */
+function specsOf({ networks, services, dependencies, composeServices = [] }: StackState): StackSpec {
+  return { networks, configs: [], secrets: [], services, dependencies, composeServices }
+}
+
+async function checkData(env: Env, access: RequestAccess, view: View, { services, homes = [] }: StackSpec) {
   const { checkStackData } = await import('../manager/data/check-stack.js')
   await access.turn()
-  return checkStackData(view, body.services ?? [], homesIn(body), inspectorOf(env, access))
+  return checkStackData(view, services, homes, inspectorOf(env, access))
 }
 
 function homesIn({ homes = [] }: StackBody): readonly DataHome[] {
@@ -203,17 +248,17 @@ function toDependency({
 /** Returns the arguments of `deployStack`. A deployer's stack must pass its checks before any node is asked about it. */
 async function deploymentOf(
   context: RouteContext,
-  { access, params, query, body }: StackRequest,
+  { access, params }: StackRequest,
   { control, view, wholeView }: CallerManager,
+  { stack, prune, leaveData }: StackDraft,
 ) {
-  const { prune } = query
-  const args = { name: params.id, stack: completed(body), prune, leaveData: lines(query.leaveData) }
+  const args = { name: params.id, stack, prune, leaveData }
   if (access.restriction !== undefined) {
     checkServices(args.stack.services)
     await control.deployStack({ ...args, dryRun: true })
   }
   await checkPortsAreFree(context.env, access, wholeView, args.name, args.stack.services)
-  return { ...args, networkPlugins: await checkNewNetworks(context, view, body.networks ?? []) }
+  return { ...args, networkPlugins: await checkNewNetworks(context, view, stack.networks) }
 }
 
 /** Returns the services that were created, updated or removed between two deployments of a stack. */

@@ -33,6 +33,7 @@ import { statusOperations as operations } from './schema/status.js'
 import { cronStateOf } from './services/cron.js'
 import { revisionEntries } from './services/revision-entries.js'
 import { serve } from './serve.js'
+import { outcomeOf } from '../model/deployment.js'
 
 /** Workers never load this code. */
 const loadProblems = () => import('../manager/problems/index.js')
@@ -45,46 +46,13 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     const { name = '' } = query
     const versions = nodeVersions(view)
     const facts = problemFacts(env, manager, hasLeader)
-    const { nowMs } = facts
     const services = selectServices(view, name)
     const { findProblems } = await loadProblems()
     const found = findProblems(facts, name === '' ? undefined : scopeOf(view, name, services))
     const portProblem = name === '' ? backend.userPortProblem?.() : undefined
     const ofPort = portProblem === undefined ? [] : [{ text: portProblem, services: [] }]
     const problems = { ...found, warnings: [...ofPort, ...found.warnings] }
-    const describeFully = (service: Service) => {
-      const state = serviceState(view, service, nowMs)
-      // Compute stability only if the request names a service or stack: it is too slow for a whole swarm.
-      const stability = name !== '' && {
-        stability: stabilityOf(view, service, state, nowMs),
-        outcome: outcomeOf(view, service, nowMs),
-      }
-      const dataMounts = name === '' ? [] : dataTargets(service.spec)
-      const cron = cronStateOf(service, env.nowMs())
-      const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
-      return {
-        ...describe(view, service, shownState(service, state)),
-        ...stability,
-        ...((name !== '' || state.state === 'failing') && describeFirstFailure(view, service)),
-        ...(dataMounts.length > 0 && { dataMounts }),
-        ...(cron && { cron }),
-        ...(sites.length > 0 && { sites }),
-      }
-    }
-    const states = services
-      .map((service): ReturnType<typeof describeFully> => {
-        try {
-          return describeFully(service)
-        } catch (err) {
-          env.log.error({ service: service.id, err }, 'could not describe a service in the status')
-          return {
-            ...identify(view, service),
-            ...unknownState,
-            ...(name !== '' && { stability: 'given-up' }),
-          }
-        }
-      })
-      .sort(worstFirst)
+    const states = describeServices(env, facts, services, name !== '')
     const managers = countManagers(manager)
     const downNodes = nodesIn(view, 'down')
     const disconnectedNodes = nodesIn(view, 'disconnected')
@@ -123,6 +91,49 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
   })
 }
 
+/** Describes services, the worst first. @param isNamed whether the request names a service or a stack. */
+export function describeServices(
+  env: Env,
+  facts: ProblemFacts,
+  services: readonly Service[],
+  isNamed: boolean,
+) {
+  const { view, nowMs } = facts
+  const describeFully = (service: Service) => {
+    const state = serviceState(view, service, nowMs)
+    // Compute stability only if the request names a service or stack: it is too slow for a whole swarm.
+    const stability = isNamed && {
+      stability: stabilityOf(view, service, state, nowMs),
+      outcome: outcomeOf(judgeService(view, service, nowMs).state),
+    }
+    const dataMounts = isNamed ? dataTargets(service.spec) : []
+    const cron = cronStateOf(service, env.nowMs())
+    const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
+    return {
+      ...describe(view, service, shownState(service, state)),
+      ...stability,
+      ...((isNamed || state.state === 'failing') && describeFirstFailure(view, service)),
+      ...(dataMounts.length > 0 && { dataMounts }),
+      ...(cron && { cron }),
+      ...(sites.length > 0 && { sites }),
+    }
+  }
+  return services
+    .map((service): ReturnType<typeof describeFully> => {
+      try {
+        return describeFully(service)
+      } catch (err) {
+        env.log.error({ service: service.id, err }, 'could not describe a service in the status')
+        return {
+          ...identify(view, service),
+          ...unknownState,
+          ...(isNamed && { stability: 'given-up' }),
+        }
+      }
+    })
+    .sort(worstFirst)
+}
+
 export function problemFacts(
   env: Env,
   manager: ManagerReader & Pick<ProblemFacts, 'wholeView'>,
@@ -141,7 +152,7 @@ export function problemFacts(
 }
 
 /** A stack's scope includes its removed services, because they may have left data behind. */
-function scopeOf(view: View, name: string, services: readonly Service[]): ProblemScope {
+export function scopeOf(view: View, name: string, services: readonly Service[]): ProblemScope {
   const names = new Set(services.map(({ spec }) => spec.Name))
   const isStack = services.some((service) => stackOf(service) === name)
   const wasInStack = (other: string) =>
@@ -208,11 +219,6 @@ function describe(view: View, service: Service, state: ServiceState) {
       },
     }),
   }
-}
-
-function outcomeOf(view: View, service: Service, nowMs: number) {
-  const verdict = judgeService(view, service, nowMs)
-  return 'cause' in verdict ? verdict : { state: verdict.state }
 }
 
 function describeFirstFailure(view: View, service: Service) {

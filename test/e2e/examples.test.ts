@@ -23,7 +23,9 @@ const session = words(`
   TaskList TaskInspect TaskLogs TaskExplain NodeDrainPlan Usage Prune ServiceUpdate ServiceList ServiceInspect
   ServiceLogs ServiceHistory SwarmStatus SwarmWatch Doctor ServiceRollback Rebalance SystemEvents ServiceDelete
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
-  NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy DeploymentInspect StackHistory StackLogs SwarmBackup SwarmRecover
+  NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy DeploymentInspect StackHistory StackLogs
+  DeploymentWatch StackRollbackPlan StackRollback StackList StackInspect ServiceProgress
+  ServiceStop ServiceStart ServiceRestart StackStop StackStart StackRestart StackDelete SwarmBackup SwarmRecover
   SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeUse NodeVolumeForget
   ServiceRun ServiceProbe Traffic PathCompare PathFind ImageStore ServiceDataList
   UserWhoami UserCreate UserList GrantUpdate GrantList ImageUpload AuditList UserDelete KeyRotate KeyList

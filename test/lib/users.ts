@@ -45,17 +45,22 @@ export async function openAs(
   method: string,
   path: string,
   body?: unknown,
+  more: Readonly<Record<string, string>> = {},
 ): Promise<IncomingMessage> {
-  const headers = body === undefined ? {} : { 'Content-Type': 'application/json' }
+  const headers = body === undefined ? more : { ...more, 'Content-Type': 'application/json' }
   const outgoing = httpsRequest({ ...to, ...tls, servername: 'localhost', method, path, headers })
   outgoing.on('error', () => undefined).end(body === undefined ? undefined : JSON.stringify(body))
   const [response] = (await once(outgoing, 'response')) as [IncomingMessage]
   return response
 }
 
-export function callAs(tls: Partial<UserTls>, to: Endpoint): ApiCall {
+export function callAs(
+  tls: Partial<UserTls>,
+  to: Endpoint,
+  headers?: Readonly<Record<string, string>>,
+): ApiCall {
   return async (method, path, body) => {
-    const response = await openAs(tls, to, method, path, body)
+    const response = await openAs(tls, to, method, path, body, headers)
     return { status: response.statusCode ?? 0, text: await text(response) }
   }
 }

@@ -5,17 +5,13 @@ import { user } from '../api/user.js'
 import { callerText } from '../model/users.js'
 import type { Action } from '../parts/dialog.js'
 
-/** Makes the calls of `skep history --rollback`. The daemon refuses the second if the stack has changed since the first. */
-export function rollBackStack(name: string, { deployment, state, stack }: Deployment): Action {
+/** The daemon refuses the rollback if the stack has changed since its preview. */
+export function rollBackStack(name: string, { deployment, state }: Deployment): Action {
   return {
     title: `Roll ${name} back to deployment ${deployment}`,
     verb: 'Roll back',
     preview: async () => {
-      const plan = await call('POST /skep/v1/stacks/{id}/plan', {
-        id: name,
-        query: { prune: true },
-        json: stack,
-      })
+      const plan = await call('POST /skep/v1/stacks/{id}/rollback/plan', { id: name, query: { deployment } })
       const objects = plan.changes.filter(({ action }) => action !== 'keep')
       if (objects.every(({ action }) => action === 'leave'))
         return { refusal: `${name} already runs as in this deployment.` }
@@ -32,12 +28,8 @@ export function rollBackStack(name: string, { deployment, state, stack }: Deploy
     },
     command: () => argv('skep history', name, { '--rollback': String(deployment) }),
     run: (_, { basis = '' }) => {
-      const query = {
-        prune: true,
-        basis,
-        author: `${callerText(user.name)} (dashboard)`,
-      }
-      return call('POST /skep/v1/stacks/{id}', { id: name, query, json: stack })
+      const query = { deployment, basis, author: `${callerText(user.name)} (dashboard)` }
+      return call('POST /skep/v1/stacks/{id}/rollback', { id: name, query })
     },
     done: `${name} goes back to deployment ${deployment}.`,
   }

@@ -100,7 +100,7 @@ interface EntryProps {
 const marks = { running: 'busy', failed: 'fail', superseded: 'off' } as const
 
 function Entry({ stack, of, isOldest }: EntryProps) {
-  const { deployment, current, state, cause, returnsTo, setAt, author, changes } = of
+  const { deployment, current, state, cause, returnsTo, setAt, author, message, changes } = of
   // Once the deployment before it is forgotten, all services of the oldest one look new.
   const known = isOldest && deployment > 1 ? [] : changes.filter((one) => !isBookkeeping(one.changes))
   return (
@@ -115,6 +115,7 @@ function Entry({ stack, of, isOldest }: EntryProps) {
           </ActionButton>
         )}
       </div>
+      {message && <div>{message}</div>}
       <small>
         <Ago time={setAt} />
         {author === undefined ? (

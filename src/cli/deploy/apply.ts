@@ -1,15 +1,15 @@
+import { randomUUID } from 'node:crypto'
 import { hostname, userInfo } from 'node:os'
 import { setTimeout as wait } from 'node:timers/promises'
-import type { DeployPlan } from '../../routes/schema/types.js'
+import type { DeployPlan, StackHistory } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
 import type { Stack } from '../../compose/stack/stack.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { errorText } from '../../model/errors.js'
-import { argv, inline } from '../../model/shell.js'
 import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 import type { ShippedPaths } from '../change-text.js'
 import { follow } from './follow.js'
-import { DeployTimeout, isInterruption, OutOfTime } from './timeout.js'
+import { DeployTimeout, isInterruption, OutOfTime, readTimeoutMs } from './timeout.js'
 import { registryHeaders } from './registry-headers.js'
 import { sideEffects, tasksOfStack } from './side-effects.js'
 import { startedTaskIds } from './log-tail.js'
@@ -56,6 +56,59 @@ const exitCodes = { converged: 0, failed: 2, late: 3, troubled: 4, changes: 10 }
 const responseTimeoutMs = 120_000
 const clock = { nowMs: () => performance.now(), sleep: (ms: number) => wait(ms) }
 
+type Stored = Pick<DeployPlan, 'deploymentId'>
+
+/** The requests that plan and begin one deployment. */
+interface StackCalls {
+  readonly services: Stack['services']
+  readonly plan: () => Promise<DeployPlan>
+  readonly apply: (
+    query: { readonly basis: string; readonly author: string },
+    headers: Readonly<Record<string, string>>,
+  ) => Promise<Stored>
+}
+
+export function specCalls(
+  api: DaemonClient,
+  id: string,
+  json: Omit<Stack, 'unused'>,
+  { prune, leaveData = [] }: Pick<ApplyOptions, 'prune' | 'leaveData'>,
+  message: string | undefined,
+): StackCalls {
+  const query = stackQuery(prune, leaveData)
+  const request = () => ({ id, query, json, signal: AbortSignal.timeout(responseTimeoutMs) })
+  return {
+    services: json.services,
+    plan: () => call(api, 'POST /skep/v1/stacks/{id}/plan', request()),
+    apply: (more, headers) =>
+      call(api, 'POST /skep/v1/stacks/{id}', {
+        ...request(),
+        query: { ...query, ...more, message },
+        headers,
+      }),
+  }
+}
+
+export function rollbackCalls(
+  api: DaemonClient,
+  { stackName: id, deployments }: StackHistory,
+  deployment: number,
+  leaveData: readonly string[] = [],
+): StackCalls {
+  const query = { deployment, leaveData: leaveData.join('\n') }
+  const request = () => ({ id, query, signal: AbortSignal.timeout(responseTimeoutMs) })
+  return {
+    services: deployments.find((one) => one.deployment === deployment)?.stack.services ?? [],
+    plan: () => call(api, 'POST /skep/v1/stacks/{id}/rollback/plan', request()),
+    apply: (more, headers) =>
+      call(api, 'POST /skep/v1/stacks/{id}/rollback', {
+        ...request(),
+        query: { ...query, ...more },
+        headers,
+      }),
+  }
+}
+
 /**
  * Prints the plan of a deployment, applies it, and waits until all services have converged.
  * @returns the exit code.
@@ -63,16 +116,13 @@ const clock = { nowMs: () => performance.now(), sleep: (ms: number) => wait(ms) 
 export async function applyStack(
   api: DaemonClient,
   name: string,
-  stack: Omit<Stack, 'unused'>,
-  options: ApplyOptions,
+  calls: StackCalls,
+  options: Omit<ApplyOptions, 'prune'>,
 ): Promise<number> {
   const timeoutMs = parseDurationMs(options.timeout)
 
-  const { notes = [], warnings = [], shipped, withheld = [], leaveData = [] } = options
-  const query = stackQuery(options.prune, leaveData)
-  const request = () => ({ id: name, query, json: stack, signal: AbortSignal.timeout(responseTimeoutMs) })
-  const makePlan = () => call(api, 'POST /skep/v1/stacks/{id}/plan', request())
-  const response = await makePlan()
+  const { notes = [], warnings = [], shipped, withheld = [] } = options
+  const response = await calls.plan()
   const plan = {
     ...response,
     volumeNotes: [...newNotes(notes, response.changes), ...response.volumeNotes],
@@ -85,27 +135,20 @@ export async function applyStack(
   )
   if (options.dryRun) return hasChanges(plan) ? exitCodes.changes : 0
 
-  const headers = options.withRegistryAuth ? await registryHeaders(stack.services) : {}
-  const author = `${userName()}@${hostname()}`
-  const apply = (basis: string) =>
-    call(api, 'POST /skep/v1/stacks/{id}', { ...request(), query: { ...query, basis, author }, headers })
+  const headers = {
+    ...(options.withRegistryAuth && (await registryHeaders(calls.services))),
+    'Idempotency-Key': randomUUID(),
+  }
+  const apply = () => calls.apply({ basis: plan.basis, author: `${userName()}@${hostname()}` }, headers)
   const timeout = new DeployTimeout(clock, timeoutMs)
   const tasks = await timeout.ask(() => tasksOfStack(api, name))
   const isWithholding = withheld.some(({ needsChoice }) => needsChoice)
   let stored: Stored | undefined
   try {
-    stored = await commit({ plan: makePlan, apply }, plan, timeout)
-    if (stored === undefined) {
-      console.error(
-        `stack ${name} has changed, but is not as planned; ${inline(argv('skep history', name))} shows what happened`,
-      )
-      return exitCodes.failed
-    }
+    stored = await commit({ plan: calls.plan, apply }, plan, timeout)
+    if (options.detach) return isWithholding ? exitCodes.troubled : 0
     const { deploymentId } = stored
-    const isEmpty = deploymentId === undefined && stack.services.length === 0
-    if (options.detach || isEmpty) return isWithholding ? exitCodes.troubled : 0
-    if (deploymentId === undefined) throw new Error('the daemon has named no deployment')
-    const services = stack.services.map(({ Name = '' }) => Name)
+    const services = calls.services.map(({ Name = '' }) => Name)
     const outcome = await follow(
       api,
       { name, deploymentId, services, formerTasks: startedTaskIds(tasks) },
@@ -140,7 +183,9 @@ export async function followService(
   { timeout, format }: Pick<ApplyOptions, 'timeout' | 'format'>,
 ): Promise<number> {
   const deadline = new DeployTimeout(clock, parseDurationMs(timeout))
-  const { services } = await deadline.ask(() => call(api, 'GET /skep/v1/status', { query: { name: id } }))
+  const { services } = await deadline.ask(() =>
+    call(api, 'GET /skep/v1/services/{id}', { id, signal: AbortSignal.timeout(readTimeoutMs) }),
+  )
   const name = services[0]?.serviceName ?? id
   const output = format === 'json' ? process.stderr : process.stdout
   return exitCodes[await follow(api, { name, services: [name] }, deadline, output)]
@@ -155,36 +200,24 @@ function userName(): string {
   }
 }
 
-type Stored = Pick<DeployPlan, 'deploymentId'>
-
-interface StackCalls {
-  readonly plan: () => Promise<DeployPlan>
-  readonly apply: (basis: string) => Promise<Stored>
-}
-
 /**
- * Applies a deployment plan. If the response is lost, requests a new plan to find out whether the stack was stored.
- * @returns the deployment, or undefined if the stack now matches neither its previous state nor the plan.
- * @throws {OutOfTime} if the outcome is still unknown at the timeout. After any other error, nothing has changed.
+ * Applies a plan, and repeats the request if its response is lost. Its key makes that safe.
+ * @throws {OutOfTime} if it stays unknown whether the stack was stored. After any other error, nothing has changed.
  */
 export async function commit(
-  calls: StackCalls,
-  plan: DeployPlan,
+  calls: Pick<StackCalls, 'plan'> & { readonly apply: () => Promise<Stored> },
+  { basis }: Pick<DeployPlan, 'basis'>,
   timeout: DeployTimeout,
-): Promise<Stored | undefined> {
+): Promise<Stored> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await calls.apply(plan.basis)
+      return await calls.apply()
     } catch (error) {
-      // If the first attempt is rejected, nothing has changed. A rejected retry does not prove that, because an earlier
-      // attempt may have been applied in the meantime.
-      if (attempt === 1 && !isInterruption(error)) throw error
+      if (!isInterruption(error)) throw error
       console.error(`! ${errorText(error)}; checking whether the stack was stored`)
       const now = await timeout.ask(calls.plan).catch(undefinedIfRefused)
-      if (now === undefined) return undefined
-      const changes = now.changes.filter(({ isDeferred }) => !isDeferred)
-      if (now.basis !== plan.basis) return hasChanges({ ...now, changes }) ? undefined : now
-      if (attempt === attempts) throw error
+      if (attempt === attempts)
+        throw now?.basis === basis ? error : new OutOfTime(errorText(error), { cause: error })
     }
   }
 }

@@ -1,6 +1,5 @@
 import { Command } from 'commander'
 import { isOn, locateProject } from '../compose/locate.js'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { loadProject } from '../compose/project.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
@@ -14,7 +13,7 @@ import { meaningsIn } from '../names/meanings.js'
 import { deploy } from './deploy.js'
 import { withPosition } from './refusals.js'
 import { refuseServiceAsStack } from './stack-name.js'
-import { awaitDaemon } from './timeout.js'
+import { awaitDaemon, PatientClient } from './timeout.js'
 
 export const deployCommand = new Command('deploy')
   .summary('Deploy a Compose file, and wait until it runs')
@@ -59,7 +58,7 @@ failed or was rolled back, with 3 if time ran out, and with 4 if the stack runs 
     const leaveData = (values.leaveData ?? []).map((mount) =>
       mount.replace(/^[^:]+/, (key) => (Object.hasOwn(services, key) ? serviceNameOf(stack, key) : key)),
     )
-    const api = new DaemonClient(values.host)
+    const api = new PatientClient(values.host)
     const here = name !== undefined && Object.hasOwn(services, name) && !values.composeFile && projectHere()
     if (here) {
       await awaitDaemon(api, parseDurationMs(values.timeout))

@@ -1,12 +1,13 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { parseDurationMs } from '../../model/duration.js'
 import type { Project } from '../../compose/project.js'
-import { applyStack } from './apply.js'
+import { applyStack, specCalls } from './apply.js'
 import { readContext, type DeployOptions } from './context.js'
 import { draftedStack, edited, firstDraft, type DeployStep } from './draft.js'
 import * as images from './image-steps.js'
 import * as stack from './stack-steps.js'
 import { awaitDaemon } from './timeout.js'
+import { gitMessage } from './git-message.js'
 
 /** The steps that prepare a stack. None changes a service. DESIGN.md gives the reasons for their order. */
 const steps: readonly DeployStep[] = [
@@ -40,10 +41,10 @@ export async function deploy(api: DaemonClient, project: Project, options: Deplo
   try {
     let draft = firstDraft(context)
     for (const step of steps) draft = edited(draft, (await step(draft, context)) ?? {})
-    const code = await applyStack(api, project.model.name, draftedStack(draft, context), {
-      ...options,
-      ...draft,
-    })
+    const { name } = project.model
+    const all = { ...options, ...draft }
+    const calls = specCalls(api, name, draftedStack(draft, context), all, await gitMessage(project.directory))
+    const code = await applyStack(api, name, calls, all)
     isDeployed = !options.dryRun
     return code
   } finally {

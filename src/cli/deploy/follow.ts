@@ -1,19 +1,18 @@
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import { argv, inline } from '../../model/shell.js'
-import { slowStartMs } from '../../model/sites.js'
-import type { DeploymentResponse, SwarmState } from '../../routes/schema/types.js'
+import type { DeploymentResponse } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
 import type { Output } from '../output.js'
 import { sitesIn } from '../status/site-table.js'
 import { problemLines, warningLine } from '../status/text.js'
 import { listTasks, logTail } from './log-tail.js'
 import { readTimeoutMs, type DeployTimeout } from './timeout.js'
-import { awaitsCertificate, progressLines } from './progress.js'
+import { progressLines } from './progress.js'
 import { ProgressView } from './progress-view.js'
+import type { ProgressReport } from '../../routes/schema/progress.js'
 
 type Api = Pick<DaemonClient, 'json' | 'open'>
-type Status = Pick<SwarmState, 'services' | 'problems' | 'warnings'>
-type Verdict = Pick<DeploymentResponse, 'state'> & Partial<DeploymentResponse>
+type Report = ProgressReport & Partial<DeploymentResponse>
 
 export interface Followed {
   /** The stack, or a single service. */
@@ -25,13 +24,12 @@ export interface Followed {
   readonly formerTasks?: ReadonlySet<string>
 }
 
-const noStatus: Status = { services: [], problems: [], warnings: [] }
+const removed: Report = { outcome: 'failed', services: [], problems: [], warnings: [] }
 /** A check often needs a moment to pass, which is not worth a line. */
 const quietMs = 3000
 
 /**
- * Prints the progress of a deployment until the swarm has a verdict. Then it waits for the first certificates, and
- * prints the URLs.
+ * Prints the progress of a deployment until the swarm has an outcome, and then its URLs or its cause.
  * @returns `troubled` if the services run, but a problem of theirs still needs a person.
  * @throws {OutOfTime} if the swarm is still unreachable at the timeout.
  */
@@ -48,46 +46,43 @@ export async function follow(
     console.error(text)
   }
   let quietUntilMs: number | undefined
-  let patientUntilMs: number | undefined
-  let status = noStatus
+  let hasNamedProblem = false
+  let report = removed
   /** The verdicts of other services are from earlier deployments. */
   const updated = new Set<string>()
   for (let isLate = false; !isLate; isLate = timeout.isOver) {
     await timeout.pause()
-    const { verdict, ...rest } = await timeout.ask(() => poll(api, followed), warn)
-    status = rest
-    view.show(progressLines(services, status.services))
-    if (verdict.state === 'running' && verdict.cause !== undefined) {
+    report = (await timeout.ask(() => tolerating([404], poll(api, followed)), warn)) ?? removed
+    const { outcome, cause, awaited } = report
+    if (report.services.length > 0) view.show(progressLines(services, report.services))
+    if (outcome === 'running' && cause !== undefined) {
       quietUntilMs ??= timeout.nowMs + quietMs
       if (timeout.nowMs >= quietUntilMs || timeout.isOver) {
-        warn(`! ${verdict.cause.serviceName}: ${verdict.cause.text}; waiting`)
+        warn(`! ${cause.serviceName}: ${cause.text}; waiting`)
         quietUntilMs = Infinity
       }
     }
-    const slow = verdict.state === 'done' && passingProblem(status)
-    if (slow && patientUntilMs === undefined) {
-      patientUntilMs = timeout.nowMs + slowStartMs
-      warn(`! ${slow.text}; waiting`)
+    if (awaited !== undefined && !hasNamedProblem) {
+      hasNamedProblem = true
+      warn(`! ${awaited}; waiting`)
     }
-    const isWaiting =
-      (slow && timeout.nowMs < (patientUntilMs ?? 0)) || status.services.some(awaitsCertificate)
-    for (const { serviceName, state } of status.services) if (state === 'updating') updated.add(serviceName)
-    if (verdict.state === 'running' || (verdict.state === 'done' && isWaiting)) continue
+    for (const { serviceName, state } of report.services) if (state === 'updating') updated.add(serviceName)
+    if (outcome === 'running') continue
     view.keep()
-    for (const { serviceName, verdict: ofCanary } of status.services)
-      if (ofCanary !== undefined && updated.has(serviceName))
-        output.write(`${serviceName}: canary ${ofCanary}\n`)
-    if (verdict.state !== 'done') {
-      for (const line of await timeout.ask(() => failureLines(api, followed, verdict))) console.error(line)
+    for (const { serviceName, verdict } of report.services)
+      if (verdict !== undefined && updated.has(serviceName))
+        output.write(`${serviceName}: canary ${verdict}\n`)
+    // A newer daemon may know more outcomes.
+    if (outcome !== 'converged' && outcome !== 'troubled') {
+      for (const line of await timeout.ask(() => failureLines(api, followed, report))) console.error(line)
       return 'failed'
     }
     // The leader tries the sites only for the verdict on a stack.
-    if (followed.deploymentId !== undefined) showUrls(status, output)
-    const isPruned = showPruned(verdict, output)
-    const conclusion = conclude(followed, status)
-    return isPruned ? conclusion : 'troubled'
+    if (followed.deploymentId !== undefined) showUrls(report, output)
+    showRemarks(name, report, output)
+    return outcome
   }
-  for (const { serviceName, reason } of status.services)
+  for (const { serviceName, reason } of report.services)
     if (reason !== '') warn(`! ${serviceName}: ${reason}`)
   warn(`${name} has not converged in time; see ${inline(argv('skep status', name))}`)
   return 'late'
@@ -96,7 +91,7 @@ export async function follow(
 async function failureLines(
   api: Api,
   { name, formerTasks }: Followed,
-  { state, cause, rollbackTo }: Verdict,
+  { state, cause, rollbackTo }: Report,
 ): Promise<readonly string[]> {
   if (cause === undefined) return [`! ${name} was deployed again or removed during this deployment`]
   const { kind, serviceName, text } = cause
@@ -121,72 +116,31 @@ async function failureLines(
   return lines
 }
 
-/** Finds a problem that may end soon: a task that does not listen yet, or an outage whose end the leader must notice. */
-function passingProblem({ services, problems }: Status) {
-  const isFailing = (name: string) =>
-    services.some((one) => one.serviceName === name && one.state === 'failing')
-  return problems.find(
-    (one) => one.kind === 'not-listening' || (one.kind === 'site' && one.services.some(isFailing)),
-  )
-}
-
-function showUrls({ services }: Status, output: Output): void {
+function showUrls({ services }: Report, output: Output): void {
   for (const { serviceName, url, tasks, cause, certificate } of sitesIn(services))
     if (tasks > 0 && cause !== 'no-proxy' && ['valid', 'off'].includes(certificate))
       output.write(`${serviceName} is at ${url}\n`)
 }
 
-/** @returns whether all objects are gone. */
-function showPruned({ pruned = [] }: Verdict, output: Output): boolean {
+function showRemarks(
+  subject: string,
+  { outcome, pruned = [], problems, warnings }: Report,
+  output: Output,
+): void {
   for (const { kind, name, obstacle } of pruned) {
     if (obstacle === undefined) output.write(`${name} is removed\n`)
     else console.error(`! ${kind} ${name} stays: ${obstacle}`)
   }
-  return pruned.every(({ obstacle }) => obstacle === undefined)
+  for (const text of warnings) console.error(warningLine({ text }))
+  if (outcome === 'troubled' && problems.length > 0)
+    console.error([...problemLines(problems), '', `${subject} is deployed, but needs attention`].join('\n'))
+  else for (const problem of problems) console.error(warningLine(problem))
 }
 
-/** Prints the problems that remain after all services have become stable. */
-function conclude(
-  { name, services: watched }: Followed,
-  { services, problems, warnings }: Status,
-): 'converged' | 'troubled' {
-  for (const warning of warnings) console.error(warningLine(warning))
-  // The deployment has just seen these services stay up, while the status remembers a failure for a while.
-  const isWatched = (service: string) =>
-    watched.includes(service) &&
-    services.some(({ serviceName, cron }) => serviceName === service && cron === undefined)
-  const left = problems.filter(
-    ({ kind, services: names }) =>
-      !['service', 'deploying', 'deployment'].includes(kind) || !names.some(isWatched),
-  )
-  // No deployment can repair a bucket or bring back lost writes, so these problems are only shown.
-  if (left.every(({ kind }) => ['backup', 'failover', 'no-failover'].includes(kind))) {
-    for (const problem of left) console.error(warningLine(problem))
-    return 'converged'
-  }
-  console.error([...problemLines(left), '', `${name} is deployed, but needs attention`].join('\n'))
-  return 'troubled'
-}
-
-/** Reads the verdict first, so that the status is never older. */
-async function poll(api: Api, { name, deploymentId: id }: Followed): Promise<Status & { verdict: Verdict }> {
+/** Short reads notice a dead host, which a stream would not. */
+function poll(api: Api, { name, deploymentId }: Followed): Promise<Report> {
   const signal = AbortSignal.timeout(readTimeoutMs)
-  const stored =
-    id === undefined
-      ? undefined
-      : await tolerating([404], call(api, 'GET /skep/v1/deployments/{id}', { id, signal }))
-  const status = await statusOf(api, name)
-  return {
-    ...status,
-    verdict: (id === undefined ? status.services[0]?.outcome : stored) ?? { state: 'superseded' },
-  }
-}
-
-async function statusOf(api: Pick<DaemonClient, 'json'>, name: string): Promise<Status> {
-  const signal = AbortSignal.timeout(readTimeoutMs)
-  const state = await tolerating([404], call(api, 'GET /skep/v1/status', { query: { name }, signal }))
-  if (state === undefined) return noStatus
-  // Without a leader, the response holds only the manager's last known state, which may be stale.
-  if (!state.hasLeader) throw new Error('the swarm has no leader')
-  return state
+  return deploymentId === undefined
+    ? call(api, 'GET /skep/v1/services/{id}', { id: name, signal })
+    : call(api, 'GET /skep/v1/deployments/{id}', { id: deploymentId, signal })
 }

@@ -60,7 +60,9 @@ async function readTail(
 ): Promise<readonly string[]> {
   const [last] = endedTasks(among)
   if (last === undefined) return []
-  const response = await api.open('GET', `/tasks/${last.ID}/logs?stdout=1&stderr=1&tail=${tail}`)
+  const response = await api.open('GET', `/tasks/${last.ID}/logs?stdout=1&stderr=1&tail=${tail}`, {
+    signal: AbortSignal.timeout(readTimeoutMs),
+  })
   let text = ''
   for await (const frames of readOutput(response)) for (const { data } of frames) text += data.toString()
   // Colours would show as escapes.

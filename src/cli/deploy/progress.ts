@@ -21,12 +21,12 @@ export function progressLines(
   return names.map((name) => {
     const service = services.find(({ serviceName }) => serviceName === name)
     const text = service === undefined ? 'was removed during this deployment' : describe(service)
-    return { text: `${name.padEnd(width)}   ${text}`, isDone: service?.outcome?.state === 'done' }
+    return { text: `${name.padEnd(width)}   ${text}`, isDone: service?.outcome === 'converged' }
   })
 }
 
 /** Whether the first certificate of one of the service's sites is still being ordered. */
-export function awaitsCertificate(service: ServiceState): boolean {
+function awaitsCertificate(service: ServiceState): boolean {
   return sitesIn([service]).some(({ certificate }) => certificate === 'ordering')
 }
 
@@ -35,11 +35,11 @@ function describe(service: ServiceState): string {
   if (cron !== undefined) return `${'scheduled'.padEnd(longestState)}   next run ${timeText(cron.nextRunAt)}`
   const row = (word: string, count: number, text = '') =>
     [word.padEnd(longestState), `${count} of ${desired}`, text].join('   ').trimEnd()
-  if (outcome?.state === 'done' && awaitsCertificate(service))
+  if (outcome === 'converged' && awaitsCertificate(service))
     return row('running', desired, 'waits for its certificate')
   // A stable service that is `failing` has recovered from a crash, unless its site has an outage.
-  if (outcome?.state === 'done' && state === 'failing' && service.sites) return row('running', desired)
-  if (outcome?.state === 'done') return row(state === 'failing' ? 'converged' : state, desired)
+  if (outcome === 'converged' && state === 'failing' && service.sites) return row('running', desired)
+  if (outcome === 'converged') return row(state === 'failing' ? 'converged' : state, desired)
   if (state === 'converged') return row(stability === 'monitoring' ? 'monitoring' : 'running', running)
   if (state === 'failing' && (stability === 'monitoring' || stability === 'stable'))
     return row(stability === 'monitoring' ? 'monitoring' : 'running', running, `restarted after ${reason}`)

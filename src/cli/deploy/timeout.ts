@@ -1,6 +1,7 @@
+import { setTimeout as wait } from 'node:timers/promises'
 import { errorText } from '../../model/errors.js'
 import { connectTimeoutMs } from '../../client/connection.js'
-import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
+import { DaemonError, DaemonClient } from '../../client/daemon-client.js'
 
 /** The deployment's timeout expired while the swarm was unreachable. */
 export class OutOfTime extends Error {
@@ -22,6 +23,23 @@ export const readTimeoutMs = 15_000
  */
 export function isInterruption(error: unknown): boolean {
   return !(error instanceof DaemonError) || error.status >= 500
+}
+
+/** Sends an interrupted read or plan a second time, so that one hiccup does not waste a build. */
+export class PatientClient extends DaemonClient {
+  override async json(...request: Parameters<DaemonClient['json']>): Promise<unknown> {
+    const [method, path, options] = request
+    try {
+      return await super.json(...request)
+    } catch (error) {
+      // A registry that is down would only cost its timeout twice.
+      const isRead =
+        method === 'GET' ? !path.startsWith('/distribution/') : /\/stacks\/[^?]+\/plan(\?|$)/.test(path)
+      if (!isRead || !isInterruption(error) || options?.signal?.aborted) throw error
+      await wait(pollIntervalMs)
+      return super.json(...request)
+    }
+  }
 }
 
 const quietMs = 5000

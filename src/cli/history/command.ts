@@ -1,11 +1,10 @@
 import { Command } from 'commander'
-import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import { parseDurationMs } from '../../model/duration.js'
 import type { StackHistory } from '../../routes/schema/types.js'
 import { call } from '../api/call.js'
-import type { Stack } from '../../compose/stack/stack.js'
-import { applyStack, defaultTimeout, followService } from '../deploy/apply.js'
-import { awaitDaemon } from '../deploy/timeout.js'
+import { applyStack, defaultTimeout, followService, rollbackCalls } from '../deploy/apply.js'
+import { awaitDaemon, PatientClient } from '../deploy/timeout.js'
 import { changeRows } from '../deploy/text.js'
 import { formatOption, hostOption, leaveDataOption, nonEmpty, wholeNumber } from '../flags.js'
 import { historyText, timeText } from '../change-text.js'
@@ -45,7 +44,7 @@ services, and has the exit codes of 'skep deploy'.`,
     if (given === undefined && number !== undefined)
       throw new Error('--rollback needs the name of a service or a stack')
     const wanted = given ?? stackHere()
-    const api = new DaemonClient(values.host)
+    const api = new PatientClient(values.host)
     await awaitDaemon(api, parseDurationMs(values.timeout))
     const print = (response: unknown, text: string) =>
       console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : text)
@@ -55,11 +54,7 @@ services, and has the exit codes of 'skep deploy'.`,
       if (number === undefined) print(stack, stackHistoryText(stack))
       else {
         const leaveData = await fullMounts(api, wanted, values.leaveData)
-        process.exitCode = await applyStack(api, wanted, stackAt(stack, number), {
-          ...values,
-          leaveData,
-          prune: true,
-        })
+        process.exitCode = await applyStack(api, wanted, rollbackCalls(api, stack, number, leaveData), values)
       }
       return
     }
@@ -90,29 +85,19 @@ function findStackHistory(api: DaemonClient, name: string): Promise<StackHistory
   return tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/history', { id: name }))
 }
 
-/**
- * Returns the stack as it was after the given deployment.
- * @throws {Error} if the deployment is unknown, or is the current one.
- */
-function stackAt({ stackName, deployments }: StackHistory, number: number): Omit<Stack, 'unused'> {
-  const found = deployments.find(({ deployment }) => deployment === number)
-  if (found === undefined) {
-    const known = deployments.map(({ deployment }) => deployment).join(', ')
-    throw new Error(`stack ${stackName} has no deployment ${number}: it has ${known}`)
-  }
-  if (found.current) throw new Error(`stack ${stackName} is at deployment ${number} already`)
-  // The schema also describes requests, so its fields are optional. A stored stack has all of them.
-  return found.stack as Omit<Stack, 'unused'>
-}
-
 /** Formats a stack's history as a table, with one line per service change. */
 function stackHistoryText({ deployments }: StackHistory): string {
-  const rows = deployments.flatMap(({ deployment, current, state = 'done', setAt, author, changes }) => {
-    // Omit the object type column, because every row of the history is a service.
-    const lines = changeRows(changes).map(([sign = '', , name = '', what = '']) => [`${sign} ${name}`, what])
-    const [first = [], ...more] = lines
-    const number = `${deployment}${current ? ' (now)' : ''}${state === 'done' ? '' : ` ${state}`}`
-    return [[number, timeText(setAt), author ?? '', ...first], ...more.map((line) => ['', '', '', ...line])]
-  })
+  const rows = deployments.flatMap(
+    ({ deployment, current, state = 'done', setAt, author, message, changes }) => {
+      // Omit the object type column, because every row of the history is a service.
+      const lines = changeRows(changes).map(([sign = '', , name = '', what = '']) => [
+        `${sign} ${name}`,
+        what,
+      ])
+      const [first = [], ...more] = message === undefined ? lines : [['message:', message], ...lines]
+      const number = `${deployment}${current ? ' (now)' : ''}${state === 'done' ? '' : ` ${state}`}`
+      return [[number, timeText(setAt), author ?? '', ...first], ...more.map((line) => ['', '', '', ...line])]
+    },
+  )
   return table([['DEPLOYMENT', 'SINCE', 'BY', 'CHANGES'], ...rows]).join('\n')
 }

@@ -52,7 +52,7 @@ export function statusText(
   ].join('\n')
 }
 
-export const warningLine = ({ text }: Warning): string => `warning: ${text}`
+export const warningLine = ({ text }: Pick<Warning, 'text'>): string => `warning: ${text}`
 
 /** Formats each problem as a blank line, its text, and its ways out with their commands. */
 export function problemLines(problems: readonly Problem[]): readonly string[] {

@@ -40,8 +40,7 @@ export type ServiceAction = 'stop' | 'start' | 'restart'
 export interface StackPlan {
   /** The plan's fingerprint: a SHA-256 hash (hex) of each change's kind, name, action and old service spec. */
   readonly basis: string
-  /** Absent if the stack has never had a service. */
-  readonly deploymentId?: string
+  readonly deploymentId: string
   readonly changes: readonly StackChange[]
 }
 

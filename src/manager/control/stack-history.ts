@@ -23,12 +23,7 @@ export type StackState = Omit<Deployment, 'id' | 'version' | 'createdAtMs' | 'up
  * state is appended as an extra entry with the next deployment number.
  */
 export function stackHistory(view: View, stack: string): readonly StackState[] {
-  const changed = changedState(
-    view,
-    stack,
-    latestChangeMs(view, stack),
-    openDeployment(view, stack)?.attempt.pruned,
-  )
+  const changed = unrecordedState(view, stack)
   return [...deploymentsOf(view, stack), ...(changed === undefined ? [] : [changed])]
 }
 
@@ -42,7 +37,7 @@ export function closeDeployment(tx: Tx, stack: string): number | undefined {
     const { cause: _, ...attempt } = open.attempt
     tx.update('deployments', open.id, { attempt: { ...attempt, state: 'superseded' } })
   }
-  const changed = changedState(tx, stack, latestChangeMs(tx, stack), open?.attempt.pruned)
+  const changed = unrecordedState(tx, stack)
   if (changed !== undefined) keep(tx, changed)
   if (open !== undefined) return open.attempt.lastGood
   const works = () =>
@@ -119,6 +114,17 @@ function servicesOf(view: Pick<View, 'services'>, stack: string) {
     .sort(byText(({ spec }) => spec.Name))
 }
 
+/** Returns what changes of single services have made of the stack since its last deployment. */
+function unrecordedState(view: View, stack: string): StackState | undefined {
+  const state = changedState(
+    view,
+    stack,
+    latestChangeMs(view, stack),
+    openDeployment(view, stack)?.attempt.pruned,
+  )
+  return state?.number === 1 && state.services.length === 0 ? undefined : state
+}
+
 function changedState(
   view: View,
   stack: string,
@@ -127,7 +133,6 @@ function changedState(
 ): StackState | undefined {
   const last = deploymentsOf(view, stack).at(-1)
   const content = contentOf(view, stack, pruned)
-  if (last === undefined && content.services.length === 0) return undefined
   if (last !== undefined && hasSameServices(last, content)) return undefined
   return { stack, number: (last?.number ?? 0) + 1, setAtMs, ...content }
 }

@@ -20,8 +20,9 @@ export const requestBounds = {
       word,
       'h w lastHour limit noticeStream revision since tail timeout until version registryAuthFrom rollback scope',
     ),
-    ...each(word, 'detachKeys logs stdin stream'),
+    ...each(word, 'deployment detachKeys dryRun logs stdin stream timeoutSeconds volumes wait'),
     ...each(name, 'author basis name node stack url user'),
+    message: kilobytes,
     filters: 12 * kilobytes,
     leaveData: 8 * kilobytes,
   },
@@ -29,7 +30,7 @@ export const requestBounds = {
   numbers: { tail: 100_000, limit: 10_000 },
   /** Each value is compared with every object. `docker service create` sends one for each secret. */
   filters: { values: 128, length: name },
-  headers: { 'x-registry-auth': 8 * kilobytes, 'x-registry-config': 12 * kilobytes },
+  headers: { 'idempotency-key': name, 'x-registry-auth': 8 * kilobytes, 'x-registry-config': 12 * kilobytes },
   /** Any other parameter or header. The HTTP parser also limits all of them together. */
   other: 8 * kilobytes,
   /** All services of a deployment together. One transaction validates them, before it checks the stack's quotas. */

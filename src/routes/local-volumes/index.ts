@@ -30,7 +30,10 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
   serve(app, operations.list, async ({ access }, reply) => {
     const { volumes, warnings } = await listVolumes(access, (await access.manager()).view)
     const { restriction } = access
-    const shown = volumes.filter(({ name }) => restriction?.seesLocalVolume(name) ?? true)
+    const shown = volumes
+      .filter(({ name }) => restriction?.seesLocalVolume(name) ?? true)
+      // Another stack may have created a granted volume.
+      .map((one) => (restriction ? { ...one, stackName: undefined } : one))
     const names = shown.map(({ name }) => name)
     return sendJson(reply, access.withoutOthers({ volumes: shown, warnings }, names))
   })

@@ -1,8 +1,8 @@
 import { Type } from 'typebox'
-import { causeKinds, deploymentStates } from '../../model/deployment.js'
-import { example, flag, int64, list, text } from '../../model/spec/schema.js'
-import { operation } from './operation.js'
-import { oneOf, optional, responseStruct } from './response.js'
+import { causeKinds, deploymentStates, outcomes } from '../../model/deployment.js'
+import { example, text } from '../../model/spec/schema.js'
+import { flagArgument } from './operation.js'
+import { oneOf, responseStruct } from './response.js'
 
 export const CauseSchema = responseStruct(
   'DeploymentCause',
@@ -29,40 +29,30 @@ export const deploymentState = oneOf(
 
 export const deploymentId = example('shop.3', text('ID of the deployment, for `DeploymentInspect`.'))
 
-const PrunedSchema = responseStruct(
-  'PrunedObject',
-  {
-    kind: oneOf(['service', 'network'], 'Kind of object.'),
-    name: text('Name of the object.'),
-    obstacle: optional(text('Why it has stayed all the same.')),
-  },
-  'An object that a deployment removes when it is done.',
+export const outcome = oneOf(
+  outcomes,
+  '`running`: it is too early to tell. `converged`: the services do what was asked. ' +
+    '`troubled`: they do, but a problem needs a person. `failed`: they do not; see `cause`.',
 )
 
-export const DeploymentSchema = responseStruct(
-  'Deployment',
-  {
-    deploymentId,
-    stackName: example('shop', text('Name of the stack.')),
-    deployment: int64('Its number in the history of the stack.'),
-    state: deploymentState,
-    cause: optional(CauseSchema),
-    isRepaired: flag('It has ended badly, but the stack has worked again since, without another deployment.'),
-    rollbackTo: optional(int64('The number of the last deployment that worked before it.')),
-    pruned: list(PrunedSchema, 'The objects that `prune` removes last.'),
-  },
-  "A deployment of a stack, with the leader's verdict.",
-)
-
-export const inspectDeployment = operation({
-  route: 'GET /skep/v1/deployments/{id}',
-  role: 'view',
-  tag: 'Stack',
-  id: 'DeploymentInspect',
-  summary: 'Get the state of a deployment',
-  description:
-    'Poll it until `state` is not `running`. Deploying an unchanged stack runs its last deployment again.',
-  params: Type.Object({ id: Type.String({ description: 'ID of the deployment, from `StackDeploy`.' }) }),
-  responses: { 200: { description: 'The deployment.', schema: DeploymentSchema } },
-  errors: [400, 404, 500, 503],
+export const defaultTimeoutSeconds = 600
+export const timeoutSeconds = Type.Integer({
+  minimum: 0,
+  maximum: 86_400,
+  default: defaultTimeoutSeconds,
+  description: 'The longest wait. The swarm goes on with its work afterwards.',
 })
+export const waitArguments = {
+  wait: flagArgument(
+    'Responds when `outcome` is no longer `running`, or the time is up. The status is 200 even for a failure.',
+  ),
+  timeoutSeconds,
+}
+export const isWaiting = ({ wait = 'false' }: { readonly wait?: string }): boolean => !/^[0f]/i.test(wait)
+
+export const idempotencyKey = {
+  'Idempotency-Key': Type.String({
+    description:
+      'A unique text, such as a UUID. If you send the request again with the same key, to any manager, it takes effect only once.',
+  }),
+}

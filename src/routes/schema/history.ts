@@ -4,6 +4,7 @@ import { example, flag, int64, list, text } from '../../model/spec/schema.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { serviceId } from './objects.js'
 import { idParams, operation } from './operation.js'
+import { idempotencyKey } from './deployments.js'
 
 export const SpecChangeSchema = responseStruct(
   'SpecChange',
@@ -85,12 +86,13 @@ export const historyOperations = {
     id: 'ServiceRollback',
     summary: 'Roll back a service to any revision',
     description:
-      'Replaces the tasks as the `RollbackConfig` of that revision says. The restored spec becomes the newest revision.',
+      'Replaces the tasks as the `RollbackConfig` of that revision says. The restored spec becomes the newest revision. `ServiceProgress` waits for the outcome.',
     params: idParams('service'),
     query: {
       revision: Type.Integer({ minimum: 1, description: '`revision` from the history of the service.' }),
       leaveData,
     },
+    headers: idempotencyKey,
     required: ['revision'],
     responses: { 200: { description: 'The rollback has started.', schema: ServiceRollbackResultSchema } },
     errors: [400, 404, 500, 503],

@@ -3,7 +3,6 @@ import type { ArgumentsOf, ResponseOf } from './infer.js'
 import { accessOperations } from './access.js'
 import { backupOperations } from './backups.js'
 import { cronOperations } from './cron.js'
-import { inspectDeployment } from './deployments.js'
 import { doctorOperation } from './doctor.js'
 import { drainPlanOperation } from './drain.js'
 import { historyOperations } from './history.js'
@@ -29,13 +28,17 @@ import { usageOperation } from './usage.js'
 import { volumeOperations } from './volumes.js'
 import { watchOperation, type execSocket } from './watch.js'
 import type { relayedRoutes } from './engine/routes.js'
+import { lifecycleOperations, serviceActions } from './lifecycle.js'
+import { deploymentOperations } from './progress.js'
 
 /** The operations that Skep answers itself, for its clients. */
 export const operations = [
   ...Object.values(accessOperations),
   ...Object.values(backupOperations),
   ...Object.values(cronOperations),
-  inspectDeployment,
+  ...Object.values(deploymentOperations),
+  ...Object.values(lifecycleOperations),
+  ...serviceActions.flatMap(({ stack, service }) => [stack, service]),
   doctorOperation,
   drainPlanOperation,
   ...Object.values(historyOperations),

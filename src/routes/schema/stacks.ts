@@ -9,12 +9,20 @@ import {
 } from '../../model/spec/index.js'
 import { example, flag, int64, list, struct, text, word } from '../../model/spec/schema.js'
 import { responseStruct, oneOf, optional, time } from './response.js'
-import { CauseSchema, deploymentId, deploymentState } from './deployments.js'
+import {
+  CauseSchema,
+  deploymentId,
+  deploymentState,
+  idempotencyKey,
+  isWaiting,
+  waitArguments,
+} from './deployments.js'
 import { leaveData, SpecChangeSchema } from './history.js'
 import { flagArgument, operation } from './operation.js'
 import { logArguments, logResponse } from './services.js'
 import { each, nameLength, type BodyBound } from './bounds.js'
 import { megabytes } from '../../wire/rpc/call.js'
+import { DeploymentSchema, message } from './progress.js'
 
 const DependencySchema = struct(
   'StackDependency',
@@ -121,13 +129,13 @@ const UnplacedServiceSchema = responseStruct(
 )
 
 const basis = text('Identifies the plan and the current state of the stack. Pass it to `StackDeploy`.')
-const changes = list(StackChangeSchema, 'All objects of the stack.')
-const params = Type.Object({ id: Type.String({ description: 'Name of the stack.' }) })
+export const stackChanges = list(StackChangeSchema, 'All objects of the stack.')
+export const stackParams = Type.Object({ id: Type.String({ description: 'Name of the stack.' }) })
 const prune = flagArgument(
   'Removes services and networks that the stack no longer has, once the deployment is done.',
 )
 
-const DeploymentSchema = responseStruct(
+const StackRevisionSchema = responseStruct(
   'StackRevision',
   {
     deployment: int64('Number of the deployment, from 1.'),
@@ -136,6 +144,7 @@ const DeploymentSchema = responseStruct(
     author: optional(
       example('alice@laptop', text('Who deployed it. Absent if the services were changed one by one.')),
     ),
+    message: optional(message),
     state: optional(deploymentState),
     cause: optional(CauseSchema),
     returnsTo: optional(int64('The last earlier deployment with the same services. Viewers do not get it.')),
@@ -178,7 +187,7 @@ export const StackHistorySchema = responseStruct(
   'StackHistory',
   {
     stackName: example('shop', text('Name of the stack.')),
-    deployments: list(DeploymentSchema, 'Up to eleven deployments, the newest first.'),
+    deployments: list(StackRevisionSchema, 'Up to eleven deployments, the newest first.'),
   },
   'The deployments of a stack.',
 )
@@ -187,8 +196,8 @@ export const StackPlanSchema = responseStruct(
   'StackPlan',
   {
     basis,
-    deploymentId: optional(deploymentId),
-    changes,
+    deploymentId,
+    changes: stackChanges,
     volumeNotes: list(
       text('A sentence about one volume.'),
       'How local volumes decide where the services run, unless the deployed services have the same note.',
@@ -213,6 +222,48 @@ const bounds: BodyBound = {
     'homes.*.target': 4096,
   },
 }
+
+const deployment = Type.Integer({
+  minimum: 1,
+  description: 'Number of the deployment to go back to, such as `rollbackTo` of a failed one.',
+})
+
+const deployArguments = {
+  basis: Type.String({
+    description: '`basis` of a plan. The request is refused if the stack has changed since then.',
+  }),
+  author: Type.String({
+    description:
+      'Who deploys the stack, for its history. The name in the client certificate takes precedence.',
+  }),
+  message: Type.String({
+    description: 'Describes the deployment in the history, for example with its Git commit.',
+  }),
+  ...waitArguments,
+}
+
+/** What all operations share that begin a deployment. */
+const deploying = {
+  isStream: isWaiting,
+  headers: {
+    ...idempotencyKey,
+    'X-Registry-Config': Type.String({
+      description:
+        'Credentials with which the nodes pull the images: a JSON object with one object per registry, such as `{"docker.io":{"username":"…","password":"…"}}`, in URL-safe base64.',
+    }),
+  },
+  responses: {
+    200: {
+      description: 'The stack is stored. `outcome` says whether it works.',
+      schema: responseStruct(
+        'StackDeployment',
+        { ...DeploymentSchema.properties, changes: stackChanges },
+        'A deployment, and what the request has changed. A repeat with the same `Idempotency-Key` lists no changes.',
+      ),
+    },
+  },
+  errors: [400, 403, 404, 409, 500, 503],
+} as const
 
 export const stackOperations = {
   data: operation({
@@ -241,8 +292,8 @@ export const stackOperations = {
     id: 'StackHistory',
     summary: 'List the deployments of a stack',
     description:
-      'To go back to a deployment, pass its `stack` to `StackDeploy`, with `prune`. Secrets and configs are kept as long as a deployment in the list uses them.',
-    params,
+      '`StackRollback` goes back to one of them. Secrets and configs are kept as long as a deployment in the list uses them.',
+    params: stackParams,
     responses: {
       200: { description: 'The deployments.', schema: StackHistorySchema },
     },
@@ -257,7 +308,7 @@ export const stackOperations = {
     summary: 'Get the logs of a stack',
     description:
       'Like `ServiceLogs`, for all services that the stack has now. Every message has a header, even one from a terminal.',
-    params,
+    params: stackParams,
     query: logArguments,
     responses: { 200: logResponse },
     errors: [400, 404, 500, 503],
@@ -272,7 +323,7 @@ export const stackOperations = {
     id: 'StackPlan',
     summary: 'Preview the deployment of a stack',
     description: 'Makes all checks of a deployment and changes nothing.',
-    params,
+    params: stackParams,
     query: { prune, leaveData },
     body: StackSpecSchema,
     responses: {
@@ -281,6 +332,7 @@ export const stackOperations = {
     errors: [400, 403, 404, 409, 500, 503],
   }),
   deploy: operation({
+    ...deploying,
     route: 'POST /skep/v1/stacks/{id}',
     role: 'deploy',
     bounds,
@@ -290,35 +342,39 @@ export const stackOperations = {
     summary: 'Deploy a stack',
     description:
       'Creates and updates all objects of the stack in one transaction. If one of them is refused, nothing changes.',
-    params,
+    params: stackParams,
     query: {
       prune,
       leaveData,
-      basis: Type.String({
-        description: '`basis` of a plan. The request is refused if the stack has changed since then.',
-      }),
-      author: Type.String({
-        description:
-          'Who deploys the stack, for its history. The name in the client certificate takes precedence.',
-      }),
-    },
-    headers: {
-      'X-Registry-Config': Type.String({
-        description:
-          'Credentials with which the nodes pull the images: a JSON object with one object per registry, such as `{"docker.io":{"username":"…","password":"…"}}`, in URL-safe base64.',
-      }),
+      ...deployArguments,
     },
     body: StackSpecSchema,
-    responses: {
-      200: {
-        description: 'The stack is stored, and its tasks are about to start.',
-        schema: responseStruct(
-          'StackDeployment',
-          { deploymentId: optional(deploymentId), changes },
-          'What a deployment has done.',
-        ),
-      },
-    },
+  }),
+  planRollback: operation({
+    route: 'POST /skep/v1/stacks/{id}/rollback/plan',
+    role: 'deploy',
+    isReadOnly: true,
+    tag: 'Stack',
+    id: 'StackRollbackPlan',
+    summary: 'Preview the rollback of a stack',
+    description: 'Makes all checks of a rollback and changes nothing.',
+    params: stackParams,
+    query: { deployment, leaveData },
+    required: ['deployment'],
+    responses: { 200: { description: 'The plan.', schema: StackPlanSchema } },
     errors: [400, 403, 404, 409, 500, 503],
+  }),
+  rollback: operation({
+    ...deploying,
+    route: 'POST /skep/v1/stacks/{id}/rollback',
+    role: 'deploy',
+    tag: 'Stack',
+    id: 'StackRollback',
+    summary: 'Roll back a stack',
+    description:
+      'Deploys the specs of an earlier deployment, with `prune` and by default with its message. The data in volumes does not go back.',
+    params: stackParams,
+    query: { deployment, leaveData, ...deployArguments },
+    required: ['deployment'],
   }),
 }

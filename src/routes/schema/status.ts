@@ -5,10 +5,10 @@ import { stabilityNames } from '../../manager/orchestrator/status/stability.js'
 import { problemKinds } from '../../manager/problems/problem.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { CronStateSchema } from './cron.js'
-import { CauseSchema, deploymentState } from './deployments.js'
 import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
 import { SiteStateSchema } from './sites.js'
+import { outcomes } from '../../model/deployment.js'
 
 const FirstFailureSchema = responseStruct(
   'FirstFailure',
@@ -39,7 +39,7 @@ const LastChangeSchema = responseStruct(
   'The update that gave a service its current spec.',
 )
 
-const ServiceStateSchema = responseStruct(
+export const ServiceStateSchema = responseStruct(
   'ServiceState',
   {
     serviceId: text('ID of the service.'),
@@ -69,11 +69,7 @@ const ServiceStateSchema = responseStruct(
       ),
     ),
     outcome: optional(
-      responseStruct(
-        'ServiceOutcome',
-        { state: deploymentState, cause: optional(CauseSchema) },
-        'Only with `name`. The verdict that a deployment of this service alone would get now.',
-      ),
+      oneOf(outcomes, 'Only with `name`. The outcome of this service alone, without its problems.'),
     ),
     verdict: optional(
       text(
@@ -157,7 +153,7 @@ const problemFields = {
   nodeId: optional(text('For `disk-pressure`, the ID of the node.')),
 }
 
-const ProblemSchema = responseStruct('Problem', problemFields, 'Something that needs attention.')
+export const ProblemSchema = responseStruct('Problem', problemFields, 'Something that needs attention.')
 
 const AcknowledgedProblemSchema = responseStruct(
   'AcknowledgedProblem',

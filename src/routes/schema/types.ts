@@ -6,7 +6,7 @@ import type { NetworkDiffSchema } from './network-diff.js'
 import type { NetworkSummarySchema } from './networks.js'
 import type { NodeSchema, ServiceSchema, SwarmSchema, TaskSchema } from './objects.js'
 import type { RebalancePreviewSchema, TaskExplanationSchema } from './placement.js'
-import type { DeploymentSchema } from './deployments.js'
+import type { DeploymentSchema } from './progress.js'
 import type { StackHistorySchema, StackPlanSchema } from './stacks.js'
 import type { SwarmStateSchema } from './status.js'
 

@@ -6,6 +6,7 @@ import { sendJson } from '../http/response.js'
 import { historyOperations as operations } from '../schema/history.js'
 import { revisionEntries } from './revision-entries.js'
 import { serve } from '../serve.js'
+import { writeOnce } from '../repeats.js'
 
 /** Skep's own routes that list a service's earlier specs and roll back to one of them. */
 export function historyRoutes(app: FastifyInstance): void {
@@ -30,9 +31,12 @@ export function historyRoutes(app: FastifyInstance): void {
 
   serve(app, operations.rollback, async (request, reply) => {
     const { revision } = request.query
-    const { view, control } = await request.access.manager()
+    const { view } = await request.access.manager()
     const { id } = findService(view, request.params.id)
-    await control.rollbackService({ id, revision, leaveData: lines(request.query.leaveData) })
+    const leaveData = lines(request.query.leaveData)
+    await writeOnce(request, ({ control }, key) =>
+      control.rollbackService({ id, revision, leaveData, ...key }),
+    )
     return sendJson(reply, { serviceId: id, revision })
   })
 }

@@ -19,7 +19,7 @@ const NodeVolumeSchema = Type.Object({
   driver: Type.String(),
   sizeBytes: Type.Optional(Bytes),
   /** The stack whose task has created it. */
-  stack: Type.Optional(Type.String()),
+  stackName: Type.Optional(Type.String()),
   /** The names of the standalone containers that mount the volume, running or not. */
   containers: Type.Array(Type.String()),
 })

@@ -26,7 +26,7 @@ function service(state: ServiceState['state'], stability: Stability, more: objec
     revision: 2,
     state,
     stability,
-    outcome: { state: stability === 'stable' ? 'done' : 'running' } as const,
+    outcome: stability === 'stable' ? ('converged' as const) : ('running' as const),
     reason: '',
     running,
     desired: 1,
@@ -34,7 +34,8 @@ function service(state: ServiceState['state'], stability: Stability, more: objec
   }
 }
 
-const status = (parts: object) => replyTo('GET /skep/v1/status', { hasLeader: true, ...parts })
+const status = (services: readonly ServiceState[], more: object = {}) =>
+  replyTo('GET /skep/v1/deployments/{id}', { services, outcome: services[0]?.outcome, ...more })
 
 /** Follows a deployment through these lists of services, one for each poll. Returns each write to the output. */
 async function writesOf(
@@ -42,7 +43,7 @@ async function writesOf(
   terminal: Omit<Output, 'write'> = {},
 ) {
   const json = responding<unknown>(
-    ...polls.map((services) => (services instanceof Error ? services : status({ services }))),
+    ...polls.map((services) => (services instanceof Error ? services : status(services))),
   )
   const writes: string[] = []
   await follow({ json, open: responding<never>(away) }, web, minutes(1), {
@@ -99,14 +100,13 @@ test("a deployment that fails or runs out of time first names the cause, and not
   const errorsOf = async (state: 'paused' | 'updating') => {
     const services = [service(state, 'starting', { reason: 'it is unhealthy' })]
     const cause = { kind: 'paused', serviceName: 'shop_web', text: 'it has paused' }
-    const verdict = replyTo(
-      'GET /skep/v1/deployments/{id}',
-      state === 'paused' ? { state: 'failed', cause, rollbackTo: 1 } : { state: 'running' },
+    const verdict = status(
+      services,
+      state === 'paused'
+        ? { state: 'failed', outcome: 'failed', cause, rollbackTo: 1 }
+        : { state: 'running' },
     )
-    const json = (_: string, path: string) =>
-      Promise.resolve(
-        path.startsWith('/tasks') ? former : path.includes('/shop.2') ? verdict : status({ services }),
-      )
+    const json = (_: string, path: string) => Promise.resolve(path.startsWith('/tasks') ? former : verdict)
     const expected = { ...web, name: 'shop', deploymentId: 'shop.2', formerTasks: new Set(['old']) }
     error.mock.resetCalls()
     await follow({ json, open: responding<never>(away) }, expected, minutes(1), { write: () => true })
@@ -180,50 +180,23 @@ function minutes(count: number): DeployTimeout {
 
 const away = new Error('Cannot connect to the daemon')
 
-test('a deployment keeps waiting through a restart of the daemon, and ignores a manager without a leader', async () => {
+test('a deployment keeps waiting through a restart of the daemon and an election', async () => {
   const json = responding<unknown>(
     away,
     new DaemonError(503, 'This node is not a swarm manager.'),
-    status({ hasLeader: false }),
-    status({ services: [service('converged', 'stable')] }),
+    new DaemonError(500, 'The swarm does not have a leader.'),
+    status(converged),
   )
   const open = responding<never>(away)
   assert.equal(await follow({ json, open }, web, minutes(1)), 'converged')
   await assert.rejects(follow({ json: open, open }, web, minutes(1)), OutOfTime)
 })
 
-test("a deployment needs attention after a problem of its stack, but not after a service's past failure", async () => {
-  const outcomeWith = (kind: string, name: string) => {
-    const problems = [{ id: '1', kind, text: '', advice: [], services: [name] }]
-    const json = responding(status({ services: [service('converged', 'stable')], problems }))
-    return follow({ json, open: responding<never>(away) }, web, minutes(1))
-  }
-  assert.equal(await outcomeWith('data-left-behind', 'shop_web'), 'troubled')
-  assert.equal(await outcomeWith('backup', 'shop_web'), 'converged')
-  assert.equal(await outcomeWith('no-backup', 'shop_web'), 'troubled')
-  assert.equal(await outcomeWith('service', 'shop_orphan'), 'troubled')
-  assert.equal(await outcomeWith('service', 'shop_web'), 'converged')
-})
-
-test('a deployment gives a site a minute to listen', async () => {
-  const problem = { id: '1', kind: 'not-listening', text: '', advice: [], services: ['shop_web'] }
-  const outcomeAfter = (polls: number) => {
-    const services = [service('converged', 'stable')]
-    const json = () => Promise.resolve(status({ services, problems: polls-- > 0 ? [problem] : [] }))
-    return follow({ json, open: responding<never>(away) }, web, minutes(5))
-  }
-  assert.equal(await outcomeAfter(100), 'converged')
-  assert.equal(await outcomeAfter(Infinity), 'troubled')
-})
-
 test('a deployment prints a URL only if it is done, and the site has tasks', async (t) => {
   t.mock.method(console, 'error', () => undefined)
-  const resultOf = async (state: string, tasks: number) => {
+  const resultOf = async (sent: string, tasks: number) => {
     const sites = [{ url: 'http://a.test', tasks, certificate: 'off' }]
-    const json = responding<unknown>(
-      { deploymentId: 'd', stackName: 'shop', deployment: 1, isRepaired: false, state, pruned: [] },
-      status({ services: [service('converged', 'stable', { sites })] }),
-    )
+    const json = responding<unknown>(status([service('converged', 'stable', { sites })], { outcome: sent }))
     let text = ''
     const output: Output = { write: (more) => void (text += more) }
     const outcome = await follow(
@@ -234,14 +207,15 @@ test('a deployment prints a URL only if it is done, and the site has tasks', asy
     )
     return [outcome, text.includes('shop_web is at http://a.test')]
   }
-  assert.deepEqual(await resultOf('done', 1), ['converged', true])
-  assert.deepEqual(await resultOf('done', 0), ['converged', false])
+  assert.deepEqual(await resultOf('converged', 1), ['converged', true])
+  assert.deepEqual(await resultOf('converged', 0), ['converged', false])
   assert.deepEqual(await resultOf('failed', 1), ['failed', false])
 })
 
-test('after a lost response, a new plan shows whether the stack was stored', async () => {
+test('after a lost response, the request is repeated once the swarm answers', async () => {
   const planOf = (basis: string, action: 'update' | 'keep'): DeployPlan => ({
     basis,
+    deploymentId: 'shop.2',
     volumeNotes: [],
     warnings: [],
     changes: [{ kind: 'service', name: 'shop_web', action, changes: [], revision: 2 }],
@@ -252,10 +226,10 @@ test('after a lost response, a new plan shows whether the stack was stored', asy
     commit({ apply: responding(...applies), plan: responding(...plans) }, before, minutes(1))
   const conflict = new DaemonError(409, 'stack shop has changed since the plan was made')
   const fault = new DaemonError(500, 'lost leadership')
-  assert.equal(await run([away], [away, stored]), stored)
+  assert.equal(await run([away, stored], [away, stored]), stored)
   assert.equal(await run([fault, before], [before]), before)
-  assert.equal(await run([away, conflict], [before, stored]), stored)
-  assert.equal(await run([away], [other]), undefined)
+  await assert.rejects(run([away, conflict], [other]), conflict)
+  await assert.rejects(run([away], [other]), OutOfTime)
   await assert.rejects(run([conflict], [stored]), conflict)
   await assert.rejects(run([fault], [before]), fault)
   await assert.rejects(run([away], [away]), OutOfTime)
@@ -264,6 +238,7 @@ test('after a lost response, a new plan shows whether the stack was stored', asy
 test('a plan has a line for each object and each change', () => {
   const text = planText({
     basis: '',
+    deploymentId: '',
     volumeNotes: [],
     warnings: [],
     changes: [
@@ -310,6 +285,7 @@ test("a plan and a history show files and volumes by the user's own names and pa
   ]
   const plan: DeployPlan = {
     basis: '',
+    deploymentId: '',
     volumeNotes: [],
     warnings: [],
     unplaced: [],

@@ -29,7 +29,7 @@ export function deployStack(context: ControlContext, args: Args): Promise<StackP
   return writeOrPreview(context, args.dryRun, (tx) => {
     const changes = [...applyStack(context, tx, args)]
     const last = deploymentsOf(tx, args.name).at(-1)
-    const plan = { basis: basisOf(changes), ...(last && { deploymentId: last.id }), changes }
+    const plan = { basis: basisOf(changes), deploymentId: last?.id ?? '', changes }
     if (args.basis !== undefined && args.basis !== plan.basis) {
       throw new SwarmError('Aborted', `stack ${args.name} has changed since the plan was made`)
     }

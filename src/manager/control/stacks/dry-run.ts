@@ -9,13 +9,14 @@ export async function writeOrPreview<T extends object>(
 ): Promise<T> {
   let preview: T | undefined
   try {
-    return await store.update((tx) => {
+    const written = await store.update((tx) => {
       const result = write(tx)
-      if (!isDryRun) return result
+      if (!isDryRun) return { result }
       checkDryRun?.()
       preview = result
       throw new Error('dry run')
     })
+    return written.result
   } catch (error) {
     if (preview === undefined) throw error
     return preview

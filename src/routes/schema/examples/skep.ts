@@ -22,6 +22,35 @@ const shopChanges = [
   { kind: 'network', name: 'shop_default', action: 'create', changes: [] },
   { kind: 'service', name: 'shop_cache', action: 'create', changes: [] },
 ]
+const shopPlan = {
+  basis: '2b0f4a1f7d0c4f0e8d9a6a3c5e7b1d2f4a6c8e0b2d4f6a8c0e2b4d6f8a0c2e4b',
+  deploymentId: 'shop.1',
+  changes: shopChanges,
+  volumeNotes: [],
+  unplaced: [],
+  warnings: [],
+}
+const progress = (outcome: string, state: string, running: number, desired: number) => ({
+  outcome,
+  services: [
+    { serviceId: ids.service, serviceName: 'shop_cache', revision: 1, state, reason: '', running, desired },
+  ],
+  problems: [],
+  warnings: [],
+})
+const converged = progress('converged', 'converged', 1, 1)
+const stopped = progress('converged', 'stopped', 0, 0)
+const starting = progress('running', 'pending', 0, 1)
+const shopRelease = { stackName: 'shop', deploymentId: 'shop.1', message: 'Add a cache' }
+const shopDeployment = {
+  ...shopRelease,
+  deployment: 1,
+  state: 'done',
+  isRepaired: false,
+  pruned: [],
+  ...converged,
+}
+const shopSummary = { ...shopRelease, state: 'converged', serviceNames: ['shop_cache'] }
 
 const node1 = { nodeId: ids.node, hostname: 'node-1' }
 const webUsage = {
@@ -55,32 +84,44 @@ export const skepExamples: Examples = {
   StackPlan: {
     id: 'shop',
     body: shop,
-    response: {
-      basis: '2b0f4a1f7d0c4f0e8d9a6a3c5e7b1d2f4a6c8e0b2d4f6a8c0e2b4d6f8a0c2e4b',
-      deploymentId: 'shop.1',
-      changes: shopChanges,
-      volumeNotes: [],
-      unplaced: [],
-      warnings: [],
-    },
+    response: shopPlan,
   },
   StackDeploy: {
     id: 'shop',
-    query: { author: 'alice@laptop' },
+    query: { author: 'alice@laptop', message: 'Add a cache', wait: true },
     body: shop,
-    response: { deploymentId: 'shop.1', changes: shopChanges },
+    response: { ...shopDeployment, changes: shopChanges },
   },
-  DeploymentInspect: {
-    id: 'shop.1',
+  DeploymentInspect: { id: 'shop.1', query: { wait: true }, response: shopDeployment },
+  DeploymentWatch: { id: 'shop.1', response: shopDeployment },
+  StackRollbackPlan: { id: 'shop', query: { deployment: 1 }, response: shopPlan },
+  StackRollback: {
+    id: 'shop',
+    query: { deployment: 1, wait: true },
+    response: { ...shopDeployment, changes: shopChanges },
+  },
+  StackList: { response: { stacks: [shopSummary] } },
+  StackInspect: { id: 'shop', response: { ...shopSummary, ...converged } },
+  StackStop: {
+    id: 'shop',
+    query: { wait: true },
+    response: { ...shopSummary, ...stopped, state: 'stopped' },
+  },
+  StackStart: { id: 'shop', response: { ...shopSummary, ...starting, state: 'pending' } },
+  StackRestart: { id: 'shop', response: { ...shopSummary, ...starting, state: 'pending' } },
+  StackDelete: {
+    id: 'shop',
+    query: { volumes: true },
     response: {
-      deploymentId: 'shop.1',
-      stackName: 'shop',
-      deployment: 1,
-      state: 'running',
-      isRepaired: false,
-      pruned: [],
+      changes: shopChanges.map((one) => ({ ...one, action: 'remove' })),
+      volumes: [],
+      warnings: [],
     },
   },
+  ServiceProgress: { id: 'shop_cache', response: converged },
+  ServiceStop: { id: 'shop_cache', query: { wait: true }, response: stopped },
+  ServiceStart: { id: 'shop_cache', response: starting },
+  ServiceRestart: { id: 'shop_cache', response: starting },
   ServiceDataList: {
     response: {
       services: [
@@ -137,7 +178,7 @@ export const skepExamples: Examples = {
           running: 3,
           desired: 3,
           stability: 'stable',
-          outcome: { state: 'done' },
+          outcome: 'converged',
         },
       ],
     },

@@ -113,13 +113,13 @@ export class NodeVolumes {
     )
     const sizeByPath = new Map(paths.map((path, at) => [path, sizes[at]]))
     return volumes.map(({ Name, Driver, Mountpoint, Labels }) => {
-      const stack = Labels?.[stackLabel]
+      const stackName = Labels?.[stackLabel]
       const sizeBytes = sizeByPath.get(Mountpoint)?.bytes
       return {
         name: Name,
         driver: Name.startsWith('/') ? 'bind' : Driver,
         ...(sizeBytes !== undefined && { sizeBytes }),
-        ...(stack !== undefined && { stack }),
+        ...(stackName !== undefined && { stackName }),
         containers: users
           .filter((user) => user.taskId === undefined && user.volumes.includes(Name))
           .map(({ name }) => name),

@@ -1,0 +1,68 @@
+// Decides which volumes a stack's removal may delete. Pure.
+import { isNamedAfter } from '../../model/access.js'
+import { serviceNameIn } from '../../model/local-volumes.js'
+import { liveReleases } from '../../model/releases.js'
+import type { Mount, ServiceSpec } from '../../model/spec/index.js'
+import { stackLabel, stackOf } from '../../model/stack.js'
+import type { View } from '../../store/schema.js'
+import type { StackVolume } from '../schema/lifecycle.js'
+import type { NodeVolumeList } from '../schema/local-volumes.js'
+
+export type ListedVolume = NodeVolumeList['volumes'][number]
+
+/** Returns the specs that show which volumes a stack declares: those of its services, and of its removed ones. */
+export function specsOfStack(view: View, stack: string): readonly ServiceSpec[] {
+  const removed = view.removedServices.unsorted().filter(({ id }) => view.services.countBy('name', id) === 0)
+  return [...view.services.by('stack', stack), ...removed.filter((one) => stackOf(one) === stack)].map(
+    ({ spec }) => spec,
+  )
+}
+
+export interface VolumeOwner {
+  readonly stack: string
+  readonly specs: readonly ServiceSpec[]
+  /** A deployer owns only the volumes that are named after its stack. It has borrowed the others. */
+  readonly isConfined: boolean
+}
+
+/**
+ * A volume belongs to a stack that has created it, or that declares it and has used it on that node. Its name alone
+ * proves nothing.
+ * @returns undefined if the stack has nothing to do with it.
+ */
+export function fateOf(
+  view: View,
+  { stack, specs, isConfined }: VolumeOwner,
+  { name, stackName, users, containers, driver, absence }: ListedVolume,
+): Pick<StackVolume, 'action' | 'note'> | undefined {
+  const isOwn = (replica: string) => specs.some(({ Name }) => Name === serviceNameIn(replica))
+  if ((stackName !== stack && !users.some(isOwn)) || name.includes('{{')) return undefined
+  const leave = (note: string) => ({ action: 'leave', note }) as const
+  if (driver === 'bind') return leave('it is a path of the host')
+  if (absence === 'node removed') return leave('its node has left the swarm')
+  const mounts = specs.flatMap((spec) => mountsOf(spec, name))
+  const isDeclared = mounts.some(({ VolumeOptions }) => VolumeOptions?.Labels?.[stackLabel] === stack)
+  if (!isDeclared && (mounts.length > 0 || stackName !== stack)) return leave('it is external')
+  if (isConfined && !isNamedAfter(stack, name)) return leave('only an administrator can delete it')
+  const isShared = view.services
+    .unsorted()
+    .some(
+      (one) =>
+        stackOf(one) !== stack && liveReleases(one).some(({ spec }) => mountsOf(spec, name).length > 0),
+    )
+  const hasOtherUsers = users.some((replica) => !isOwn(replica) && !isNamedAfter(stack, replica))
+  if (isShared || hasOtherUsers || (stackName ?? stack) !== stack)
+    return leave('it is shared outside the stack')
+  return containers.length > 0 ? leave('a container outside the stack has it') : { action: 'remove' }
+}
+
+/** Returns the mounts that may mean this volume. A template for a slot, a node or a task stands for any text. */
+function mountsOf({ Name = '', TaskTemplate: task }: ServiceSpec, name: string): readonly Mount[] {
+  return (task?.ContainerSpec?.Mounts ?? []).filter(({ Type, Source = '' }) => {
+    if (Type !== 'volume' || !Source.includes('{{')) return Type === 'volume' && Source === name
+    const [start = '', ...rest] = Source.replaceAll(/\{\{\s*\.Service\.Name\s*\}\}/g, Name)
+      .replaceAll(/\{\{\s*\.Task\.Name/g, `${Name}.{{`)
+      .split(/\{\{[^{}]*\}\}/)
+    return name.startsWith(start) && name.endsWith(rest.at(-1) ?? '')
+  })
+}

@@ -1,0 +1,94 @@
+import type { FastifyInstance } from 'fastify'
+import { SwarmError } from '../../model/errors.js'
+import { isOneOff } from '../../model/one-off.js'
+import { stackOf } from '../../model/stack.js'
+import type { RouteContext } from '../context.js'
+import { stringifyExact } from '../convert/json.js'
+import { sendJson } from '../http/response.js'
+import { ResponseStream } from '../http/stream.js'
+import { writeOnce } from '../repeats.js'
+import { lifecycleOperations, serviceActions } from '../schema/lifecycle.js'
+import { deploymentOperations } from '../schema/progress.js'
+import { serve } from '../serve.js'
+import { awaitOutcome, type WaitingRequest } from './wait.js'
+
+const loadReaders = () => import('./read.js')
+
+/** Reads a deployment, after its outcome if the request has `wait`. @throws as `awaitOutcome`. */
+export async function awaitDeployment(context: RouteContext, request: WaitingRequest, id: string) {
+  const { readDeployment } = await loadReaders()
+  return awaitOutcome(context, request, (manager) => readDeployment(context.env, manager, id))
+}
+
+/** The routes that read deployments, stacks and services, and that stop, start and restart the last two. */
+export function progressRoutes(app: FastifyInstance, context: RouteContext): void {
+  const { env, closing } = context
+  type Request = WaitingRequest & { readonly params: { readonly id: string } }
+  const awaitStack = (request: Request) =>
+    awaitOutcome(context, request, async (manager) =>
+      (await loadReaders()).readStack(env, manager, request.params.id),
+    )
+  const awaitService = (request: Request) =>
+    awaitOutcome(context, request, async (manager) =>
+      (await loadReaders()).readService(env, manager, request.params.id),
+    )
+
+  serve(app, lifecycleOperations.list, async ({ access }, reply) => {
+    const manager = await access.manager()
+    const { summariseStack } = await loadReaders()
+    const names = manager.view.services
+      .unsorted()
+      .flatMap((one) => (!isOneOff(one.spec) && stackOf(one)) || [])
+    return sendJson(reply, {
+      stacks: [...new Set(names)].sort().map((name) => summariseStack(manager, name)),
+    })
+  })
+  serve(app, lifecycleOperations.inspect, async (request, reply) =>
+    sendJson(reply, await awaitStack(request)),
+  )
+  serve(app, lifecycleOperations.inspectService, async (request, reply) =>
+    sendJson(reply, await awaitService(request)),
+  )
+
+  for (const { action, stack, service } of serviceActions) {
+    serve(app, stack, async (request, reply) => {
+      await writeOnce(request, ({ control }, key) =>
+        control.operateStack({ name: request.params.id, action, ...key }),
+      )
+      return sendJson(reply, await awaitStack(request))
+    })
+    serve(app, service, async (request, reply) => {
+      await writeOnce(request, ({ control }, key) =>
+        control.operateService({ id: request.params.id, action, ...key }),
+      )
+      return sendJson(reply, await awaitService(request))
+    })
+  }
+
+  serve(app, deploymentOperations.inspect, async (request, reply) =>
+    sendJson(reply, await awaitDeployment(context, request, request.params.id)),
+  )
+
+  serve(app, deploymentOperations.watch, async (request, reply) => {
+    const { access, socket, params, query } = request
+    const { readDeployment } = await loadReaders()
+    let stream: ResponseStream | undefined
+    let sent = ''
+    try {
+      await awaitOutcome(context, { access, socket, query: { ...query, wait: true } }, async (manager) => {
+        const deployment = readDeployment(env, manager, params.id)
+        const line = `${stringifyExact(deployment)}\n`
+        stream ??= new ResponseStream(request, reply, 'application/jsonl', closing)
+        if (line !== sent) await stream.write(line)
+        sent = line
+        return deployment
+      })
+    } catch (error) {
+      // The last line says `running`, so the client asks again, and then gets this error.
+      if (stream === undefined || !(error instanceof SwarmError)) throw error
+    } finally {
+      stream?.end()
+    }
+    return reply
+  })
+}

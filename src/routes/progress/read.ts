@@ -1,0 +1,126 @@
+// Describes a deployment, a stack or a service with its outcome. Only managers load this code.
+import type { Env } from '../../env/env.js'
+import { findService, findStack } from '../../manager/control/lookup.js'
+import { judgeService } from '../../manager/deployments/service-verdict.js'
+import { worstOf } from '../../manager/deployments/verdict.js'
+import { statusTimeMs } from '../../manager/orchestrator/spec.js'
+import {
+  isSettled,
+  serviceState,
+  serviceStateNames,
+  shownState,
+} from '../../manager/orchestrator/status/service-state.js'
+import {
+  deployedServices,
+  deploymentsOf,
+  isAttempted,
+  openDeployment,
+  rollbackTarget,
+} from '../../manager/policy/deployments.js'
+import { findProblems } from '../../manager/problems/index.js'
+import { outcomeOf, type Attempt } from '../../model/deployment.js'
+import { SwarmError } from '../../model/errors.js'
+import { monitorPeriodMs } from '../../model/monitor-period.js'
+import type { Service } from '../../model/objects.js'
+import { slowStartMs } from '../../model/sites.js'
+import { runsAsDesired } from '../../model/task-predicates.js'
+import type { CallerManager } from '../access/request-access.js'
+import type { ProgressReport } from '../schema/progress.js'
+import type { DeploymentResponse } from '../schema/types.js'
+import { describeServices, problemFacts, scopeOf } from '../status.js'
+import { conclude } from './conclude.js'
+
+type Verdict = Pick<Attempt, 'state' | 'cause'> & Partial<Pick<Attempt, 'startedAtMs'>>
+
+/** @throws {SwarmError} NotFound. */
+export function readDeployment(env: Env, manager: CallerManager, id: string): DeploymentResponse {
+  const { view } = manager
+  const found = view.deployments.get(id)
+  if (!isAttempted(found))
+    throw new SwarmError('NotFound', `deployment ${id} not found`, {
+      details: { kind: 'deployment', name: id },
+    })
+  const { stack, number, message, attempt } = found
+  const { state, isRepaired = false, pruned } = attempt
+  const shown = deploymentsOf(view, stack).at(-1)?.id === id ? view.services.by('stack', stack) : []
+  const progress = progressOf(env, manager, stack, attempt, shown, deployedServices(view, found))
+  const good = rollbackTarget(view, found)
+  return {
+    deploymentId: id,
+    stackName: stack,
+    deployment: number,
+    ...(message !== undefined && { message }),
+    state,
+    isRepaired,
+    ...(good && { rollbackTo: good.number }),
+    pruned: pruned.map(({ id: _, ...object }) => object),
+    ...progress,
+    ...(progress.outcome === 'converged' &&
+      pruned.some(({ obstacle }) => obstacle) && { outcome: 'troubled' }),
+  }
+}
+
+/** @throws {SwarmError} NotFound. */
+export function readStack(env: Env, manager: CallerManager, name: string) {
+  const { view, clock } = manager
+  const services = findStack(view, name)
+  const { attempt } = openDeployment(view, name) ?? {}
+  const holdsBack = attempt?.isHalted && services.some((one) => one.waitsFor !== undefined && !one.isStopped)
+  const verdict =
+    attempt && (attempt.state === 'running' || holdsBack)
+      ? attempt
+      : worstOf(services.map((one) => judgeService(view, one, clock.nowMs())))
+  return { ...summariseStack(manager, name), ...progressOf(env, manager, name, verdict, services) }
+}
+
+/** @throws {SwarmError} NotFound. */
+export function readService(env: Env, manager: CallerManager, ref: string): ProgressReport {
+  const service = findService(manager.view, ref)
+  return progressOf(env, manager, service.id, judgeService(manager.view, service, manager.clock.nowMs()), [
+    service,
+  ])
+}
+
+export function summariseStack({ view, clock }: CallerManager, stackName: string) {
+  const services = findStack(view, stackName)
+  const states = services.map((one) => shownState(one, serviceState(view, one, clock.nowMs())).state)
+  const worst = serviceStateNames.findLast((state) => states.includes(state) && !isSettled({ state }))
+  const last = deploymentsOf(view, stackName).findLast(isAttempted)
+  return {
+    stackName,
+    state: worst ?? (states.every((state) => state === 'stopped') ? 'stopped' : 'converged'),
+    serviceNames: services.map(nameOf).sort(),
+    deploymentId: last?.id,
+    message: last?.message,
+  } as const
+}
+
+const nameOf = ({ spec }: Service) => spec.Name ?? ''
+
+/** @param judged the services that the verdict covers. */
+function progressOf(
+  env: Env,
+  manager: CallerManager,
+  name: string,
+  { state, cause, startedAtMs = -Infinity }: Verdict,
+  shown: readonly Service[],
+  judged = shown,
+): ProgressReport {
+  const facts = problemFacts(env, manager, true)
+  const { view, nowMs } = facts
+  const { open, warnings } = findProblems(facts, scopeOf(view, name, shown))
+  const progress = {
+    outcome: outcomeOf(state),
+    ...(cause && { cause }),
+    services: describeServices(env, facts, shown, true),
+    problems: open,
+    warnings: warnings.map(({ text }) => text),
+  }
+  if (state !== 'done') return progress
+  const isPatient = judged.some(({ id, spec }) =>
+    [startedAtMs, ...view.tasks.by('service', id).filter(runsAsDesired).map(statusTimeMs)].some(
+      (sinceMs) => nowMs < sinceMs + monitorPeriodMs(spec.UpdateConfig) + slowStartMs,
+    ),
+  )
+  return { ...progress, ...conclude(progress, judged.map(nameOf), isPatient) }
+}

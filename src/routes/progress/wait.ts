@@ -1,0 +1,39 @@
+import { sleep } from '../../env/env.js'
+import { hasCode, SwarmError } from '../../model/errors.js'
+import type { CallerManager, RequestAccess } from '../access/request-access.js'
+import type { RouteContext } from '../context.js'
+import { defaultTimeoutSeconds } from '../schema/deployments.js'
+import type { ProgressReport } from '../schema/progress.js'
+
+/** An outcome also changes as time passes, so commits alone would not do. */
+const pollMs = 250
+
+export interface WaitingRequest {
+  readonly access: RequestAccess
+  readonly query: { readonly wait?: boolean; readonly timeoutSeconds?: number | undefined }
+  readonly socket: { readonly destroyed: boolean }
+}
+
+/**
+ * Reads the swarm until the outcome is not `running`, or the request's time is up. It waits through elections.
+ * @returns the last reading, which is the first unless the request has `wait`.
+ * @throws {SwarmError} what `read` throws; Unknown if there is no leader at the end; Unavailable if the server closes.
+ */
+export async function awaitOutcome<T extends Pick<ProgressReport, 'outcome'>>(
+  { env, closing }: Pick<RouteContext, 'env' | 'closing'>,
+  { access, socket, query: { wait, timeoutSeconds = defaultTimeoutSeconds } }: WaitingRequest,
+  read: (manager: CallerManager) => T | Promise<T>,
+): Promise<T> {
+  const endMs = env.monotonicMs() + (wait ? timeoutSeconds * 1000 : 0)
+  const isLate = () => env.monotonicMs() >= endMs
+  while (!closing.aborted && !socket.destroyed) {
+    const manager = await access.manager().catch((error: unknown) => {
+      const lacksLeader = hasCode(error, 'Unknown') || hasCode(error, 'DeadlineExceeded')
+      if (!lacksLeader || isLate()) throw error
+    })
+    const reading = manager && (await read(manager))
+    if (reading && (reading.outcome !== 'running' || isLate())) return reading
+    await sleep(env, pollMs)
+  }
+  throw new SwarmError('Unavailable', 'this manager is stopping: send the request again, to any manager')
+}

@@ -1,0 +1,172 @@
+// The operations that read, stop, start, restart and remove what is deployed.
+import type { ServiceAction } from '../../manager/control/interface.js'
+import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
+import { example, int64, list, text, type Spec } from '../../model/spec/schema.js'
+import { deploymentId, idempotencyKey, isWaiting, timeoutSeconds, waitArguments } from './deployments.js'
+import { flagArgument, idParams, operation } from './operation.js'
+import { message, progressFields, ProgressSchema, stackName } from './progress.js'
+import { oneOf, optional, responseStruct } from './response.js'
+import { stackChanges, stackParams } from './stacks.js'
+
+const summaryFields = {
+  stackName,
+  state: oneOf(
+    serviceStateNames,
+    '`stopped` if all services are, `converged` if all are settled, or else the worst state.',
+  ),
+  serviceNames: list(text('Name of a service.'), 'Its services, without one-off tasks.'),
+  deploymentId: optional(deploymentId),
+  message: optional(message),
+}
+const summary = 'A stack, with its latest deployment. One from `docker stack deploy` has none.'
+
+const StackVolumeSchema = responseStruct(
+  'StackVolume',
+  {
+    name: example('shop_data', text('Name of the volume, or a path on the node.')),
+    nodeId: text('ID of the node.'),
+    hostname: text('Host name of the node.'),
+    sizeBytes: optional(int64('Size of its files.')),
+    action: oneOf(['remove', 'leave'], 'What happens to it.'),
+    note: optional(text('Why it stays even with `volumes`.')),
+  },
+  'Data of a stack on one node.',
+)
+export type StackVolume = Spec<typeof StackVolumeSchema>
+
+const waiting = { isStream: isWaiting, query: waitArguments, errors: [400, 404, 500, 503] } as const
+const ofStack = {
+  ...waiting,
+  tag: 'Stack',
+  params: stackParams,
+  responses: {
+    200: {
+      description: 'The stack.',
+      schema: responseStruct('Stack', { ...summaryFields, ...progressFields }, summary),
+    },
+  },
+} as const
+const ofService = {
+  ...waiting,
+  tag: 'Service',
+  params: idParams('service'),
+  responses: { 200: { description: 'The state of the service.', schema: ProgressSchema } },
+} as const
+
+function actionOperations<const A extends ServiceAction>(
+  action: A,
+  verb: Capitalize<A>,
+  description: string,
+) {
+  const shared = {
+    role: 'deploy',
+    description,
+    headers: idempotencyKey,
+    errors: [400, 403, 404, 500, 503],
+  } as const
+  return {
+    action,
+    stack: operation({
+      ...ofStack,
+      ...shared,
+      route: `POST /skep/v1/stacks/{id}/${action}`,
+      id: `Stack${verb}`,
+      summary: `${verb} a stack`,
+    }),
+    service: operation({
+      ...ofService,
+      ...shared,
+      route: `POST /skep/v1/services/{id}/${action}`,
+      id: `Service${verb}`,
+      summary: `${verb} a service`,
+    }),
+  }
+}
+
+export const serviceActions = [
+  actionOperations(
+    'stop',
+    'Stop',
+    'Ends all tasks, dependents first. Specs, replicas and logs stay. A start, a deployment or an update ends the stop.',
+  ),
+  actionOperations(
+    'start',
+    'Start',
+    'Starts what is stopped or down, after the services that it requires. A job that has ended does not run again.',
+  ),
+  actionOperations(
+    'restart',
+    'Restart',
+    'Replaces the tasks as `UpdateConfig` says, and then those of dependents with `restart`. No spec changes, and no job runs again.',
+  ),
+] as const
+
+export const lifecycleOperations = {
+  list: operation({
+    route: 'GET /skep/v1/stacks',
+    role: 'view',
+    tag: 'Stack',
+    id: 'StackList',
+    summary: 'List stacks',
+    responses: {
+      200: {
+        description: 'The stacks.',
+        schema: responseStruct(
+          'StackList',
+          { stacks: list(responseStruct('StackSummary', summaryFields, summary), 'Sorted by name.') },
+          'The stacks that have services.',
+        ),
+      },
+    },
+    errors: [500, 503],
+  }),
+  inspect: operation({
+    ...ofStack,
+    route: 'GET /skep/v1/stacks/{id}',
+    role: 'view',
+    id: 'StackInspect',
+    summary: 'Get a stack, or wait for its services',
+  }),
+  inspectService: operation({
+    ...ofService,
+    route: 'GET /skep/v1/services/{id}',
+    role: 'view',
+    id: 'ServiceProgress',
+    summary: 'Get the state of a service, or wait for it',
+  }),
+  remove: operation({
+    route: 'DELETE /skep/v1/stacks/{id}',
+    role: 'deploy',
+    isStream: isWaiting,
+    tag: 'Stack',
+    id: 'StackDelete',
+    summary: 'Remove a stack',
+    description:
+      'Removes its services, networks, secrets, configs and history in one transaction, except what others use. After 503, some containers or volumes may be left: send the request again.',
+    params: stackParams,
+    query: {
+      volumes: flagArgument(
+        'Also deletes its volumes on all nodes, even if the stack was removed earlier. External volumes, host paths and backups stay. Implies `wait`.',
+      ),
+      dryRun: flagArgument('Only lists what the request would do.'),
+      wait: flagArgument('Responds when its tasks have ended.'),
+      timeoutSeconds,
+    },
+    headers: idempotencyKey,
+    responses: {
+      200: {
+        description: 'The stack is removed, unless `dryRun` is set.',
+        schema: responseStruct(
+          'StackRemoval',
+          {
+            changes: stackChanges,
+            volumes: list(StackVolumeSchema, 'Its data. Only with `volumes` or `dryRun`.'),
+            warnings: list(text('A sentence.'), 'The nodes that could not be asked for their volumes.'),
+          },
+          'What the removal of a stack deletes, and what it leaves.',
+        ),
+      },
+    },
+    errors: [400, 403, 404, 409, 500, 503],
+  }),
+}

@@ -1,0 +1,118 @@
+import type { FastifyInstance } from 'fastify'
+import { inTurns } from '../env/in-turns.js'
+import { stackNotFound } from '../manager/control/lookup.js'
+import { copyOn } from '../manager/data/copies.js'
+import { activeMoveOf } from '../manager/data/moves.js'
+import { blocksSuccessor } from '../manager/orchestrator/slot.js'
+import { errorText, SwarmError } from '../model/errors.js'
+import { parseVolumeName } from '../model/local-volumes.js'
+import { stackLabel } from '../model/stack.js'
+import { TaskState } from '../model/task-state.js'
+import type { View } from '../store/schema.js'
+import { volumeCalls } from '../wire/calls/volume-calls.js'
+import type { RequestAccess } from './access/request-access.js'
+import type { RouteContext } from './context.js'
+import { sendJson } from './http/response.js'
+import { listVolumes } from './local-volumes/list.js'
+import { fateOf, specsOfStack, type VolumeOwner } from './local-volumes/of-stack.js'
+import { awaitOutcome, type WaitingRequest } from './progress/wait.js'
+import { writeOnce } from './repeats.js'
+import { lifecycleOperations, type StackVolume } from './schema/lifecycle.js'
+import { serve } from './serve.js'
+
+const volumesAtOnce = 4
+
+/** Removes a stack, and then its volumes. A repeat finds the volumes that are left, because the nodes list them. */
+export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): void {
+  serve(app, lifecycleOperations.remove, async (request, reply) => {
+    const {
+      access,
+      params: { id: stack },
+      query: { dryRun, volumes: withVolumes, wait },
+    } = request
+    const specs = specsOfStack((await access.manager()).view, stack)
+    const { result, earlier } = await writeOnce(request, ({ control }, key) =>
+      control.removeStack({ name: stack, dryRun, withVolumes, ...key }),
+    )
+    const changes = (result?.changes ?? []).map(({ kind, name, action, note }) => ({
+      kind,
+      name,
+      action,
+      note,
+      changes: [],
+    }))
+    if (!dryRun && (wait || withVolumes)) await awaitTasks(context, request, stack)
+    const owner = { stack, specs, isConfined: access.restriction !== undefined }
+    const { volumes, warnings } =
+      dryRun || withVolumes ? await findVolumes(access, owner) : { volumes: [], warnings: [] }
+    if (earlier === undefined && changes.length + volumes.length === 0) throw stackNotFound(stack)
+    if (withVolumes && !dryRun) await deleteVolumes(access, stack, volumes)
+    return sendJson(reply, {
+      changes,
+      volumes: volumes.map((one): StackVolume => (withVolumes ? one : { ...one, action: 'leave' })),
+      warnings,
+    })
+  })
+}
+
+async function awaitTasks(context: RouteContext, { access, socket, query }: WaitingRequest, stack: string) {
+  const { outcome } = await awaitOutcome(
+    context,
+    { access, socket, query: { ...query, wait: true } },
+    ({ view }) => {
+      mustBeRemoved(view, stack)
+      const isBusy = view.tasks
+        .unsorted()
+        .filter((task) => task.serviceAnnotations.labels[stackLabel] === stack)
+        .some((task) =>
+          blocksSuccessor({ ...task, desiredState: TaskState.Remove }, (id) => view.nodes.get(id)),
+        )
+      return { outcome: isBusy ? 'running' : 'converged' } as const
+    },
+  )
+  if (outcome === 'running') throw unfinished(stack, 'its tasks are still stopping')
+}
+
+async function findVolumes(access: RequestAccess, owner: VolumeOwner) {
+  const { wholeView } = await access.manager()
+  const listed = await listVolumes(access, wholeView)
+  const volumes = listed.volumes.flatMap((volume): StackVolume | readonly [] => {
+    const { name, nodeId, hostname, sizeBytes } = volume
+    const fate = fateOf(wholeView, owner, volume)
+    return fate ? { name, nodeId, hostname, ...(sizeBytes !== undefined && { sizeBytes }), ...fate } : []
+  })
+  return { volumes, warnings: access.withoutOthers(listed.warnings, owner.stack) }
+}
+
+/** Deletes as many as it can. @throws {SwarmError} Unavailable, with the reason for each volume that is left. */
+async function deleteVolumes(access: RequestAccess, stack: string, volumes: readonly StackVolume[]) {
+  async function obstacleTo({ name, nodeId }: StackVolume): Promise<string | undefined> {
+    const { wholeView: view } = await access.manager()
+    mustBeRemoved(view, stack)
+    if (view.nodes.get(nodeId)?.status.state !== 'ready') return 'the node is not ready'
+    if (copyOn(view, parseVolumeName(name), nodeId)?.hold ?? activeMoveOf(view, name))
+      return 'a backup, a move or a restore is using it'
+    const purpose = `the removal of stack ${stack}`
+    return access
+      .calleeOf(nodeId)
+      .call(volumeCalls.remove, { name }, { purpose })
+      .then(() => undefined, errorText)
+  }
+  const doomed = volumes.filter(({ action }) => action === 'remove')
+  const obstacles = await Promise.all(inTurns(doomed, volumesAtOnce, obstacleTo))
+  const left = doomed.flatMap(({ name, hostname }, at) =>
+    obstacles[at] === undefined ? [] : `volume ${name} is still on ${hostname} (${obstacles[at]})`,
+  )
+  if (left.length > 0) throw unfinished(stack, access.withoutOthers(left.join(', and '), volumes))
+}
+
+function mustBeRemoved(view: View, name: string): void {
+  if (view.services.countBy('stack', name) === 0) return
+  const text = `stack ${name} was removed, but has been deployed again since, so nothing more is deleted`
+  throw new SwarmError('Aborted', text, { details: { kind: 'stack', name } })
+}
+
+function unfinished(name: string, reason: string): SwarmError {
+  const text = `stack ${name} is removed, but ${reason}: send the request again later`
+  return new SwarmError('Unavailable', text, { details: { kind: 'stack', name } })
+}
