@@ -51,6 +51,7 @@ const changeShop = `docker swarm init
 
 /** Script that prepares a page. Every page begins without a swarm. */
 const before: Readonly<Record<string, string>> = {
+  'docs/api.md': 'docker swarm init',
   'docs/cli.md': 'docker swarm init',
   'docs/cluster-volumes.md': 'docker swarm init',
   'docs/containers.md': 'docker swarm init',
@@ -98,6 +99,8 @@ const before: Readonly<Record<string, string>> = {
 
 /** Text that the test replaces in the commands and outputs of a page: placeholders, other hosts, and sizes. */
 const replaced: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  // The simulated engine runs no commands.
+  'docs/api.md': { 'command = ["false"]': 'labels = {"skep.sim.start": "fail"}' },
   'docs/deploy.md': { '0783c60a': '…' },
   'docs/hosts.md': { NODE: 'node-2' },
   'docs/routine.md': { ' NODE': ' node-2' },
@@ -171,7 +174,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   'e2e/network-faults': ['skep net diff'],
   'e2e/registry': ['docker login', 'docker service ps --no-trunc'],
   'e2e/remote-containers': ['docker exec', 'skep exec'],
-  'e2e/dashboard, and never ends': ['skep ui', 'curl --no-buffer'],
+  'e2e/dashboard, and never ends': ['skep ui'],
 }
 
 /** Commands that are retried, because the swarm may need a moment to reach the state that they expect. */

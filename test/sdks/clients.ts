@@ -62,8 +62,16 @@ export const clients: readonly Client[] = [
   },
 ]
 
-/** Generates a client by following the documentation, then runs its session against a new daemon. */
-export async function tryClient({ name, heading, session }: Client): Promise<void> {
+/** Runs a client's session against a new daemon. */
+export function tryClient(client: Client): Promise<void> {
+  return withClient(client, (folder) => withSkepd((_skepd, url) => run(client.session, folder, url)))
+}
+
+/** Generates a client in a temporary folder, by following the documentation. */
+export async function withClient(
+  { name, heading }: Client,
+  use: (folder: string) => Promise<void>,
+): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-sdk-'))
   try {
     for (const programs of [join('examples/sdk', name), join('test/sdks', name)]) {
@@ -75,7 +83,7 @@ export async function tryClient({ name, heading, session }: Client): Promise<voi
       await skepd.request('POST', '/swarm/init', { body })
       await run(commandsBelow(heading), folder, url)
     })
-    await withSkepd((_skepd, url) => run(session, folder, url))
+    await use(folder)
   } finally {
     rmSync(folder, { recursive: true })
   }
