@@ -78,13 +78,13 @@ export class DaemonProcess {
   }
 
   /** Resolves with the exit code (null after a signal) once the process has exited and its output is complete. */
-  async exit(): Promise<number | null> {
-    const timeout = AbortSignal.timeout(waitTimeoutMs)
+  async exit(limitMs = waitTimeoutMs): Promise<number | null> {
+    const timeout = AbortSignal.timeout(limitMs)
     await Promise.race([
       this.#exited,
       once(timeout, 'abort').then(() => {
         throw new Error(
-          `${this.#name} (pid ${this.child.pid}) still runs after ${waitTimeoutMs} ms:\n${tail(this.log())}`,
+          `${this.#name} (pid ${this.child.pid}) still runs after ${limitMs} ms:\n${tail(this.log())}`,
         )
       }),
     ])

@@ -125,7 +125,8 @@ export class Lab {
     const shell = host.spawn(line, 'setsid', ['env', '-C', cwd, `SCENE=${scene}`, ...this.#shell(line)])
     const giveUp = () => shell.running && endGroup(shell.pid, 'SIGKILL')
     signal.addEventListener('abort', giveUp)
-    const exit = (await shell.exit()) ?? 'hangs'
+    // Twenty commands share the host, so one may take long. Only `signal` knows whether they make progress.
+    const exit = (await shell.exit(3_600_000)) ?? 'hangs'
     this.journal.note(scene, `$ ${line}: ${exit}\n${shell.log().trimEnd()}`)
     return exit
   }
