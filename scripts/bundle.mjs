@@ -103,6 +103,7 @@ export async function bundle(out) {
     'checkpoint-worker': 'src/env/db/checkpoint-worker.ts',
     'copy-worker': 'src/env/db/copy-worker.ts',
     'archive-main': 'src/worker/transfer/archive/archive-main.ts',
+    'translator-main': 'src/deploy/translator-main.ts',
     'dns-monitor': 'src/worker/dataplane/dns/dns-monitor.ts',
     'dns-server': 'src/worker/dataplane/dns/dns-server.ts',
     // Forwards IPv6 clients of published ports while skepd restarts.

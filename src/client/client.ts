@@ -17,12 +17,12 @@ const codes: Readonly<Record<number, ErrorCode>> = {
   503: 'Unavailable',
 }
 
-/** An error response of a daemon, with the daemon's message. Its code follows from the HTTP status. */
+/** An error response of a daemon, with the daemon's message. By default, its code follows from the HTTP status. */
 export class DaemonError extends SwarmError {
   readonly status: number
 
-  constructor(status: number, message: string, details: ErrorDetails = {}) {
-    super(codes[status] ?? 'Unknown', message, { details })
+  constructor(status: number, message: string, details: ErrorDetails = {}, code = codes[status]) {
+    super(code ?? 'Unknown', message, { details })
     this.status = status
   }
 }

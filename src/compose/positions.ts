@@ -1,3 +1,4 @@
+import type { ErrorReason } from '../model/errors.js'
 import type { Path } from './tree.js'
 
 export interface Position {
@@ -52,9 +53,14 @@ export class Positions {
 
 /** A Compose file that cannot be used. The message names the file, the line and the key. */
 export class ComposeError extends Error {
-  constructor(text: string, path: Path = [], position?: Position) {
+  readonly path: Path
+  readonly reason: ErrorReason
+
+  constructor(text: string, path: Path = [], position?: Position, reason: ErrorReason = 'invalid') {
     const place = position === undefined ? '' : `${position.file}:${position.line}: `
     super(`${place}${path.length === 0 ? '' : `${path.join('.')}: `}${text}`)
+    this.path = path
+    this.reason = reason
   }
 }
 

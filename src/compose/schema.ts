@@ -32,6 +32,13 @@ export function checkProject(layer: Layer): void {
   check(projectSchema, layer)
 }
 
+/** Like `checkProject`, but a secret may have `content` as a config does, because a manager reads no file. */
+export function checkResolved(layer: Layer): void {
+  const rules = structuredClone(projectSchema)
+  Object.assign(rules.$defs.secret.properties, { content: rules.$defs.config.properties.content })
+  check(rules, layer)
+}
+
 function withoutNulls(tree: Mapping): Mapping {
   const entries = Object.entries(tree).filter(([, value]) => value !== null)
   return Object.fromEntries(
@@ -46,17 +53,15 @@ function check(rules: typeof schema, { tree, positions }: Layer): void {
   const innermost = located.filter(({ path }) => path.length === depth)
   const [first] = innermost
   if (first === undefined) return
+  // The validator reports an unknown key as a violation of the boolean schema `false`.
+  if (first.keyword === 'boolean')
+    throw new ComposeError('unknown key', first.path, positions.at(first.path), 'unknown')
   const here = innermost.filter(({ instancePath }) => instancePath === first.instancePath)
   const types = here.flatMap((error) => (error.keyword === 'type' ? [error.params.type].flat() : []))
-  throw new ComposeError(reason(first, types), first.path, positions.at(first.path))
+  throw new ComposeError(reason(first.message, types), first.path, positions.at(first.path))
 }
 
-function reason(
-  { keyword, message }: { readonly keyword: string; readonly message: string },
-  types: readonly string[],
-) {
-  // The validator reports an unknown key as a violation of the boolean schema `false`.
-  if (keyword === 'boolean') return 'unknown key'
+function reason(message: string, types: readonly string[]) {
   if (types.length === 0) return message
   const names = types.map((type) => (type === 'object' ? 'mapping' : type === 'array' ? 'list' : type))
   return `must be ${[...new Set(names)].join(' or ')}`

@@ -5,3 +5,22 @@ export interface ServiceNote {
 }
 
 export const noteText = ({ serviceName, text }: ServiceNote): string => `${serviceName}: ${text}`
+
+/** An entry of a plan. */
+interface ObjectChange {
+  readonly kind: string
+  readonly name: string
+  readonly action: string
+  readonly changes: readonly { readonly path: string }[]
+}
+
+const placingField = /\.(Mounts|Placement\.Constraints|Labels\[skep\.files\])$/
+
+/** Leaves out the notes that an earlier deployment has shown: those of services that keep their mounts and constraints. */
+export function newNotes(notes: readonly ServiceNote[], changes: readonly ObjectChange[]): readonly string[] {
+  const placed = changes.filter(
+    ({ kind, action, changes: fields }) =>
+      kind === 'service' && (action === 'create' || fields.some(({ path }) => placingField.test(path))),
+  )
+  return notes.filter(({ serviceName }) => placed.some(({ name }) => name === serviceName)).map(noteText)
+}

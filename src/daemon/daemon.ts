@@ -25,6 +25,7 @@ import { SwarmError } from '../model/errors.js'
 import { defaultClusterPort, resolveAddresses } from '../node/cluster-port/addresses.js'
 import { Node } from '../node/node.js'
 import { SwarmDirectory } from '../node/membership/state-file.js'
+import { translatorProgram } from '../deploy/program.js'
 import type { DaemonFeature } from './feature.js'
 import type { Metrics } from './metrics/index.js'
 import type { Callers } from '../routes/access/entrance.js'
@@ -326,6 +327,7 @@ async function start(
       labels: config.labels,
     },
     examine: () => doctor.examine(),
+    translatorProgram,
     userPortProblem: () => userPort.problem,
   }
   const app = createApp(env, backend, {

@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Env } from '../env/env.js'
 import { limitRequests } from '../env/http-limits.js'
+import { connectionPair } from '../env/connection-pair.js'
 import { Entrance, type Callers } from './access/entrance.js'
 import type { Backend } from './backend.js'
 import type { RouteContext, Routes } from './context.js'
@@ -86,7 +87,14 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
   const entrance = new Entrance(env, backend.swarm, options.callers)
   const remote = new RemoteContainers(env, backend.swarm)
   const execs = new LocalExecs(backend.engine)
-  const webSockets = new WebSockets(env, app.server, entrance, options.guard)
+  const connectAs: RouteContext['connectAs'] = (access) => {
+    const [near, far] = connectionPair(() => new Error('the connection was cut off'))
+    options.guard?.trust(far)
+    entrance.lend(access, far)
+    app.server.emit('connection', far)
+    return near
+  }
+  const webSockets = new WebSockets(env, connectAs)
   acceptUpgrades(env, app.server, {
     engine: backend.engine,
     entrance,
@@ -129,6 +137,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
     remote,
     execs,
     featureRoutes,
+    connectAs,
     closing: closing.signal,
   }
   app.register(async (scope) => dockerRoutes(scope, context))

@@ -30,6 +30,8 @@ export interface Backend {
   /** Redirects containers' mounts of the Docker socket to Skep's API. Undefined with the simulated engine. */
   readonly socketMounts?: SocketMounts | undefined
   readonly daemon: DaemonFacts
+  /** The path of the program that translates Compose models. */
+  readonly translatorProgram: string
   /** Returns why this manager's port for users is closed, although the swarm asks for it. */
   readonly userPortProblem?: () => string | undefined
   /** Runs the `skep doctor` checks on this node. Never rejects. */
@@ -98,7 +100,7 @@ export interface SwarmBackend {
   /** Empty outside a cluster. */
   readonly workerParts: readonly WorkerPart[]
   /** Watches and cleans this node's disks. Undefined outside a cluster. */
-  readonly disk?: Pick<DiskKeeper, 'pressure' | 'prune'> | undefined
+  readonly disk?: Pick<DiskKeeper, 'pressure' | 'prune' | 'images'> | undefined
   /** Tells the swarm of the volumes that a user removes. Undefined outside a cluster. */
   readonly removals?: Pick<VolumeRemovals, 'note'> | undefined
   /** Attaches this node's standalone containers to cluster networks. Undefined outside a cluster. */

@@ -1,3 +1,4 @@
+import type { Duplex } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import type { Env } from '../env/env.js'
 import type { RequestAccess } from './access/request-access.js'
@@ -15,6 +16,8 @@ export interface RouteContext {
   readonly remote: RemoteContainers
   readonly execs: LocalExecs
   readonly featureRoutes: readonly Routes[]
+  /** Opens a connection to this API in memory, whose requests have the rights and shares of the same caller. */
+  readonly connectAs: (access: RequestAccess) => Duplex
   /** Aborts when the server closes, which ends all streaming responses. */
   readonly closing: AbortSignal
 }

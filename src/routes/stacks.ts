@@ -6,7 +6,7 @@ import type { StackChange, StackSpec } from '../manager/control/interface.js'
 import { stackHistory, type StackState } from '../manager/control/stack-history.js'
 import type { Env } from '../env/env.js'
 import { inSlices } from '../env/turns.js'
-import { dependencyConditions, type Dependency } from '../model/dependencies.js'
+import type { Dependency } from '../model/dependencies.js'
 import { badRequest, SwarmError } from '../model/errors.js'
 import type { Task } from '../model/objects.js'
 import type { DataHome } from '../model/service-data.js'
@@ -44,19 +44,21 @@ const loginsShape = new Shape(LoginsSchema)
 const longestAuthor = 100
 const longestMessage = 200
 
-type DeployRequest = RequestOf<typeof operations.deploy | typeof operations.rollback>
+type DeployRequest = RequestOf<(typeof operations)['deploy' | 'deploySpecs' | 'rollback']>
 type StackRequest = Pick<DeployRequest, 'access' | 'params'>
 
 /** What a request asks to deploy. */
-interface StackDraft {
+interface WantedStack {
   readonly stack: StackSpec
   readonly prune: boolean
   readonly leaveData: readonly string[]
   readonly warnings?: readonly string[]
+  /** Returns the notes on mounts that a plan with these changes shows. */
+  readonly notesOn?: (changes: readonly ReturnType<typeof described>[]) => readonly string[]
   /** Applies if the request has none. */
   readonly message?: string | undefined
 }
-type Drafter = (view: View) => StackDraft | Promise<StackDraft>
+type Drafter = (view: View) => WantedStack | Promise<WantedStack>
 
 /** Skep's own routes that deploy a stack as a whole. */
 export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
@@ -107,19 +109,17 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     return sendJson(reply, { services: servicesWithData(view) })
   })
 
-  const sent = ({
-    body,
-    query,
-  }: RequestOf<typeof operations.plan | typeof operations.deploy>): StackDraft => ({
-    stack: completed(body),
-    prune: query.prune,
-    leaveData: lines(query.leaveData),
-  })
   serve(app, operations.plan, async (request, reply) =>
-    sendJson(reply, await plan(context, request, () => sent(request))),
+    sendJson(reply, await plan(context, request, () => translatedStack(context, request))),
   )
   serve(app, operations.deploy, async (request, reply) =>
-    sendJson(reply, await deploy(context, request, () => sent(request))),
+    sendJson(reply, await deploy(context, request, () => translatedStack(context, request))),
+  )
+  serve(app, operations.planSpecs, async (request, reply) =>
+    sendJson(reply, await plan(context, request, () => sentStack(request))),
+  )
+  serve(app, operations.deploySpecs, async (request, reply) =>
+    sendJson(reply, await deploy(context, request, () => sentStack(request))),
   )
   serve(app, operations.planRollback, async (request, reply) =>
     sendJson(reply, await plan(context, request, (view) => earlierStack(view, request))),
@@ -141,11 +141,16 @@ async function plan(context: RouteContext, request: StackRequest, draftOf: Draft
   const unplaced = access.withoutOthers(await findUnplaced(env, access, wholeView, changes, closing), stack)
   const notes = await checkData(env, access, view, stack)
   const { volumeNotes } = await import('../manager/data/plan-notes.js')
+  const shown = changes.map(described)
   return {
     basis,
     deploymentId,
-    changes: changes.map(described),
-    volumeNotes: [...volumeNotes(view, stack.services, stack.homes ?? []), ...notes],
+    changes: shown,
+    volumeNotes: [
+      ...(draft.notesOn?.(shown) ?? []),
+      ...volumeNotes(view, stack.services, stack.homes ?? []),
+      ...notes,
+    ],
     unplaced,
     warnings: [...warnings, reachWarning(view) ?? []].flat(),
   }
@@ -176,11 +181,31 @@ async function deploy(context: RouteContext, request: DeployRequest, draftOf: Dr
   return { ...deployment, changes: changes.map(described), warnings: [...warnings, ...deployment.warnings] }
 }
 
+function sentStack({
+  body,
+  query,
+}: Pick<RequestOf<typeof operations.planSpecs>, 'body' | 'query'>): WantedStack {
+  return { stack: completed(body), prune: query.prune, leaveData: lines(query.leaveData) }
+}
+
+async function translatedStack(
+  context: RouteContext,
+  request: RequestOf<typeof operations.plan | typeof operations.deploy>,
+): Promise<WantedStack> {
+  const { translateModel } = await import('./compose/index.js')
+  const { body, ...remarks } = await translateModel(
+    context,
+    request,
+    registryAuths(request.headers['x-registry-config']),
+  )
+  return { ...sentStack({ body, query: request.query }), ...remarks }
+}
+
 /** @throws {SwarmError} NotFound if the history lacks the stack or the deployment. */
 function earlierStack(
   view: View,
   { params: { id: name }, query }: RequestOf<typeof operations.planRollback | typeof operations.rollback>,
-): StackDraft {
+): WantedStack {
   const history = stackHistory(view, name)
   if (history.length === 0) throw stackNotFound(name)
   const found = history.find(({ number }) => number === query.deployment)
@@ -212,7 +237,7 @@ function homesIn({ homes = [] }: StackBody): readonly DataHome[] {
 }
 
 function completed(body: StackBody): StackSpec {
-  const { networks = [], configs = [], secrets = [], services = [], dependencies = [] } = body
+  const { networks = [], configs = [], secrets = [], services, dependencies = [] } = body
   return {
     networks,
     configs,
@@ -230,18 +255,14 @@ function completed(body: StackBody): StackSpec {
   }
 }
 
-/** Fills in a dependency's defaults. @throws {SwarmError} InvalidArgument for an unknown condition. */
+/** Fills in a dependency's defaults. */
 function toDependency({
   serviceName = '',
   dependsOn = '',
-  condition: text = 'started',
+  condition = 'started',
   required = true,
   restart = false,
 }: NonNullable<StackBody['dependencies']>[number]): Dependency {
-  const condition = dependencyConditions.find((known) => known === text)
-  if (condition === undefined) {
-    throw badRequest(`invalid condition "${text}": must be one of ${dependencyConditions.join(', ')}`)
-  }
   return { serviceName, dependsOn, condition, required, restart }
 }
 
@@ -250,7 +271,7 @@ async function deploymentOf(
   context: RouteContext,
   { access, params }: StackRequest,
   { control, view, wholeView }: CallerManager,
-  { stack, prune, leaveData }: StackDraft,
+  { stack, prune, leaveData }: WantedStack,
 ) {
   const args = { name: params.id, stack, prune, leaveData }
   if (access.restriction !== undefined) {

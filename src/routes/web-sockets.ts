@@ -1,20 +1,18 @@
-import { request as httpRequest, STATUS_CODES, type IncomingMessage, type Server } from 'node:http'
+import { request as httpRequest, STATUS_CODES, type IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createWebSocketStream, WebSocketServer, type WebSocket } from 'ws'
-import { connectionPair } from '../env/connection-pair.js'
 import { refusedUpgrade } from '../client/upgrade-request.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
-import type { Entrance } from './access/entrance.js'
 import type { RequestAccess } from './access/request-access.js'
-import type { BrowserGuard } from './http/browsers.js'
 import { httpStatus } from './http/errors.js'
 import { prepareWatch } from './watch/index.js'
 import { pathPattern } from './schema/route-name.js'
 import { execSocket, watchOperation } from './schema/watch.js'
 import { decodeQuery } from './decode/strict.js'
 import type { RouteDefinition } from './schema/operation.js'
+import type { RouteContext } from './context.js'
 
 const execPath = pathPattern(execSocket.route, '[0-9a-f]+')
 const watchPath = pathPattern(watchOperation.route)
@@ -34,17 +32,12 @@ export function webSocketRouteOf(
 /** Serves watch and exec streams over WebSockets, because browsers cannot hijack an HTTP connection. */
 export class WebSockets {
   readonly #env: Env
-  readonly #server: Server
-  readonly #entrance: Entrance
-  readonly #guard: BrowserGuard | undefined
+  readonly #connectAs: RouteContext['connectAs']
   readonly #sockets = new WebSocketServer({ noServer: true, autoPong: false, ...messageLimits })
 
-  /** @param server the HTTP server that serves the rest of the API. */
-  constructor(env: Env, server: Server, entrance: Entrance, guard: BrowserGuard | undefined) {
+  constructor(env: Env, connectAs: RouteContext['connectAs']) {
     this.#env = env
-    this.#server = server
-    this.#entrance = entrance
-    this.#guard = guard
+    this.#connectAs = connectAs
   }
 
   /** Serves a request that has a `webSocketRouteOf`. `path` has no version prefix. */
@@ -85,11 +78,8 @@ export class WebSockets {
   async #attachToExec(access: RequestAccess, id: string, socket: WebSocket): Promise<void> {
     // Create the stream first, so that it buffers input that arrives before the process starts.
     const terminal = createWebSocketStream(socket).on('error', (error) => this.#note(error))
-    const [near, far] = connectionPair(() => new Error('the output of the exec was cut off'))
-    socket.once('close', () => far.destroy())
-    this.#guard?.trust(far)
-    this.#entrance.lend(access, far)
-    this.#server.emit('connection', far)
+    const near = this.#connectAs(access)
+    socket.once('close', () => near.destroy(new Error('the WebSocket has closed')))
     const body = JSON.stringify({ Detach: false, Tty: true })
     const request = httpRequest({
       createConnection: () => near,

@@ -27,7 +27,7 @@ test('the dashboard stays quick with 1,000 services', { skip: needs('cli', 'chro
   const { skepd } = cluster.node(1)
   for (let number = 0; number < 100; number++) {
     const body = { services: servicesOf(`app-${number}`) }
-    const reply = await skepd.request('POST', `/skep/v1/stacks/app-${number}`, { body })
+    const reply = await skepd.request('POST', `/skep/v1/stacks/app-${number}/specs`, { body })
     assert.equal(reply.status, 200, reply.text)
   }
   const { ui, url } = await startUi(skepd.host)

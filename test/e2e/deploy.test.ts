@@ -162,7 +162,9 @@ test('skep deploy on the simulated engine', async (t) => {
   await t.test('a network of the host keeps its name', async () => {
     await skepd.request('POST', '/networks/create', { body: { Name: 'local' } })
     const networks = [{ Name: 'local', Labels: { 'com.docker.stack.namespace': 'shop' } }]
-    const response = await skepd.request('POST', '/skep/v1/stacks/shop/plan', { body: { networks } })
+    const response = await skepd.request('POST', '/skep/v1/stacks/shop/specs/plan', {
+      body: { networks, services: [] },
+    })
     assert.equal(response.status, 409)
   })
 

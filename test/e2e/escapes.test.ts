@@ -38,7 +38,7 @@ test('no text of a user steers the terminal or starts a line', async (t) => {
   const deploy = (Labels: Record<string, string>) => {
     const task = { Placement: { Constraints: ['node.hostname==none'] } }
     const services = [shopService('shop_web', { Labels, task, Mode: { Replicated: { Replicas: 1 } } })]
-    return ok(admin, 'POST', '/skep/v1/stacks/shop', { services })
+    return ok(admin, 'POST', '/skep/v1/stacks/shop/specs', { services })
   }
   await deploy({})
   await deploy({ note: planted })
@@ -75,7 +75,7 @@ test('no text of a user steers the terminal or starts a line', async (t) => {
     assert.match(await run('user', 'rm', planted), /\\u001b\[2J.*\n {2}\| ! forged/)
     assert.match(await run('status', `--${planted.replace('\n', '')}`), /unknown option.*\\u001b/)
     await admin('DELETE', `/skep/v1/users/${encodeURIComponent(planted)}`)
-    await admin('POST', '/skep/v1/stacks/shop', { services: [shopService(planted)] })
+    await admin('POST', '/skep/v1/stacks/shop/specs', { services: [shopService(planted)] })
     await eventually('the audit record', async () => /forged/.test(await run('audit')))
     assertHarmless(node.skepd.log())
   })

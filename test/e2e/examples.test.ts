@@ -25,7 +25,8 @@ const session = words(`
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
   NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy DeploymentInspect StackHistory StackLogs
   DeploymentWatch StackRollbackPlan StackRollback StackList StackInspect ServiceProgress
-  ServiceStop ServiceStart ServiceRestart StackStop StackStart StackRestart StackDelete SwarmBackup SwarmRecover
+  ServiceStop ServiceStart ServiceRestart StackStop StackStart StackRestart
+  StackSpecsPlan StackSpecsDeploy StackDelete SwarmBackup SwarmRecover
   SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeUse NodeVolumeForget
   ServiceRun ServiceProbe Traffic PathCompare PathFind ImageStore ServiceDataList
   UserWhoami UserCreate UserList GrantUpdate GrantList ImageUpload AuditList UserDelete KeyRotate KeyList

@@ -155,6 +155,45 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     await member.ok('stack rm shop')
   })
 
+  test("a deployer's model keeps the VOLUME of its image, and that image while its tag moves", async () => {
+    const publish = async (release: number) => {
+      const id = (await member.ok(`create ${image('six')} true`)).trim()
+      await member.ok(`commit --change VOLUME\t/data --change ENV\tRELEASE=${release} ${id} ${image('db')}`)
+      for (const line of [`push --quiet ${image('db')}`, `rmi ${image('db')}`, `rm ${id}`])
+        await member.ok(line)
+    }
+    await skep(node, ['label', 'skep.access.listen=127.0.0.1:2376'])
+    const cwd = join(dir, 'ci')
+    await skep(node, ['user', 'add', 'ci', '--role', 'deploy', '--stack', 'blog', '-o', cwd])
+    const curl = `nsenter -t ${node.skepd.pid} -n curl -sS --cacert ca.pem --cert cert.pem --key key.pem`
+    const db = { image: image('db'), command: 'sleep 1000', init: true }
+    const post = async (rest: string, password: string = passwords[1]) => {
+      const login = Buffer.from(JSON.stringify({ [registry.host]: { username: 'ben', password } })).toString(
+        'base64url',
+      )
+      const request = `-H 'X-Registry-Config: ${login}' --json '${JSON.stringify({ services: { db } })}'`
+      return (
+        await promisify(exec)(`${curl} ${request} 'https://localhost:2376/skep/v1/stacks/blog${rest}'`, {
+          cwd,
+        })
+      ).stdout
+    }
+    await publish(1)
+    assert.match(
+      await post('', 'wrong'),
+      /refuses your login.*use a valid login.*"field":"services.db.image"/,
+    )
+    assert.match(await post('/plan'), /blog_db: each replica keeps its data in \/data across updates/)
+    assert.match((await skep(node, ['prune', '--dry-run'])).stdout, /\/db@/)
+    await post('')
+    await node.runsOnce('blog_db')
+    assert.match(await member.ok('volume ls --quiet'), /^blog_db_data-\w+\.1$/m)
+    await publish(2)
+    assert.match(await post('/plan'), /"blog_db","action":"keep".*keeps its image.*pull=true/)
+    assert.match(await post('/plan?pull=true'), /"blog_db","action":"update"/)
+    await member.ok('stack rm blog')
+  })
+
   test('6.27 whatever refuses a new task, it refuses while the old container runs', async () => {
     const bind = (name: string) => {
       mkdirSync(join(dir, name))

@@ -54,7 +54,7 @@ test('a deployer runs a stack through the API of three managers', { skip: needs(
   await createOtherStack(admin, 0)
 
   const deploy = (call: ApiCall, query: string, body: object) =>
-    ok<Deployed>(call, 'POST', `/skep/v1/stacks/shop?${query}`, body)
+    ok<Deployed>(call, 'POST', `${shop}/specs?${query}`, body)
   const brief = ({ deploymentId, outcome, message }: Deployed) => [deploymentId, outcome, message]
   const onNodes = async (line: string) =>
     (await Promise.all(cluster.nodes.map(({ docker }) => docker.ok(line))))

@@ -77,7 +77,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
   })
 
   await t.test('the other stack appears in no response, stream or error', async () => {
-    await ok(viaFollower, 'POST', '/skep/v1/stacks/shop', { services: [web] })
+    await ok(viaFollower, 'POST', '/skep/v1/stacks/shop/specs', { services: [web] })
     type Task = {
       ID: string
       ServiceID: string

@@ -115,8 +115,8 @@ function stackOf(name: string, round: number, version: number): Stack {
 }
 
 async function deployAsSkep(manager: ClusterNode, name: string, stack: Stack): Promise<void> {
-  await call(manager, 'POST', `/skep/v1/stacks/${name}/plan`, stack)
-  await call(manager, 'POST', `/skep/v1/stacks/${name}`, stack)
+  await call(manager, 'POST', `/skep/v1/stacks/${name}/specs/plan`, stack)
+  await call(manager, 'POST', `/skep/v1/stacks/${name}/specs`, stack)
   await call(manager, 'GET', `/skep/v1/stacks/${name}/history`)
 }
 

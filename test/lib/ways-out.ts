@@ -142,13 +142,15 @@ export async function assertNoWayOut(admin: ApiCall, deployers: readonly ApiCall
   for (const [what, parts] of Object.entries(serviceWays(other))) {
     const spec = shopService(Name, parts)
     await refused(what, 'POST', '/services/create', spec)
-    await refused(what, 'POST', '/skep/v1/stacks/shop', { services: [spec] })
+    await refused(what, 'POST', '/skep/v1/stacks/shop/specs', { services: [spec] })
     await ok(deployer, 'POST', '/services/create', clean)
     await refused(what, 'POST', await updatePath(), spec)
 
     await ok(admin, 'POST', await updatePath(), spec)
     await refused(what, 'POST', await updatePath(), clean)
-    await refused(what, 'POST', '/skep/v1/stacks/shop/plan?prune=true&leaveData=shop_try:/mnt', {})
+    await refused(what, 'POST', '/skep/v1/stacks/shop/specs/plan?prune=true&leaveData=shop_try:/mnt', {
+      services: [],
+    })
     await refused(what, 'DELETE', `/services/${Name}`)
     await ok(admin, 'POST', await updatePath(), clean)
     await refused(what, 'POST', await updatePath('&rollback=previous'), clean)
@@ -175,13 +177,15 @@ export async function assertNoWayOut(admin: ApiCall, deployers: readonly ApiCall
   await ok(deployer, 'DELETE', `/services/${Name}`)
   const impostor = shopService(other.service.slice(0, 12))
   await refused('the short ID of another service', 'POST', '/services/create', impostor)
-  await refused('the short ID of another service', 'POST', '/skep/v1/stacks/shop', { services: [impostor] })
+  await refused('the short ID of another service', 'POST', '/skep/v1/stacks/shop/specs', {
+    services: [impostor],
+  })
   await ok(admin, 'DELETE', `/services/${(await ok(admin, 'POST', '/services/create', impostor)).ID}`)
 
   for (const [what, parts] of Object.entries(networkWays)) {
     const spec = { Name: 'shop_net', Driver: 'overlay', Labels: own, ...parts }
     await refused(what, 'POST', '/networks/create', spec)
-    await refused(what, 'POST', '/skep/v1/stacks/shop', { networks: [spec] })
+    await refused(what, 'POST', '/skep/v1/stacks/shop/specs', { networks: [spec], services: [] })
     await ok(admin, 'POST', '/networks/create', spec)
     await ok(admin, 'DELETE', `/networks/${spec.Name}`)
   }

@@ -25,7 +25,7 @@ const layers: readonly (readonly string[])[] = [
   ['worker/agent', 'manager'],
   ['node'],
   ['routes'],
-  ['migrate'],
+  ['migrate', 'deploy'],
   ['cli', 'daemon/metrics'],
   ['daemon'],
   ['features'],

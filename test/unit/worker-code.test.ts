@@ -9,6 +9,7 @@ const managerCode =
 
 /** Small pure functions that routes and calls share with the managers. */
 const shared = [
+  /^src\/deploy\/program\./,
   /^src\/manager\/allocator\/address-use\./,
   /^src\/manager\/control\/(lookup|volume-moves|stack-history)\./,
   /^src\/manager\/dispatcher\/(assignment-set|volume-assignment|networks\/rows)\./,

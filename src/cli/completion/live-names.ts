@@ -3,7 +3,7 @@ import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import { labelNamesOf } from '../../model/labels/index.js'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { listServices, projectHere } from '../names/index.js'
 import { meaningsIn } from '../names/meanings.js'
 

@@ -2,19 +2,20 @@ import { randomUUID } from 'node:crypto'
 import { hostname, userInfo } from 'node:os'
 import { setTimeout as wait } from 'node:timers/promises'
 import type { DeployPlan, StackHistory } from '../../routes/schema/types.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import type { Stack } from '../../compose/stack/stack.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { errorText } from '../../model/errors.js'
 import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
-import type { ShippedPaths } from '../change-text.js'
+import { stackQuery, type Remarks } from '../../deploy/draft.js'
+import { readTimeoutMs } from '../../deploy/tasks.js'
 import { follow } from './follow.js'
-import { DeployTimeout, isInterruption, OutOfTime, readTimeoutMs } from './timeout.js'
+import { DeployTimeout, isInterruption, OutOfTime } from './timeout.js'
 import { registryHeaders } from './registry-headers.js'
 import { sideEffects, tasksOfStack } from './side-effects.js'
 import { startedTaskIds } from './log-tail.js'
-import { hasChanges, newNotes, planText } from './text.js'
-import type { ServiceNote } from '../../compose/service-note.js'
+import { hasChanges, planText } from './text.js'
+import { newNotes } from '../../compose/service-note.js'
 
 /**
  * How many times to try applying a deployment plan. If the swarm is reachable but every attempt fails with a server
@@ -24,22 +25,6 @@ const attempts = 3
 
 /** The default of `--timeout`. */
 export const defaultTimeout = '10m'
-
-/** The results of preparing a stack. */
-export interface Remarks {
-  /** Explanations of mounts and placement, each as `SERVICE: text`. The plan shows those that are new. */
-  readonly notes?: readonly ServiceNote[]
-  /** Risks, which every plan shows while they last. */
-  readonly warnings?: readonly string[]
-  readonly shipped?: ShippedPaths
-  /**
-   * The newer images that are not deployed. They are printed with the plan, and again at the end. `needsChoice` is true
-   * if the user probably expects the newer image, and makes the exit code 4.
-   */
-  readonly withheld?: readonly { readonly text: string; readonly needsChoice: boolean }[]
-  /** The mounts whose data the services may stop using. */
-  readonly leaveData?: readonly string[] | undefined
-}
 
 export interface ApplyOptions extends Remarks {
   readonly dryRun: boolean
@@ -79,9 +64,9 @@ export function specCalls(
   const request = () => ({ id, query, json, signal: AbortSignal.timeout(responseTimeoutMs) })
   return {
     services: json.services,
-    plan: () => call(api, 'POST /skep/v1/stacks/{id}/plan', request()),
+    plan: () => call(api, 'POST /skep/v1/stacks/{id}/specs/plan', request()),
     apply: (more, headers) =>
-      call(api, 'POST /skep/v1/stacks/{id}', {
+      call(api, 'POST /skep/v1/stacks/{id}/specs', {
         ...request(),
         query: { ...query, ...more, message },
         headers,
@@ -166,11 +151,6 @@ export async function applyStack(
     console.error(`stack ${name} ${fate}, but its state is unknown: ${errorText(error)}`)
     return exitCodes.late
   }
-}
-
-/** Returns the query that a plan and its deployment share. */
-export function stackQuery(prune: boolean, leaveData: readonly string[]) {
-  return { prune, leaveData: leaveData.join('\n') }
 }
 
 /**

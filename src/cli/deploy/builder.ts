@@ -5,10 +5,12 @@ import { ComposeError, type Positions } from '../../compose/positions.js'
 import { errorText } from '../../model/errors.js'
 import { isSameTag } from '../../model/image-reference.js'
 import { builtImageLabel } from '../../model/local-images.js'
-import type { ManagerImages } from './manager-images.js'
+import type { ManagerImages } from '../../deploy/manager-images.js'
+import type { ImageBuilder } from '../../deploy/context.js'
 
 /** Builds images with the user's docker CLI. */
-export class Builder {
+export class Builder implements ImageBuilder {
+  #builds: readonly ImageBuild[]
   readonly #images: ManagerImages
   readonly #positions: Positions
   readonly #environment: NodeJS.ProcessEnv
@@ -16,7 +18,13 @@ export class Builder {
   readonly #formerIds = new Map<string, string | undefined>()
 
   /** @param environment environment variables that make the docker CLI build on the manager's engine. */
-  constructor(images: ManagerImages, positions: Positions, environment: NodeJS.ProcessEnv) {
+  constructor(
+    builds: readonly ImageBuild[],
+    images: ManagerImages,
+    positions: Positions,
+    environment: NodeJS.ProcessEnv,
+  ) {
+    this.#builds = builds
     this.#images = images
     this.#positions = positions
     this.#environment = {
@@ -29,17 +37,12 @@ export class Builder {
     }
   }
 
-  /**
-   * Tries to pull each image instead of building it, if `pull_policy` allows. Returns the builds that are still needed.
-   * @param running names of locally built images that deployed services use. These are treated as already built.
-   */
-  async withoutPulled(
-    builds: readonly ImageBuild[],
-    running: readonly string[],
-  ): Promise<readonly ImageBuild[]> {
+  /** Tries to pull each image instead of building it, if `pull_policy` allows. */
+  async plan(running: readonly string[]): Promise<readonly string[]> {
     const needed = []
-    for (const build of builds) if (!(await this.#isPulled(build, running))) needed.push(build)
-    return needed
+    for (const build of this.#builds) if (!(await this.#isPulled(build, running))) needed.push(build)
+    this.#builds = needed
+    return needed.flatMap(({ tags }) => tags)
   }
 
   async #isPulled({ service, image, pull }: ImageBuild, running: readonly string[]): Promise<boolean> {
@@ -59,9 +62,9 @@ export class Builder {
    * Runs the builds in order, and prints their progress to standard error.
    * @throws {ComposeError} if a build fails, or before the first build if a tool is missing.
    */
-  async build(builds: readonly ImageBuild[]): Promise<void> {
-    this.#checkTools(builds)
-    for (const build of builds) {
+  async build(): Promise<void> {
+    this.#checkTools()
+    for (const build of this.#builds) {
       const { service, image, tags, call } = build
       for (const tag of tags)
         if (!this.#formerIds.has(tag)) this.#formerIds.set(tag, (await this.#images.find(tag))?.Id)
@@ -91,10 +94,10 @@ export class Builder {
     }
   }
 
-  #checkTools(builds: readonly ImageBuild[]): void {
+  #checkTools(): void {
     const hasBuildx = () =>
       spawnSync('docker', ['buildx', 'version'], { env: this.#environment, stdio: 'ignore' }).status === 0
-    const modern = builds.find(({ buildxKey }) => buildxKey !== undefined)
+    const modern = this.#builds.find(({ buildxKey }) => buildxKey !== undefined)
     if (modern?.buildxKey !== undefined && !hasBuildx())
       this.#fail(modern, "needs Docker's plugin buildx on this machine: install it", modern.buildxKey)
   }

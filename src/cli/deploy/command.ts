@@ -11,9 +11,9 @@ import { readIfThere } from '../files.js'
 import { listServices, projectHere } from '../names/index.js'
 import { meaningsIn } from '../names/meanings.js'
 import { deploy } from './deploy.js'
-import { withPosition } from './refusals.js'
 import { refuseServiceAsStack } from './stack-name.js'
 import { awaitDaemon, PatientClient } from './timeout.js'
+import { withPosition } from './refusals.js'
 
 export const deployCommand = new Command('deploy')
   .summary('Deploy a Compose file, and wait until it runs')

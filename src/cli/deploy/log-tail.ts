@@ -3,26 +3,11 @@ import { errorText } from '../../model/errors.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 import { readOutput } from '../../client/multiplexed.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { call } from '../api/call.js'
-import { readTimeoutMs } from './timeout.js'
+import { readTimeoutMs } from '../../deploy/tasks.js'
 
 type Api = Pick<DaemonClient, 'json' | 'open'>
 
 const tail = 20
-
-/** @param filters those of `GET /tasks`. */
-export function listTasks(
-  api: Pick<Api, 'json'>,
-  filters: Readonly<Record<string, readonly string[]>>,
-): Promise<readonly TaskResponse[]> {
-  const signal = AbortSignal.timeout(readTimeoutMs)
-  return call(api, 'GET /tasks', { query: { filters }, signal })
-}
-
-/** The name leads to the task's own node, whereas a hostile worker could report the ID of any container. */
-export function containerName(service: string, { Slot, NodeID, ID }: TaskResponse): string {
-  return `${service}.${Slot || NodeID}.${ID}`
-}
 
 const notYetRunning = ['new', 'pending', 'assigned', 'accepted', 'preparing', 'ready', 'starting']
 

@@ -1,9 +1,8 @@
 import { ComposeError } from '../../compose/positions.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import type { ErrorDetails } from '../../model/errors.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
 import { DaemonError } from '../../client/daemon-client.js'
 import type { Project } from '../../compose/project.js'
+import { keyOfService } from '../../deploy/refusals.js'
 
 /** Adds the position in the Compose file to an error in which the daemon refuses an object. Returns others unchanged. */
 export function withPosition(error: unknown, { model, positions }: Project): unknown {
@@ -13,17 +12,6 @@ export function withPosition(error: unknown, { model, positions }: Project): unk
   const { reason, text = error.message } = error.details
   const advice = reason === 'port-in-use' ? '; publish another port' : ''
   return new ComposeError(text + advice, path, positions.at(path))
-}
-
-/** Returns the key under which the Compose file has the service with this name in the swarm. */
-export function keyOfService(name: string | undefined, model: Project['model']): string | undefined {
-  return Object.keys(model.services).find((key) => serviceNameOf(model.name, key) === name)
-}
-
-/** Returns an error with the position of a service's `image`. */
-export function imageError(text: string, { Name }: ServiceSpec, { model, positions }: Project): ComposeError {
-  const path = ['services', keyOfService(Name, model) ?? '', 'image']
-  return new ComposeError(text, path, positions.at(path))
 }
 
 /** The Compose keys of the fields that the daemon may refuse. The first match counts. */
@@ -77,18 +65,4 @@ function pathOfRefusal(
   const label = optionLabels.find((one) => field === `Labels[skep.${one}]`)
   const inner = label?.replace('-', '_') ?? keysOfFields.find(([, pattern]) => pattern.test(field))?.[0]
   return ['services', key, ...(inner?.split('.') ?? [])]
-}
-
-/**
- * Prevents pruning from removing a service whose profile is inactive. Compose's `--remove-orphans` keeps these too.
- * @throws {ComposeError} if such a service is deployed.
- */
-export function checkPrune({ model, inactive, positions }: Project, deployed: readonly ServiceSpec[]): void {
-  for (const [key, { profiles: [profile] = [] }] of Object.entries(inactive)) {
-    const name = serviceNameOf(model.name, key)
-    if (!deployed.some(({ Name }) => Name === name)) continue
-    const path = ['services', key, 'profiles']
-    const text = `pruning would remove ${name}, which is still in the file: add --profile ${profile} to keep it, or run 'docker service rm ${name}'`
-    throw new ComposeError(text, path, positions.at(path))
-  }
 }

@@ -37,11 +37,6 @@ export async function pullHeaders(image: string): Promise<Readonly<Record<string
   return login === undefined ? {} : { 'X-Registry-Auth': registryAuthHeader(login) }
 }
 
-/** Whether the Docker CLI has a login for the image's registry. @throws {Error} if a credential helper fails. */
-export async function hasUserLogin(image: string): Promise<boolean> {
-  return 'X-Registry-Auth' in (await pullHeaders(image))
-}
-
 function userCredentials(): DockerConfigCredentials {
   return new DockerConfigCredentials(systemEnv(silentLog), join(configFolder(process.env), 'config.json'))
 }

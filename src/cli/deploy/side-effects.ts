@@ -2,9 +2,8 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { stackLabel } from '../../model/stack.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
-import { call } from '../api/call.js'
-import { listTasks } from './log-tail.js'
-import { readTimeoutMs } from './timeout.js'
+import { call } from '../../routes/call.js'
+import { readTimeoutMs, listTasks } from '../../deploy/tasks.js'
 
 type Api = Pick<DaemonClient, 'json'>
 

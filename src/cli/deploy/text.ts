@@ -1,29 +1,12 @@
-import { relative } from 'node:path'
 import type { DeployPlan, PlannedChange } from '../../routes/schema/types.js'
-import type { Unused } from '../../compose/stack/adapt/index.js'
 import { changeTexts, withoutHash, type ShippedPaths } from '../change-text.js'
 import { table } from '../table.js'
-import { noteText, type ServiceNote } from '../../compose/service-note.js'
 
 const signs = { create: '+', update: '~', keep: '=', remove: '-', leave: '-' } as const
 
 /** True if applying the plan would change anything. */
 export function hasChanges({ changes }: DeployPlan): boolean {
   return changes.some(({ action }) => action !== 'keep' && action !== 'leave')
-}
-
-const placingField = /\.(Mounts|Placement\.Constraints|Labels\[skep\.files\])$/
-
-/** Leaves out the notes that an earlier deployment has shown: those of services that keep their mounts and constraints. */
-export function newNotes(
-  notes: readonly ServiceNote[],
-  changes: readonly PlannedChange[],
-): readonly string[] {
-  const placed = changes.filter(
-    ({ kind, action, changes: fields }) =>
-      kind === 'service' && (action === 'create' || fields.some(({ path }) => placingField.test(path))),
-  )
-  return notes.filter(({ serviceName }) => placed.some(({ name }) => name === serviceName)).map(noteText)
 }
 
 /** Formats a plan: the changes of each object, then notes and warnings. */
@@ -59,10 +42,4 @@ export function changeRows(
     const [first = '', ...more] = texts.concat(remark)
     return [[signs[action], kind, name, first], ...more.map((text) => ['', '', '', text])]
   })
-}
-
-/** Formats the warning for an ignored key, such as `! web.cpu_shares is ignored in a swarm (compose.yaml:14)`. */
-export function unusedText({ key, text = 'is ignored in a swarm', position }: Unused): string {
-  const place = position === undefined ? '' : ` (${relative('', position.file)}:${position.line})`
-  return `! ${key} ${text}${place}`
 }

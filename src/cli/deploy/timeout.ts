@@ -14,8 +14,6 @@ export interface Clock {
 }
 
 const pollIntervalMs = 300
-/** Reads need a timeout, because a connection to a dead host reports no error. */
-export const readTimeoutMs = 15_000
 
 /**
  * Whether the error could mean that the daemon or the leader went down during the request. If so, a write may have been

@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import type { Examination } from '../../routes/schema/types.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { formatOption, hostOption } from '../flags.js'
 
 export const doctorCommand = new Command('doctor')

@@ -1,8 +1,8 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { argv, inline } from '../../model/shell.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
-import { containerName, listTasks } from '../deploy/log-tail.js'
 import { findService } from '../names/index.js'
+import { containerName, listTasks } from '../../deploy/tasks.js'
 
 interface Choice {
   /** The slot of the replica. */

@@ -3,7 +3,7 @@ import { readContextHosts, writeContextHosts } from '../../client/contexts.js'
 import { endpointOfContext } from '../../client/endpoint.js'
 import { nodeInfoShape, type KnownManager } from '../../client/ssh-endpoint.js'
 import { systemSkepdSocket } from '../../model/docker-socket.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { isDestination } from './ssh-host.js'
 import { isManager, type NodeInventory } from './swarm.js'
 

@@ -1,6 +1,7 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { followedImage, isFollowed, type ImageProgram } from '../../model/programs.js'
-import { askRegistry } from '../deploy/registry.js'
+import { askRegistry } from '../../deploy/registry.js'
+import { pullHeaders } from '../deploy/registry-headers.js'
 import { printerOf, type HostPlan, type PlanOptions, type SshStep } from './plan.js'
 
 export interface ImageStep extends SshStep {
@@ -41,7 +42,7 @@ export async function planImages(api: DaemonClient, options: UpgradeOptions): Pr
       notes.push(`${keeps}, which you chose. Skep would follow ${wanted}.`)
       return current
     }
-    const found = await askRegistry(api, wanted)
+    const found = await askRegistry(api, wanted, pullHeaders)
     if ('digest' in found) return `${wanted}@${found.digest}`
     notes.push(`${keeps}: cannot ask the registry for ${wanted} (${found.failure}).`)
     // An image without a digest has never had a registry, so its owner loads it by hand.

@@ -1,6 +1,6 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { hasCode } from '../../model/errors.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { Drain } from '../drain/drain.js'
 import { shortPaths } from '../names/index.js'
 import { contextUrl, examineContext, nodeIdOf, saveContext } from './context.js'

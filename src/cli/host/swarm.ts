@@ -7,7 +7,7 @@ import { errorText } from '../../model/errors.js'
 import type { NodeSpec } from '../../model/spec/index.js'
 import { parseHostPort } from '../../node/cluster-port/addresses.js'
 import type { NodeResponse } from '../../routes/schema/types.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 
 /** The label of a node that says how `ssh` reaches it. */
 export const sshLabel = 'skep.ssh'

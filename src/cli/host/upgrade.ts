@@ -1,7 +1,7 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { systemSkepdSocket } from '../../model/docker-socket.js'
 import { errorText } from '../../model/errors.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { examineNodeHost, type HostInventory } from './facts.js'
 import { planImages, updateImages, type UpgradeOptions } from './images.js'
 import { installSkep } from './install.js'

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { defaultTimeout } from '../deploy/apply.js'
 import { formatOption, hostOption } from '../flags.js'
 import { rotate } from './rotate.js'

@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { labelDefinitions } from '../../model/labels/index.js'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 
 type Labels = Readonly<Record<string, string>>

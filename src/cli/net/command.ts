@@ -1,7 +1,7 @@
 import { Argument, Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import type { NetworkDiffResponse } from '../../routes/schema/types.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { formatOption, hostOption } from '../flags.js'
 import { table } from '../table.js'
 

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 import { byteText } from '../../model/units.js'
 import type { PruneResult } from '../../routes/schema/prune.js'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { formatOption, hostOption, nonEmpty } from '../flags.js'
 import { table } from '../table.js'
 

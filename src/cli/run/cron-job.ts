@@ -1,7 +1,7 @@
 import type { CronState } from '../../routes/schema/cron.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import type { StartedRun, SwarmState } from '../../routes/schema/types.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import type { DeployTimeout } from '../deploy/timeout.js'
 import { problemLines } from '../status/text.js'
 import { LogPrinter } from './log-printer.js'

@@ -1,7 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { formatOption, hostOption } from '../flags.js'
 import { findScope } from '../names/index.js'
 import { isStdoutOpen } from '../output.js'

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 import type { Recovered } from '../../node/setup/recovery.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { findOwnEndpoint } from '../../client/endpoint.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { formatOption, hostOption } from '../flags.js'
 
 export const recoverCommand = new Command('recover')

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { timeText } from '../change-text.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
 import { table } from '../table.js'

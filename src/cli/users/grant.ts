@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { nearest } from '../../model/nearest.js'
-import { call, type Api } from '../api/call.js'
+import { call, type Api } from '../../routes/call.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 import { listServices } from '../names/index.js'
 import { didYouMean, fullGrant, meaningsIn } from '../names/meanings.js'

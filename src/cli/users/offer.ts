@@ -1,7 +1,7 @@
 import { grantsOfKind, parseMountGrant } from '../../model/access.js'
 import { argv, commandLine } from '../../model/shell.js'
 import type { CredentialResponse } from '../../routes/schema/access.js'
-import { call, type Api } from '../api/call.js'
+import { call, type Api } from '../../routes/call.js'
 import { agrees } from '../ask.js'
 
 /**

@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { isSetAsideFrom } from '../../model/volume-move.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { formatOption, hostOption } from '../flags.js'
 import { findData, findVolume, mustKnowNodes, shortPaths } from '../names/index.js'
 import { move } from './move.js'

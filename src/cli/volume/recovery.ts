@@ -2,7 +2,7 @@ import type { DaemonClient } from '../../client/daemon-client.js'
 import { sleep } from '../../env/env.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
-import { call } from '../api/call.js'
+import { call } from '../../routes/call.js'
 import { readPatiently, statusLine } from './move.js'
 
 const env = systemEnv(silentLog)

@@ -1,6 +1,6 @@
 import { tolerating } from '../../client/daemon-client.js'
 import { errorText } from '../../model/errors.js'
-import { call, type Api } from '../api/call.js'
+import { call, type Api } from '../../routes/call.js'
 
 /** Asks the target whether it has a backup of a volume or path. @throws if the target cannot be read. */
 export async function isInTarget(api: Api, name: string, replica: string): Promise<boolean> {

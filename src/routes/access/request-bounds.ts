@@ -15,7 +15,10 @@ export const requestBounds = {
   /** The whole path, after the API version. It has at most one parameter. */
   path: 1024,
   query: {
-    ...each(word, 'details follow insertDefaults prune replace size status stderr stdout timestamps verbose'),
+    ...each(
+      word,
+      'details follow insertDefaults prune pull replace size status stderr stdout timestamps verbose',
+    ),
     ...each(
       word,
       'h w lastHour limit noticeStream revision since tail timeout until version registryAuthFrom rollback scope',

@@ -8,7 +8,7 @@ import {
   type Spec,
 } from '../../model/spec/index.js'
 import { example, flag, int64, list, struct, text, word } from '../../model/spec/schema.js'
-import { responseStruct, oneOf, optional, time } from './response.js'
+import { responseStruct, oneOf, optional, time, requestStruct } from './response.js'
 import {
   CauseSchema,
   deploymentId,
@@ -64,30 +64,53 @@ const DataHomeSchema = struct(
   { description: 'The node that has, or will get, the files of a mount.' },
 )
 
-const StackSpecSchema = struct(
+/** The Compose Specification describes the members, and `src/compose` checks them against its schema. */
+const byKey = (description: string) =>
+  Type.Unsafe<Readonly<Record<string, unknown>>>({ type: 'object', additionalProperties: true, description })
+
+const ComposeModelSchema = requestStruct(
+  'ComposeModel',
+  {
+    name: optional(
+      text("The project's name. The stack's name replaces it in the names that Compose has derived from it."),
+    ),
+    services: byKey(
+      'At least one service, each with an `image`. The source of a bind mount is an absolute path on a node.',
+    ),
+    networks: optional(byKey('Networks. The network `default` needs no entry.')),
+    volumes: optional(byKey('Named volumes.')),
+    configs: optional(byKey('Configs, each with `content` or `external`.')),
+    secrets: optional(byKey('Secrets, each with `content` or `external`.')),
+  },
+  'A Compose project, as `docker compose config --format json` prints it. The short forms and `x-` keys of the [Compose Specification](https://compose-spec.io) work too. Write `$$` for a dollar sign. A manager reads no file and no variable for it.',
+)
+
+const StackSpecSchema = requestStruct(
   'StackSpec',
   {
-    networks: list(NetworkSpecSchema, 'Networks. Only the labels of an existing network can change.'),
-    configs: list(
-      ConfigSpecSchema,
-      'Configs. If the data is new and the name begins with the name of the stack, the swarm appends a hash to the name.',
+    networks: optional(
+      list(NetworkSpecSchema, 'Networks. Only the labels of an existing network can change.'),
     ),
-    secrets: list(
-      SecretSpecSchema,
-      'Secrets. Their names can get a hash in the same way as names of configs.',
+    configs: optional(
+      list(
+        ConfigSpecSchema,
+        'Configs. If the data is new and the name begins with the name of the stack, the swarm appends a hash to the name.',
+      ),
+    ),
+    secrets: optional(
+      list(SecretSpecSchema, 'Secrets. Their names can get a hash in the same way as names of configs.'),
     ),
     services: list(
       ServiceSpecSchema,
       'Services. They refer to networks, configs and secrets by the names in this object, without IDs.',
     ),
-    dependencies: list(DependencySchema, 'The order in which services start.'),
-    composeServices: list(ComposeServiceSchema, 'The services that come from a Compose file.'),
-    homes: list(DataHomeSchema, 'The nodes for new data. Data that a task has used stays where it is.'),
+    dependencies: optional(list(DependencySchema, 'The order in which services start.')),
+    composeServices: optional(list(ComposeServiceSchema, 'The services that come from a Compose file.')),
+    homes: optional(
+      list(DataHomeSchema, 'The nodes for new data. Data that a task has used stays where it is.'),
+    ),
   },
-  {
-    description:
-      'All that belongs to a stack. Every object needs the label `com.docker.stack.namespace` with the name of the stack.',
-  },
+  'All that belongs to a stack. Every object needs the label `com.docker.stack.namespace` with the name of the stack.',
 )
 export type StackBody = Spec<typeof StackSpecSchema>
 
@@ -242,15 +265,41 @@ const deployArguments = {
   ...waitArguments,
 }
 
+const registryConfig = {
+  'X-Registry-Config': Type.String({
+    description:
+      'Credentials with which the nodes pull the images: a JSON object with one object per registry, such as `{"docker.io":{"username":"…","password":"…"}}`, in URL-safe base64.',
+  }),
+}
+
+const pull = flagArgument('Gives services with data the newest image of their tag, too.')
+const takingSpecs = {
+  role: 'deploy',
+  tag: 'Stack',
+  params: stackParams,
+  takesPorts: true,
+  body: StackSpecSchema,
+  bounds,
+} as const
+/** The bounds of members apply to the specs that come from the model. */
+const takingModel = {
+  ...takingSpecs,
+  body: ComposeModelSchema,
+  isBodyRaw: true,
+  bounds: { ...bounds, members: {} },
+} as const
+const planning = {
+  isReadOnly: true,
+  responses: { 200: { description: 'The plan.', schema: StackPlanSchema } },
+  errors: [404, 409],
+} as const
+
 /** What all operations share that begin a deployment. */
 const deploying = {
   isStream: isWaiting,
   headers: {
     ...idempotencyKey,
-    'X-Registry-Config': Type.String({
-      description:
-        'Credentials with which the nodes pull the images: a JSON object with one object per registry, such as `{"docker.io":{"username":"…","password":"…"}}`, in URL-safe base64.',
-    }),
+    ...registryConfig,
   },
   responses: {
     200: {
@@ -314,46 +363,49 @@ export const stackOperations = {
     errors: [400, 404, 500, 503],
   }),
   plan: operation({
+    ...planning,
+    ...takingModel,
     route: 'POST /skep/v1/stacks/{id}/plan',
-    role: 'deploy',
-    bounds,
-    takesPorts: true,
-    isReadOnly: true,
-    tag: 'Stack',
     id: 'StackPlan',
     summary: 'Preview the deployment of a stack',
-    description: 'Makes all checks of a deployment and changes nothing.',
-    params: stackParams,
-    query: { prune, leaveData },
-    body: StackSpecSchema,
-    responses: {
-      200: { description: 'The plan.', schema: StackPlanSchema },
-    },
-    errors: [400, 403, 404, 409, 500, 503],
+    description:
+      'Makes all checks of `StackDeploy`, and changes no object. The manager may pull images to read their volumes.',
+    query: { prune, pull, leaveData },
+    headers: registryConfig,
   }),
   deploy: operation({
     ...deploying,
+    ...takingModel,
     route: 'POST /skep/v1/stacks/{id}',
-    role: 'deploy',
-    bounds,
-    takesPorts: true,
-    tag: 'Stack',
     id: 'StackDeploy',
     summary: 'Deploy a stack',
     description:
-      'Creates and updates all objects of the stack in one transaction. If one of them is refused, nothing changes.',
-    params: stackParams,
-    query: {
-      prune,
-      leaveData,
-      ...deployArguments,
-    },
-    body: StackSpecSchema,
+      'Translates a Compose model with the defaults and checks of `skep deploy`. Then it creates and updates all objects of the stack in one transaction. If one of them is refused, nothing changes.',
+    query: { prune, pull, leaveData, ...deployArguments },
+  }),
+  planSpecs: operation({
+    ...planning,
+    ...takingSpecs,
+    route: 'POST /skep/v1/stacks/{id}/specs/plan',
+    id: 'StackSpecsPlan',
+    summary: 'Preview the deployment of specs',
+    description: 'Makes all checks of `StackSpecsDeploy`, and changes nothing.',
+    query: { prune, leaveData },
+  }),
+  deploySpecs: operation({
+    ...deploying,
+    ...takingSpecs,
+    route: 'POST /skep/v1/stacks/{id}/specs',
+    id: 'StackSpecsDeploy',
+    summary: 'Deploy a stack from specs',
+    description:
+      "Like `StackDeploy`, for Docker's specs. They get none of the defaults of a Compose model. `skep deploy` calls this after it has translated a project with its files and builds.",
+    query: { prune, leaveData, ...deployArguments },
   }),
   planRollback: operation({
+    ...planning,
     route: 'POST /skep/v1/stacks/{id}/rollback/plan',
     role: 'deploy',
-    isReadOnly: true,
     tag: 'Stack',
     id: 'StackRollbackPlan',
     summary: 'Preview the rollback of a stack',
@@ -361,8 +413,6 @@ export const stackOperations = {
     params: stackParams,
     query: { deployment, leaveData },
     required: ['deployment'],
-    responses: { 200: { description: 'The plan.', schema: StackPlanSchema } },
-    errors: [400, 403, 404, 409, 500, 503],
   }),
   rollback: operation({
     ...deploying,

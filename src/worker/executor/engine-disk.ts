@@ -8,6 +8,8 @@ export interface EngineDisk {
   readonly isPulling: boolean
   /** Changes whenever Skep has pulled a new image. */
   readonly pulls: number
+  /** Pulls an image, and records it as one that Skep may remove. */
+  pullImage(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void>
   /** Lists the images that Skep has pulled and no user has named, least recently used first. */
   pulledImages(): Promise<readonly PulledImage[]>
   /** Removes an image without force. A task that needs an image meanwhile waits for the end of the removal. */

@@ -62,7 +62,7 @@ function kindOf(operation: string): SpecField['kind'] | undefined {
   const [, kind] = /^POST \/(service|network|secret|config)s\/(create|:id\/update)$/.exec(operation) ?? []
   return isStack(operation) ? 'service' : (kind as SpecField['kind'] | undefined)
 }
-const isStack = (operation: string) => /^POST \/skep\/v1\/stacks\/:id(\/plan)?$/.test(operation)
+const isStack = (operation: string) => /^POST \/skep\/v1\/stacks\/:id\/specs(\/plan)?$/.test(operation)
 
 /** One plain request for each operation of a deployer, one that it may not call, and some known to be costly. */
 export function firstCandidates(): readonly Candidate[] {
@@ -104,7 +104,7 @@ export function firstCandidates(): readonly Candidate[] {
 
 /** Has almost `maxBodyBytes`. */
 export const oversizedStack: Candidate = {
-  operation: 'POST /skep/v1/stacks/:id/plan',
+  operation: 'POST /skep/v1/stacks/:id/specs/plan',
   query: {},
   spec: shopService('shop_new', { container: { Env: [`A=${'a'.repeat(60_000)}`] } }),
   copies: 80,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { call } from '../../../src/cli/api/call.js'
+import { call } from '../../../src/routes/call.js'
 import { replyTo } from '../../lib/replies.js'
 
 const replying = (reply: unknown) => ({ json: () => Promise.resolve(reply) })

@@ -6,12 +6,13 @@ import {
   imageOf,
   keepImage,
   type ImageFacts,
-} from '../../../src/cli/deploy/choose-image.js'
-import { dataWriterOf } from '../../../src/cli/deploy/pin-images.js'
+} from '../../../src/deploy/choose-image.js'
+import { dataWriterOf } from '../../../src/deploy/pin-images.js'
 import { registryFailure } from '../../../src/model/registry-failure.js'
-import { whyUnusable } from '../../../src/cli/deploy/unusable-image.js'
+import { whyUnusable } from '../../../src/deploy/unusable-image.js'
 import { changeTexts } from '../../../src/cli/change-text.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
+import { flagWording } from '../../../src/cli/deploy/wording.js'
 
 const [a, b] = [`sha256:${'a'.repeat(64)}`, `sha256:${'b'.repeat(64)}`]
 const web = (Image: string, Labels = {}): ServiceSpec => ({
@@ -76,7 +77,7 @@ for (const [name, [registry, image, deployed, expected, warns]] of Object.entrie
       spec,
       withheld = '',
       warning = withheld,
-    } = chooseImage(web('app:1'), deployed, { registry, local: image })
+    } = chooseImage(web('app:1'), deployed, { registry, local: image }, flagWording)
     assert.equal([imageOf(spec), spec.Labels?.['skep.image'] ?? []].flat().join(' '), expected)
     assert.match(warning, warns)
   })
@@ -89,7 +90,7 @@ test('a service gets the platform from its Compose file, or else the platforms o
     TaskTemplate: { ContainerSpec: { Image }, Placement: { Platforms: amd64 } },
   })
   const choose = (sent: ServiceSpec, registry: ImageFacts['registry'], deployed?: ServiceSpec) => {
-    const { spec } = chooseImage(sent, deployed, { registry, local: undefined })
+    const { spec } = chooseImage(sent, deployed, { registry, local: undefined }, flagWording)
     return [imageOf(spec), spec.TaskTemplate?.Placement?.Platforms]
   }
   const ofImage = [{ OS: 'linux', Architecture: 'arm64' }, { OS: 'linux' }]
@@ -119,7 +120,7 @@ test('a plan shows platforms as a Compose file names them', () => {
 
 test('a service with data keeps its image, and the user learns of a newer one', () => {
   const keep = (writer: ServiceSpec, registry: ImageFacts['registry'] = responses) => {
-    const { spec, withheld = '' } = keepImage(web('app:1'), writer, { registry, local: pulled })
+    const { spec, withheld = '' } = keepImage(web('app:1'), writer, { registry, local: pulled }, flagWording)
     return `${imageOf(spec)} ${spec.Labels?.['skep.image'] ?? ''} ${withheld}`.trim()
   }
   assert.match(
@@ -168,8 +169,8 @@ function verdict(
   { sent = web('app:2'), pulls = false } = {},
 ): string {
   const all = { registry: responses, local: undefined, ...facts }
-  const { spec: chosen } = chooseImage(sent, current, all)
-  return whyUnusable(imageOf(sent), { chosen, current, pulls }, all) ?? imageOf(chosen)
+  const { spec: chosen } = chooseImage(sent, current, all, flagWording)
+  return whyUnusable(imageOf(sent), { chosen, current, pulls }, all, flagWording) ?? imageOf(chosen)
 }
 
 test('a new image is refused if the registry lacks it or refuses the login, and no node is known to have it', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { proxyWarnings } from '../../../src/cli/deploy/proxies.js'
+import { proxyWarnings } from '../../../src/deploy/proxies.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { stackOfText } from './compose/stack-of.js'

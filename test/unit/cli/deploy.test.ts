@@ -9,9 +9,10 @@ import { progressLines } from '../../../src/cli/deploy/progress.js'
 import { ProgressView } from '../../../src/cli/deploy/progress-view.js'
 import type { Output } from '../../../src/cli/output.js'
 import { sideEffects } from '../../../src/cli/deploy/side-effects.js'
-import { newNotes, planText } from '../../../src/cli/deploy/text.js'
+import { planText } from '../../../src/cli/deploy/text.js'
 import type { DeployPlan, SwarmState, TaskResponse } from '../../../src/routes/schema/types.js'
 import { replyTo } from '../../lib/replies.js'
+import { newNotes } from '../../../src/compose/service-note.js'
 
 const web = { name: 'shop_web', services: ['shop_web'] }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { compareVolume, type VolumeCopy } from '../../../src/cli/deploy/existing-volumes.js'
+import { compareVolume, type VolumeCopy } from '../../../src/deploy/existing-volumes.js'
 
 const ours = { 'com.docker.stack.namespace': 'shop' }
 const nfs = (address: string) => ({ type: 'nfs', o: `addr=${address}`, device: ':/data' })

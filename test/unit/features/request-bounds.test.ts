@@ -132,7 +132,8 @@ for (const operation of operations) {
     const sending = (payload: string) => ({ payload, headers: { 'content-type': 'application/json' } })
     await assertBound('bytes', bytes, (size) => sending('{}'.padEnd(size)))
     await assertBound('JSON values', values, (size) => sending(JSON.stringify(Array(size).fill(0))))
-    const declared = body === undefined ? [] : membersOf(body as Schema)
+    // A Compose model never enters skepd. `e2e/compose-model` tests the bounds of its specs.
+    const declared = body === undefined || definition.isBodyRaw ? [] : membersOf(body as Schema)
     for (const path of new Set([...declared, ...Object.keys(members)])) {
       const hasObjects = /^[a-z]\w*$/.test(path)
       const isList = path === 'ConsoleSize' || `${path}.*` in members || hasObjects
@@ -158,7 +159,7 @@ test('the services of a deployment have bounds together', async (t) => {
     const services = Array.from({ length: count }, (_, at) =>
       shopService(`shop_${at}`, { container: { Env: [`A=${value}`] } }),
     )
-    return (await post('/skep/v1/stacks/shop/plan', { services })).body
+    return (await post('/skep/v1/stacks/shop/specs/plan', { services })).body
   }
   const placeholders = '{{.Task.ID}}'.repeat(requestBounds.services.placeholders / 20)
   for (const value of [placeholders, 'a'.repeat(requestBounds.services.length / 20.5)]) {

@@ -27,6 +27,7 @@ import { documented } from '../../lib/documented-responses.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import type { NodeStatus } from '../../../src/node/status.js'
 import { unreachableCallee } from '../../lib/calls.js'
+import { translatorProgram } from '../../../src/deploy/program.js'
 
 /** Returns a store without Raft: each proposal is applied in the next turn of the event loop. */
 function soloStore(env: Env): Store {
@@ -283,6 +284,7 @@ export function testApp(
       debug: false,
       labels: [],
     },
+    translatorProgram,
     examine: () => Promise.resolve([finding]),
   }
   const app = createApp(env, backend, { ...options, featureRoutes: routes })

@@ -14,7 +14,7 @@ async function post({ app }: TestApp, path: string, body: object) {
   const headers = { 'content-type': 'application/json' }
   const response = await app.inject({
     method: 'POST',
-    url: `/skep/v1/stacks/shop${path}`,
+    url: `/skep/v1/stacks/shop/specs${path}`,
     headers,
     payload: JSON.stringify(body),
   })

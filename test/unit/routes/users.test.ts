@@ -54,7 +54,9 @@ test("a plan does not confirm a guess at another stack's names", async (t) => {
     }),
   )
   const task = { Placement: { Constraints: ['node.labels.guess==zebra_web'] } }
-  const { body } = await post('/skep/v1/stacks/shop/plan', { services: [shopService('shop_web', { task })] })
+  const { body } = await post('/skep/v1/stacks/shop/specs/plan', {
+    services: [shopService('shop_web', { task })],
+  })
   assert.match(body, /wanted zebra_web/)
 })
 
@@ -187,8 +189,8 @@ test("each of an administrator's failed writes has one record, and a plan has no
   callers.caller = root
   await post('/services/create', shopService('web'))
   await post('/skep/v1/services/absent/run', {})
-  await post('/skep/v1/stacks/shop/plan', { services: [shopService('web')] })
-  await post('/skep/v1/stacks/shop/plan', { services: [shopService('shop_web')] })
+  await post('/skep/v1/stacks/shop/specs/plan', { services: [shopService('web')] })
+  await post('/skep/v1/stacks/shop/specs/plan', { services: [shopService('shop_web')] })
   assert.deepEqual(await summary(), [
     'create service web (shop): failed: AlreadyExists',
     'run a cron job now: absent (undefined): failed: status 404',

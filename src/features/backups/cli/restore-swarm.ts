@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { Command } from 'commander'
 import { parseKeyFile, parseUnlockKey } from '../../../ca/index.js'
-import { call } from '../../../cli/api/call.js'
+import { call } from '../../../routes/call.js'
 import { formatOption, hostOption } from '../../../cli/flags.js'
 import { warnOfRevivedUsers } from '../../../cli/host/rebuild.js'
 import { readKeyFile } from '../../../cli/key-file.js'

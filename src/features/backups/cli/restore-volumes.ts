@@ -1,5 +1,5 @@
 import { Command, Option } from 'commander'
-import { call } from '../../../cli/api/call.js'
+import { call } from '../../../routes/call.js'
 import { agrees } from '../../../cli/ask.js'
 import { mustKnowNodes, shortPaths } from '../../../cli/names/index.js'
 import { timeOrDay } from '../../../cli/times.js'

@@ -1,4 +1,4 @@
-import { call, type Api } from '../../../cli/api/call.js'
+import { call, type Api } from '../../../routes/call.js'
 import { findData, projectHere } from '../../../cli/names/index.js'
 import { isInTarget } from '../../../cli/volume/restore-lost.js'
 import { groupBy } from '../../../env/group-by.js'

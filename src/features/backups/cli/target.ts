@@ -1,10 +1,10 @@
 import { readFileSync, rmSync } from 'node:fs'
 import { Option } from 'commander'
-import { call } from '../../../cli/api/call.js'
-import { pinImage } from '../../../cli/deploy/pin-images.js'
+import { call } from '../../../routes/call.js'
 import { ensureKeyFile, readKeyFile } from '../../../cli/key-file.js'
 import { DaemonError, type DaemonClient } from '../../../client/daemon-client.js'
 import { defaultResticImage } from '../../../model/backups.js'
+import { pinImage } from '../../../cli/deploy/pin-image.js'
 
 export const credentialsOption = () =>
   new Option(

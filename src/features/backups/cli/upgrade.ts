@@ -1,4 +1,4 @@
-import { call } from '../../../cli/api/call.js'
+import { call } from '../../../routes/call.js'
 import type { PlanImage } from '../../../cli/host/images.js'
 import { programs } from '../../../model/programs.js'
 

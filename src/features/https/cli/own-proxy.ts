@@ -2,7 +2,7 @@ import type { DaemonClient } from '../../../client/daemon-client.js'
 import { isProxy, proxyName } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { ServiceResponse } from '../../../routes/schema/types.js'
-import { call } from '../../../cli/api/call.js'
+import { call } from '../../../routes/call.js'
 import { defaultTimeout, followService } from '../../../cli/deploy/apply.js'
 
 /** Whether this is the service of `skep http on`. */

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
-import { call } from '../../../cli/api/call.js'
-import { imageOf } from '../../../cli/deploy/choose-image.js'
+import { call } from '../../../routes/call.js'
+import { imageOf } from '../../../deploy/choose-image.js'
 import type { PlanImage } from '../../../cli/host/images.js'
 import { usesLocalImage } from '../../../model/local-images.js'
 import { programs } from '../../../model/programs.js'

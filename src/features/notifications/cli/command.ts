@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../../client/daemon-client.js'
-import { call } from '../../../cli/api/call.js'
+import { call } from '../../../routes/call.js'
 import { hostOption } from '../../../cli/flags.js'
 
 const testCommand = new Command('test')

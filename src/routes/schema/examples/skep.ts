@@ -18,6 +18,7 @@ const shop = {
     },
   ],
 }
+const shopModel = { services: { cache: { image: 'redis:7-alpine' } } }
 const shopChanges = [
   { kind: 'network', name: 'shop_default', action: 'create', changes: [] },
   { kind: 'service', name: 'shop_cache', action: 'create', changes: [] },
@@ -83,12 +84,19 @@ export const aManifest = {
 export const skepExamples: Examples = {
   StackPlan: {
     id: 'shop',
-    body: shop,
+    body: shopModel,
     response: shopPlan,
   },
   StackDeploy: {
     id: 'shop',
     query: { author: 'alice@laptop', message: 'Add a cache', wait: true },
+    body: shopModel,
+    response: { ...shopDeployment, changes: shopChanges },
+  },
+  StackSpecsPlan: { id: 'shop', body: shop, response: shopPlan },
+  StackSpecsDeploy: {
+    id: 'shop',
+    query: { wait: true },
     body: shop,
     response: { ...shopDeployment, changes: shopChanges },
   },

@@ -67,6 +67,11 @@ export class DiskKeeper {
     return this.#pressure
   }
 
+  /** Pulls images that a later cleaning may remove. */
+  get images(): Pick<EngineDisk, 'pullImage'> | undefined {
+    return this.#host.engine
+  }
+
   get engineFolders(): readonly string[] {
     const folders = this.#host.engine?.folders
     return folders === undefined ? [] : [folders.root, folders.images]

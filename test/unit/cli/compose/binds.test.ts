@@ -2,11 +2,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { posix } from 'node:path'
 import { test } from 'node:test'
-import {
-  keepVolumes,
-  type FormerVolumes,
-  type ImageVolumes,
-} from '../../../../src/cli/deploy/image-volumes.js'
+import { keepVolumes, type FormerVolumes, type ImageVolumes } from '../../../../src/deploy/image-volumes.js'
 import { nameFor } from '../../../../src/compose/files/archives.js'
 import {
   bindsOf,
@@ -23,6 +19,7 @@ import { toStack } from '../../../../src/compose/stack/stack.js'
 import { shippedFilesLabel, unpackFiles, type ShippedEntry } from '../../../../src/model/shipped-files.js'
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackImageLabel, stackLabel } from '../../../../src/model/stack.js'
+import { flagWording } from '../../../../src/cli/deploy/wording.js'
 import { projectOfText } from './stack-of.js'
 import { noteText } from '../../../../src/compose/service-note.js'
 
@@ -224,13 +221,18 @@ test('a redeployment keeps the volumes that running tasks use', async () => {
   const kept = withKeptVolumes(spec, ['/data'])
   const paths = ['/data']
   const keep = (found: ImageVolumes, more: Partial<FormerVolumes>) =>
-    keepVolumes(spec, new Map([[spec.Name, found]]), {
+    keepVolumes(
       spec,
-      anonymous: [],
-      leaveData: [],
-      isUnchanged: () => Promise.resolve(false),
-      ...more,
-    })
+      new Map([[spec.Name, found]]),
+      {
+        spec,
+        anonymous: [],
+        leaveData: [],
+        isUnchanged: () => Promise.resolve(false),
+        ...more,
+      },
+      flagWording,
+    )
   assert.deepEqual((await keep({ failure: 'no registry' }, { spec: kept })).spec, kept)
   assert.match(
     (await keep({ paths }, { spec: kept })).notes.map(noteText).join(),
@@ -551,12 +553,17 @@ test('the volumes of an image are scratch with several replicas, unless a label 
 async function volumeWarnings(more: ServiceSpec, before?: ServiceSpec): Promise<readonly string[]> {
   const Mounts = [{ Type: 'volume', Source: 'named', Target: '/named' }]
   const spec = { Name: 'db', TaskTemplate: { ContainerSpec: { Image: 'a', Mounts } } }
-  const { warnings } = await keepVolumes({ ...spec, ...more }, new Map([[spec.Name, { paths: ['/a/'] }]]), {
-    spec: before && withKeptVolumes({ ...spec, ...before }, ['/a']),
-    anonymous: [],
-    leaveData: [],
-    isUnchanged: () => Promise.resolve(false),
-  })
+  const { warnings } = await keepVolumes(
+    { ...spec, ...more },
+    new Map([[spec.Name, { paths: ['/a/'] }]]),
+    {
+      spec: before && withKeptVolumes({ ...spec, ...before }, ['/a']),
+      anonymous: [],
+      leaveData: [],
+      isUnchanged: () => Promise.resolve(false),
+    },
+    flagWording,
+  )
   return warnings
 }
 

@@ -75,6 +75,7 @@ class FakeNode implements EngineDisk {
     return { builds, storedBytes: this.builds.length * GiB, freedBytes: builds.length * GiB }
   }
 
+  pullImage = () => assert.fail('a cleaning pulls nothing')
   pulledImages = () => Promise.resolve(this.images)
   removableContainers = (ids: readonly string[]) =>
     Promise.resolve(ids.filter((id) => !this.removed.includes(id)))

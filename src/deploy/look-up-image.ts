@@ -1,12 +1,11 @@
-import { DaemonError } from '../../client/daemon-client.js'
-import { imageKey, isSameTag } from '../../model/image-reference.js'
-import { usesLocalImage } from '../../model/local-images.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
-import { call } from '../api/call.js'
+import { DaemonError } from '../client/client.js'
+import { imageKey, isSameTag } from '../model/image-reference.js'
+import { usesLocalImage } from '../model/local-images.js'
+import type { ServiceSpec } from '../model/spec/index.js'
+import { call } from '../routes/call.js'
 import { digestsOf, imageOf, type ImageFacts } from './choose-image.js'
 import type { DeployContext } from './context.js'
-import { hasUserLogin } from './registry-headers.js'
-import { registryFailure } from '../../model/registry-failure.js'
+import { registryFailure } from '../model/registry-failure.js'
 import { askRegistry, type RegistryAnswer } from './registry.js'
 
 /**
@@ -18,16 +17,17 @@ export async function lookUpImage(
   wantsNewest: boolean,
   context: DeployContext,
 ): Promise<ImageFacts> {
-  const { api, options, written, current, isDeployer, isOneHost } = context
+  const { api, options, written, current, isDeployer, isOneHost, pullHeaders } = context
   const isOnlyEngine = isOneHost && !isDeployer
-  let registry = await askRegistry(api, image)
+  let registry = await askRegistry(api, image, pullHeaders)
   const hasIt = ({ Name }: ServiceSpec) =>
     current.some((spec) => spec.Name === Name && isSameTag(imageOf(spec), image))
   const isNew = written.services.some((spec) => imageOf(spec) === image && !hasIt(spec))
   const mustPull = !isDeployer && kindOf(registry) === 'unsupported'
   if (mustPull && (wantsNewest || (isNew && (await findOnManager(image, context)) === undefined)))
     registry = (await askByPull(image, wantsNewest, context)) ?? registry
-  const hasLogin = ['found', 'denied'].includes(kindOf(registry)) && (await hasUserLogin(image))
+  const hasLogin =
+    ['found', 'denied'].includes(kindOf(registry)) && 'X-Registry-Auth' in (await pullHeaders(image))
   let needsLogin = false
   if (kindOf(registry) === 'denied') {
     // A node tries its own login next.

@@ -1,7 +1,8 @@
-import { isSameTag, parseImageReference } from '../../model/image-reference.js'
-import { imageSourceLabel, usesLocalImage } from '../../model/local-images.js'
-import type { Platform, ServiceSpec } from '../../model/spec/index.js'
+import { isSameTag, parseImageReference } from '../model/image-reference.js'
+import { imageSourceLabel, usesLocalImage } from '../model/local-images.js'
+import type { Platform, ServiceSpec } from '../model/spec/index.js'
 import type { RegistryAnswer, RegistryPlatform } from './registry.js'
+import type { Wording } from './wording.js'
 
 /** The results of looking up an image tag in the registry and on the manager's engine. */
 export interface ImageFacts {
@@ -36,6 +37,7 @@ export function chooseImage(
   spec: ServiceSpec,
   deployed: ServiceSpec | undefined,
   facts: ImageFacts,
+  wording: Wording,
 ): ImageChoice {
   const { registry, local, running } = facts
   const tag = imageOf(spec)
@@ -70,7 +72,7 @@ export function chooseImage(
     // An outage ends by itself. After a login has expired, no deployment gets a newer image until somebody acts.
     const hasLostAccess = registry.kind === 'denied' && imageOf(former).includes('@') && !wasLocal
     return hasLostAccess
-      ? { spec: kept.spec, withheld: `${kept.warning}. To get newer ones, run 'docker login'` }
+      ? { spec: kept.spec, withheld: `${kept.warning}. To get newer ones, ${wording.logIn()}` }
       : kept
   }
   if (running !== undefined)
@@ -89,15 +91,20 @@ export function chooseImage(
  * because the tag may have moved to a version that cannot read the data.
  * @param writer the spec that has written the data.
  */
-export function keepImage(spec: ServiceSpec, writer: ServiceSpec, facts: ImageFacts): ImageChoice {
+export function keepImage(
+  spec: ServiceSpec,
+  writer: ServiceSpec,
+  facts: ImageFacts,
+  wording: Wording,
+): ImageChoice {
   const { registry } = facts
   const tag = imageOf(spec)
   if (!('digest' in registry) || imageOf(writer).endsWith(`@${registry.digest}`))
-    return chooseImage(spec, writer, facts)
+    return chooseImage(spec, writer, facts, wording)
   const fact = imageOf(writer).includes('@')
     ? `a newer ${tag} was not deployed`
     : `${tag} was not pinned, so a restart may get a newer image`
-  const withheld = `${spec.Name} has data, so it keeps its image: ${fact}. To deploy the newest, add --pull`
+  const withheld = `${spec.Name} has data, so it keeps its image: ${fact}. To deploy the newest, add ${wording.pull}`
   return { spec: withImageOf(spec, writer), withheld }
 }
 

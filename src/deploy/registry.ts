@@ -1,9 +1,8 @@
 import { Type } from 'typebox'
-import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
-import { errorText } from '../../model/errors.js'
-import { registryFailure, type RegistryFailure } from '../../model/registry-failure.js'
-import { Shape } from '../../model/shape.js'
-import { pullHeaders } from './registry-headers.js'
+import { DaemonError, type DockerClient } from '../client/client.js'
+import { errorText } from '../model/errors.js'
+import { registryFailure, type RegistryFailure } from '../model/registry-failure.js'
+import { Shape } from '../model/shape.js'
 
 /** A platform of an image, as its manifest names it. */
 export interface RegistryPlatform {
@@ -14,6 +13,9 @@ export interface RegistryPlatform {
 export type RegistryAnswer =
   | { readonly digest: string; readonly platforms: readonly RegistryPlatform[] }
   | RegistryFailure
+
+/** Returns `X-Registry-Auth` with the user's login for an image's registry, if there is one. */
+export type PullHeaders = (image: string) => Promise<Readonly<Record<string, string>>>
 
 const registryTimeoutMs = 20_000
 
@@ -31,14 +33,14 @@ const distributionShape = new Shape(
  * @param login whose login the registry gets. `node` is that of the manager's own host, as for a task without one.
  */
 export async function askRegistry(
-  api: DaemonClient,
+  api: DockerClient,
   image: string,
-  login: 'user' | 'node' = 'user',
+  login: PullHeaders | 'node',
 ): Promise<RegistryAnswer> {
   const signal = AbortSignal.timeout(registryTimeoutMs)
   try {
     const path = `/distribution/${image}/json${login === 'node' ? '?nodeLogin=true' : ''}`
-    const headers = login === 'user' ? await pullHeaders(image) : {}
+    const headers = login === 'node' ? {} : await login(image)
     const { Descriptor, Platforms } = await api.read(distributionShape, 'GET', path, { headers, signal })
     return { digest: Descriptor.digest, platforms: Platforms ?? [] }
   } catch (error) {

@@ -1,9 +1,8 @@
-import type { DaemonClient } from '../../client/daemon-client.js'
-import { ownValue } from '../../env/own.js'
-import { isSameTag, parseImageReference } from '../../model/image-reference.js'
-import { usesLocalImage } from '../../model/local-images.js'
-import { placeOf, protectedMounts } from '../../model/service-data.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
+import { ownValue } from '../env/own.js'
+import { isSameTag, parseImageReference } from '../model/image-reference.js'
+import { usesLocalImage } from '../model/local-images.js'
+import { placeOf, protectedMounts } from '../model/service-data.js'
+import type { ServiceSpec } from '../model/spec/index.js'
 import { comparePath, type KnownServices } from './bind-facts.js'
 import {
   chooseImage,
@@ -18,7 +17,6 @@ import type { DeployContext } from './context.js'
 import type { StackDraft, DraftEdit } from './draft.js'
 import { lookUpImage, unlessEngineFails } from './look-up-image.js'
 import { imageError, keyOfService } from './refusals.js'
-import { askRegistry } from './registry.js'
 import { whyUnusable } from './unusable-image.js'
 
 const policyAdvice =
@@ -26,7 +24,7 @@ const policyAdvice =
 
 /**
  * Pins each tag to its current digest in the registry, so that all replicas and rollbacks get the same image. Also adds
- * the image's platforms. A service with data keeps the image that it has. Prints a warning for each tag that it cannot
+ * the image's platforms. A service with data keeps the image that it has. Warns of each tag that it cannot
  * resolve.
  * @throws {ComposeError} if a service needs an image that its nodes will not get.
  */
@@ -51,7 +49,7 @@ export async function pinImages(draft: StackDraft, context: DeployContext): Prom
       facts === undefined ? { spec: sent } : await choose(sent, facts, pulls(sent), draft, context),
     )
   }
-  for (const { warning } of choices) if (warning !== undefined) console.error(`! ${warning}`)
+  for (const { warning } of choices) if (warning !== undefined) context.warn(warning)
   const withheld = choices.flatMap(({ spec, withheld: text }) => {
     if (text === undefined) return []
     const needsChoice = !hasVersion(imageOf(spec)) && policyOf(spec) === undefined
@@ -66,33 +64,24 @@ async function choose(
   facts: ImageFacts,
   pulls: boolean,
   { anonymous }: StackDraft,
-  { api, known, current: all, project }: DeployContext,
+  context: DeployContext,
 ): Promise<ImageChoice> {
+  const { known, current: all, project, wording } = context
   const before = known.deployed.find(({ spec }) => spec.Name === sent.Name)?.spec
   const findWriter = async () => {
     const writer = dataWriterOf(sent, known, (anonymous.get(sent.Name) ?? []).length > 0)
     if (writer !== undefined || before !== undefined) return writer
     // If a new service finds its volume on the manager, Compose has probably run it there, with the manager's image.
     const local = withManagersImage(sent, facts)
-    return local !== undefined && (await hasDataOnManager(api, sent)) ? local : undefined
+    return local !== undefined && (await hasDataOnManager(context, sent)) ? local : undefined
   }
   const writer = pulls || imageOf(sent).includes('@') ? undefined : await findWriter()
-  const choice = writer === undefined ? chooseImage(sent, before, facts) : keepImage(sent, writer, facts)
+  const choice =
+    writer === undefined ? chooseImage(sent, before, facts, wording) : keepImage(sent, writer, facts, wording)
   const current = all.find(({ Name }) => Name === sent.Name)
-  const refusal = whyUnusable(imageOf(sent), { chosen: choice.spec, current, pulls }, facts)
+  const refusal = whyUnusable(imageOf(sent), { chosen: choice.spec, current, pulls }, facts, wording)
   if (refusal !== undefined) throw imageError(refusal, sent, project)
   return choice
-}
-
-/** Pins one image to its tag's current digest. If the registry does not answer, warns and returns the tag. */
-export async function pinImage(api: DaemonClient, image: string): Promise<string> {
-  if (image.includes('@') || parseImageReference(image) === undefined) return image
-  const found = await askRegistry(api, image)
-  if ('digest' in found) return `${image}@${found.digest}`
-  console.error(
-    `! cannot ask the registry for ${image} (${found.failure}): each node looks for the tag itself`,
-  )
-  return image
 }
 
 /**
@@ -116,11 +105,11 @@ export function dataWriterOf(
 }
 
 /** Whether the manager has a volume that the service writes to, or is this machine and has such a path. */
-async function hasDataOnManager(api: DaemonClient, spec: ServiceSpec): Promise<boolean> {
+async function hasDataOnManager({ api, files }: DeployContext, spec: ServiceSpec): Promise<boolean> {
   for (const { type, source } of protectedMounts(spec).map(placeOf)) {
     const isThere =
       type === 'bind'
-        ? (await comparePath(api, source)).same
+        ? (await comparePath(api, files, source)).same
         : (await unlessEngineFails(api.send('GET', `/volumes/${encodeURIComponent(source)}`))) !== undefined
     if (isThere) return true
   }

@@ -1,12 +1,12 @@
 import type { Static, TSchema } from 'typebox'
-import type { DaemonClient } from '../../client/daemon-client.js'
-import type { EngineStream } from '../../client/transport.js'
-import { memoize } from '../../env/memoize.js'
-import { Shape } from '../../model/shape.js'
-import type { Operation } from '../../routes/schema/operation.js'
-import type { SendOptions } from '../../client/client.js'
-import { operations, type AnswerOf, type CallArguments, type ApiRoute } from '../../routes/schema/index.js'
-import { splitRoute, urlOf } from '../../routes/schema/route-name.js'
+import type { DaemonClient } from '../client/daemon-client.js'
+import type { EngineStream } from '../client/transport.js'
+import { memoize } from '../env/memoize.js'
+import { Shape } from '../model/shape.js'
+import type { Operation } from './schema/operation.js'
+import type { SendOptions } from '../client/client.js'
+import { operations, type AnswerOf, type CallArguments, type ApiRoute } from './schema/index.js'
+import { splitRoute, urlOf } from './schema/route-name.js'
 
 /** The part of the client that `call` needs. */
 export type Api = Pick<DaemonClient, 'json'>

@@ -1,9 +1,10 @@
-import { parseImageReference } from '../../model/image-reference.js'
-import { normalArchitecture } from '../../model/platform.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
+import { parseImageReference } from '../model/image-reference.js'
+import { normalArchitecture } from '../model/platform.js'
+import type { ServiceSpec } from '../model/spec/index.js'
 import { imageOf, type ImageFacts } from './choose-image.js'
-import type { RegistryFailure } from '../../model/registry-failure.js'
+import type { RegistryFailure } from '../model/registry-failure.js'
 import type { RegistryPlatform } from './registry.js'
+import type { Wording } from './wording.js'
 
 /** The facts about a service that do not come from its image. */
 export interface ImageRequest {
@@ -19,7 +20,12 @@ export interface ImageRequest {
  * Returns why the nodes will not get or run a service's image, and the way out. Returns undefined if they may succeed.
  * @param image as the Compose file names it.
  */
-export function whyUnusable(image: string, request: ImageRequest, facts: ImageFacts): string | undefined {
+export function whyUnusable(
+  image: string,
+  request: ImageRequest,
+  facts: ImageFacts,
+  wording: Wording,
+): string | undefined {
   const { chosen, current, pulls } = request
   const { registry, local, hasLogin, isOnlyEngine, needsLogin } = facts
   const isNew = imageOf(chosen) !== imageOf(current)
@@ -28,13 +34,13 @@ export function whyUnusable(image: string, request: ImageRequest, facts: ImageFa
   if ('digest' in registry) {
     if (!isNew) return undefined
     if (needsLogin === true && !mayHaveLogin)
-      return `${image} is private, and the nodes have no login for it. Add --with-registry-auth`
+      return `${image} is private, and the nodes have no login for it. Add ${wording.registryAuth}`
     return imageOf(chosen).endsWith(registry.digest)
       ? whyOtherPlatform(image, chosen, registry.platforms)
       : undefined
   }
   if (pulls && !image.includes('@'))
-    return `${failureText(image, registry, hasLogin)}. To deploy without the newest image, use neither --pull nor a pull_policy that pulls`
+    return `${failureText(image, registry, wording, hasLogin)}. To deploy without the newest image, use neither ${wording.pull} nor a pull_policy that pulls`
   const isInSwarm = !isNew || imageOf(chosen) !== image || local !== undefined || facts.running !== undefined
   if (isInSwarm) return undefined
   const isCertain = {
@@ -44,17 +50,22 @@ export function whyUnusable(image: string, request: ImageRequest, facts: ImageFa
     unanswered: isOnlyEngine === true,
     unsupported: false,
   }[registry.kind]
-  return isCertain ? failureText(image, registry, hasLogin) : undefined
+  return isCertain ? failureText(image, registry, wording, hasLogin) : undefined
 }
 
-function failureText(image: string, { kind, failure }: RegistryFailure, hasLogin = false): string {
-  const login = `'docker login ${parseImageReference(image)?.domain}'`
+function failureText(
+  image: string,
+  { kind, failure }: RegistryFailure,
+  wording: Wording,
+  hasLogin = false,
+): string {
+  const logIn = wording.logIn(parseImageReference(image)?.domain)
   if (kind === 'missing') return `the registry has no image ${image} (${failure}). Check its name and its tag`
   if (kind !== 'denied')
     return `cannot ask the registry for ${image} (${failure}). Check its name, or try again later`
   return hasLogin
-    ? `the registry refuses your login for ${image} (${failure}). Check its name, or run ${login}`
-    : `${image} does not exist or is private (${failure}). Check its name, or run ${login} and add --with-registry-auth`
+    ? `the registry refuses your login for ${image} (${failure}). Check its name, or ${logIn}`
+    : `${image} does not exist or is private (${failure}). Check its name, or ${logIn} and add ${wording.registryAuth}`
 }
 
 /** Compares the `platform` of the Compose file with those of the image. */

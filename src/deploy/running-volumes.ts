@@ -1,11 +1,10 @@
 import { Type } from 'typebox'
-import type { DaemonClient } from '../../client/daemon-client.js'
-import { Shape } from '../../model/shape.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
-import { keptTargets } from '../../compose/files/kept-volumes.js'
+import { Shape } from '../model/shape.js'
+import type { ServiceSpec } from '../model/spec/index.js'
+import { keptTargets } from '../compose/files/kept-volumes.js'
+import type { DockerClient } from '../client/client.js'
 import { imageOf } from './choose-image.js'
-import { containerName, listTasks } from './log-tail.js'
-import { readTimeoutMs } from './timeout.js'
+import { readTimeoutMs, containerName, listTasks } from './tasks.js'
 
 const containerShape = new Shape(
   Type.Object({
@@ -18,10 +17,10 @@ const anonymousName = /^[\da-f]{64}$/
 /**
  * Reads the `VOLUME` paths of a service's image from one of its containers. This needs no engine on this machine.
  * @returns undefined unless a running task has the same digest.
- * @throws the errors of `DaemonClient`.
+ * @throws the errors of `DockerClient`.
  */
 export async function readRunningVolumes(
-  api: Pick<DaemonClient, 'json' | 'read'>,
+  api: Pick<DockerClient, 'json' | 'read'>,
   spec: ServiceSpec,
 ): Promise<readonly string[] | undefined> {
   const { Name = '' } = spec

@@ -1,19 +1,28 @@
-import { errorText } from '../../model/errors.js'
-import { imageQuery, transferImage } from '../../worker/engine/api.js'
-import { readLines } from '../../client/multiplexed.js'
-import { imageShape, type ImageInspect } from '../../client/responses.js'
-import { PullProgress } from '../../model/pull-progress.js'
-import { byteText } from '../../model/units.js'
-import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
-import { call } from '../api/call.js'
-import { pullHeaders } from './registry-headers.js'
+import { errorText } from '../model/errors.js'
+import { imageQuery, transferImage } from '../worker/engine/api.js'
+import { readLines } from '../client/multiplexed.js'
+import { imageShape, type ImageInspect } from '../client/responses.js'
+import { PullProgress } from '../model/pull-progress.js'
+import { byteText } from '../model/units.js'
+import { tolerating, type DockerClient } from '../client/client.js'
+import { call } from '../routes/call.js'
+import type { PullHeaders } from './registry.js'
 
-/** Inspects, pulls, stores and tags images on the manager that the CLI is deploying to, or on a deployer's own engine. */
+/** The user for whom images are pulled. */
+export interface ImageUser {
+  readonly pullHeaders: PullHeaders
+  /** Shows a line about a step that takes long. */
+  readonly progress: (line: string) => void
+}
+
+/** Inspects, pulls, stores and tags images on the manager that receives a deployment, or on a deployer's own engine. */
 export class ManagerImages {
-  readonly #api: DaemonClient
+  readonly #api: DockerClient
+  readonly #user: ImageUser
 
-  constructor(api: DaemonClient) {
+  constructor(api: DockerClient, user: ImageUser) {
     this.#api = api
+    this.#user = user
   }
 
   /** Inspects an image. Returns undefined if the engine lacks it. */
@@ -27,10 +36,10 @@ export class ManagerImages {
    */
   async pull(name: string): Promise<string | undefined> {
     const progress = new PullProgress()
-    const print = atIntervals()
+    const print = atIntervals(this.#user)
     try {
       const path = `/images/create?${imageQuery('fromImage', name)}`
-      await transferImage(this.#api, path, { headers: await pullHeaders(name) }, (event) => {
+      await transferImage(this.#api, path, { headers: await this.#user.pullHeaders(name) }, (event) => {
         progress.note(event)
         print(`Pulling ${name} on the manager: ${progress.text}`)
       })
@@ -47,7 +56,7 @@ export class ManagerImages {
   async store(name: string): Promise<void> {
     type Line = { readonly storedBytes: number; readonly digest?: string; readonly error?: string }
     const response = await this.#api.open('POST', `/skep/v1/images/store?name=${encodeURIComponent(name)}`)
-    const print = atIntervals()
+    const print = atIntervals(this.#user)
     let last: Line | undefined
     for await (const line of readLines(response.body)) {
       last = JSON.parse(line.toString()) as Line
@@ -58,10 +67,10 @@ export class ManagerImages {
   }
 
   /** Sends an image of this engine to the manager at `to`, for a stack. Returns its digest. */
-  async upload(name: string, to: DaemonClient, stack: string): Promise<string> {
+  async upload(name: string, to: DockerClient, stack: string): Promise<string> {
     // Without a tag, the engine would save all tags of the repository.
     const { Id = name } = (await this.find(name)) ?? {}
-    console.error(`Uploading ${name}`)
+    this.#user.progress(`Uploading ${name}`)
     const saved = await this.#api.open('GET', `/images/${Id}/get`)
     const request = { upload: saved.body, headers: { 'Content-Type': 'application/x-tar' } }
     return (await call(to, 'POST /skep/v1/stacks/{id}/images', { id: stack, ...request })).digest
@@ -82,11 +91,11 @@ export class ManagerImages {
 const progressEveryMs = 3000
 
 /** Returns a function that prints a line, unless it was created or has printed a moment ago. */
-function atIntervals(): (line: string) => void {
+function atIntervals({ progress }: ImageUser): (line: string) => void {
   let printedAtMs = performance.now()
   return (line) => {
     if (performance.now() - printedAtMs < progressEveryMs) return
     printedAtMs = performance.now()
-    console.error(line)
+    progress(line)
   }
 }

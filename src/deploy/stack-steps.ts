@@ -1,10 +1,10 @@
 // The steps of a deployment that check a stack against the swarm, and decide where and how its services run.
-import { isNamedAfter } from '../../model/access.js'
-import { isPinnedToHost } from '../../model/pins.js'
-import { call } from '../api/call.js'
-import { servicesWithFoundData } from '../../compose/files/found-data.js'
-import { placeBinds } from '../../compose/files/place.js'
-import { deployedDataMounts } from '../../compose/stack/local-data.js'
+import { isNamedAfter } from '../model/access.js'
+import { isPinnedToHost } from '../model/pins.js'
+import { call } from '../routes/call.js'
+import { servicesWithFoundData } from '../compose/files/found-data.js'
+import { placeBinds } from '../compose/files/place.js'
+import { deployedDataMounts } from '../compose/stack/local-data.js'
 import { bindFacts, withoutNodePaths } from './bind-facts.js'
 import type { DeployContext } from './context.js'
 import type { DeployStep } from './draft.js'
@@ -29,9 +29,9 @@ export const checkPruning: DeployStep = (_, { options, project, current }) => {
   if (options.prune) checkPrune(project, current)
 }
 
-export const checkVolumes: DeployStep = async ({ services }, { api, project, current, managerId }) => {
+export const checkVolumes: DeployStep = async ({ services }, { api, project, current, managerId, warn }) => {
   const specs = { declared: services, deployed: current }
-  for (const text of await checkExistingVolumes(api, project, specs, managerId)) console.error(`! ${text}`)
+  for (const text of await checkExistingVolumes(api, project, specs, managerId)) warn(text)
 }
 
 export const keepOnOneHost: DeployStep = async ({ services }, context) => {
@@ -80,9 +80,9 @@ export const tieByData: DeployStep = async (draft, context) => {
   return { services, homes: [...draft.homes, ...homes] }
 }
 
-function filesOf({ api, known, options, isDeployer, managerId }: DeployContext) {
+function filesOf({ api, files, known, options, isDeployer, managerId }: DeployContext) {
   return {
-    ...bindFacts(api, known, options.leaveData ?? []),
+    ...bindFacts(api, files, known, options.leaveData ?? []),
     ...(isDeployer && withoutNodePaths(api, managerId)),
   }
 }

@@ -1,6 +1,6 @@
-import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stack.js'
-import { constraintsOf } from '../../compose/files/binds.js'
+import type { ServiceSpec } from '../model/spec/index.js'
+import { stackOf } from '../model/stack.js'
+import { constraintsOf } from '../compose/files/binds.js'
 import { isDiscoverable, readsSocket } from './one-host.js'
 
 /**

@@ -1,20 +1,21 @@
-import { memoize } from '../../env/memoize.js'
-import { readValidLabel } from '../../model/labels/index.js'
-import { targetOf } from '../../model/local-volumes.js'
-import { isDeclaredScratch } from '../../model/mount-kinds.js'
-import { keepsVolumes, keptTargets, withKeptVolumes } from '../../compose/files/kept-volumes.js'
-import type { DeployedService } from '../../compose/files/facts.js'
-import { errorText } from '../../model/errors.js'
-import { usesLocalImage } from '../../model/local-images.js'
-import { leaveDataFlags, mountAt, mountName } from '../../model/service-data.js'
-import { isJob } from '../../model/service-mode.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
+import { memoize } from '../env/memoize.js'
+import { readValidLabel } from '../model/labels/index.js'
+import { targetOf } from '../model/local-volumes.js'
+import { isDeclaredScratch } from '../model/mount-kinds.js'
+import { keepsVolumes, keptTargets, withKeptVolumes } from '../compose/files/kept-volumes.js'
+import type { DeployedService } from '../compose/files/facts.js'
+import { errorText, wrongState } from '../model/errors.js'
+import { usesLocalImage } from '../model/local-images.js'
+import { mountAt, mountName } from '../model/service-data.js'
+import { isJob } from '../model/service-mode.js'
+import type { ServiceSpec } from '../model/spec/index.js'
 import { imageOf } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { readRunningVolumes } from './running-volumes.js'
-import type { ServiceNote } from '../../compose/service-note.js'
+import type { ServiceNote } from '../compose/service-note.js'
+import type { Wording } from './wording.js'
 
-/** If an image pull takes longer than this, the CLI prints a "Pulling ..." message. */
+/** If an image pull takes longer than this, the user gets a "Pulling ..." message. */
 const quietPullMs = 3000
 
 /** The paths that an image declares with `VOLUME`, or the reason why they are unknown. */
@@ -25,12 +26,12 @@ export type ImageVolumes = { readonly paths: readonly string[] } | { readonly fa
  * image, it pulls the image first. If that fails, a running container may still tell.
  */
 export async function readImageVolumes(
-  { api, images }: DeployContext,
+  { api, images, progress }: DeployContext,
   services: readonly ServiceSpec[],
 ): Promise<ReadonlyMap<string | undefined, ImageVolumes>> {
   const read = async (name: string): Promise<ImageVolumes> => {
     if ((await images.find(name)) === undefined) {
-      const notice = setTimeout(() => console.error(`Pulling ${name} to read its volumes`), quietPullMs)
+      const notice = setTimeout(() => progress(`Pulling ${name} to read its volumes`), quietPullMs)
       const failure = await images.pull(name).finally(() => clearTimeout(notice))
       if (failure !== undefined) return { failure }
     }
@@ -89,12 +90,13 @@ export interface FormerVolumes {
 /**
  * Converts a service's anonymous volumes to named ones, so that their data survives updates.
  * @param isAwaited whether other services wait for it to complete. Like a job, it then gets no volumes for its image.
- * @throws {Error} if the deployment would delete data in anonymous volumes without the user's word.
+ * @throws {SwarmError} FailedPrecondition if the deployment would delete data in anonymous volumes without the user's word.
  */
 export async function keepVolumes(
   spec: ServiceSpec,
   volumes: ReadonlyMap<string | undefined, ImageVolumes>,
   { spec: before, anonymous, leaveData, isUnchanged }: FormerVolumes,
+  wording: Wording,
   isAwaited = false,
 ): Promise<{
   readonly spec: ServiceSpec
@@ -119,9 +121,9 @@ export async function keepVolumes(
     return { spec, notes: [], warnings: [warning] }
   }
   if (atRisk.length > 0) {
-    const flags = leaveDataFlags(atRisk.map((target) => mountName(spec, target)))
-    throw new Error(
-      `${name} has anonymous volumes at ${atRisk.join(', ')}, which an update deletes. To keep the data, copy it to a named volume with 'docker cp' first, and mount that. Then, or to go on without the data, add ${flags}`,
+    const option = wording.leaveData(atRisk.map((target) => mountName(spec, target)))
+    throw wrongState(
+      `${name} has anonymous volumes at ${atRisk.join(', ')}, which an update deletes. To keep the data, copy it to a named volume with 'docker cp' first, and mount that. Then, or to go on without the data, add ${option}`,
     )
   }
   const fateOf = (target: string) => {

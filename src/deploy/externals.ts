@@ -1,11 +1,11 @@
 import Type from 'typebox'
-import { Shape } from '../../model/shape.js'
-import { argv, inline } from '../../model/shell.js'
-import { call, checked, type Api } from '../api/call.js'
-import { ComposeError } from '../../compose/positions.js'
-import { nodeNetworks } from '../../compose/stack/service.js'
-import { tolerating } from '../../client/daemon-client.js'
-import type { Project } from '../../compose/project.js'
+import { Shape } from '../model/shape.js'
+import { argv, inline } from '../model/shell.js'
+import { call, checked, type Api } from '../routes/call.js'
+import { ComposeError } from '../compose/positions.js'
+import { nodeNetworks } from '../compose/stack/service.js'
+import { tolerating } from '../client/client.js'
+import type { Project } from '../compose/project.js'
 
 /** The fields that the checks read. The engine writes some of these responses, so the shape demands no others. */
 const objectShape = new Shape(

@@ -1,17 +1,22 @@
-import { existsSync, realpathSync } from 'node:fs'
-import { call } from '../api/call.js'
-import type { BindFacts, DeployedService } from '../../compose/files/facts.js'
-import { fileIdentity } from '../../env/file-identity.js'
-import { projectPathsLabel } from '../../model/service-data.js'
-import { stackLabel, stackOf } from '../../model/stack.js'
-import type { DaemonClient } from '../../client/daemon-client.js'
-import { readPath } from './read-path.js'
+import { call } from '../routes/call.js'
+import type { BindFacts, DeployedService } from '../compose/files/facts.js'
+import { projectPathsLabel } from '../model/service-data.js'
+import { stackLabel, stackOf } from '../model/stack.js'
+import type { ReadFile } from '../compose/project.js'
+import type { DockerClient } from '../client/client.js'
+
+/** The files of the user's machine. */
+export interface UserFiles extends Pick<BindFacts, 'read' | 'realPath'> {
+  readonly readFile: ReadFile
+  /** See `fileIdentity`. */
+  readonly identityOf: (path: string) => Promise<string | undefined>
+}
 
 /** The services that matter to a deployment. */
 export type KnownServices = Pick<BindFacts, 'deployed' | 'others'>
 
 /** Fetches the services of a stack, and all services with data. Both include removed services whose data remains. */
-export async function knownServices(api: DaemonClient, stack: string): Promise<KnownServices> {
+export async function knownServices(api: DockerClient, stack: string): Promise<KnownServices> {
   const { services } = await call(api, 'GET /skep/v1/service-data')
   const own = services.filter((service) => stackOf(service) === stack)
   const existing = (await existingServices(api, stack)).map((service) => ({
@@ -33,7 +38,7 @@ export async function knownServices(api: DaemonClient, stack: string): Promise<K
 
 /** Fetches the services of a stack, each with the node of its newest container. */
 async function existingServices(
-  api: DaemonClient,
+  api: DockerClient,
   stack: string,
 ): Promise<readonly Pick<DeployedService, 'spec' | 'nodeId'>[]> {
   const services = await call(api, 'GET /services', {
@@ -52,16 +57,17 @@ async function existingServices(
   }))
 }
 
-/** Returns what `skep deploy` needs to handle bind mounts. */
+/** Returns what a deployment needs to handle bind mounts. */
 export function bindFacts(
-  api: DaemonClient,
+  api: DockerClient,
+  files: UserFiles,
   { deployed, others }: KnownServices,
   leaveData: readonly string[],
 ): BindFacts {
   return {
-    read: readPath,
-    realPath: (path) => (existsSync(path) ? realpathSync(path) : undefined),
-    compare: (path, nodePath) => comparePath(api, path, nodePath),
+    read: files.read,
+    realPath: files.realPath,
+    compare: (path, nodePath) => comparePath(api, files, path, nodePath),
     findPaths: async (paths) =>
       (await call(api, 'GET /skep/v1/paths', { query: { paths: paths.join('\n') } })).nodes,
     // An existing service's bind mounts are taken as a sign that the paths exist on a node. That only holds if the
@@ -76,7 +82,7 @@ export function bindFacts(
 
 /** Replaces the facts about the nodes' files for a deployer, who may not ask for them. Earlier decisions then stay. */
 export function withoutNodePaths(
-  api: DaemonClient,
+  api: DockerClient,
   nodeId: string,
 ): Pick<BindFacts, 'compare' | 'findPaths'> {
   return {
@@ -91,10 +97,11 @@ export function withoutNodePaths(
 
 /** See `BindFacts.compare`. */
 export async function comparePath(
-  api: DaemonClient,
+  api: DockerClient,
+  files: UserFiles,
   path: string,
   nodePath = path,
 ): ReturnType<BindFacts['compare']> {
-  const query = { path: nodePath, identity: (await fileIdentity(path)) ?? '' }
+  const query = { path: nodePath, identity: (await files.identityOf(path)) ?? '' }
   return call(api, 'GET /skep/v1/path', { query })
 }

@@ -1,10 +1,10 @@
 // The steps of a deployment that give each service an image that its nodes can get and run.
-import { isSameTag } from '../../model/image-reference.js'
-import { imageSourceLabel, usesLocalImage } from '../../model/local-images.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
-import type { DeployPlan } from '../../routes/schema/types.js'
-import { ComposeError } from '../../compose/positions.js'
-import { isAwaited } from '../../compose/stack/dependencies.js'
+import { isSameTag } from '../model/image-reference.js'
+import { imageSourceLabel, usesLocalImage } from '../model/local-images.js'
+import type { ServiceSpec } from '../model/spec/index.js'
+import type { DeployPlan } from '../routes/schema/types.js'
+import { ComposeError } from '../compose/positions.js'
+import { isAwaited } from '../compose/stack/dependencies.js'
 import { asLocal, imageOf, toPlatform, withImage } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { dryRun, type DeployStep } from './draft.js'
@@ -14,18 +14,17 @@ import { imageError } from './refusals.js'
 
 /** Builds are slow, so the swarm gets a chance to refuse the stack first. */
 export const validateBeforeBuilds: DeployStep = async (draft, context) => {
-  if (draft.builds.length > 0) await dryRun(draft, context)
+  if (context.builder !== undefined) await dryRun(draft, context)
 }
 
 /** Drops the builds whose image can be pulled, and marks the services whose image comes from no registry. */
 export const pullOrPlanBuilds: DeployStep = async (draft, context) => {
-  const { options, builder, known } = context
+  const { builder, known } = context
   const running = known.deployed.flatMap(({ spec }) => (usesLocalImage(spec.Labels) ? imageOf(spec) : []))
-  const builds = options.build ? draft.builds : await builder.withoutPulled(draft.builds, running)
-  const built = builds.flatMap(({ tags }) => tags)
+  const built = (await builder?.plan(running)) ?? []
   const local = [...built, ...(await neverPulled(built, context))]
   const isLocal = (spec: ServiceSpec) => local.some((tag) => isSameTag(tag, imageOf(spec)))
-  return { builds, services: draft.services.map((spec) => (isLocal(spec) ? asLocal(spec) : spec)) }
+  return { services: draft.services.map((spec) => (isLocal(spec) ? asLocal(spec) : spec)) }
 }
 
 export const findAnonymousVolumes: DeployStep = async ({ services }, context) => ({
@@ -34,7 +33,7 @@ export const findAnonymousVolumes: DeployStep = async ({ services }, context) =>
 
 export const pinDigests: DeployStep = pinImages
 
-export const build: DeployStep = ({ builds }, { builder }) => builder.build(builds)
+export const build: DeployStep = (_, { builder }) => builder?.build()
 
 /** Refuses a new image if its platform alone keeps a service from every node. The swarm's scheduler decides that. */
 export const checkPlatforms: DeployStep = async (draft, context) => {
@@ -81,6 +80,7 @@ export const keepImageVolumes: DeployStep = async (draft, context) => {
           isUnchanged: async () =>
             current.some(({ Name }) => Name === spec.Name) && keepsTasks(await dryRun(draft, context), spec),
         },
+        context.wording,
         isAwaited(spec, context.written.dependencies),
       ),
     ),

@@ -1,21 +1,21 @@
 import { isDeepStrictEqual } from 'node:util'
-import { ownValue } from '../../env/own.js'
-import { call, checked, type Api } from '../api/call.js'
-import { mountsOf } from '../../compose/files/binds.js'
-import { ComposeError } from '../../compose/positions.js'
-import { volumesShape } from '../../client/responses.js'
-import { isPlainVolume } from '../../model/local-volumes.js'
-import { argv, inline } from '../../model/shell.js'
-import type { Mount, ServiceSpec } from '../../model/spec/index.js'
-import { stackLabel } from '../../model/stack.js'
-import { withMarkedLineBreaks } from '../../client/daemon-client.js'
-import type { Project } from '../../compose/project.js'
+import { ownValue } from '../env/own.js'
+import { call, checked, type Api } from '../routes/call.js'
+import { mountsOf } from '../compose/files/binds.js'
+import { ComposeError } from '../compose/positions.js'
+import { volumesShape } from '../client/responses.js'
+import { isPlainVolume } from '../model/local-volumes.js'
+import { argv, inline } from '../model/shell.js'
+import type { Mount, ServiceSpec } from '../model/spec/index.js'
+import { stackLabel } from '../model/stack.js'
+import { withMarkedLineBreaks } from '../client/daemon-client.js'
+import type { Project } from '../compose/project.js'
 import { unlessEngineFails } from './look-up-image.js'
 
 type Declaration = NonNullable<Mount['VolumeOptions']>
 type Texts = Readonly<Record<string, string>>
 
-/** A volume as it exists on one node. We know its options and labels only on the manager that the CLI is talking to. */
+/** A volume as it exists on one node. We know its options and labels only on the manager that receives the deployment. */
 export interface VolumeCopy {
   readonly driver: string
   /** True if the volume is known to be a plain directory: it uses the `local` driver without mount options. */
@@ -43,7 +43,7 @@ export async function checkExistingVolumes(
   for (const [key, { name }] of Object.entries(model.volumes)) {
     const [declared] = withMarkedLineBreaks(declarationsOf(specs.declared, name))
     if (declared === undefined) continue
-    const mounted = declarationsOf(specs.deployed, name)
+    const mounted = withMarkedLineBreaks(declarationsOf(specs.deployed, name))
     if (mounted.length > 0) {
       if (!mounted.some(({ Labels }) => isDeepStrictEqual(Labels, declared.Labels)))
         warnings.push(`volume ${name} keeps its labels on the nodes that have it. ${fixHint(name)}`)
@@ -55,7 +55,11 @@ export async function checkExistingVolumes(
       warnings.push(`volume ${name} may exist with other driver_opts: ${found.unasked.join('; ')}`)
     const own = found.copies.filter((copy) => copy.name === name)
     const hosts = (verdict: Verdict) =>
-      own.flatMap((copy) => (compareVolume(declared, copy) === verdict ? copy.hostname : [])).join(', ')
+      own
+        .flatMap((copy) =>
+          compareVolume(declared, withMarkedLineBreaks(copy)) === verdict ? copy.hostname : [],
+        )
+        .join(', ')
     if (hosts('conflict') !== '') {
       // The error message leaves out the options, because they may contain a password.
       const text = `volume ${name} exists on ${hosts('conflict')} with another driver or other driver_opts. To use it as it is, set external: true. ${fixHint(name)}`

@@ -1,15 +1,31 @@
-import { readValidLabel } from '../../model/labels/index.js'
-import { withDeclared } from '../../model/mount-kinds.js'
-import { mountAt, mountName, type DataHome } from '../../model/service-data.js'
-import type { SecretSpec, ServiceSpec } from '../../model/spec/index.js'
-import type { DeployPlan } from '../../routes/schema/types.js'
-import { call } from '../api/call.js'
-import type { ImageBuild } from '../compose/builds/builds.js'
-import { withLocalDataLabels, withProtectedStart } from '../../compose/stack/local-data.js'
-import type { Stack } from '../../compose/stack/stack.js'
-import { toComposeService, withStartFirst } from '../../compose/stack/update-order.js'
-import { stackQuery, type Remarks } from './apply.js'
+import { readValidLabel } from '../model/labels/index.js'
+import { withDeclared } from '../model/mount-kinds.js'
+import { mountAt, mountName, type DataHome } from '../model/service-data.js'
+import type { SecretSpec, ServiceSpec } from '../model/spec/index.js'
+import type { DeployPlan } from '../routes/schema/types.js'
+import { call } from '../routes/call.js'
+import { withLocalDataLabels, withProtectedStart } from '../compose/stack/local-data.js'
+import type { Stack } from '../compose/stack/stack.js'
+import { toComposeService, withStartFirst } from '../compose/stack/update-order.js'
+import type { ServiceNote } from '../compose/service-note.js'
 import type { DeployContext } from './context.js'
+
+/** The results of preparing a stack. */
+export interface Remarks {
+  /** Explanations of mounts and placement, each as `SERVICE: text`. The plan shows those that are new. */
+  readonly notes?: readonly ServiceNote[]
+  /** Risks, which every plan shows while they last. */
+  readonly warnings?: readonly string[]
+  /** The path that each secret with files of the project carries, by the secret's name. */
+  readonly shipped?: ReadonlyMap<string, string>
+  /**
+   * The newer images that are not deployed. They are printed with the plan, and again at the end. `needsChoice` is true
+   * if the user probably expects the newer image, and makes the exit code 4.
+   */
+  readonly withheld?: readonly { readonly text: string; readonly needsChoice: boolean }[]
+  /** The mounts whose data the services may stop using. */
+  readonly leaveData?: readonly string[] | undefined
+}
 
 /** A stack that is being prepared, with the remarks of the steps so far. */
 export interface StackDraft extends Required<Remarks> {
@@ -17,8 +33,6 @@ export interface StackDraft extends Required<Remarks> {
   readonly secrets: readonly SecretSpec[]
   readonly leaveData: readonly string[]
   readonly homes: readonly DataHome[]
-  /** The builds that no pull has made unnecessary. */
-  readonly builds: readonly ImageBuild[]
   /** The container paths at which the current tasks have anonymous volumes, by the name of the service. */
   readonly anonymous: ReadonlyMap<string | undefined, readonly string[]>
 }
@@ -32,11 +46,10 @@ export type DeployStep = (
   context: DeployContext,
 ) => DraftEdit | void | Promise<DraftEdit | void>
 
-export function firstDraft({ written, builds, options }: DeployContext): StackDraft {
+export function firstDraft({ written, options }: DeployContext): StackDraft {
   return {
     services: written.services,
     secrets: written.secrets,
-    builds,
     homes: [],
     anonymous: new Map(),
     notes: [],
@@ -91,9 +104,14 @@ export function dryRun(draft: StackDraft, context: DeployContext): Promise<Deplo
   const { api, known, options, project } = context
   // A draft may still lack the volumes of its images. So only the final plan can tell whether data is dropped.
   const all = known.deployed.flatMap(({ spec, data }) => data.map(({ target }) => mountName(spec, target)))
-  return call(api, 'POST /skep/v1/stacks/{id}/plan', {
+  return call(api, 'POST /skep/v1/stacks/{id}/specs/plan', {
     id: project.model.name,
     query: stackQuery(options.prune, all),
     json: draftedStack({ ...draft, services: draft.services.map(withoutUnmountedData) }, context),
   })
+}
+
+/** Returns the query that a plan and its deployment share. */
+export function stackQuery(prune: boolean, leaveData: readonly string[]) {
+  return { prune, leaveData: leaveData.join('\n') }
 }

@@ -1,0 +1,158 @@
+import { completeModel } from './complete.js'
+import { changed, changedByRules, type Layer } from './layer.js'
+import { longForms } from './long-forms.js'
+import type { ComposeModel } from './model.js'
+import { ComposeError, Positions } from './positions.js'
+import type { Project } from './project.js'
+import { checkReferences, withoutUnused } from './references.js'
+import { checkResolved } from './schema.js'
+import {
+  asMapping,
+  isMapping,
+  PathRules,
+  textOf,
+  without,
+  type Mapping,
+  type Rewrite,
+  type Value,
+} from './tree.js'
+
+/** Far more levels than the schema has. It keeps the recursion over extensions short. */
+const maxDepth = 64
+
+/**
+ * Reads the output of `docker compose config --format json` as the project `stack`. Short forms work too.
+ * @throws {ComposeError} with the path of a value that is invalid, or that needs the user's files or variables.
+ */
+export function readResolved(json: Value, stack: string): Project {
+  if (!isMapping(json))
+    throw new ComposeError(
+      "the body must be a JSON object, as 'docker compose config --format json' prints it",
+    )
+  const positions = new Positions()
+  const sent = Object.fromEntries(Object.entries(json).filter(([, value]) => value !== null))
+  const written = changedByRules(changed({ tree: sent, positions, resets: [] }, unescaped), asWritten)
+  checkResolved(written)
+  if (sent['services'] === undefined)
+    throw new ComposeError('is required', ['services'], undefined, 'missing')
+  const warnings: string[] = []
+  const { tree } = [longForms, withoutMachine, renaming(written, stack, warnings)].reduce(
+    changedByRules,
+    written,
+  )
+  const complete = completeModel(tree, stack)
+  checkReferences(complete, complete.services, positions)
+  const model = withoutUnused(complete)
+  checkSources(model)
+  return { model, directory: '/', positions, environment: {}, warnings, inactive: {} }
+}
+
+/** Compose prints each dollar sign twice, also in keys, so that its output is a Compose file again. */
+const unescaped: Rewrite = (value, path) => {
+  if (path.length > maxDepth) throw new ComposeError('is nested too deeply', path.slice(0, 3))
+  const plain = (text: string) => text.replaceAll('$$', '$')
+  if (isMapping(value))
+    return Object.fromEntries(Object.entries(value).map(([key, item]) => [plain(key), item]))
+  if (typeof value !== 'string') return value
+  if (/\$[{_a-z]/i.test(value.replaceAll('$$', ' ')))
+    throw new Error('has a variable, and a manager knows none: fill it in, or write $$ for a dollar sign')
+  return plain(value)
+}
+
+const ofMappings =
+  (change: (mapping: Mapping) => Value): Rewrite =>
+  (value) =>
+    isMapping(value) ? change(value) : value
+
+/** Undoes the changes that Compose makes when it prints a model. */
+const asWritten = new PathRules<Rewrite>({
+  // It leaves out zeros.
+  'services.*.ulimits.*': ofMappings((limit) => ({ soft: 0, hard: 0, ...limit })),
+  // It prints keys that its own schema refuses.
+  'services.*.blkio_config.*.*': ofMappings((device) =>
+    Object.fromEntries(Object.entries(device).map(([key, value]) => [key.toLowerCase(), value])),
+  ),
+  // Compose 5 prints this key only if it is false.
+  'services.*.volumes.*.bind': ofMappings((bind) => ({ create_host_path: true, ...bind })),
+  // It fills in the default. Another spelling of the same path would replace the tasks.
+  'services.*.secrets.*': ofMappings((secret) =>
+    secret['target'] === `/run/secrets/${textOf(secret['source'])}` ? without(secret, ['target']) : secret,
+  ),
+})
+
+function refuse(text: string): never {
+  throw new Error(text)
+}
+
+const unresolved = () => refuse("is not resolved: send the output of 'docker compose config --format json'")
+
+function mustBeOfNode(path: Value | undefined): void {
+  if (!/^(\/|\{\{)/.test(textOf(path) ?? ''))
+    refuse(
+      'needs files of your machine: write the absolute path on a node, or use a named volume or a config',
+    )
+}
+
+/** Refuses the keys that need the user's machine, and drops those that have done their work there. */
+const withoutMachine = new PathRules<Rewrite>({
+  include: unresolved,
+  'services.*.extends': unresolved,
+  'services.*.env_file': unresolved,
+  'services.*.label_file': unresolved,
+  'services.*': (value, path) => {
+    const { build, ...service } = asMapping(value)
+    if (build !== undefined && !service['image'])
+      throw new ComposeError(
+        'a manager builds nothing: push the image to a registry, and name it under `image`',
+        [...path, 'build'],
+      )
+    // Compose still names the files whose labels it has read.
+    return service['labels'] === undefined ? service : without(service, ['label_file'])
+  },
+  'services.*.volumes.*': ofMappings((mount) => {
+    if (mount['type'] === 'bind') mustBeOfNode(mount['source'])
+    return without(mount, ['x-origin'])
+  }),
+  'volumes.*.driver_opts': ofMappings((options) => {
+    if (options['o'] === 'bind') mustBeOfNode(options['device'])
+    return options
+  }),
+})
+
+/**
+ * Returns rules that drop the names that Compose has derived from its project, so that they follow the stack. Otherwise
+ * two stacks from one folder would share their volumes.
+ * @param warnings gets a line for each such volume, because the user may have written that very name.
+ */
+function renaming({ tree }: Layer, stack: string, warnings: string[]): PathRules<Rewrite> {
+  const project = textOf(tree['name']) ?? stack
+  const rename: Rewrite = (value, [kind, key]) => {
+    const { name, ...resource } = asMapping(value)
+    if (project === stack || resource['external'] === true || name !== `${project}_${key}`) return value
+    if (kind === 'volumes')
+      warnings.push(
+        `volume ${project}_${key} is called ${stack}_${key} in this stack. To keep a name that the file sets, resolve it with COMPOSE_PROJECT_NAME=${stack}`,
+      )
+    return resource
+  }
+  return new PathRules({
+    'networks.*': rename,
+    'volumes.*': rename,
+    'configs.*': rename,
+    'secrets.*': rename,
+  })
+}
+
+function checkSources(model: ComposeModel): void {
+  for (const kind of ['configs', 'secrets'] as const) {
+    for (const [key, { external, content, file, environment }] of Object.entries(model[kind])) {
+      const lacksValue = file !== undefined || (environment !== undefined && content === undefined)
+      if (external === true || !lacksValue) continue
+      const [member, what] = file === undefined ? ['environment', 'variable'] : ['file', 'file']
+      throw new ComposeError(
+        `a manager reads no ${what} of your machine: send the value as \`content\` instead, or create the ${kind.slice(0, -1)} first and set \`external: true\``,
+        [kind, key, member],
+      )
+    }
+  }
+}

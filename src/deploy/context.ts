@@ -1,0 +1,86 @@
+import { Type } from 'typebox'
+import { relative } from 'node:path'
+import { Shape } from '../model/shape.js'
+import type { ServiceSpec } from '../model/spec/index.js'
+import { toStack, type Stack } from '../compose/stack/stack.js'
+import type { Project } from '../compose/project.js'
+import type { Unused } from '../compose/stack/adapt/index.js'
+import type { DockerClient } from '../client/client.js'
+import { knownServices, type KnownServices, type UserFiles } from './bind-facts.js'
+import type { ImageUser, ManagerImages } from './manager-images.js'
+import type { Wording } from './wording.js'
+
+/** A project that a user wants to deploy, and the means of whoever prepares it: `skep deploy`, or a manager. */
+export interface Preparation extends ImageUser {
+  /** Calls a manager with the user's rights. */
+  readonly api: DockerClient
+  /** Each service must have an `image`. */
+  readonly project: Project
+  readonly options: {
+    readonly dryRun: boolean
+    readonly prune: boolean
+    readonly pull: boolean
+    readonly withRegistryAuth: boolean
+    readonly leaveData?: readonly string[] | undefined
+  }
+  /** A deployer may use neither the files nor the engine of a manager. */
+  readonly isDeployer: boolean
+  /** The images of the manager's engine, or of the one that a deployer has instead. */
+  readonly images: Pick<ManagerImages, 'find' | 'pull' | 'store' | 'upload'>
+  readonly files: UserFiles
+  /** Absent if the project builds nothing. */
+  readonly builder?: ImageBuilder | undefined
+  readonly wording: Wording
+  readonly warn: (text: string) => void
+}
+
+export interface ImageBuilder {
+  /**
+   * Decides which images to build, and returns their tags.
+   * @param running the built images that deployed services use.
+   */
+  plan(running: readonly string[]): Promise<readonly string[]>
+  build(): Promise<void>
+}
+
+/** Everything that the steps of a deployment read. No step changes it. */
+export interface DeployContext extends Preparation {
+  /** The stack as the Compose files describe it. */
+  readonly written: Omit<Stack, 'unused'>
+  /** The manager that receives the deployment. */
+  readonly managerId: string
+  readonly isOneHost: boolean
+  readonly known: KnownServices
+  /** The current specs of the stack's services. */
+  readonly current: readonly ServiceSpec[]
+}
+
+const swarmShape = new Shape(
+  Type.Object({ Swarm: Type.Object({ NodeID: Type.String(), Nodes: Type.Optional(Type.Integer()) }) }),
+)
+
+/**
+ * Converts a project into a stack, and reads the state of the swarm. Warns of the keys that a swarm ignores.
+ * @throws {ComposeError} if a swarm cannot run the project.
+ */
+export async function readContext(preparation: Preparation): Promise<DeployContext> {
+  const { api, project, files, warn } = preparation
+  const { unused, ...written } = toStack(project, files.readFile)
+  for (const key of unused) warn(unusedText(key))
+  const known = await knownServices(api, project.model.name)
+  const { Swarm: swarm } = await api.read(swarmShape, 'GET', '/info')
+  return {
+    ...preparation,
+    written,
+    managerId: swarm.NodeID,
+    isOneHost: swarm.Nodes === 1,
+    known,
+    current: known.deployed.flatMap(({ spec, isRemoved }) => (isRemoved ? [] : spec)),
+  }
+}
+
+/** Formats the warning for an ignored key, such as `web.cpu_shares is ignored in a swarm (compose.yaml:14)`. */
+function unusedText({ key, text = 'is ignored in a swarm', position }: Unused): string {
+  const place = position === undefined ? '' : ` (${relative('', position.file)}:${position.line})`
+  return `${key} ${text}${place}`
+}

@@ -1,0 +1,38 @@
+import type { Stack } from '../compose/stack/stack.js'
+import { readContext, type Preparation } from './context.js'
+import { draftedStack, edited, firstDraft, type DeployStep, type StackDraft } from './draft.js'
+import * as images from './image-steps.js'
+import * as stack from './stack-steps.js'
+
+/** The steps that prepare a stack. None changes a service. DESIGN.md gives the reasons for their order. */
+const steps: readonly DeployStep[] = [
+  stack.checkExternalObjects,
+  stack.checkPruning,
+  stack.checkVolumes,
+  stack.keepOnOneHost,
+  stack.placeFiles,
+  stack.warnOfOtherProxies,
+  images.validateBeforeBuilds,
+  images.pullOrPlanBuilds,
+  images.findAnonymousVolumes,
+  images.pinDigests,
+  images.build,
+  images.checkPlatforms,
+  images.uploadBuilds,
+  images.keepImageVolumes,
+  stack.tieByData,
+  images.storeBuilds,
+]
+
+/**
+ * Turns a project into the specs to deploy, with all defaults and checks. It changes no object of the swarm.
+ * @throws {ComposeError | SwarmError} if the project cannot be deployed.
+ */
+export async function prepareStack(
+  preparation: Preparation,
+): Promise<{ readonly stack: Omit<Stack, 'unused'>; readonly draft: StackDraft }> {
+  const context = await readContext(preparation)
+  let draft = firstDraft(context)
+  for (const step of steps) draft = edited(draft, (await step(draft, context)) ?? {})
+  return { stack: draftedStack(draft, context), draft }
+}

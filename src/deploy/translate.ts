@@ -1,0 +1,130 @@
+import { Readable } from 'node:stream'
+import { bodyOf, DockerClient, DaemonError, refusal } from '../client/client.js'
+import { imageShape, readResponse, type ImageInspect } from '../client/responses.js'
+import type { ApiTransport, EngineResponse } from '../client/transport.js'
+import { readResolved } from '../compose/resolved.js'
+import type { Value } from '../compose/tree.js'
+import { abortable } from '../env/abortable.js'
+import { ownValue } from '../env/own.js'
+import { badRequest, errorText, type SwarmError } from '../model/errors.js'
+import { parseImageReference } from '../model/image-reference.js'
+import { tryParseJson } from '../model/json.js'
+import type { Translation, TranslationJob, TranslatorQuestion } from '../routes/compose/messages.js'
+import { JsonValueCounter } from '../routes/http/json-values.js'
+import type { UserFiles } from './bind-facts.js'
+import type { Preparation } from './context.js'
+import { ManagerImages, type ImageUser } from './manager-images.js'
+import { prepareStack } from './prepare.js'
+import type { Wording } from './wording.js'
+
+type Ask = (question: TranslatorQuestion) => Promise<EngineResponse>
+
+const wording: Wording = {
+  pull: 'the parameter pull=true',
+  registryAuth: 'the header X-Registry-Config',
+  logIn: (registry = 'its registry') => `use a valid login for ${registry}`,
+  leaveData: (mounts) => `the parameter leaveData=${mounts.join('%0A')}`,
+}
+
+const noFiles: UserFiles = {
+  readFile: () => undefined,
+  read: () => ({ kind: 'missing' }),
+  realPath: () => undefined,
+  identityOf: () => Promise.resolve(undefined),
+}
+
+/**
+ * Prepares a stack for a caller of the API, as `skep deploy` would on a machine without files.
+ * @throws {ComposeError | SwarmError} if the model cannot be deployed.
+ */
+export async function translate(job: TranslationJob, ask: Ask): Promise<Translation> {
+  const { isDeployer, logins, limits } = job
+  const project = readResolved((tryParseJson(job.model) ?? null) as Value, job.stack)
+  const api = new ManagerClient(transportOver(ask, limits))
+  const loginFor = (image: string) => ownValue(logins, parseImageReference(image)?.domain ?? '')
+  const user: ImageUser = {
+    pullHeaders(image) {
+      const login = loginFor(image)
+      return Promise.resolve(login === undefined ? {} : { 'X-Registry-Auth': login })
+    },
+    progress: () => undefined,
+  }
+  const warnings = [...project.warnings]
+  const { stack, draft } = await prepareStack({
+    ...user,
+    api,
+    project,
+    options: { ...job.options, withRegistryAuth: true },
+    isDeployer,
+    images: isDeployer
+      ? deployerImages((image) => ask({ image, login: loginFor(image) }))
+      : new ManagerImages(api, user),
+    files: noFiles,
+    wording,
+    warn: (text) => warnings.push(text),
+  })
+  return {
+    specs: encoded(stack, limits),
+    notes: draft.notes,
+    warnings: [...warnings, ...draft.warnings, ...draft.withheld.map(({ text }) => text)],
+  }
+}
+
+/** Keeps the code and the details of a refusal, because the caller may get it. */
+class ManagerClient extends DockerClient {
+  protected override errorOf(response: EngineResponse): Error {
+    const { code, details } = (tryParseJson(response.body) ?? {}) as Partial<SwarmError>
+    return new DaemonError(response.status, refusal(response).message, details, code)
+  }
+}
+
+function transportOver(ask: Ask, limits: TranslationJob['limits']): ApiTransport {
+  const call: ApiTransport['call'] = async ({ method, path, headers, body }, signal) => {
+    const json = body === undefined ? undefined : encoded(body, limits)
+    const asked = ask({
+      method,
+      path,
+      json,
+      headers: { ...headers, ...(json && { 'Content-Type': 'application/json' }) },
+    })
+    return signal === undefined ? asked : abortable(signal, asked)
+  }
+  return {
+    call,
+    async stream(request, signal) {
+      const response = await call(request, signal)
+      return { ...response, body: Readable.from(response.body) }
+    },
+  }
+}
+
+/** @throws {SwarmError} InvalidArgument if the specs exceed the limits. skepd then never has to read them. */
+function encoded(specs: unknown, { bytes, values }: TranslationJob['limits']): Buffer {
+  const json = Buffer.from(JSON.stringify(specs))
+  const counter = new JsonValueCounter()
+  counter.add(json)
+  if (json.length <= bytes && counter.count <= values) return json
+  throw badRequest(
+    `the specs of this model exceed ${bytes} bytes or ${values} JSON values: split the project into several stacks`,
+  )
+}
+
+/** Stands in for a deployer's own engine. It has only the images that this deployment has pulled. */
+function deployerImages(pull: (image: string) => Promise<EngineResponse>): Preparation['images'] {
+  const pulled = new Map<string, ImageInspect>()
+  const refuse = (image: string) =>
+    Promise.reject(
+      badRequest(
+        `the swarm lacks the image ${image}: upload it to the stack, and add its digest to \`image\``,
+      ),
+    )
+  return {
+    find: (image) => Promise.resolve(pulled.get(image)),
+    pull: (image) =>
+      pull(image)
+        .then((response) => void pulled.set(image, readResponse(imageShape, image, bodyOf(response))))
+        .catch(errorText),
+    store: refuse,
+    upload: refuse,
+  }
+}

@@ -1,0 +1,56 @@
+import { newNotes } from '../../compose/service-note.js'
+import { memoize } from '../../env/memoize.js'
+import { ownTurn } from '../../env/turns.js'
+import { checkMembers } from '../access/request-bounds.js'
+import type { RouteContext } from '../context.js'
+import { decodeBody } from '../decode/body.js'
+import { decodeStrictly } from '../decode/strict.js'
+import { maxValuesWithPorts } from '../http/body.js'
+import { lines } from '../http/query.js'
+import { closingOf } from '../http/stream.js'
+import { stackOperations, type StackBody } from '../schema/stacks.js'
+import type { RequestOf } from '../serve.js'
+import type { TranslationJob } from './messages.js'
+import { Translator } from './translator.js'
+
+const translatorOf = memoize((context: RouteContext) => new Translator(context))
+
+/**
+ * Translates the Compose model in a request's body. The specs pass the same decoder and bounds as those of a client.
+ * @throws {SwarmError} those of `Translator.translate`; PermissionDenied for another user's stack.
+ */
+export async function translateModel(
+  context: RouteContext,
+  request: RequestOf<typeof stackOperations.plan | typeof stackOperations.deploy>,
+  logins: TranslationJob['logins'],
+) {
+  const {
+    access,
+    definition,
+    params: { id: stack },
+    query: { prune, pull, leaveData },
+  } = request
+  const { restriction, allowance } = access
+  access.attempt = { action: `deploy stack ${stack}`, stack }
+  await access.check(() => restriction?.mustDeploy(stack))
+  const job: TranslationJob = {
+    stack,
+    model: request.rawBody ?? Buffer.alloc(0),
+    options: { dryRun: definition.isReadOnly === true, prune, pull, leaveData: lines(leaveData) },
+    isDeployer: restriction !== undefined,
+    logins,
+    limits: allowance?.body ?? { bytes: request.routeOptions.bodyLimit, values: maxValuesWithPorts },
+  }
+  const { specs, notes, warnings } = await translatorOf(context).translate(
+    access,
+    job,
+    closingOf(request.socket),
+  )
+
+  const { body: schema, bounds } = stackOperations.deploySpecs
+  await access.turn()
+  const body = decodeBody(schema, specs, decodeStrictly) as StackBody
+  if (restriction !== undefined) checkMembers(bounds, body)
+  await ownTurn(allowance?.time ?? context.env)
+  return { body, warnings, notesOn: newNotes.bind(undefined, notes) }
+}

@@ -1,0 +1,53 @@
+// The messages between skepd and the process that translates a Compose model (`src/deploy/translator-main.ts`).
+import type { EngineRequest, EngineResponse } from '../../client/transport.js'
+import type { ServiceNote } from '../../compose/service-note.js'
+import type { SwarmError } from '../../model/errors.js'
+
+/** The first message of skepd. */
+export interface TranslationJob {
+  readonly stack: string
+  /** The request's body, unchecked. */
+  readonly model: Buffer
+  readonly options: {
+    readonly dryRun: boolean
+    readonly prune: boolean
+    readonly pull: boolean
+    readonly leaveData: readonly string[]
+  }
+  readonly isDeployer: boolean
+  /** The values for `X-Registry-Auth`, by registry. */
+  readonly logins: Readonly<Record<string, string>>
+  /** The most that the caller could send as specs. A short model can stand for far more. */
+  readonly limits: { readonly bytes: number; readonly values: number }
+}
+
+export interface Translation {
+  /** A `StackSpec`, as JSON. */
+  readonly specs: Buffer
+  readonly notes: readonly ServiceNote[]
+  readonly warnings: readonly string[]
+}
+
+/** A request to the API, which skepd serves with the caller's rights. */
+interface ApiQuestion extends Pick<EngineRequest, 'method' | 'path' | 'headers'> {
+  readonly json: Buffer | undefined
+}
+
+/** Asks skepd to pull an image as a deployer's task would, and to inspect it. */
+export interface ImageQuestion {
+  readonly image: string
+  readonly login: string | undefined
+}
+
+export type TranslatorQuestion = ApiQuestion | ImageQuestion
+
+/** The process sends questions, and at last its translation or a refusal. */
+export type TranslatorMessage =
+  | { readonly id: number; readonly question: TranslatorQuestion }
+  | { readonly translation: Translation }
+  | { readonly refusal: Pick<SwarmError, 'code' | 'message' | 'details'> }
+
+/** skepd's answer to the question with this `id`. */
+export interface TranslatorAnswer extends EngineResponse {
+  readonly id: number
+}

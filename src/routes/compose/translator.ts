@@ -1,0 +1,100 @@
+import { setMaxListeners } from 'node:events'
+import { Readable } from 'node:stream'
+import { DaemonConnection } from '../../client/connection.js'
+import type { EngineResponse } from '../../client/transport.js'
+import { withAnySignal } from '../../env/any-signal.js'
+import { Places } from '../../env/places.js'
+import { ownTurn } from '../../env/turns.js'
+import { pressureText } from '../../model/disk.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
+import { parseImageReference } from '../../model/image-reference.js'
+import { EngineApi } from '../../worker/engine/api.js'
+import type { RequestAccess } from '../access/request-access.js'
+import type { RouteContext } from '../context.js'
+import type { ImageQuestion, Translation, TranslationJob, TranslatorQuestion } from './messages.js'
+import { runTranslator } from './process.js'
+
+/** Includes the wait for a place, and the pulls of images. */
+const longestMinutes = 15
+
+/** Turns the Compose models of a manager's callers into specs. */
+export class Translator {
+  readonly #context: RouteContext
+  /** Each deployer gets one process. Administrators share two, and never wait for deployers. */
+  readonly #processes = { deployers: new Places(4), administrators: new Places(10) }
+  /** Few enough that a deployer's waiting models leave room in its share for the questions of the running one. */
+  readonly #requests = new Places(40)
+
+  constructor(context: RouteContext) {
+    this.#context = context
+  }
+
+  /**
+   * @param gone aborts when the client has gone.
+   * @throws {SwarmError} those of `runTranslator`; Unavailable if it takes too long, or a deployer sends too many.
+   */
+  async translate(access: RequestAccess, job: TranslationJob, gone: AbortSignal): Promise<Translation> {
+    const { env, backend, closing } = this.#context
+    const user = access.allowance?.user
+    const leave = user === undefined ? () => undefined : this.#requests.tryTake(user)
+    if (leave === undefined)
+      throw new SwarmError(
+        'Unavailable',
+        `${access.caller.name} has too many models in progress on this manager: wait for their answers`,
+      )
+    const ended = new AbortController()
+    const late = `stack ${job.stack} was not ready to deploy in ${longestMinutes} minutes, and has not changed: check its registries`
+    const cancel = env.after(longestMinutes * 60_000, () => ended.abort(new SwarmError('Unavailable', late)))
+    return withAnySignal([gone, closing, ended.signal], async (signal) => {
+      setMaxListeners(0, signal)
+      let release: (() => void) | undefined
+      try {
+        release = await this.#processes[user === undefined ? 'administrators' : 'deployers'].take(
+          user ?? '',
+          signal,
+        )
+        return await runTranslator(
+          backend.translatorProgram,
+          job,
+          (question) => this.#answer(access, question, signal),
+          signal,
+        )
+      } finally {
+        // This also ends the questions that are still open.
+        ended.abort()
+        for (const end of [cancel, release, leave]) end?.()
+      }
+    })
+  }
+
+  async #answer(
+    access: RequestAccess,
+    question: TranslatorQuestion,
+    signal: AbortSignal,
+  ): Promise<EngineResponse> {
+    const { env, connectAs } = this.#context
+    await ownTurn(access.allowance?.time ?? env)
+    if ('image' in question) return this.#inspect(question, signal)
+    const { json, ...request } = question
+    const endpoint = { url: 'this manager', options: { createConnection: () => connectAs(access) } }
+    return new DaemonConnection(endpoint, (cause) => cause).call(
+      { ...request, upload: json && Readable.from(json) },
+      signal,
+    )
+  }
+
+  /** Like its tasks, a deployer gets only an image that its own login can pull, or whose digest it knows. */
+  async #inspect({ image, login }: ImageQuestion, signal: AbortSignal): Promise<EngineResponse> {
+    const {
+      engine,
+      swarm: { disk },
+    } = this.#context.backend
+    if (parseImageReference(image) === undefined) throw badRequest('invalid reference format')
+    const api = new EngineApi(engine)
+    if (!image.includes('@') || (await api.findImage(image, signal)) === undefined) {
+      if (disk?.pressure !== undefined) throw new SwarmError('Unavailable', pressureText(disk.pressure))
+      await (disk?.images ?? api).pullImage(image, login, signal)
+    }
+    return engine.call({ method: 'GET', path: `/images/${image}/json` }, signal)
+  }
+}

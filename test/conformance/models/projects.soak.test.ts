@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { parse } from 'yaml'
+import { asMapping, mappingAt, mapValues, type Mapping } from '../../../src/compose/tree.js'
+import { needs } from '../../lib/needs.js'
+import { compareSpecs, projectsIn } from './same-specs.js'
+
+test(
+  'curl and skep deploy give the same specs for the test projects',
+  { skip: needs('conda') },
+  async (t) => {
+    const root = mkdtempSync(join(tmpdir(), 'skep-models-'))
+    t.after(() => rmSync(root, { recursive: true }))
+    const scenes = mappingAt(
+      parse(readFileSync('test/apps/differential/projects.yaml', 'utf8')) as Mapping,
+      'projects',
+    )
+    const written = Object.entries(scenes).map(([name, scene]) => {
+      const compose = mappingAt(asMapping(scene), 'compose')
+      const services = mapValues(mappingAt(compose, 'services'), (one) => ({
+        image: 'app',
+        ...asMapping(one),
+      }))
+      const file = join(root, name, 'compose.yaml')
+      mkdirSync(join(root, name))
+      writeFileSync(file, JSON.stringify({ ...compose, services }))
+      return file
+    })
+    assert.ok((await compareSpecs(t, [...projectsIn('test'), ...written])) >= 40)
+  },
+)

@@ -1,0 +1,115 @@
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import type { TestContext } from 'node:test'
+import type { ComposeModel } from '../../../src/compose/model.js'
+import { condaProgram } from '../../lib/packages.js'
+import { skep } from '../../lib/skep-cli.js'
+import { Skepd } from '../../lib/skepd.js'
+import { callAsRoot, ok, type ApiCall } from '../../lib/users.js'
+import { environment } from '../../unit/cli/compose/cases.js'
+
+/** Returns the main files of all projects below a folder. */
+export function projectsIn(folder: string): readonly string[] {
+  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .filter((path) => /(compose|stack|shop|honoured)\.ya?ml$/.test(path))
+    .map((path) => `${folder}/${path}`)
+    .filter((path) => /^services:/m.test(readFileSync(path, 'utf8')))
+    .sort()
+}
+
+/**
+ * Deploys each project without local files twice: with the real Compose and curl, and with `skep deploy`. Both must
+ * store the same specs, or both must refuse it.
+ * @returns the number of projects whose specs were compared.
+ */
+export async function compareSpecs(t: TestContext, files: readonly string[]): Promise<number> {
+  const compose = condaProgram('docker-compose', '5.5')
+  const skepd = await Skepd.start({ engine: 'simulated' })
+  t.after(() => skepd.stop())
+  const admin = callAsRoot(skepd)
+  // No task runs, so the first deployment leaves no data for the second to find.
+  await ok(admin, 'POST', '/swarm/init', {
+    ListenAddr: '127.0.0.1:0',
+    AdvertiseAddr: '127.0.0.1',
+    Availability: 'pause',
+  })
+  await skep({ skepd }, ['label', 'skep.allow=all'])
+  const counts = { compared: 0, refused: 0, local: 0, incomplete: 0 }
+  for (const [at, file] of files.entries()) {
+    const stack = `stack${at}`
+    // Only a file that uses the project's name needs the stack's.
+    const named = readFileSync(file, 'utf8').includes('COMPOSE_PROJECT_NAME') ? ['-p', stack] : []
+    const config = spawnSync(compose, [...named, '-f', file, 'config', '--format', 'json'], {
+      env: environment,
+      encoding: 'utf8',
+    })
+    const model = config.status === 0 ? (JSON.parse(config.stdout) as Partial<ComposeModel>) : undefined
+    if (model === undefined || needsMachine(model, resolve(dirname(file)))) {
+      counts[model === undefined ? 'incomplete' : 'local']++
+      continue
+    }
+    await t.test(file, async () => {
+      await createExternals(admin, model)
+      const socket = ['--unix-socket', skepd.host.replace('unix://', '')]
+      const url = `http://localhost/skep/v1/stacks/${stack}`
+      const curl = spawnSync('curl', ['-s', '--fail-with-body', ...socket, '--json', '@-', url], {
+        input: config.stdout,
+        encoding: 'utf8',
+      })
+      const ofCurl = curl.status === 0 && (await takeSpecs(admin, stack))
+      const cli = await skep({ skepd }, ['deploy', stack, '-c', file, '--detach'], environment)
+      const ofCli = cli.code === 0 && (await takeSpecs(admin, stack))
+      assert.equal(ofCurl === false, ofCli === false, curl.stdout + cli.stderr)
+      assert.deepEqual(ofCurl, ofCli)
+      if (ofCurl === false) t.diagnostic(`both refuse ${file}: ${(JSON.parse(curl.stdout) as Error).message}`)
+      counts[ofCurl === false ? 'refused' : 'compared']++
+    })
+  }
+  t.diagnostic(JSON.stringify(counts))
+  return counts.compared
+}
+
+function needsMachine(
+  { services = {}, volumes = {}, secrets = {}, configs = {} }: Partial<ComposeModel>,
+  folder: string,
+) {
+  const isLocal = (path = '') => [dirname(folder), environment.HOME].some((own) => path.startsWith(own))
+  return (
+    Object.values(services).some((one) => one.build || one.volumes?.some(({ source }) => isLocal(source))) ||
+    Object.values(volumes).some(({ driver_opts: options }) => isLocal(options?.['device'])) ||
+    [...Object.values(secrets), ...Object.values(configs)].some((one) => one.file ?? one.environment)
+  )
+}
+
+async function createExternals(admin: ApiCall, model: Partial<ComposeModel>): Promise<void> {
+  const fields = {
+    networks: { Driver: 'overlay' },
+    volumes: {},
+    secrets: { Data: 'eA==' },
+    configs: { Data: 'eA==' },
+  }
+  for (const kind of ['networks', 'volumes', 'secrets', 'configs'] as const) {
+    for (const { name, external } of Object.values<ComposeModel['volumes'][string]>(model[kind] ?? {}))
+      if (external && (await admin('GET', `/${kind}/${name}`)).status === 404)
+        await ok(admin, 'POST', `/${kind}/create`, { Name: name, ...fields[kind] })
+  }
+}
+
+/** Returns the specs of a stack's objects in the order of their names, as Compose prints them. Then removes the stack. */
+async function takeSpecs(admin: ApiCall, stack: string): Promise<unknown> {
+  const path = `/skep/v1/stacks/${stack}`
+  const { deployments } = await ok<{ deployments: { stack: Record<string, unknown[]> }[] }>(
+    admin,
+    'GET',
+    `${path}/history`,
+  )
+  await ok(admin, 'DELETE', path)
+  const specs = deployments[0]?.stack
+  assert.ok(specs?.['services']?.length)
+  return Object.entries(specs).map(([kind, objects]) => [
+    kind,
+    objects.toSorted((a, b) => JSON.stringify(a).localeCompare(JSON.stringify(b))),
+  ])
+}
