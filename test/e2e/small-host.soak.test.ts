@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, suite } from 'node:test'
+import { setTimeout as wait } from 'node:timers/promises'
 import { limitCgroup, memoryOfCgroup } from '../lib/cgroups.js'
 import { eventually } from '../lib/eventually.js'
 import { importImages, labSteps, skip, TutorialLab } from './tutorial-lab.js'
@@ -9,7 +10,8 @@ import { importImages, labSteps, skip, TutorialLab } from './tutorial-lab.js'
 /** About what the kernel leaves of a server with 1 GiB. */
 const limitBytes = 1e9
 const rounds = 10
-const visitEveryMs = 500
+/** The pause of each visitor between two pages. */
+const readingMs = 700
 
 /** Counts for the whole machine, because a container's own count vanishes with its cgroup. */
 const oomKills = () =>
@@ -34,10 +36,13 @@ suite('a host with 1 GB and one core', { skip }, () => {
 
   /** Runs a command of the tutorial under traffic. @returns the errors of the visits. */
   async function underTraffic(start: string): Promise<readonly string[]> {
-    const visits: Promise<string>[] = []
-    const timer = setInterval(() => visits.push(visit()), visitEveryMs)
-    await lab.run(lab.commandOf(start)).finally(() => clearInterval(timer))
-    const errors = (await Promise.all(visits)).filter((page) => !page.startsWith('Hello'))
+    const visits: string[] = []
+    const over = new AbortController()
+    const browse = async () => {
+      for (; !over.signal.aborted; await wait(readingMs)) visits.push(await visit())
+    }
+    await Promise.all([lab.run(lab.commandOf(start)).finally(() => over.abort()), browse(), browse()])
+    const errors = visits.filter((page) => !page.startsWith('Hello'))
     console.log(
       `${errors.length} of ${visits.length} visits failed. Peak: ${megabytes(peak.data)}, with code ${megabytes(peak.withCode)}`,
     )

@@ -45,6 +45,8 @@ const limitFileOf = (cgroup: string) => fileOf(cgroup, isVersion2() ? 'memory.ma
 /** Limits a cgroup to one core, and to this much memory without swap. Call it before its first container starts. */
 export function limitCgroup(cgroup: string, bytes: number): void {
   writeFileSync(fileOf(cgroup, 'cpuset.cpus'), '0')
+  // A real host has its core to itself. This is twenty times the default weight.
+  writeFileSync(fileOf(cgroup, isVersion2() ? 'cpu.weight' : 'cpu.shares'), isVersion2() ? '2000' : '20480')
   writeFileSync(limitFileOf(cgroup), String(bytes))
   writeFileSync(fileOf(cgroup, isVersion2() ? 'memory.swap.max' : 'memory.swappiness'), '0')
 }
