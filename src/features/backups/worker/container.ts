@@ -1,29 +1,16 @@
-import { StringDecoder } from 'node:string_decoder'
-import Type from 'typebox'
-import { Budget } from '../../../env/budget.js'
 import { withDeadline } from '../../../env/deadline.js'
-import { sleep, type Env } from '../../../env/env.js'
 import { newId } from '../../../env/id.js'
 import { locationOf, variablesOf } from '../../../model/backups.js'
 import { errorText, wrongState } from '../../../model/errors.js'
-import { Shape } from '../../../model/shape.js'
 import type { Repository } from '../calls.js'
 import { EngineApi } from '../../../worker/engine/api.js'
+import { execIn, type CommandOptions } from '../../../worker/engine/exec.js'
 import { tolerating } from '../../../client/client.js'
-import { readFrames } from '../../../client/multiplexed.js'
 import type { PartHost } from '../../../worker/agent/part.js'
-import { createdShape, infoShape } from '../../../client/responses.js'
+import { infoShape } from '../../../client/responses.js'
 import type { ContainerCreateBody, EngineMount } from '../../../worker/engine/types.js'
 import { EngineVolumes, helperLabel } from '../../../worker/transfer/volumes/engine-volumes.js'
 import { resolveMounts, sealMounts } from './task-mounts.js'
-
-export interface CommandOptions {
-  readonly signal: AbortSignal
-  /** Gets standard output in pieces. If it throws, the command fails with that error. */
-  readonly onOutput?: (text: string) => void
-  /** The same for standard error. */
-  readonly onError?: (text: string) => void
-}
 
 /** Runs a command, and resolves with its exit code. */
 export type RunCommand = (command: readonly string[], options: CommandOptions) => Promise<number>
@@ -49,14 +36,8 @@ export type ResticPlace = <T>(
 export const targetFolder = '/target'
 const cacheVolume = 'skep-backup-cache'
 const interruptTimeoutMs = 5000
-const execPollMs = 20
-const execShape = new Shape(Type.Object({ Running: Type.Boolean(), ExitCode: Type.Unknown() }))
 /** The memory for a list. Other commands need more as the repository grows, and get half of the host's. */
 const listMemoryBytes = 512 * 2 ** 20
-/** A command that writes faster must wait, so that it cannot keep skepd busy. */
-const outputBytes = { perSecond: 2 * 2 ** 20, burst: 2 ** 20 }
-/** A frame of output counts as at least this many bytes. */
-const minFrameBytes = 256
 
 /**
  * The container's main process. It ends after two idle minutes, in case skepd has been killed. It deletes the caches
@@ -176,36 +157,5 @@ function specOf(
         ...(url.startsWith('/') ? [{ Type: 'bind', Source: url, Target: targetFolder }] : []),
       ],
     },
-  }
-}
-
-/** Runs a command in a container, and resolves with its exit code. An abort does not end the command. */
-export async function execIn(
-  env: Env,
-  api: EngineApi,
-  containerId: string,
-  process: { readonly Cmd: readonly string[]; readonly Env?: readonly string[] },
-  { signal, onOutput, onError }: CommandOptions,
-): Promise<number> {
-  const json = { ...process, AttachStdout: true, AttachStderr: true }
-  const { Id } = await api.read(createdShape, 'POST', `/containers/${containerId}/exec`, { json, signal })
-  const { body } = await api.open('POST', `/exec/${Id}/start`, {
-    json: { Detach: false, Tty: false },
-    signal,
-  })
-  const budget = new Budget(env, outputBytes)
-  const [stdout, stderr] = [new StringDecoder(), new StringDecoder()]
-  for await (const frames of readFrames(body)) {
-    for (const { stream, data } of frames) {
-      if (stream === 1) onOutput?.(stdout.write(data))
-      else onError?.(stderr.write(data))
-      budget.spend(Math.max(data.length, minFrameBytes))
-    }
-    if (budget.waitMs > 0) await sleep(env, budget.waitMs, signal)
-  }
-  for (;;) {
-    const { Running, ExitCode } = await api.read(execShape, 'GET', `/exec/${Id}/json`, { signal })
-    if (!Running) return typeof ExitCode === 'number' ? ExitCode : -1
-    await sleep(env, execPollMs, signal)
   }
 }

@@ -1,0 +1,54 @@
+import { StringDecoder } from 'node:string_decoder'
+import Type from 'typebox'
+import { readFrames } from '../../client/multiplexed.js'
+import { createdShape } from '../../client/responses.js'
+import { Budget } from '../../env/budget.js'
+import { sleep, type Env } from '../../env/env.js'
+import { Shape } from '../../model/shape.js'
+import type { EngineApi } from './api.js'
+
+export interface CommandOptions {
+  readonly signal: AbortSignal
+  /** Gets standard output in pieces. If it throws, the command fails with that error. */
+  readonly onOutput?: (text: string) => void
+  /** The same for standard error. */
+  readonly onError?: (text: string) => void
+}
+
+const execPollMs = 20
+const execShape = new Shape(Type.Object({ Running: Type.Boolean(), ExitCode: Type.Unknown() }))
+/** A command that writes faster must wait, so that it cannot keep skepd busy. */
+const outputBytes = { perSecond: 2 * 2 ** 20, burst: 2 ** 20 }
+/** A frame of output counts as at least this many bytes. */
+const minFrameBytes = 256
+
+/** Runs a command in a container, and resolves with its exit code. An abort does not end the command. */
+export async function execIn(
+  env: Env,
+  api: EngineApi,
+  containerId: string,
+  process: { readonly Cmd: readonly string[]; readonly Env?: readonly string[] },
+  { signal, onOutput, onError }: CommandOptions,
+): Promise<number> {
+  const json = { ...process, AttachStdout: true, AttachStderr: true }
+  const { Id } = await api.read(createdShape, 'POST', `/containers/${containerId}/exec`, { json, signal })
+  const { body } = await api.open('POST', `/exec/${Id}/start`, {
+    json: { Detach: false, Tty: false },
+    signal,
+  })
+  const budget = new Budget(env, outputBytes)
+  const [stdout, stderr] = [new StringDecoder(), new StringDecoder()]
+  for await (const frames of readFrames(body)) {
+    for (const { stream, data } of frames) {
+      if (stream === 1) onOutput?.(stdout.write(data))
+      else onError?.(stderr.write(data))
+      budget.spend(Math.max(data.length, minFrameBytes))
+    }
+    if (budget.waitMs > 0) await sleep(env, budget.waitMs, signal)
+  }
+  for (;;) {
+    const { Running, ExitCode } = await api.read(execShape, 'GET', `/exec/${Id}/json`, { signal })
+    if (!Running) return typeof ExitCode === 'number' ? ExitCode : -1
+    await sleep(env, execPollMs, signal)
+  }
+}
