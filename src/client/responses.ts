@@ -155,6 +155,7 @@ export const containerShape = new Shape(
       Tty: Type.Boolean(),
       Labels: labels,
       ExposedPorts: names,
+      Shell: texts,
       /** The health check's times are in nanoseconds. */
       Healthcheck: orNull(
         Type.Object({

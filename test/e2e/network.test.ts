@@ -3,9 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { second } from '../../src/model/duration.js'
 import { nodeAddress } from '../../src/worker/dataplane/addresses.js'
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
+import { ImageRoot } from '../lib/image.js'
 import { needs } from '../lib/needs.js'
 import { assertShows, commandsOf } from '../lib/page-commands.js'
 import type { TrafficClient } from '../lib/traffic.js'
@@ -219,6 +221,30 @@ suite(
         for (const host of all) bed.skepd(host).signal('SIGCONT')
       }
       await bed.manager.ok('service rm old')
+    })
+
+    test("a health check runs early on each engine, but not during a server's init, and never counts as failed", async () => {
+      // The check fails more often than its retries allow, and forever if it has run during the init.
+      const check = 'test ! -e /init || touch /soon; echo >>/runs; test ! -e /soon -a $(wc -l </runs) -gt 4'
+      const config = {
+        Cmd: ['sh', '-c', 'touch /init; sleep 2; rm /init; exec httpd -f'],
+        StopSignal: 'SIGKILL',
+        ExposedPorts: { '80/tcp': {} },
+        Healthcheck: { Test: ['CMD-SHELL', check], Interval: 3600 * second },
+      }
+      const archive = new ImageRoot().save('checked:latest', config, bed.hosts.host(1).dir)
+      await Promise.all(bed.hosts.all.map(({ docker }) => docker.ok(`load -i ${archive}`)))
+      const own = '-p 8097:80 --health-cmd true --health-interval 1h'
+      for (const [name, flags] of Object.entries({ inherited: '--network app', own }))
+        await bed.manager.ok(`service create -q -d --name ${name} --mode global ${flags} checked`)
+      await eventually('the first task of both services on each host', async () => {
+        const states = await bed.manager.ok(
+          'service ps --format {{.CurrentState}},{{.Name}},{{.Node}} inherited own',
+        )
+        assert.match(states, /^(Running .*\n){6}$/)
+        return true
+      })
+      await bed.manager.ok('service rm inherited own')
     })
 
     test('a service without tasks refuses at once', async () => {

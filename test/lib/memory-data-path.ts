@@ -43,6 +43,10 @@ export class MemoryDataPath implements DataPath {
   endpoints(): readonly LocalEndpoint[] {
     return [...this.attached.values()]
   }
+  servesSite(): boolean {
+    return false
+  }
+
   isLost(): boolean {
     return false
   }

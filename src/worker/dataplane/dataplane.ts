@@ -12,6 +12,7 @@ import type {
 } from '../../model/data-path.js'
 import { errorText, wrongState } from '../../model/errors.js'
 import type { Harm } from '../../model/harm.js'
+import { proxyNetwork } from '../../model/sites.js'
 import { forgetUnaccepted, resetConnections } from './apply/connections.js'
 import { Firewalld } from './apply/firewalld.js'
 import { findUnderlay, isIpv6Enabled } from './apply/host-addresses.js'
@@ -511,6 +512,11 @@ export class KernelDataPath implements DataPath {
 
   endpoints(): readonly LocalEndpoint[] {
     return [...this.#endpoints.values()]
+  }
+
+  servesSite(serviceId: string | undefined): boolean {
+    const endpoints = this.#tables?.networks.get(proxyNetwork.id)?.endpoints.values() ?? []
+    return [...endpoints].some((endpoint) => endpoint.serving && endpoint.serviceId === serviceId)
   }
 
   isLost(endpoint: LocalEndpoint): boolean {

@@ -74,6 +74,8 @@ export interface DataPath {
   endpoints(): readonly LocalEndpoint[]
   /** Whether another program has deleted the endpoint's interface. Only a new container gets a new one. */
   isLost(endpoint: LocalEndpoint): boolean
+  /** Whether any task of a site gets new requests from the proxies. */
+  servesSite(serviceId: string | undefined): boolean
   /** Returns the networks that have containers on this node. */
   networks(): readonly DataPathNetwork[]
 

@@ -49,6 +49,10 @@ export class NoDataPath implements DataPath {
     return []
   }
 
+  servesSite(): boolean {
+    return false
+  }
+
   isLost(): boolean {
     return false
   }

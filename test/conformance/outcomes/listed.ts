@@ -4,18 +4,11 @@ import { outages } from './events.js'
 import { ends, type Service } from './project.js'
 import type { Turn } from './round.js'
 
-interface Rule {
-  readonly covers: (difference: Difference) => boolean
-}
-
 /** A difference on purpose. The page must have the quote, and say there what the user gains. */
-interface Accepted extends Rule {
+interface Accepted {
   readonly page: 'docs/differences.md' | 'docs/contributing/minor-differences.md' | 'docs/compose.md'
   readonly quote: string
-}
-
-interface KnownFault extends Rule {
-  readonly todo: string
+  readonly covers: (difference: Difference) => boolean
 }
 
 const hasVolume = (service?: Service) => service !== undefined && service.volumes.length > 0
@@ -87,14 +80,5 @@ export const accepted: readonly Accepted[] = [
   },
 ]
 
-const knownFaults: readonly KnownFault[] = [
-  {
-    todo: 'a new task gets no connections until its first health check, which takes 30 s by default',
-    covers: ({ aspect, turn }) =>
-      aspect === 'is silent for longer' &&
-      turn.services.some(({ keys }) => keys['healthcheck']?.includes('interval') === false),
-  },
-]
-
-export const listingOf = (difference: Difference): Accepted | KnownFault | undefined =>
-  [...accepted, ...knownFaults].find(({ covers }) => covers(difference))
+export const isAccepted = (difference: Difference): boolean =>
+  accepted.some(({ covers }) => covers(difference))

@@ -5,7 +5,7 @@ import { compare, type Outcome } from './compare.js'
 import { events } from './events.js'
 import type { Journal } from './journal.js'
 import { Lab, type Exit } from './lab.js'
-import { listingOf } from './listed.js'
+import { isAccepted } from './listed.js'
 import { Observer } from './observe.js'
 import type { Round, Step } from './round.js'
 
@@ -26,9 +26,7 @@ export async function play(
   const lab = await Lab.create(round, expected !== undefined)
   const outcomes: Outcome[] = []
   const isBehind = (now: Outcome) => {
-    const faults = compare(round, expected ?? [], [...outcomes, now]).filter(
-      (one) => listingOf(one) === undefined,
-    )
+    const faults = compare(round, expected ?? [], [...outcomes, now]).filter((one) => !isAccepted(one))
     const failed = faults.filter(({ step }) => step < outcomes.length).map(({ turn }) => turn.scene)
     return faults.some(({ turn, canPass }) => canPass && !failed.includes(turn.scene))
   }

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { needs } from '../../lib/needs.js'
 import { compare, type Outcome } from './compare.js'
 import { program } from './lab.js'
-import { listingOf } from './listed.js'
+import { isAccepted } from './listed.js'
 import { play } from './play.js'
 import type { Round } from './round.js'
 
@@ -63,17 +63,11 @@ export function testRound(
     const expected = await outcomesOfRival(round, recordings)
     const differences = compare(round, expected, await playAndLog(round, expected))
     for (const { scene, services } of round.steps[0]?.turns ?? []) {
-      await t.test(`${scene}: ${services.map(({ kind }) => kind).join(', ')}`, (t) => {
+      await t.test(`${scene}: ${services.map(({ kind }) => kind).join(', ')}`, () => {
         const own = differences.filter(({ turn }) => turn.scene === scene)
-        const unlisted = own.filter((one) => listingOf(one) === undefined).map(({ text }) => text)
+        const unlisted = own.filter((one) => !isAccepted(one)).map(({ text }) => text)
         if (unlisted.length > 0)
           assert.fail([...unlisted, `See ${transcripts}/${round.rival}-${round.seed}-${scene}.*`].join('\n'))
-        for (const difference of own) {
-          const listing = listingOf(difference)
-          if (listing === undefined || !('todo' in listing)) continue
-          t.todo(listing.todo)
-          assert.fail(difference.text)
-        }
       })
     }
   })

@@ -96,6 +96,19 @@ export async function trackedAddresses(
   return new Set(endsIn(listed, name).map(({ address }) => address))
 }
 
+/** Returns the clients, as `ADDRESS:PORT`, whose TCP connections to an IPv4 address have this bit in their mark. */
+export async function markedClients(
+  programs: Programs,
+  name: string,
+  server: string,
+  bit: number,
+): Promise<ReadonlySet<string>> {
+  const filter = ['-p', 'tcp', '--orig-dst', server, '--mark', `${bit}/${bit}`]
+  const listed = await programs.run(...enter(name, 'conntrack', ['-L', ...filter]))
+  const clients = listed.matchAll(/^.*? src=(\S+) dst=\S+ sport=(\d+)/gm)
+  return new Set(Array.from(clients, ([, address, port]) => `${address}:${port}`))
+}
+
 async function connectionsOf(
   programs: Programs,
   name: string | undefined,

@@ -11,6 +11,7 @@ export const NLMSG_ERROR = 2
 export const SOCK_STREAM_NONBLOCK_CLOEXEC = 1 | 0x800 | 0x8_0000
 export const SOCK_RAW_NONBLOCK_CLOEXEC = 3 | 0x800 | 0x8_0000
 export const SOCK_DIAG_BY_FAMILY = 20
+export const SOCK_DESTROY = 21
 
 /** The message types `RTM_NEW…`. The matching `RTM_DEL…` is one higher, and `RTM_GET…` two. */
 export const RTM = { LINK: 16, ADDR: 20, ROUTE: 24, NEIGH: 28, RULE: 32, NETCONF: 80 }

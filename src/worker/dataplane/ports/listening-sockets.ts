@@ -1,4 +1,4 @@
-import { AF_INET, AF_INET6, NLM_F_DUMP, SOCK_DIAG_BY_FAMILY } from '../netlink/constants.js'
+import { AF_INET, AF_INET6, NLM_F_DUMP, SOCK_DESTROY, SOCK_DIAG_BY_FAMILY } from '../netlink/constants.js'
 import { attributeIp, decodeAttributes } from '../netlink/messages.js'
 import { NetlinkSocket } from '../netlink/socket.js'
 
@@ -9,6 +9,16 @@ export interface ListeningSocket {
   readonly address: string
   /** True for an IPv6 socket that refuses IPv4 clients, even if it is bound to `::`. */
   readonly isIpv6Only: boolean
+}
+
+export interface TcpConnection {
+  readonly port: number
+  readonly peerAddress: string
+  readonly peerPort: number
+  /** The time since the peer last sent data. */
+  readonly peerSilentMs: number
+  /** The kernel's `struct inet_diag_msg`, which identifies the socket. */
+  readonly message: Buffer
 }
 
 /** Whether the socket is reachable only from inside its namespace, like that of the engine's DNS server. */
@@ -24,7 +34,9 @@ const TCP_ESTABLISHED = 1
 const messageBytes = 72
 const ipv6OnlyAttribute = 11
 /** Offsets in that structure. */
-const [ownAddressAt, peerAddressAt] = [8, 24]
+const [ownPortAt, peerPortAt, ownAddressAt, peerAddressAt] = [4, 6, 8, 24]
+/** The attribute `INET_DIAG_INFO`, and the offset of `tcpi_last_data_recv` in it. */
+const [infoAttribute, lastReceivedAt] = [2, 52]
 
 /**
  * Lists the listening TCP and UDP sockets in a network namespace: see `man 7 sock_diag`. Avoids `/proc/net/tcp`, for
@@ -33,54 +45,92 @@ const [ownAddressAt, peerAddressAt] = [8, 24]
  * @throws {SystemCallError} if the kernel lacks `tcp_diag` or `udp_diag`.
  */
 export function listeningSockets(namespace: string, withUdp = true): readonly ListeningSocket[] {
-  return listSockets(namespace, withUdp ? [tcp, udp] : [tcp], ownAddressAt)
+  return askIn(namespace, (socket) =>
+    (withUdp ? [tcp, udp] : [tcp]).flatMap((protocol) =>
+      dump(socket, protocol).map((message) => ({
+        port: `${protocol.name}/${message.readUInt16BE(ownPortAt)}`,
+        address: addressIn(message, ownAddressAt),
+        isIpv6Only: decodeAttributes(message, messageBytes).get(ipv6OnlyAttribute)?.[0] === 1,
+      })),
+    ),
+  )
 }
 
 /**
- * Lists the established TCP connections in a network namespace, each with its own port and its peer's address.
+ * Lists the established TCP connections in a network namespace.
  * @throws {SystemCallError} if the kernel lacks `tcp_diag`.
  */
-export function connections(namespace: string): readonly Pick<ListeningSocket, 'port' | 'address'>[] {
-  return listSockets(namespace, [{ ...tcp, state: TCP_ESTABLISHED }], peerAddressAt)
+export function connections(namespace: string): readonly TcpConnection[] {
+  return askIn(namespace, (socket) =>
+    dump(socket, { ...tcp, state: TCP_ESTABLISHED }, 1 << (infoAttribute - 1)).map((message) => ({
+      port: message.readUInt16BE(ownPortAt),
+      peerAddress: addressIn(message, peerAddressAt),
+      peerPort: message.readUInt16BE(peerPortAt),
+      peerSilentMs:
+        decodeAttributes(message, messageBytes).get(infoAttribute)?.readUInt32LE(lastReceivedAt) ?? 0,
+      message,
+    })),
+  )
 }
 
-function listSockets(
-  namespace: string,
-  protocols: readonly (typeof tcp)[],
-  at: number,
-): readonly ListeningSocket[] {
+/**
+ * Ends connections at both ends, as `ss --kill` does. It skips those that have ended already.
+ * @throws {SystemCallError} if the kernel lacks `CONFIG_INET_DIAG_DESTROY`.
+ */
+export function destroySockets(namespace: string, open: Iterable<TcpConnection>): void {
+  askIn(namespace, (socket) =>
+    [...open].flatMap(({ message }) => {
+      const payload = requestFor(message.readUInt8(0), tcp)
+      message.copy(payload, 8, ownPortAt)
+      try {
+        return socket.request({ type: SOCK_DESTROY, flags: 0, payload })
+      } catch (error) {
+        if (hasErrno(error, 'ENOENT', 'ESTALE')) return []
+        throw error
+      }
+    }),
+  )
+}
+
+const hasErrno = (error: unknown, ...codes: readonly string[]) =>
+  codes.includes(String((error as NodeJS.ErrnoException).code))
+
+/** Returns nothing if the namespace does not exist. */
+function askIn<T>(namespace: string, ask: (socket: NetlinkSocket) => readonly T[]): readonly T[] {
   let socket: NetlinkSocket
   try {
     socket = new NetlinkSocket({ protocol: 'sockets', namespace })
   } catch (error) {
     // ENOENT means that the engine has not created the namespace yet, or has just removed it. EINVAL means that it has
     // created only the namespace's file.
-    if (['ENOENT', 'EINVAL'].includes(String((error as NodeJS.ErrnoException).code))) return []
+    if (hasErrno(error, 'ENOENT', 'EINVAL')) return []
     throw error
   }
   try {
-    return protocols.flatMap(({ name, number, state }) =>
-      [AF_INET, AF_INET6].flatMap((family) => {
-        // The request is a `struct inet_diag_req_v2`.
-        const request = Buffer.alloc(56)
-        request.set([family, number])
-        request.writeUInt32LE(1 << state, 4)
-        // Each response is a `struct inet_diag_msg`.
-        return socket
-          .request({ type: SOCK_DIAG_BY_FAMILY, flags: NLM_F_DUMP, payload: request })
-          .map(({ payload }) => ({
-            port: `${name}/${payload.readUInt16BE(4)}`,
-            address: attributeIp(
-              family === AF_INET ? payload.subarray(at, at + 4) : unmapped(payload.subarray(at, at + 16)),
-            ),
-            isIpv6Only: decodeAttributes(payload, messageBytes).get(ipv6OnlyAttribute)?.[0] === 1,
-          }))
-      }),
-    )
+    return ask(socket)
   } finally {
     socket.close()
   }
 }
+
+/** Returns a `struct inet_diag_req_v2`. @param extensions a bit for each optional attribute to return. */
+function requestFor(family: number, { number, state }: typeof tcp, extensions = 0): Buffer {
+  const request = Buffer.alloc(56)
+  request.set([family, number, extensions])
+  request.writeUInt32LE(1 << state, 4)
+  return request
+}
+
+/** Returns a `struct inet_diag_msg` with its attributes for each socket. */
+function dump(socket: NetlinkSocket, protocol: typeof tcp, extensions?: number): readonly Buffer[] {
+  return [AF_INET, AF_INET6]
+    .map((family) => requestFor(family, protocol, extensions))
+    .flatMap((payload) => socket.request({ type: SOCK_DIAG_BY_FAMILY, flags: NLM_F_DUMP, payload }))
+    .map(({ payload }) => payload)
+}
+
+const addressIn = (message: Buffer, at: number) =>
+  attributeIp(message[0] === AF_INET ? message.subarray(at, at + 4) : unmapped(message.subarray(at, at + 16)))
 
 const mappedPrefix = Buffer.from('00000000000000000000ffff', 'hex')
 

@@ -61,6 +61,11 @@ export class ContainerEvents {
     }
   }
 
+  /** Prompts the container's listeners, as an event does. */
+  notify(containerId: string, diedWith?: number): void {
+    for (const listener of this.#listeners.get(containerId) ?? []) listener(diedWith)
+  }
+
   /** See `Executor.onRunning`. */
   onRunning(listener: (taskId: string) => void): () => void {
     this.#onRunning.add(listener)
@@ -115,7 +120,7 @@ export class ContainerEvents {
     const exitCode = Number(Actor?.Attributes?.['exitCode'])
     if (Action === 'start') this.#notifyRunning(Actor?.Attributes)
     const diedWith = Action === 'die' && Number.isInteger(exitCode) ? exitCode : undefined
-    for (const listener of this.#listeners.get(containerId) ?? []) listener(diedWith)
+    this.notify(containerId, diedWith)
   }
 
   #notifyRunning(labels: Readonly<Record<string, string>> | null | undefined): void {

@@ -12,7 +12,7 @@ import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus, type PortFault } from '../../../model/objects.js'
 import type { PortConfig } from '../../../model/spec/index.js'
-import { isDesired } from '../../../model/task-predicates.js'
+import { hasDialledPorts, isDesired } from '../../../model/task-predicates.js'
 import {
   containerConfig,
   containerSpecOf,
@@ -43,10 +43,13 @@ import {
 } from '../task-errors.js'
 import type { SocketMounts } from '../socket-mounts/index.js'
 import type { EngineApi } from '../../engine/api.js'
+import { execIn } from '../../engine/exec.js'
+import type { DataPath } from '../../dataplane/interface.js'
 import type { Attacher } from './attacher.js'
 import type { ContainerEvents } from './container-events.js'
 import { hasEnded, hasHealthCheck, isCreated, isHealthStarting, isUnhealthy } from './container-states.js'
 import { ContainerWatch } from './container-watch.js'
+import { passesEarly, type EarlyCheck } from './early-check.js'
 import { isNotFound, isUnavailable, isUnreadable } from './engine-errors.js'
 import type { FileStore } from './file-store.js'
 import type { HealthRunner } from './health-runner.js'
@@ -59,7 +62,7 @@ import { logQuery, readLog } from './log-reader.js'
 import { fileBindTargets } from './mount-points.js'
 import { checkMountOptions, withCreatedSources } from './old-engines.js'
 import { wasOomKilled } from './oom-kills.js'
-import { untilRequestsEnd } from './open-requests.js'
+import { proxyConnections, stopAfterRequests } from './open-requests.js'
 import { ownerLabel, type Owner } from './owner.js'
 import { hasPins, PinnedMounts, unpin } from './pinned-mounts.js'
 import { checkPlatform } from './platform.js'
@@ -79,6 +82,7 @@ export interface ControllerHost {
   readonly life: HostLife
   readonly logLimits: LogLimits
   readonly networks: Attacher
+  readonly dataPath: Pick<DataPath, 'servesSite'> | undefined
   readonly owner: Owner
   readonly socketMounts: SocketMounts | undefined
 }
@@ -273,13 +277,7 @@ export class DockerController implements Controller {
     this.#isUnstarted = false
     if (isCreated(container)) await this.#startCreated(container, signal)
     const hasCheck = (state: ContainerInspect) => !['none', ''].includes(state.State.Health?.Status ?? 'none')
-    const started = await this.#watch.until(
-      signal,
-      (state) =>
-        hasEnded(state) ||
-        (state.State.Running && !isHealthStarting(state) && !(this.#outwaitsChecks && isUnhealthy(state))),
-      container.Id,
-    )
+    const started = await this.#untilStarted(container.Id, signal)
     if (this.#lacksSandbox(started)) {
       await this.shutdown(signal)
       throw startError('the engine ran the container without its networks')
@@ -295,6 +293,42 @@ export class DockerController implements Controller {
     // A container without a health check counts as started even if it exited immediately. `wait` reports the exit.
     if (!started.State.Running && !hasCheck(started)) return
     await this.#reportEnd(started, signal)
+  }
+
+  /** Waits until the container has ended, or runs and has a verdict on its health. */
+  async #untilStarted(id: string, signal: AbortSignal): Promise<ContainerInspect> {
+    const over = new AbortController()
+    let early: Promise<void> | undefined
+    let hasPassed = false
+    const checkEarly = async (container: ContainerInspect) => {
+      hasPassed = await this.#passesEarly(container, over.signal)
+      if (hasPassed) this.#host.events.notify(id)
+    }
+    const isStarted = (container: ContainerInspect) => {
+      if (!container.State.Running) return hasEnded(container)
+      if (!isHealthStarting(container)) return !(this.#outwaitsChecks && isUnhealthy(container))
+      early ??= checkEarly(container)
+      return hasPassed
+    }
+    return this.#watch.until(signal, isStarted, id).finally(() => over.abort())
+  }
+
+  /** Never rejects, because the engine's own checks go on. */
+  async #passesEarly(container: ContainerInspect, signal: AbortSignal): Promise<boolean> {
+    const { env, api } = this.#host
+    const isServer = hasDialledPorts(this.#task) || exposesPorts(container)
+    const check: EarlyCheck = {
+      container,
+      startInterval: containerSpecOf(this.#task).Healthcheck?.StartInterval,
+      // While a database runs its init scripts, it listens only locally. That is enough for a check such as `pg_isready`.
+      mayBeReady: () => !isServer || hasServerSocket(this.#sandboxOf(container)),
+      exec: (Cmd) => execIn(env, api, container.Id, { Cmd }, { signal }),
+    }
+    return passesEarly(env, check, signal).catch((error: unknown) => {
+      if (!signal.aborted)
+        env.log.debug({ task: this.#task.id, err: error }, 'cannot run a health check early')
+      return false
+    })
   }
 
   /** If dockerd crashes during a start, it can run the container afterwards with only a loopback device. */
@@ -377,7 +411,7 @@ export class DockerController implements Controller {
   }
 
   namesNoPort(): boolean {
-    return this.#outcome !== undefined && Object.keys(this.#outcome.Config.ExposedPorts ?? {}).length === 0
+    return this.#outcome !== undefined && !exposesPorts(this.#outcome)
   }
 
   isIsolated(): boolean {
@@ -473,12 +507,15 @@ export class DockerController implements Controller {
   }
 
   async shutdown(signal: AbortSignal): Promise<void> {
-    const [endpoint] = this.#host.networks.endpoints(this.#task.id)
+    const { env, networks, dataPath } = this.#host
+    const task = this.#task
+    const [endpoint] = networks.endpoints(task.id)
     // Only a task that the managers stop has left the proxies. Any other would keep getting requests.
-    if (endpoint !== undefined && !isDesired(this.#task))
-      await untilRequestsEnd(this.#host.env, this.#task, endpoint.sandbox, signal)
-    await this.#ended(signal)
-    await this.#host.networks.release(this.#task, signal)
+    const connections = endpoint && !isDesired(task) && proxyConnections(task, endpoint.sandbox)
+    const stop = () => this.#ended(signal)
+    const isServed = () => dataPath?.servesSite(task.serviceId) === true
+    await (connections ? stopAfterRequests(env, { task, connections, isServed, stop }, signal) : stop())
+    await networks.release(task, signal)
   }
 
   /** Stops the container if it is running. @returns its ID, if it exists. */
@@ -629,6 +666,8 @@ export class DockerController implements Controller {
 /** Whether the engine would create the mount's source. */
 const mayBeNew = ({ Type, BindOptions }: EngineMount) =>
   Type === 'volume' || BindOptions?.CreateMountpoint === true
+
+const exposesPorts = ({ Config }: ContainerInspect) => Object.keys(Config.ExposedPorts ?? {}).length > 0
 
 const wholeSeconds = (ms: number | undefined): number | undefined => ms && Math.floor(ms / 1000) * 1000
 

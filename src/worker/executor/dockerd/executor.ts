@@ -85,6 +85,7 @@ export class DockerExecutor implements Executor {
         attachers.set(engine.kind, attacher)
         return attacher
       },
+      dataPath: options.dataPath,
       owner,
       images: new Images(env, this.disk, options),
       cache: this.disk,

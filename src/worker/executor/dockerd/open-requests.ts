@@ -1,41 +1,89 @@
 import { sleep, type Env } from '../../../env/env.js'
-import { isInSubnet, parseIp, parseIpSubnet } from '../../../model/ip.js'
+import { isInSubnet, parseIp, parseIpSubnet, withoutPrefix } from '../../../model/ip.js'
 import { proxyNetwork, routesOf } from '../../../model/sites.js'
-import { connections } from '../../dataplane/ports/listening-sockets.js'
+import { markedClients } from '../../dataplane/apply/connections.js'
+import { hostKernel } from '../../dataplane/apply/host-kernel.js'
+import { namespaceOf } from '../../dataplane/interface.js'
+import { streamMark } from '../../dataplane/plan/stream-marks.js'
+import { connections, destroySockets, type TcpConnection } from '../../dataplane/ports/listening-sockets.js'
 import { stopTimeoutSeconds } from '../container-config.js'
 import type { AssignedTask } from '../interface.js'
 
 const pollMs = 100
+/** A request that is older than this probably never ends, like a stream without a mark. */
+const longestRequestMs = 20_000
+/** The time that a server gets after its stop signal to close its streams by itself. */
+const closeStreamsMs = 300
+
+/** The connections from the proxies to a task. */
+export interface ProxyConnections {
+  list(): readonly TcpConnection[]
+  /** Returns those that carry a WebSocket or an event stream. */
+  streamsAmong(open: readonly TcpConnection[]): Promise<ReadonlySet<TcpConnection>>
+  reset(open: Iterable<TcpConnection>): void
+}
+
+export interface SiteStop {
+  readonly task: AssignedTask
+  readonly connections: ProxyConnections
+  /** Whether another task takes the site's new requests. */
+  isServed(): boolean
+  /** Sends the stop signal, and resolves when the container has ended. */
+  stop(): Promise<unknown>
+}
 
 /**
- * Waits until no proxy has a connection to a site's task, but at most for its stop grace period. Many servers drop their
- * open requests at the stop signal. A proxy soon closes a connection that has none.
+ * Stops a site's task once the proxies have closed their connections, or after its stop grace period. Many servers drop
+ * their open requests at the stop signal. A proxy soon closes a connection that has none.
+ *
+ * While no other task serves, visitors wait for this stop. Then only ordinary requests delay it. Streams are reset
+ * after the signal, because other servers would wait for them.
+ */
+export async function stopAfterRequests(env: Env, site: SiteStop, signal: AbortSignal): Promise<void> {
+  const { task, connections: proxied } = site
+  const beganMs = env.monotonicMs()
+  async function mustWait(): Promise<boolean> {
+    const [open, waitedMs] = [proxied.list(), env.monotonicMs() - beganMs]
+    if (open.length === 0 || waitedMs >= 1000 * stopTimeoutSeconds(task)) return false
+    if (site.isServed()) return true
+    const streams = await proxied.streamsAmong(open)
+    return open.some((one) => !streams.has(one) && Math.max(one.peerSilentMs, waitedMs) < longestRequestMs)
+  }
+  async function resetStreams(): Promise<void> {
+    if (!site.isServed()) proxied.reset(await proxied.streamsAmong(proxied.list()))
+  }
+  const warn = (err: unknown) =>
+    env.log.warn({ task: task.id, err }, "cannot drain a container's connections; stopping it anyway")
+  while (await mustWait().catch(warn)) await sleep(env, pollMs, signal)
+  const cancelReset = env.after(closeStreamsMs, () => void resetStreams().catch(warn))
+  await site.stop().finally(cancelReset)
+}
+
+/**
+ * Returns undefined unless the task belongs to a site.
  * @param sandbox the path of the container's network namespace.
  */
-export async function untilRequestsEnd(
-  env: Env,
-  task: AssignedTask,
-  sandbox: string,
-  signal: AbortSignal,
-): Promise<void> {
-  const ports = routesOf(task.serviceAnnotations.labels).map(({ port }) => `tcp/${port}`)
-  const subnet = parseIpSubnet(
-    task.networks.find(({ network }) => network.id === proxyNetwork.id)?.addresses[0] ?? '',
-  )
-  if (subnet === undefined || ports.length === 0) return
-  const isInUse = () =>
-    connections(sandbox).some(({ port, address }) => {
-      const peer = ports.includes(port) ? parseIp(address) : undefined
-      return peer !== undefined && isInSubnet(subnet, peer)
-    })
-  const endMs = env.monotonicMs() + 1000 * stopTimeoutSeconds(task)
-  try {
-    while (env.monotonicMs() < endMs && isInUse()) await sleep(env, pollMs, signal)
-  } catch (error) {
-    signal.throwIfAborted()
-    env.log.warn(
-      { task: task.id, err: error },
-      "cannot list a container's connections; not waiting for its requests",
-    )
+export function proxyConnections(task: AssignedTask, sandbox: string): ProxyConnections | undefined {
+  const ports = routesOf(task.serviceAnnotations.labels).map(({ port }) => port)
+  const [own = ''] = task.networks.find(({ network }) => network.id === proxyNetwork.id)?.addresses ?? []
+  const subnet = parseIpSubnet(own)
+  if (subnet === undefined || ports.length === 0) return undefined
+  return {
+    list: () =>
+      connections(sandbox).filter(({ port, peerAddress }) => {
+        const peer = ports.includes(port) ? parseIp(peerAddress) : undefined
+        return peer !== undefined && isInSubnet(subnet, peer)
+      }),
+    async streamsAmong(open) {
+      if (open.length === 0) return new Set()
+      const marked = await markedClients(
+        hostKernel,
+        namespaceOf(proxyNetwork.id),
+        withoutPrefix(own),
+        streamMark,
+      )
+      return new Set(open.filter(({ peerAddress, peerPort }) => marked.has(`${peerAddress}:${peerPort}`)))
+    },
+    reset: (open) => destroySockets(sandbox, open),
   }
 }

@@ -1,0 +1,41 @@
+// Sockets do not show whether a response will ever end, and Traefik does not tell. But the response's first bytes do.
+import { nftChain } from './nft.js'
+
+/** The bit in the conntrack mark of a connection that carries a WebSocket or an event stream. */
+export const streamMark = 1
+/** Another request can follow an event stream, but not an upgrade. */
+const marks = { events: streamMark, upgraded: streamMark | 2 }
+
+/** The size of Linux's TCP header, with its timestamps. */
+const headerBytes = 32
+/** Older kernels compare no bytes that begin further behind the start of that header. */
+const maxOffset = 255
+const wordBytes = 12
+
+const hex = (text: string) => `0x${Buffer.from(text).toString('hex')}`
+const startsWith = (text: string) => `@th,${8 * headerBytes},${8 * text.length} ${hex(text)}`
+
+/** nftables cannot search. But wherever the text is, one of its words begins at a multiple of their number. */
+function searchFor(text: string): readonly string[] {
+  const words = Array.from({ length: text.length - wordBytes + 1 }, (_, at) =>
+    hex(text.slice(at, at + wordBytes)),
+  )
+  const matches = []
+  for (let offset = maxOffset; offset > headerBytes; offset -= words.length)
+    matches.push(`@th,${8 * offset},${8 * wordBytes} { ${words.join(', ')} }`)
+  return matches
+}
+
+/** The chains that set `streamMark`. They see only plain HTTP/1, and only the first headers of a response. */
+export const streamMarkRules: readonly string[] = [
+  nftChain(
+    'sk_mark-events',
+    searchFor('text/event-stream').map((match) => `${match} ct mark set ${marks.events}`),
+  ),
+  nftChain('sk_mark-streams', [
+    'type filter hook forward priority 3; policy accept;',
+    `ct direction original ct mark ${marks.events} tcp flags & psh == psh ct mark set 0`,
+    `ct direction reply ${startsWith('HTTP/1.1 101')} ct mark set ${marks.upgraded}`,
+    `ct direction reply ${startsWith('HTTP/1.')} jump sk_mark-events`,
+  ]),
+]

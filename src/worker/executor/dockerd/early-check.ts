@@ -1,0 +1,56 @@
+// An engine runs a container's first health check only after a whole interval. Until then, the task would not serve.
+import type { ContainerInspect } from '../../../client/responses.js'
+import { sleep, type Env } from '../../../env/env.js'
+import { nanosPerMs } from '../../../model/duration.js'
+import { planCheck } from './health-runner.js'
+
+/** The pause between two runs grows with the container's age, so a start takes at most this share longer. */
+const pause = { firstMs: 100, shareOfAge: 0.1 }
+/** A look at the sockets costs far less than a run. */
+const looksPerPause = 5
+/** Matches checks such as `curl -f localhost || kill 1`, which would end a container that is only starting. */
+const killsContainer = /\b(p?kill|killall5?|reboot|halt|poweroff)\b/
+
+export interface EarlyCheck {
+  readonly container: ContainerInspect
+  /** The service's `StartInterval` in nanoseconds, which older engines do not store. */
+  readonly startInterval: number | undefined
+  /** False while a pass would prove nothing. */
+  mayBeReady(): boolean
+  /** Runs a command in the container, and resolves with its exit code. */
+  exec(command: readonly string[]): Promise<number>
+}
+
+/**
+ * Runs a starting container's health check until it passes. The engine does not learn of these runs, so their failures
+ * never count. They never overlap, because nothing can end one that hangs.
+ * @returns false if the check is left to the engine.
+ * @throws the errors of `check`, and the signal's reason.
+ */
+export async function passesEarly(env: Env, check: EarlyCheck, signal: AbortSignal): Promise<boolean> {
+  const { container } = check
+  const [plan, command] = [planCheck(container, undefined), commandOf(container)]
+  if (plan === undefined || killsContainer.test(command.join(' ')) || isRoutedByEngine(container))
+    return false
+  const ownPauseMs = (check.startInterval || container.Config.Healthcheck?.StartInterval || 0) / nanosPerMs
+  const beganMs = env.monotonicMs()
+  const pauseMs = () => ownPauseMs || pause.firstMs + pause.shareOfAge * (env.monotonicMs() - beganMs)
+  await sleep(env, ownPauseMs, signal)
+  while (pauseMs() < plan.intervalMs) {
+    const [mayBeReady, lateMs] = [check.mayBeReady(), env.monotonicMs() + plan.timeoutMs]
+    if (mayBeReady && (await check.exec(command)) === 0 && env.monotonicMs() <= lateMs) return true
+    await sleep(env, mayBeReady ? pauseMs() : pauseMs() / looksPerPause, signal)
+  }
+  return false
+}
+
+/** Behaviour: moby daemon/health.go, cmdProbe. Podman also stores commands without a kind. */
+function commandOf({ Config: { Healthcheck, Shell } }: ContainerInspect): readonly string[] {
+  const [kind = '', ...rest] = Healthcheck?.Test ?? []
+  if (kind === 'CMD-SHELL') return [...(Shell?.length ? Shell : ['/bin/sh', '-c']), rest.join(' ')]
+  return kind === 'CMD' ? rest : [kind, ...rest]
+}
+
+/** A Traefik that reads containers' labels waits for the engine's own verdict, so the predecessor must serve until then. */
+const isRoutedByEngine = ({ Config }: ContainerInspect) =>
+  Object.keys(Config.Labels ?? {}).some((key) => key.startsWith('traefik.'))
