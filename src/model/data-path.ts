@@ -98,6 +98,11 @@ export interface DataPathEndpoint {
   readonly routes?: readonly Route[]
   /** The protection that the task's labels demand. Only in the proxy network, and absent if there is none. */
   readonly guards?: readonly Guard[]
+  /**
+   * Set while a site's task is about to take over from one that has served. If no other task serves, the proxies keep
+   * dialling it, and get through once it does. Only in the proxy network.
+   */
+  readonly isAwaited?: true
   /** Set for a task with the label `skep.http.proxy`. */
   readonly isProxy?: true
 }

@@ -84,6 +84,7 @@ const EndpointSchema = Type.Unsafe<DataPathEndpoint>(
       Type.Array(Type.Object({ ...place, port: Type.Integer(), scheme: Type.Optional(Type.Enum(schemes)) })),
     ),
     guards: Type.Optional(Type.Array(Type.Enum(guards))),
+    isAwaited: FlagSchema,
     isProxy: FlagSchema,
   }),
 )

@@ -313,6 +313,23 @@ describe('real sites', { skip: needs(...siteNeeds, 'apt', 'packages') }, () => {
     }
   })
 
+  test('only so many visitors wait for a successor, and only so long', async () => {
+    await bed.docker('service create -q --name stuck -l skep.http=stuck.test:8080 -l skep.http.tls=off site')
+    await bed.docker('service update -d --health-cmd false --health-interval 1h stuck')
+    await eventually('the successor', async () => (await bed.docker('service ps stuck')).includes('Starting'))
+    const beganMs = performance.now()
+    // All nodes together have two proxies. Another spelling of the host name must not raise their limit.
+    const replies = Array.from({ length: 1100 }, async (_, at) => {
+      const socket = bed.dial(bed.via, 80)
+      socket.write(`GET / HTTP/1.0\r\nHost: stuck.test:${at}\r\n\r\n`)
+      return String(await once(socket, 'data')).split(' ')[1]
+    })
+    assert.deepEqual(new Set(await Promise.all(replies)), new Set(['429', '504']))
+    const waitedMs = performance.now() - beganMs
+    assert.ok(waitedMs >= 30_000 && waitedMs < 60_000, `${waitedMs} ms`)
+    await bed.docker('service rm stuck')
+  })
+
   test('an open request outlives an update of a server that exits at once, but not the grace period', async () => {
     const requests = [15_000, 600_000].map(async (ms) => {
       const socket = bed.connect(bed.via, 'slow.test')

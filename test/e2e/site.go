@@ -1,4 +1,5 @@
-// A web application for the tests of HTTPS. It listens on ports 8080 and 9090, and finishes its requests at SIGTERM.
+// A web application for the tests of HTTPS. It listens on ports 8080 and 9090, and finishes its requests at SIGTERM,
+// unless ABRUPT is set. It adds a line for each POST to the file that JOURNAL names.
 package main
 
 import (
@@ -30,6 +31,11 @@ func describe(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
+	}
+	if path := os.Getenv("JOURNAL"); path != "" && r.Method == http.MethodPost {
+		journal, _ := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+		fmt.Fprintln(journal, name)
+		journal.Close()
 	}
 	fmt.Fprintln(w, name, r.Header.Get("X-Forwarded-For"), r.Header.Get("X-Forwarded-Proto"), r.URL.Path, length)
 }
@@ -70,6 +76,13 @@ func main() {
 		r.Header.Write(w)
 	})
 	http.HandleFunc("/echo", echo)
+	http.HandleFunc("/slow", func(http.ResponseWriter, *http.Request) { time.Sleep(2 * time.Second) })
+	http.HandleFunc("/events", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-cache")
+		w.Header().Set("Content-Type", "text/event-stream")
+		w.(http.Flusher).Flush()
+		<-r.Context().Done()
+	})
 	ended, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	server := &http.Server{Addr: ":8080"}
 	if address := os.Getenv("ADDRESS"); address != "" {
@@ -78,5 +91,7 @@ func main() {
 	go server.ListenAndServe()
 	go http.ListenAndServe(":9090", nil)
 	<-ended.Done()
-	server.Shutdown(context.Background())
+	if os.Getenv("ABRUPT") == "" {
+		server.Shutdown(context.Background())
+	}
 }

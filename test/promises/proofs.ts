@@ -5,6 +5,7 @@ import type { TestContext } from 'node:test'
 import type { Problem } from '../../src/manager/problems/problem.js'
 import type { BackupList } from '../../src/routes/schema/backups.js'
 import { clientAddress, succeeded } from '../e2e/site-bed.js'
+import { openStream } from '../e2e/site-streams.js'
 import { Bucket, importRestic } from '../lib/bucket.js'
 import { eventually } from '../lib/eventually.js'
 import type { Lab } from './lab.js'
@@ -25,6 +26,37 @@ const withVolume = 'image: site, volumes: [data:/data]'
 
 async function problemsOf(lab: Lab, name: string): Promise<readonly Problem[]> {
   return (await lab.get<{ problems: Problem[] }>(`/skep/v1/status?name=${name}`)).problems
+}
+
+/**
+ * Updates a site that cannot overlap with itself. Its server waits for its event stream, and the engine first checks its
+ * health after 30 s. A wait for either, or for the WebSocket, would outlast the clients' timeout.
+ */
+async function updateLoneReplica(lab: Lab): Promise<void> {
+  const { bed } = lab
+  const deploy = (NAME: string) => {
+    const web = {
+      image: 'site',
+      environment: { NAME, JOURNAL: '/data/orders' },
+      // The server listens a second before it is healthy. No order may reach it until then.
+      command: ['sh', '-c', '(sleep 1; grep -q $$NAME /data/orders || touch /ready) & exec site'],
+      healthcheck: { test: 'test -e /ready' },
+      volumes: ['data:/data'],
+      stop_grace_period: '60s',
+      deploy: { labels: { 'skep.http': 'shop.test:8080' }, update_config: { monitor: '500ms' } },
+    }
+    return bed.deployCompose('shop', { services: { web }, volumes: { data: {} } })
+  }
+  succeeded(await deploy('old'))
+  await bed.serves('https://shop.test')
+  for (const kind of ['websocket', 'events'] as const)
+    await openStream(bed.connect(bed.via, 'shop.test'), 'shop.test', kind)
+  const end = bed.post('shop.test', { timeoutMs: 15_000 })
+  const update = await deploy('new')
+  const { sent, failures } = await end()
+  assert.deepEqual(failures, [])
+  succeeded(update)
+  assert.equal(await lab.inTask('shop_web', 'wc -l </data/orders'), String(sent), 'each order arrives once')
 }
 
 /** Deploys `STACK_db` with a file in its volume on host 2. Afterwards, any node may run the service. */
@@ -204,7 +236,8 @@ export const proofs: readonly Proof[] = [
   {
     name: 'one label gives HTTPS through every node, and an update loses no request',
     promises: ['Labels for HTTPS'],
-    async run({ bed }) {
+    async run(lab) {
+      const { bed } = lab
       await bed.pebble.setRecords({ 'shop.test': bed.addresses })
       succeeded(await bed.turnOnWithMount())
       assert.match(
@@ -218,6 +251,7 @@ export const proofs: readonly Proof[] = [
       const update = await bed.deploy('shop', 'shop.test:8080', { version: 2 })
       assert.deepEqual((await end()).failures, [])
       succeeded(update)
+      await updateLoneReplica(lab)
       await bed.docker('service rm shop_web skep-http')
     },
   },

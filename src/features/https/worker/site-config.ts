@@ -68,23 +68,39 @@ export function* onBothPorts(name: string, router: Router): Generator<TraefikEnt
   yield ['routers', `${name}-443`, { ...router, entryPoints: ['websecure'], tls: {} }]
 }
 
-/** Returns the tasks that get the requests of a place, each with its own route, so that an update can change a port. */
+interface Target {
+  readonly task: DataPathEndpoint
+  /** Each task has its own route, so that an update can change a port. */
+  readonly route: Route
+}
+
+/** Returns the tasks that have a route for a place, whether or not they serve. */
+function routedTasks(
+  site: ServedSite,
+  place: SitePlace,
+  endpoints: SiteInput['endpoints'],
+): readonly Target[] {
+  return endpoints.flatMap((task) => {
+    const route = task.serviceId === site.serviceId && task.routes?.find((own) => isSamePlace(own, place))
+    // Tasks and sites arrive in separate messages, so a protected task may be known before its protection.
+    return route && (task.guards ?? []).every((guard) => site[guard] !== undefined) ? { task, route } : []
+  })
+}
+
+/** Returns the tasks that get the requests of a place. */
 export function placeTargets(
   site: ServedSite,
   place: SitePlace,
   { endpoints, peers }: Pick<SiteInput, 'endpoints' | 'peers'>,
-) {
-  const routes = new Map<DataPathEndpoint, Route>()
-  for (const task of endpoints) {
-    const route = task.serviceId === site.serviceId && task.routes?.find((own) => isSamePlace(own, place))
-    // Tasks and sites arrive in separate messages, so a protected task may be known before its protection.
-    if (route && (task.guards ?? []).every((guard) => site[guard] !== undefined)) routes.set(task, route)
-  }
-  return targetsOf([...routes.keys()], peers).flatMap((task) => {
-    const route = routes.get(task)
-    return route ? { task, route } : []
-  })
+): readonly Target[] {
+  const open = routedTasks(site, place, endpoints).filter(({ task }) => !task.isAwaited)
+  const byTask = new Map(open.map((target) => [target.task, target]))
+  return targetsOf([...byTask.keys()], peers).flatMap((task) => byTask.get(task) ?? [])
 }
+
+const serverOf = ({ task, route }: Target) => ({
+  url: `${route.scheme ?? 'http'}://${task.addresses[0]}:${route.port}`,
+})
 
 export function* siteEntries(site: ServedSite, input: SiteInput): Generator<TraefikEntry> {
   const { serviceId, allow: sourceRange, auth: users = [], tls } = site
@@ -147,15 +163,20 @@ function* routeEntries(
   const isJudged = onTrial.every(({ routes = [] }) => hasRoute(routes, place))
   const shares: Share[] = []
   for (const { task, route } of placeTargets(site, place, input)) {
-    const servers = [{ url: `${route.scheme ?? 'http'}://${task.addresses[0]}:${route.port}` }]
+    const servers = [serverOf({ task, route })]
     const service = taskServiceName(task, route, isJudged)
     shares.push({ name: service, weight: weights.get(task.id) ?? 1 })
     yield ['services', service, { loadBalancer: { serversTransport: 'skep', servers } }]
   }
-  yield ['services', name, balancer(site, shares)]
+  const awaited = routedTasks(site, place, input.endpoints).filter(({ task }) => task.isAwaited)
+  const isHeld = shares.length === 0 && awaited.length > 0
+  yield ['services', name, balancer(site, shares, awaited)]
   const tasks = shares.map((share) => share.name)
   const limit = loginLimit(site.auth)
-  for (const [at, { rank, conditions, ...handler }] of [...entrances(name, site, tasks, input)].entries()) {
+  const retries = isHeld ? ['skep-hold-limit', 'skep-hold'] : ['skep-retry']
+  for (const [at, entrance] of [...entrances(name, site, tasks, input)].entries()) {
+    const { rank, conditions, service, middlewares } = entrance
+    const handler = { service, middlewares: [...middlewares, ...retries] }
     const [rule, priority] = [[placeRule(place), ...conditions].join(' && '), priorityOf(place, rank)]
     yield* onSitePorts(`${name}-${at}`, site, { rule, priority, ...handler })
     if (limit === undefined || rank === 'probe') continue
@@ -223,11 +244,9 @@ function* entrances(
   const guards = (source: 'direct' | 'forwarded') => [
     ...(allow ? [allow.length > 0 ? `${source}-${serviceId}` : 'skep-403'] : []),
     ...(auth ? [auth.length > 0 ? `auth-${serviceId}` : 'skep-503'] : []),
-    'skep-retry',
   ]
   yield { rank: 'direct', conditions: [], service, middlewares: guards('direct') }
-  if (isGuarded(site))
-    yield { rank: 'probe', conditions: [ownRule], service, middlewares: ['skep-drop-key', 'skep-retry'] }
+  if (isGuarded(site)) yield { rank: 'probe', conditions: [ownRule], service, middlewares: ['skep-drop-key'] }
   if (trusted.length === 0) return
   const forwardedFor = (pattern: string) => ({
     conditions: [fromAny(trusted), matcher('HeaderRegexp', 'X-Forwarded-For', pattern)],
@@ -268,7 +287,9 @@ function shareAddresses(tasks: readonly string[]): ReadonlyMap<string, readonly 
   })
 }
 
-function balancer({ balancing }: ServedSite, services: readonly Share[]): object {
-  if (services.length === 0) return { loadBalancer: { serversTransport: 'skep', servers: [] } }
+function balancer({ balancing }: ServedSite, services: readonly Share[], awaited: readonly Target[]): object {
+  // These are not the tasks' own services, because Traefik would count each attempt as their error.
+  if (services.length === 0)
+    return { loadBalancer: { serversTransport: 'skep', servers: awaited.map(serverOf) } }
   return balancing === 'sourcehash' ? { highestRandomWeight: { services } } : { weighted: { services } }
 }

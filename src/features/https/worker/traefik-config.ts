@@ -47,6 +47,11 @@ const answer = (rejectStatusCode: number) => ({
   ipAllowList: { sourceRange: ['255.255.255.255'], rejectStatusCode },
 })
 
+/** TCP would repeat a lost SYN after a second. `skep-retry` is sooner, and tries another task. */
+const dialMs = 750
+/** Limits the requests that wait for a task with `isAwaited`. The kernel lets each of their dials time out. */
+const hold = { maxMs: 30_000, maxRequests: 500 }
+
 const middlewares = {
   'skep-200': answer(200),
   'skep-403': answer(403),
@@ -55,6 +60,12 @@ const middlewares = {
   'skep-redirect': { redirectScheme: { scheme: 'https', permanent: true } },
   // Repeats only requests that were never sent, such as one to a task that has just crashed.
   'skep-retry': { retry: { attempts: 5 } },
+  // The option `timeout` would not do: Traefik 3.7.1 can answer with an empty 200 when it expires.
+  'skep-hold': { retry: { attempts: hold.maxMs / dialMs } },
+  // No request has that many forwarded addresses, so all count as one source.
+  'skep-hold-limit': {
+    inFlightReq: { amount: hold.maxRequests, sourceCriterion: { ipStrategy: { depth: 10_000_000 } } },
+  },
   // Challenges reach skepd, so no client on the Internet may send many.
   'skep-limit': { rateLimit: { average: 20, burst: 100 } },
 }
@@ -66,10 +77,9 @@ const serversTransports = {
     // Traefik's own transport has this many. Others get only 2 by default.
     maxIdleConnsPerHost: 200,
     forwardingTimeouts: {
-      // TCP would repeat a lost SYN after a second. `skep-retry` is sooner, and tries another task.
-      dialTimeout: '750ms',
-      // Many servers close an idle connection after a few seconds. A request that meets this closing would fail.
-      idleConnTimeout: '1s',
+      dialTimeout: `${dialMs}ms`,
+      // A task's stop waits for this. Besides, a request would fail if the server closed the connection just then.
+      idleConnTimeout: '300ms',
     },
   },
 }

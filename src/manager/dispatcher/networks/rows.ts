@@ -29,6 +29,7 @@ import { guardsOf, isProxy, proxyNetwork, routesOf } from '../../../model/sites.
 import type { PortConfig } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { isDesired, isRunning, mayRun } from '../../../model/task-predicates.js'
+import { TaskState } from '../../../model/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
 
 /**
@@ -118,8 +119,15 @@ export function endpointRow(
       names: [],
       routes: routesOf(labels),
       ...(guards.length > 0 && { guards }),
+      ...(isWanted && !serving && !isProxy(labels) && takesOverSoon(task) && { isAwaited: true }),
     }),
   }
+}
+
+/** Whether the task is prepared to replace one that has served, and shows no sign of trouble. */
+function takesOverSoon({ mustListen, restart, status: { state, err, portFault } }: Task): boolean {
+  const isTroubled = Boolean(err) || portFault !== undefined || (restart?.quickFailures ?? 0) > 0
+  return mustListen !== undefined && state >= TaskState.Ready && !isTroubled
 }
 
 /**

@@ -3,6 +3,8 @@ import type { DataPathEndpoint } from '../../../model/data-path.js'
 import { challengePort } from '../../../model/sites.js'
 import { targetsOf, type Peers } from './balancing.js'
 import { nftChain, nftSet } from './nft.js'
+import { streamMarkRules } from './stream-marks.js'
+import { overlayDevice } from './vxlan-senders.js'
 
 /**
  * Returns the rules of the proxy network, which has only IPv4. They let proxies open connections to the ports in
@@ -10,6 +12,7 @@ import { nftChain, nftSet } from './nft.js'
  */
 export function proxyNetworkRules(endpoints: readonly DataPathEndpoint[], peers: Peers): readonly string[] {
   const proxies = endpoints.flatMap(({ isProxy, addresses }) => (isProxy === true ? addresses : []))
+  const awaited = endpoints.flatMap(({ isAwaited, addresses }) => (isAwaited === true ? addresses : []))
   const targets = endpoints.flatMap(({ addresses, routes = [] }) =>
     addresses.flatMap((address) => routes.map(({ port }) => `${address} . ${port}`)),
   )
@@ -33,5 +36,13 @@ export function proxyNetworkRules(endpoints: readonly DataPathEndpoint[], peers:
       `ip saddr @sk_proxies ip daddr @sk_proxies tcp dport ${challengePort} accept`,
       'drop',
     ]),
+    nftSet('sk_awaited', 'ipv4_addr', [...new Set(awaited)]),
+    nftChain('sk_hold-requests', [
+      // Runs before routing, which would refuse the address of a container that has not started.
+      'type filter hook prerouting priority -300; policy accept;',
+      // Only the proxy's node decides, because the task's node may be the last to get the new table.
+      `iifname != "${overlayDevice}" ip daddr @sk_awaited drop`,
+    ]),
+    ...streamMarkRules,
   ]
 }

@@ -121,6 +121,19 @@ for (const [what, cpuPerSecond, frozen] of [
   })
 }
 
+test('a route waits for a successor only if no task serves, and never without its protection', () => {
+  const { proxies, targets } = node()
+  const successor = task(2, { serving: false, phase: 'started', isAwaited: true })
+  const routeWith = (...tasks: DataPathEndpoint[]) => {
+    proxies.setTables(tablesOf(...tasks), () => undefined)
+    return [targets(), /"skep-hold-limit",\s+"skep-hold"/.test(proxies.config?.text ?? '')]
+  }
+  proxies.setSites(sites)
+  assert.deepEqual(routeWith(task(1), successor), [['10.0.4.1:80'], false])
+  assert.deepEqual(routeWith(successor), [['10.0.4.2:80'], true])
+  assert.deepEqual(routeWith({ ...successor, guards: ['auth'] }), [null, false])
+})
+
 test('tables count as applied only when the proxy has loaded them', async () => {
   const { env, proxies, loads } = node()
   const applied: string[] = []

@@ -7,6 +7,7 @@ import {
   serviceRow,
 } from '../../../../../src/manager/dispatcher/networks/rows.js'
 import { predefinedNetworkLabel, type Node, type Task } from '../../../../../src/model/objects.js'
+import { proxyNetwork } from '../../../../../src/model/sites.js'
 import { TaskState } from '../../../../../src/model/task-state.js'
 import { aNetwork, aNode } from '../../../../lib/builders.js'
 import { balanced, carrier, overlay, runs } from './objects.js'
@@ -159,4 +160,22 @@ test('a node cannot choose a name by reporting it as the ID of its container', (
   const task = runs('t', 'n1', ['net'])
   const status = { ...task.status, container: { containerId: 'example.com', pid: 2, exitCode: 0 } }
   assert.equal(endpointRow({ ...task, status }, attachment, undefined)?.names.includes('example.com'), false)
+})
+
+test('visitors wait only for a prepared successor that shows no sign of trouble', () => {
+  const status = { state: TaskState.Ready, timestampMs: 0, message: '' }
+  const inProxyNetwork = { networkId: proxyNetwork.id, addresses: ['10.0.4.2/22'], aliases: [] }
+  const isAwaited = (fields: Partial<Task>) =>
+    endpointRow(runs('t', 'n1', ['net'], { status, ...fields }), inProxyNetwork, undefined)?.isAwaited
+  assert.equal(isAwaited({ mustListen: {} }), true)
+  assert.equal(isAwaited({}), undefined)
+  for (const fields of [
+    { status: { ...status, state: TaskState.Preparing } },
+    { status: { ...status, state: TaskState.Running } },
+    { status: { ...status, state: TaskState.Running, portFault: { text: 'closed' } } },
+    { status: { ...status, err: 'its data is missing' } },
+    { restart: { attempts: 1, quickFailures: 1 } },
+    { desiredState: TaskState.Shutdown },
+  ])
+    assert.equal(isAwaited({ mustListen: {}, ...fields }), undefined, JSON.stringify(fields))
 })
