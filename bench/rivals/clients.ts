@@ -7,7 +7,6 @@ import type { Machine } from '../../test/lib/machine.js'
 import { siteName } from './orchestrator.js'
 
 const requestsPerSecond = 50
-const timeoutMs = 5000
 const slowMs = 1000
 /** Lets the clients and the proxies open their connections. */
 const warmUpMs = 1000
@@ -15,33 +14,37 @@ const warmUpMs = 1000
 /** Clients outside the cluster, which keep their connections and repeat no request. */
 export class Clients {
   readonly #agents: readonly Agent[]
+  readonly #request: RequestSettings
 
   /** @param entries the hosts that get the requests, in turns. */
-  constructor(outside: Machine, entries: readonly Host[]) {
+  constructor(outside: Machine, entries: readonly Host[], { port = 80, path = '/', timeoutMs = 5000 } = {}) {
+    this.#request = { path, timeoutMs }
     const namespace = `/proc/${outside.initPid}/ns/net`
     this.#agents = entries.map(({ address }) =>
       Object.assign(new Agent({ keepAlive: true }), {
-        createConnection: () => connectInside(namespace, address, 80),
+        createConnection: () => connectInside(namespace, address, port),
       }),
     )
   }
 
   /**
    * Sends requests at a steady rate while `work` runs, whether or not the earlier ones were answered.
-   * @returns how long the work took, how many requests failed, and how many others took more than a second.
+   * @returns how long the work took, how many requests failed, and how many others took more than a second. Also
+   * the figures of `waitsOf`.
    */
   async during(work: () => Promise<unknown>) {
-    const sent: Promise<Outcome>[] = []
+    const sent: Promise<Reply>[] = []
     const beginMs = performance.now()
     const timer = setInterval(() => {
       while (sent.length < ((performance.now() - beginMs) * requestsPerSecond) / 1000)
-        sent.push(send(this.#agents[sent.length % this.#agents.length]))
+        sent.push(send(this.#agents[sent.length % this.#agents.length], this.#request))
     }, 10)
     await setTimeout(warmUpMs)
     const startMs = performance.now()
     await work().finally(() => clearInterval(timer))
     const seconds = (performance.now() - startMs) / 1000
-    const outcomes = await Promise.all(sent)
+    const replies = await Promise.all(sent)
+    const outcomes = replies.map(({ outcome }) => outcome)
     for (const agent of this.#agents) agent.destroy()
     for (const [outcome, places] of groupBy(outcomes.keys(), (at) => outcomes[at])) {
       const [from, to] = [places[0], places.at(-1)].map((at = 0) => at / requestsPerSecond)
@@ -54,7 +57,15 @@ export class Clients {
       failed: sent.length - count('good') - count('slow'),
       slow: count('slow'),
       sent: sent.length,
+      ...waitsOf(replies),
     }
+  }
+
+  /** Sends one request through each entry. */
+  async areServed(): Promise<boolean> {
+    const replies = await Promise.all(this.#agents.map((agent) => send(agent, this.#request)))
+    for (const agent of this.#agents) agent.destroy()
+    return replies.every(isAnswered)
   }
 
   /** Sends requests for one second. @returns the share that failed, in percent. */
@@ -66,13 +77,43 @@ export class Clients {
 
 type Outcome = 'good' | 'slow' | `failed: ${string}`
 
-function send(agent: Agent | undefined): Promise<Outcome> {
+interface RequestSettings {
+  readonly path: string
+  readonly timeoutMs: number
+}
+
+interface Reply {
+  readonly outcome: Outcome
+  readonly startMs: number
+  readonly endMs: number
+}
+
+const isAnswered = ({ outcome }: Reply) => outcome === 'good' || outcome === 'slow'
+
+/**
+ * `downS` is the longest time from a request until it or a later one succeeded. `longestWaitS` also counts a slow
+ * success that later ones have overtaken.
+ */
+function waitsOf(replies: readonly Reply[]) {
+  let [downMs, slowestMs, nextSuccessMs] = [0, 0, performance.now()]
+  for (const reply of replies.toReversed()) {
+    if (isAnswered(reply)) {
+      nextSuccessMs = Math.min(nextSuccessMs, reply.endMs)
+      slowestMs = Math.max(slowestMs, reply.endMs - reply.startMs)
+    }
+    downMs = Math.max(downMs, nextSuccessMs - reply.startMs)
+  }
+  return { downS: downMs / 1000, longestWaitS: Math.max(downMs, slowestMs) / 1000 }
+}
+
+async function send(agent: Agent | undefined, { path, timeoutMs }: RequestSettings): Promise<Reply> {
   const startMs = performance.now()
-  return new Promise((resolve) => {
-    get({ agent, host: siteName, signal: AbortSignal.timeout(timeoutMs) }, (response) => {
+  const outcome = await new Promise<Outcome>((resolve) => {
+    get({ agent, host: siteName, path, signal: AbortSignal.timeout(timeoutMs) }, (response) => {
       if (response.resume().statusCode === 200)
         resolve(performance.now() - startMs > slowMs ? 'slow' : 'good')
       else resolve(`failed: ${response.statusCode}`)
     }).on('error', ({ message }) => resolve(`failed: ${message}`))
   })
+  return { outcome, startMs, endMs: performance.now() }
 }

@@ -44,7 +44,7 @@ export const traefikFlags = [
   '--global.checknewversion=false',
   '--providers.providersthrottleduration=10ms',
   '--serverstransport.forwardingtimeouts.dialtimeout=750ms',
-  '--serverstransport.forwardingtimeouts.idleconntimeout=1s',
+  '--serverstransport.forwardingtimeouts.idleconntimeout=300ms',
 ]
 export const traefikLabels = [
   'traefik.enable=true',

@@ -21,14 +21,7 @@ export function skep(hosts: Hosts): Orchestrator {
     processes: 'skep',
     async start() {
       cluster = await managersOn(hosts, hosts.all.map(withOwnNode))
-      const { TaskTemplate, ...spec } = proxySpec({ image: 'site', replicas: hosts.all.length })
-      // A writable mount could hold data, so Skep would not move a proxy back to a host that has returned.
-      const Mounts = [{ Type: 'bind', Source: traefikPath(), Target: '/bin/traefik', ReadOnly: true }]
-      const ContainerSpec = { ...TaskTemplate?.ContainerSpec, Command: ['traefik'], Mounts }
-      await apiAt(node().skepd.socketPath)('POST', '/services/create', {
-        ...spec,
-        TaskTemplate: { ...TaskTemplate, ContainerSpec },
-      })
+      await createProxy(node().skepd.socketPath, hosts.all.length)
       await laptop.ok('skep http on')
     },
     resume: (host) => node(host.number).skepd.restart('SIGKILL'),
@@ -58,6 +51,18 @@ export function skep(hosts: Hosts): Orchestrator {
       await bucket.remove()
     },
   }
+}
+
+/** Creates the service that `skep http on` would, with Traefik as a mount. */
+export async function createProxy(socketPath: string, replicas: number): Promise<void> {
+  const { TaskTemplate, ...spec } = proxySpec({ image: 'site', replicas })
+  // A writable mount could hold data, so Skep would not move a proxy back to a host that has returned.
+  const Mounts = [{ Type: 'bind', Source: traefikPath(), Target: '/bin/traefik', ReadOnly: true }]
+  const ContainerSpec = { ...TaskTemplate?.ContainerSpec, Command: ['traefik'], Mounts }
+  await apiAt(socketPath)('POST', '/services/create', {
+    ...spec,
+    TaskTemplate: { ...TaskTemplate, ContainerSpec },
+  })
 }
 
 /** Gives a host a copy of Node.js. Otherwise the hosts would share its pages, which would lower their PSS. */
