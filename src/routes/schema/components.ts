@@ -1,4 +1,6 @@
 import { componentName } from '../../model/spec/index.js'
+import { labelMarkdown } from '../../model/labels/markdown.js'
+import type { LabelScope } from '../../model/labels/table.js'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -34,7 +36,7 @@ class Hoist {
       // Reserve the name first, because a struct may refer to itself.
       this.#components.set(name, undefined)
       const { title: _title, nullable: _nullable, ...rest } = value as Json
-      this.#components.set(name, this.#fields(rest))
+      this.#components.set(name, this.#fields(withLabels(name, rest)))
     }
     const reference = { $ref: `#/components/schemas/${name}` }
     return 'nullable' in value ? { allOf: [reference], nullable: true } : reference
@@ -53,6 +55,23 @@ class Hoist {
     }
     return this.value(field)
   }
+}
+
+const labelScopes = new Map<string, LabelScope>([
+  ['SwarmSpec', 'swarm'],
+  ['ServiceSpec', 'service'],
+  ['ContainerSpec', 'container'],
+])
+
+/** Lists Skep's labels in the description of a spec's `Labels`. */
+function withLabels(name: string, struct: Json): Json {
+  const scope = labelScopes.get(name)
+  if (scope === undefined) return struct
+  const properties = struct.properties as { readonly Labels: { readonly description: string } }
+  // The pages behind the links are not served with the document.
+  const table = labelMarkdown(scope).replaceAll(/\[([^\]]+)\]\([^)]+\)/g, '$1')
+  const description = `${properties.Labels.description} These labels are settings of Skep:\n\n${table}`
+  return { ...struct, properties: { ...properties, Labels: { ...properties.Labels, description } } }
 }
 
 /**

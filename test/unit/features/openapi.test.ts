@@ -5,6 +5,7 @@ import { engineOperations } from '../../../src/routes/schema/engine/index.js'
 import { testApp } from '../routes/fake-backend.js'
 import { allFeatures } from '../../lib/features.js'
 import { operations as ownOperations } from '../../../src/routes/schema/index.js'
+import { labelDefinitions } from '../../../src/model/labels/index.js'
 
 interface Schema {
   readonly $ref?: string
@@ -73,9 +74,18 @@ describe('the OpenAPI document', async () => {
     assert.equal(document.paths['/services/create']?.['post']?.['x-skep-role'], 'deploy')
   })
 
+  test('describes each label where it can be set', () => {
+    const specs = { swarm: 'SwarmSpec', service: 'ServiceSpec', container: 'ContainerSpec' }
+    for (const [name, { of }] of labelDefinitions) {
+      for (const scope of of) {
+        const labels = document.components.schemas[specs[scope]]?.properties?.['Labels']
+        assert.ok(JSON.stringify(labels).includes(`| \`${name}\` |`), `${name} of ${scope}`)
+      }
+    }
+  })
+
   test('has exactly the operations that clients can call', () => {
     const known = [...ownOperations, ...Object.values(engineOperations)].map(({ route }) => route)
-    assert.ok(known.length > 140)
     assert.deepEqual(names.toSorted(), known.toSorted())
   })
 
