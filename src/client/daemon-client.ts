@@ -5,6 +5,7 @@ import { DaemonError, DockerClient, refusal, type SendOptions } from './client.j
 import { DaemonConnection, type DaemonEndpoint } from './connection.js'
 import { findEndpoint } from './endpoint.js'
 import type { EngineRequest, EngineResponse } from './transport.js'
+import { inCliWords } from '../model/remedies.js'
 
 export { filtersQuery } from '../model/filters.js'
 export { DaemonError, tolerating } from './client.js'
@@ -55,9 +56,10 @@ export class DaemonClient extends DockerClient {
     const { status, message } = refusal(response)
     if (status === 404 && message === 'page not found')
       return new Error(`the daemon at ${this.url} is not skepd: name yours with --host or DOCKER_HOST`)
-    const { details } = (tryParseJson(response.body) ?? {}) as { readonly details?: unknown }
+    const body = (tryParseJson(response.body) ?? {}) as { readonly details?: unknown }
+    const details = parseDetails(body.details)
     const shown = (text: string) => withoutRpcPrefix(text).replaceAll('\n', errorContinuation)
-    return new DaemonError(status, shown(message), editDetails(parseDetails(details), shown))
+    return new DaemonError(status, shown(inCliWords(message, details.remedies)), editDetails(details, shown))
   }
 }
 

@@ -5,7 +5,7 @@ import { imageShape, type ImageInspect } from '../client/responses.js'
 import { PullProgress } from '../model/pull-progress.js'
 import { byteText } from '../model/units.js'
 import { tolerating, type DockerClient } from '../client/client.js'
-import { call } from '../routes/call.js'
+import { call, open } from '../routes/call.js'
 import type { PullHeaders } from './registry.js'
 
 /** The user for whom images are pulled. */
@@ -55,7 +55,7 @@ export class ManagerImages {
    */
   async store(name: string): Promise<void> {
     type Line = { readonly storedBytes: number; readonly digest?: string; readonly error?: string }
-    const response = await this.#api.open('POST', `/skep/v1/images/store?name=${encodeURIComponent(name)}`)
+    const response = await open(this.#api, 'POST /skep/v1/images/store', { query: { image: name } })
     const print = atIntervals(this.#user)
     let last: Line | undefined
     for await (const line of readLines(response.body)) {

@@ -17,7 +17,8 @@ import { checkPrune } from './refusals.js'
 export const checkExternalObjects: DeployStep = async (_, { api, project, isDeployer }) => {
   if (!isDeployer) return checkExternals(api, project)
   const stack = project.model.name
-  const { grants = [] } = (await call(api, 'GET /skep/v1/grants')).find((one) => one.stack === stack) ?? {}
+  const { grants = [] } =
+    (await call(api, 'GET /skep/v1/grants')).find((one) => one.stackName === stack) ?? {}
   return checkExternals(
     api,
     project,

@@ -1,6 +1,6 @@
 import { createHash, createHmac } from 'node:crypto'
 import { posix } from 'node:path'
-import { badRequest, wrongState } from './errors.js'
+import { badRequest } from './errors.js'
 import { badLabel, readLabel, readValidLabel } from './labels/index.js'
 import {
   localMountsOf,
@@ -14,6 +14,7 @@ import type { BackupTarget, Service } from './objects.js'
 import { followedImage, programs } from './programs.js'
 import type { ServiceSpec } from './spec/index.js'
 import { formatTime } from './time.js'
+import { advising, option } from './remedies.js'
 
 /** The names, settings and secrets of backups. See `src/features/backups/DESIGN.md`. */
 
@@ -144,9 +145,9 @@ export function chooseSnapshot<T extends { readonly timeMs: number }>(
 ): T | undefined {
   const found = snapshots.findLast(({ timeMs }) => timeMs <= untilMs)
   if (found === undefined || untilMs < Infinity || found.timeMs <= nowMs + maxClockStepMs) return found
-  throw wrongState(
-    `the newest backup is dated in the future (${formatTime(found.timeMs)}): check this host's clock, or choose a backup with --at`,
-  )
+  throw advising(
+    'FailedPrecondition',
+  )`the newest backup is dated in the future (${formatTime(found.timeMs)}): check this host's clock, or choose a backup with ${option('at')}`
 }
 
 /** These tags select the snapshots of one job. */

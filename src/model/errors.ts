@@ -32,6 +32,18 @@ export const errorReasons = [
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 
+/** A way out of a refusal. It has either an `option` or a `command`. See `remedies.ts`. */
+export interface Remedy {
+  /** The words for it in a message of the API. */
+  readonly text: string
+  /** A parameter or member of the refused request. */
+  readonly option?: string
+  /** The values that `option` needs, if Skep knows them. */
+  readonly values?: readonly string[]
+  /** A program and its arguments. */
+  readonly command?: readonly string[]
+}
+
 /** What code may know about an error besides its code. It travels between nodes, and to clients of Skep's routes. */
 export interface ErrorDetails {
   readonly reason?: ErrorReason
@@ -44,6 +56,7 @@ export interface ErrorDetails {
   readonly parameter?: string
   /** The message without the object's name, for a client that names the object in its own way. */
   readonly text?: string
+  readonly remedies?: readonly Remedy[]
 }
 
 export interface SwarmErrorOptions extends ErrorOptions {
@@ -65,11 +78,21 @@ export class SwarmError extends Error {
 
 /** Applies `edit` to each text of an error's details, for example to hide names. */
 export function editDetails(
-  { reason, ...texts }: ErrorDetails,
+  { reason, remedies, ...texts }: ErrorDetails,
   edit: (text: string) => string,
 ): ErrorDetails {
   const edited = Object.entries(texts).map(([key, text]) => [key, edit(text)] as const)
-  return { ...(reason && { reason }), ...Object.fromEntries(edited) }
+  const editRemedy = ({ text, option, values, command }: Remedy): Remedy => ({
+    text: edit(text),
+    ...(option !== undefined && { option }),
+    ...(values && { values: values.map(edit) }),
+    ...(command && { command: command.map(edit) }),
+  })
+  return {
+    ...(reason && { reason }),
+    ...Object.fromEntries(edited),
+    ...(remedies && { remedies: remedies.map(editRemedy) }),
+  }
 }
 
 /** Reads the details that a node or a daemon has sent. Ignores what this build does not know. */
@@ -80,7 +103,17 @@ export function parseDetails(json: unknown): ErrorDetails {
     const text = sent.get(key)
     return typeof text === 'string' ? [[key, text] as const] : []
   })
-  return { ...(reason && { reason }), ...Object.fromEntries(texts) }
+  const remedies = [sent.get('remedies')].flat().slice(0, maxRemedies).filter(isRemedy)
+  return { ...(reason && { reason }), ...Object.fromEntries(texts), ...(remedies.length > 0 && { remedies }) }
+}
+
+const maxRemedies = 8
+
+function isRemedy(json: unknown): json is Remedy {
+  const { text, option = '', values = [], command = [] }: Partial<Record<keyof Remedy, unknown>> = json ?? {}
+  return [[text, option], values, command].every(
+    (list) => Array.isArray(list) && list.every((word) => typeof word === 'string'),
+  )
 }
 
 /**
@@ -99,6 +132,11 @@ export function withoutRpcPrefix(message: string): string {
 /** Creates the error for a bad request. */
 export function badRequest(message: string, cause?: unknown): SwarmError {
   return new SwarmError('InvalidArgument', message, cause === undefined ? undefined : { cause })
+}
+
+/** Creates the error for an object that does not exist. */
+export function notFound(kind: string, name: string, message = `${kind} ${name} not found`): SwarmError {
+  return new SwarmError('NotFound', message, { details: { kind, name } })
 }
 
 /** Creates the error for a bad spec. It has the prefix of `clusterError`, because in Docker, swarmkit finds it. */

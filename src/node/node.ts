@@ -7,7 +7,7 @@ import { newId } from '../env/id.js'
 import type { IoEnv } from '../env/io.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import type { Manager } from '../manager/manager.js'
-import { errorText, hasCode, SwarmError, wrongState } from '../model/errors.js'
+import { errorText, hasCode, SwarmError } from '../model/errors.js'
 import type { StopScope } from '../model/node-absence.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { Callee } from '../wire/rpc/index.js'
@@ -47,6 +47,7 @@ import { leaveRoles, startRoles, stopRoles, type NodeParts, type Roles } from '.
 import { restartBackoff } from './roles/manager.js'
 import { SwarmDirectory, type SavedNodeState } from './membership/state-file.js'
 import { statusOf, type LocalNodeState, type NodeStatus } from './status.js'
+import { advising, option } from '../model/remedies.js'
 
 export interface NodeOptions {
   readonly dataRoot: string
@@ -427,8 +428,9 @@ export class Node {
     const saved = this.#savedState()
     const known: SavedNodeState | undefined = saved === undefined ? addresses : { ...saved, ...addresses }
     if (known === undefined) {
-      const text = `${this.#directory.path} has no node-state.json: set --advertise-addr and --listen-addr`
-      throw wrongState(text)
+      throw advising(
+        'FailedPrecondition',
+      )`${this.#directory.path} has no node-state.json: set ${option('advertiseAddr')} and ${option('listenAddr')}`
     }
     const { managers: _former, ...state } = { raftMemberId: newId(this.#env), ...known, newCluster: true }
     await this.#stop()

@@ -18,7 +18,7 @@ export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm, daemon } = context.backend
 
   serve(app, operations.compare, async ({ query }, reply) => {
-    const { path = '', identity = '' } = query
+    const { path, identity = '' } = query
     const same = (await fileIdentity(path)) === identity
     return sendJson(reply, { nodeId: swarm.status().nodeId ?? '', hostname: daemon.hostname, same })
   })

@@ -29,7 +29,7 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
       state: taskStateName(task.status.state),
       desiredState: taskStateName(task.desiredState),
       message: task.status.message,
-      err: task.status.err ?? '',
+      error: task.status.err ?? '',
       ...explanation,
     })
   })

@@ -45,6 +45,6 @@ export function stackContents(
     ],
   }
   return Object.entries(contents).flatMap(([kind, names]) =>
-    names.length === 0 ? [] : { stack, kind, names: [...new Set(names)].sort() },
+    names.length === 0 ? [] : { stackName: stack, kind, names: [...new Set(names)].sort() },
   )
 }

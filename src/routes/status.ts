@@ -5,7 +5,7 @@ import { judgeService } from '../manager/deployments/service-verdict.js'
 import { firstFailureOf } from '../manager/orchestrator/restart-policy.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
-import { hasCode, SwarmError } from '../model/errors.js'
+import { hasCode, notFound } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
 import { dataTargets } from '../model/service-data.js'
 import type { SiteState } from '../model/sites.js'
@@ -83,7 +83,7 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     const { open, acknowledged } = findProblems(problemFacts(env, manager, true))
     const problem = [...open, ...acknowledged].find((other) => other.id === id)
     if (problem === undefined) {
-      throw new SwarmError('NotFound', `problem ${id} not found: 'skep status' lists the current problems`)
+      throw notFound('problem', id, `problem ${id} not found: 'skep status' lists the current problems`)
     }
     const { kind, text, advice, services } = problem
     await manager.control.acknowledgeProblem({ id, services })
@@ -198,7 +198,7 @@ function identify(view: View, service: Service) {
   return {
     serviceId: service.id,
     serviceName: service.spec.Name ?? '',
-    ...(stack !== undefined && { stack }),
+    ...(stack !== undefined && { stackName: stack }),
     revision: currentRevision(view, service).number,
   }
 }

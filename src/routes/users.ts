@@ -1,8 +1,6 @@
 import { isIPv6 } from 'node:net'
 import type { FastifyInstance } from 'fastify'
-import { userRoles } from '../model/access.js'
 import { existingCluster } from '../model/cluster-of.js'
-import { badRequest } from '../model/errors.js'
 import { readLabel } from '../model/labels/index.js'
 import type { AuditRecord, User } from '../model/objects.js'
 import { formatTime } from '../model/time.js'
@@ -32,10 +30,7 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
   )
 
   serve(app, operations.add, async ({ access, body }, reply) => {
-    const { name = '', stacks = [], lifetimeSeconds = 0, csr: csrPem = '', replace = false } = body
-    const role = userRoles.find((known) => known === body.role)
-    if (role === undefined)
-      throw badRequest(`invalid role "${body.role ?? ''}": want ${userRoles.join(', ')}`)
+    const { name, role, stacks = [], lifetimeSeconds, csr: csrPem, replace = false } = body
     const { view, control } = await access.manager()
     // This can be slow, so it comes first: a client that gave up later would lose the credential.
     const inherited = await contentsOf(
@@ -68,7 +63,7 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
     const stacks = (await access.manager()).view.stacks.list().filter(({ grants }) => grants.length > 0)
     return sendJson(
       reply,
-      stacks.map(({ id, grants }) => ({ stack: id, grants })),
+      stacks.map(({ id, grants }) => ({ stackName: id, grants })),
     )
   })
 
@@ -77,7 +72,7 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
     operations.grant,
     async ({ access, params: { id: stack }, body: { add = [], remove = [] } }, reply) => {
       const { control } = await access.manager()
-      return sendJson(reply, { stack, ...(await control.changeGrants({ stack, add, remove })) })
+      return sendJson(reply, { stackName: stack, ...(await control.changeGrants({ stack, add, remove })) })
     },
   )
 
@@ -118,7 +113,7 @@ function encodeRecord({ createdAtMs, user, from, action, stack, result, count }:
     user,
     from,
     action,
-    ...(stack !== undefined && { stack }),
+    ...(stack !== undefined && { stackName: stack }),
     result,
     count,
   }

@@ -104,7 +104,7 @@ suite(
         const [leading, { skepd }] = [await leader(), lab.cluster.node(home)]
         await lab.inTask('db', 'touch /d/newer')
         const started = await skepd.request('POST', '/skep/v1/backups/restore-volumes', {
-          body: { names: ['data'] },
+          body: { volumes: ['data'] },
         })
         const path = `/skep/v1/volume-moves/${(started.json() as VolumeMoveResponse).id}`
         const state = async () => ((await skepd.request('GET', path)).json() as VolumeMoveResponse).state

@@ -91,7 +91,7 @@ test(
       [refused.code, refused.stderr],
       [
         1,
-        'skep swarm: This swarm has a leader, so it needs no recovery. To make this manager the only one anyway, use `--force`.\n',
+        'skep swarm: This swarm has a leader, so it needs no recovery. To make this manager the only one anyway, use --force.\n',
       ],
     )
 

@@ -46,7 +46,7 @@ const requests: readonly HttpSample[] = [
   { line: 'GET /skep/v1/usage' },
   { line: 'GET /skep/v1/volumes' },
   { line: 'GET /skep/v1/doctor?all=true' },
-  { line: 'POST /skep/v1/volumes/use?name=data&node=evil' },
+  { line: 'POST /skep/v1/volumes/use?volume=data&node=evil' },
 ]
 
 const respond =

@@ -17,7 +17,8 @@ import { skep } from '../lib/skep-cli.js'
 import { startUi } from '../lib/ui-process.js'
 import { addUser, callAs, callAsRoot, ok, openAs } from '../lib/users.js'
 import { assertNoWayOut, createOtherStack, marker, shopService } from '../lib/ways-out.js'
-import { operationsByRole } from '../lib/served-routes.js'
+import { operationsByRole, servedRoutes } from '../lib/served-routes.js'
+import { isOperation } from '../../src/routes/schema/operation.js'
 
 test('users on two managers with simulated engines', { skip: needs('cli') }, async (t) => {
   const cluster = await TestCluster.start(2, ['--ui', 'full'])
@@ -106,7 +107,10 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
       /^GET (?!\/ui|\/openapi|\/distr)/.test(name),
     )
     for (const route of reads.map((name) => name.slice('GET '.length))) {
-      const query = '?stdout=1&verbose=true&status=true&timeout=0&since=1'
+      const definition = servedRoutes.get(`GET ${route}`)
+      const declared = (definition && isOperation(definition) && definition.query) || {}
+      const given = new URLSearchParams('stdout=1&verbose=true&status=true&timeoutSeconds=0&since=1&url=a')
+      const query = `?${new URLSearchParams([...given].filter(([name]) => name in declared)).toString()}`
       const until = route === '/events' ? `&until=${Date.now() / 1000}` : ''
       const get = (ref: string) => viaFollower('GET', route.replace(/:id|\*/, ref) + query + until)
       const takesRef = /:id|\*/.test(route)

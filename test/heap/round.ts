@@ -156,7 +156,7 @@ async function remove(cluster: TestCluster, manager: ClusterNode, name: string):
   await done(`${volume} to go`, async () => {
     for (const node of cluster.nodes) await call(node, 'DELETE', `/volumes/${volume}?force=1`)
     if ((await call(manager, 'GET', '/skep/v1/volumes')).includes(volume))
-      await call(manager, 'POST', `/skep/v1/volumes/forget?name=${volume}`)
+      await call(manager, 'POST', `/skep/v1/volumes/forget?volume=${volume}`)
   })
 }
 

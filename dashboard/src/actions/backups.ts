@@ -37,7 +37,7 @@ export function backUp(service = ''): Action {
 }
 
 export function restore({ name: replica, saved: names }: BackupState, { time: at }: BackupSnapshot): Action {
-  const request = { names, replica, at }
+  const request = { volumes: names, replica, at }
   return {
     title: `Restore the data of ${replica}`,
     verb: 'Replace the data',

@@ -54,7 +54,7 @@ export function AuditPage() {
         <Choice name="user" textOf={callerText} options={records.map(({ user }) => user)} />
         <Choice
           name="stack"
-          options={[...servicesByStack.value.keys(), ...records.flatMap(({ stack }) => stack ?? [])]}
+          options={[...servicesByStack.value.keys(), ...records.flatMap(({ stackName }) => stackName ?? [])]}
         />
         <Choice name="result" options={['ok', 'failed', 'refused']} />
       </header>

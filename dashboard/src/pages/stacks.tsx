@@ -11,7 +11,7 @@ import { First, StackLink } from '../parts/layout.js'
 import { ServiceMark } from '../parts/problems.js'
 
 /** The states of each stack's services. The status lists the worst first. */
-export const statesByStack = computed(() => group(swarm.value?.services ?? [], ({ stack }) => stack))
+export const statesByStack = computed(() => group(swarm.value?.services ?? [], ({ stackName }) => stackName))
 
 const needsAttention = ({ state, serviceName }: ServiceState) =>
   !isSettled(state) || troubled.value.has(serviceName)

@@ -69,7 +69,7 @@ const columnsWith = (all: readonly Grants[]): readonly Column<User>[] => [
             <div key={name}>
               <StackLink name={name} />
               {all
-                .find(({ stack }) => stack === name)
+                .find(({ stackName }) => stackName === name)
                 ?.grants.map((grant) => (
                   <code key={grant} class="tag">
                     {grant}

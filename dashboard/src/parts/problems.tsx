@@ -120,7 +120,7 @@ function Open({ problem }: { readonly problem: Problem }) {
 }
 
 function Unsettled(service: ServiceState) {
-  const { serviceId, serviceName, stack, reason, running, desired, lastChange: last } = service
+  const { serviceId, serviceName, stackName: stack, reason, running, desired, lastChange: last } = service
   const isCrashing = tasksByService.value.get(serviceId)?.some(({ ID }) => crashLooping.value.has(ID))
   return (
     <>

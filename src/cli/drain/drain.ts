@@ -81,11 +81,13 @@ export class Drain {
     { volumes: [name = ''], users, targets }: DrainPlan['moves'][number],
   ): Promise<void> {
     for (const { nodeId: to, replace } of targets) {
-      const started = await startMove(this.#client, { name, from, to, replace }).catch((error: unknown) => {
-        // The swarm has changed since the plan.
-        if (error instanceof DaemonError && error.status < 500) return this.#say(error.message)
-        throw error
-      })
+      const started = await startMove(this.#client, { volume: name, from, to, replace }).catch(
+        (error: unknown) => {
+          // The swarm has changed since the plan.
+          if (error instanceof DaemonError && error.status < 500) return this.#say(error.message)
+          throw error
+        },
+      )
       if (started === undefined) continue
       const result = await watchMove(this.#client, started.id, this.#show)
       this.#results.push(result)

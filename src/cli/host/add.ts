@@ -144,21 +144,21 @@ export class HostAdder {
     const addresses = { ListenAddr: ip.includes(':') ? '[::]' : '0.0.0.0', AdvertiseAddr: ip }
     const others = kind === 'init' ? [] : (await examineSwarm(manager)).nodes
     if (kind === 'init')
-      await host.api.send('POST', '/swarm/init', { json: addresses }).catch(async (error: unknown) => {
+      await call(host.api, 'POST /swarm/init', { json: addresses }).catch(async (error: unknown) => {
         // The request of an interrupted run may have been under way.
         if (!hasCode(error, 'Unavailable') || (await nodeIdOf(host.api)) === '') throw error
       })
     else {
       const { JoinTokens } = await call(manager, 'GET /swarm')
       const managerAddr = others.find(({ role }) => role === 'leader')?.managerAddr
-      const json = { ...addresses, RemoteAddrs: [managerAddr], JoinToken: JoinTokens.Worker }
-      await host.api.send('POST', '/swarm/join', { json }).catch(async (cause: unknown) => {
+      const json = { ...addresses, RemoteAddrs: [managerAddr ?? ''], JoinToken: JoinTokens.Worker }
+      await call(host.api, 'POST /swarm/join', { json }).catch(async (cause: unknown) => {
         const isPending =
           hasCode(cause, 'Unavailable') &&
           (await host.api.read(infoShape, 'GET', '/info')).Swarm?.LocalNodeState === 'pending'
         if (!isPending) throw new Error(`cannot join at ${managerAddr}: ${errorText(cause)}`, { cause })
         // The host would keep trying, and could join when nobody expects it.
-        await host.api.send('POST', '/swarm/leave')
+        await call(host.api, 'POST /swarm/leave')
         throw new Error(
           `${managerAddr} does not respond. Open that port for ${ip}, and run this command again`,
           { cause },
@@ -185,5 +185,5 @@ export class HostAdder {
 async function giveUpJoin({ api }: SshHost): Promise<void> {
   // The user may have opened the firewall while reading the plan. Leaving now would leave a dead node behind.
   if ((await nodeIdOf(api)) !== '') throw new Error('it has joined meanwhile. Run this command again')
-  await api.send('POST', '/swarm/leave')
+  await call(api, 'POST /swarm/leave')
 }

@@ -26,7 +26,8 @@ export type TargetAccess = Pick<BackupTarget, 'url' | 'key' | 'credentials'>
 /** Makes the host the only manager of the swarm in the backups. */
 export async function restoreSwarm({ api }: SshHost, source: TargetAccess, ip: string): Promise<void> {
   const state = async () => (await api.read(infoShape, 'GET', '/info')).Swarm?.LocalNodeState
-  const target = { ...source, image: await pinImage(api, defaultResticImage) }
+  const { url, credentials, key: backupKey } = source
+  const target = { url, credentials, backupKey, image: await pinImage(api, defaultResticImage) }
   try {
     const json = { ...target, advertiseAddr: ip, listenAddr: ip.includes(':') ? '[::]' : '0.0.0.0' }
     const { createdAt } = await call(api, 'POST /skep/v1/backups/restore-swarm', { json })
@@ -34,7 +35,7 @@ export async function restoreSwarm({ api }: SshHost, source: TargetAccess, ip: s
   } catch (error) {
     // The request of an interrupted run was under way, or skepd has stopped in the middle of it.
     if (!hasCode(error, 'Unavailable') || (await state()) === 'inactive') throw error
-    await call(api, 'POST /swarm/unlock', { json: { UnlockKey: source.key } }).catch(
+    await call(api, 'POST /swarm/unlock', { json: { UnlockKey: backupKey } }).catch(
       async (refusal: unknown) => {
         if ((await state()) === 'locked') throw refusal
       },
@@ -86,7 +87,7 @@ export async function restoreApplications(api: DaemonClient): Promise<boolean> {
   const { isComplete } = await restoreLostData(api, async (names, replica) =>
     followMove(
       api,
-      await call(api, 'POST /skep/v1/backups/restore-volumes', { json: { names, replica } }),
+      await call(api, 'POST /skep/v1/backups/restore-volumes', { json: { volumes: names, replica } }),
       'text',
     ),
   )

@@ -78,7 +78,7 @@ export async function removeHost(
     async leave({ destination }) {
       const own = sshHost(destination).api
       // The node is no member of Raft, but may not know that yet.
-      await own.send('POST', '/swarm/leave?force=true').catch(async (error: unknown) => {
+      await call(own, 'POST /swarm/leave', { query: { force: true } }).catch(async (error: unknown) => {
         // The request of an interrupted run may have been under way.
         if (!hasCode(error, 'Unavailable') || (await nodeIdOf(own)) !== '') throw error
       })

@@ -30,8 +30,8 @@ export const grantCommand = new Command('grant')
     if (stack === undefined && remove.length > 0) throw new Error('--rm needs a stack')
     if (stack !== undefined && add.length + remove.length > 0) await changeGrants(api, stack, add, remove)
     const all = await call(api, 'GET /skep/v1/grants')
-    const shown = all.filter((one) => stack === undefined || one.stack === stack)
-    const rows = shown.map((one) => [one.stack, one.grants.join(' ')])
+    const shown = all.filter((one) => stack === undefined || one.stackName === stack)
+    const rows = shown.map((one) => [one.stackName, one.grants.join(' ')])
     console.log(
       format === 'json'
         ? JSON.stringify(shown, undefined, 2)
@@ -46,7 +46,7 @@ async function changeGrants(api: Api, stack: string, added: readonly string[], r
     call(api, 'GET /skep/v1/users'),
   ])
   const all = meaningsIn(services)
-  const { grants = [] } = stacks.find((one) => one.stack === stack) ?? {}
+  const { grants = [] } = stacks.find((one) => one.stackName === stack) ?? {}
   const add = added.map((grant) => fullGrant(all, stack, grant))
   const remove = removed.map((grant) => (grants.includes(grant) ? grant : fullGrant(all, stack, grant)))
   await call(api, 'POST /skep/v1/stacks/{id}/grants', { id: stack, json: { add, remove } })

@@ -9,7 +9,7 @@ import { agrees } from '../ask.js'
  * @returns what it still lacks.
  */
 export async function offerGrants(api: Api, needs: CredentialResponse['needs'][number], yes: boolean) {
-  const { stack, grants, obstacles } = needs
+  const { stackName: stack, grants, obstacles } = needs
   const show = (title: string, lines: readonly string[]) => console.error([title, ...lines].join('\n  '))
   if (obstacles.length > 0)
     show(

@@ -114,7 +114,7 @@ export const userCommand = new Command('user')
 
 function inheritanceLines({ user, existing, warnings }: CredentialResponse): readonly string[] {
   return [
-    ...Array.from(groupBy(existing, ({ stack }) => stack)).flatMap(([stack, contents]) => [
+    ...Array.from(groupBy(existing, ({ stackName }) => stackName)).flatMap(([stack, contents]) => [
       `! The stack name ${stack} is not new. If the following is not meant for ${user.name}, run 'skep user rm ${user.name}', and choose another stack name.`,
       ...contents.map(({ kind, names }) => `  ${kind}: ${names.join(', ')}`),
     ]),

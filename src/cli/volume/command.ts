@@ -68,7 +68,7 @@ volumeCommand
     const name = await findVolume(api, wanted)
     await mustKnowNodes(api, node)
     const short = await shortPaths(api)
-    const query = { name, node, from }
+    const query = { volume: name, node, from }
     const response = await call(api, 'POST /skep/v1/volumes/use', { query })
     console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : usedText(short(name), response))
   })
@@ -88,7 +88,7 @@ volumeCommand
     const api = new DaemonClient(host)
     const name = await findVolume(api, wanted)
     const short = await shortPaths(api)
-    const query = { name, node }
+    const query = { volume: name, node }
     const response = await call(api, 'POST /skep/v1/volumes/forget', { query })
     const nodes = response.forgotten.map(({ hostname }) => hostname).join(', ')
     const text = `Forgot ${short(name)} on ${nodes}. Tasks can now start without this data. No files were deleted.`

@@ -40,7 +40,7 @@ export async function move(wanted: string, to: string, options: MoveOptions): Pr
   const left = new Set(names.length > 1 || from === '' ? await notYetOn(client, to, names) : names)
   if (left.size === 0) console.error(`All data of ${wanted} is already on ${to}.`)
   for (const name of left) {
-    const started = await startMove(client, { name, to, from, replace })
+    const started = await startMove(client, { volume: name, to, from, replace })
     for (const companion of started.volumes) left.delete(companion)
     if ((await followMove(client, started, format, !detach)) !== 0) return 1
   }
@@ -106,7 +106,7 @@ const isStarting = ({ state, waiting, recovery }: VolumeMoveResponse) =>
 /** Starts a move, or returns it if it is already running. */
 export function startMove(
   client: DaemonClient,
-  request: { readonly name: string; readonly to: string; readonly from: string; readonly replace: boolean },
+  request: { readonly volume: string; readonly to: string; readonly from: string; readonly replace: boolean },
 ): Promise<VolumeMoveResponse> {
   return call(client, 'POST /skep/v1/volume-moves', { query: request })
 }

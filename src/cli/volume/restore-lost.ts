@@ -4,7 +4,7 @@ import { call, type Api } from '../../routes/call.js'
 
 /** Asks the target whether it has a backup of a volume or path. @throws if the target cannot be read. */
 export async function isInTarget(api: Api, name: string, replica: string): Promise<boolean> {
-  const query = { name, replica }
+  const query = { volume: name, replica }
   const snapshots = await tolerating([404], call(api, 'GET /skep/v1/backups/snapshots', { query }))
   return snapshots !== undefined && snapshots.length > 0
 }

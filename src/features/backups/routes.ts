@@ -53,6 +53,7 @@ import {
 } from './manager/plans.js'
 import { restoreSwarm } from './worker/restore-swarm.js'
 import { serve, type RequestOf } from '../../routes/serve.js'
+import { advising, option } from '../../model/remedies.js'
 
 /** The routes behind `skep backup`, `skep volume restore` and `skep swarm restore --from`. */
 export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, events }: RouteContext): void {
@@ -109,9 +110,9 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     body,
   }: RequestOf<typeof operations.planRestore | typeof operations.restoreVolumes>) {
     const { at = '', node = '', as = '', rerunsJobs = false } = body
-    const names = [...new Set(body.names?.map((name) => parseVolumeName(name).source))]
+    const names = [...new Set(body.volumes.map((name) => parseVolumeName(name).source))]
     if (names.length === 0 || (as !== '' && names.length > 1))
-      throw badRequest('name the volumes to restore, and only one with --as')
+      throw advising('InvalidArgument')`name the volumes to restore, and only one with ${option('as')}`
     const untilMs = limitOf(at)
     const { view } = await access.manager()
     const nodeId = node && findReadyNode(view, node).id
@@ -186,10 +187,10 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
   })
 
   serve(app, operations.snapshots, async ({ access, query }, reply) => {
-    const { name = '', replica } = query
+    const { volume, replica } = query
     const { repository, snapshots } = await snapshotsOf(
       (await access.manager()).view,
-      [parseVolumeName(name).source],
+      [parseVolumeName(volume).source],
       replica,
     )
     return sendJson(
@@ -299,9 +300,9 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
 
 /** @throws {SwarmError} InvalidArgument. */
 function targetOf({
-  url = '',
+  url,
   credentials = '',
-  key = '',
+  backupKey: key,
   image,
 }: Spec<typeof BackupTargetSchema>): BackupTarget {
   const target = { url, credentials, key, image: imageOf(image) }

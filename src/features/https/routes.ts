@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
 import { currentRevision, revisionsOf } from '../../manager/policy/revisions.js'
-import { SwarmError } from '../../model/errors.js'
+import { notFound } from '../../model/errors.js'
 import { isSite, routesOf, urlOf } from '../../model/sites.js'
 import { formatTime } from '../../model/time.js'
 import { sendJson } from '../../routes/http/response.js'
@@ -44,7 +44,7 @@ export function probeRoute(app: FastifyInstance): void {
     const { spec } = service
     const route = routesOf(spec.Labels).find((one) => urlOf(one, spec.Labels) === query.url)
     if (route === undefined)
-      throw new SwarmError('NotFound', `service ${spec.Name} has no route with this URL`)
+      throw notFound('site', query.url, `service ${spec.Name} has no route with this URL`)
     // Imported lazily, because workers never need the manager's code.
     const { probe } = await import('./manager/probe.js')
     const { fault: reason } = await probe(wholeView, (id) => access.calleeOf(id), service, route)

@@ -21,7 +21,7 @@ export const imageRoutes: Routes = (app, context) => {
 /** Lets `skep deploy` show the progress of a step that can take minutes. */
 function storeImageRoute(app: FastifyInstance, { env, backend, closing }: RouteContext): void {
   serve(app, storeImageOperation, async (request, reply) => {
-    const { name = '' } = request.query
+    const { image: name } = request.query
     if (parseImageReference(name) === undefined) throw badRequest('invalid reference format')
     await request.access.manager()
     const images = imagesOf(backend.swarm)

@@ -22,7 +22,7 @@ export function stackNeeds(view: View, stack: string) {
       const obstacles = objections.map(
         ({ kind, name, field, reason }) => `${kind} ${name}: ${field}: ${reason}`,
       )
-      return { stack, grants: grants.toSorted(), obstacles }
+      return { stackName: stack, grants: grants.toSorted(), obstacles }
     }
     grants = [...grants, ...more]
   }

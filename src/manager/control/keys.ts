@@ -11,7 +11,7 @@ import { existingCluster } from '../../model/cluster-of.js'
 import { wrongState } from '../../model/errors.js'
 import { hasReached, type RotationStep } from '../../model/key-rotation.js'
 import { type RootCa } from '../../model/objects.js'
-import { argv, inline } from '../../model/shell.js'
+import { argv } from '../../model/shell.js'
 import type { Tx } from '../../store/store.js'
 import { heldKeys, nextStep, type KeyHolder } from '../keys/inventory.js'
 import { rootObstacle, stateHolders } from '../keys/own-keys.js'
@@ -19,6 +19,7 @@ import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { accessCaOf } from './users.js'
+import { advising, otherStep } from '../../model/remedies.js'
 
 /** Implements `Control.rotateKeys`. */
 export function rotateKeys(
@@ -55,9 +56,9 @@ function start(env: Env, tx: Tx): void {
   const absent = stateHolders(tx).find(({ status }) => status.state === 'down')
   if (absent !== undefined) {
     const name = nodeArgument(tx, absent)
-    throw wrongState(
-      `manager ${name} is down, and would get the new keys when it returns: start it, or run ${inline(argv('docker node demote', name))} and ${inline(argv('docker node rm --force', name))}`,
-    )
+    throw advising(
+      'FailedPrecondition',
+    )`manager ${name} is down, and would get the new keys when it returns: start it, or ${otherStep('demote it', argv('docker node demote', name))} and ${otherStep('remove it by force', argv('docker node rm --force', name))}`
   }
   const keyPem = rootObstacle(cluster) === undefined ? rootCa.keyPem : undefined
   tx.update('clusters', id, {

@@ -1,4 +1,4 @@
-import { badRequest, SwarmError } from '../../model/errors.js'
+import { badRequest, notFound, type SwarmError } from '../../model/errors.js'
 import type { Config, Meta, Network, Node, Secret, Service, Task, Volume } from '../../model/objects.js'
 import { taskName } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
@@ -18,7 +18,7 @@ function find<T extends Meta>(
   if (whole !== undefined) return whole
   const matches = byName.length > 0 || ref === '' ? byName : table.byIdPrefix(ref)
   const [first] = matches
-  if (first === undefined) throw new SwarmError('NotFound', `${kind} ${ref} not found`)
+  if (first === undefined) throw notFound(kind, ref)
   if (matches.length > 1) {
     throw badRequest(`${kind} ${ref} is ambiguous (${matches.length} matches found)`)
   }
@@ -83,5 +83,5 @@ export function findStack(view: Pick<View, 'services'>, name: string): readonly 
 }
 
 export function stackNotFound(name: string): SwarmError {
-  return new SwarmError('NotFound', `stack ${name} not found`, { details: { kind: 'stack', name } })
+  return notFound('stack', name)
 }

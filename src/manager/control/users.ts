@@ -11,7 +11,7 @@ import {
   localCallerName,
 } from '../../model/access.js'
 import { existingCluster } from '../../model/cluster-of.js'
-import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
+import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import { readLabel } from '../../model/labels/index.js'
 import type { Cluster, StackAccess } from '../../model/objects.js'
 import { stackOf } from '../../model/stack.js'
@@ -19,6 +19,7 @@ import { oldestFirst } from '../../model/audit.js'
 import type { Tx } from '../../store/store.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
+import { advising, option } from '../../model/remedies.js'
 
 type Args<Name extends keyof Control> = Parameters<Control[Name]>[0]
 
@@ -52,7 +53,7 @@ export async function addUser(
     }
     if (tx.users.get(name) !== undefined) {
       if (!replace)
-        throw new SwarmError('AlreadyExists', `user ${name} already exists: to renew it, add --replace`)
+        throw advising('AlreadyExists')`user ${name} already exists: to renew it, add ${option('replace')}`
       tx.remove('users', name)
     }
     const expiresAtMs = tx.nowMs + lifetimeMs
@@ -68,7 +69,7 @@ export async function addUser(
 
 export async function removeUser({ store }: ControlContext, { name }: Args<'removeUser'>): Promise<void> {
   await store.update((tx) => {
-    if (tx.users.get(name) === undefined) throw new SwarmError('NotFound', `user ${name} not found`)
+    if (tx.users.get(name) === undefined) throw notFound('user', name)
     tx.remove('users', name)
   })
 }
@@ -83,7 +84,7 @@ export function changeGrants(
     for (const grant of add) checkGrant(stack, grant)
     const { grants: before, revoked: former = [], images } = stackAccessOf(tx, stack)
     const missing = remove.find((grant) => ![...before, ...former].includes(grant))
-    if (missing !== undefined) throw new SwarmError('NotFound', `stack ${stack} has no grant ${missing}`)
+    if (missing !== undefined) throw notFound('grant', missing, `stack ${stack} has no grant ${missing}`)
     const isReplaced = (grant: string) => [[grant], add].every((list) => list.some(isTaskLimit))
     const kept = before.filter((grant) => !remove.includes(grant) && !isReplaced(grant))
     const grants = [...new Set([...kept, ...add])].sort()

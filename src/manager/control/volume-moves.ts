@@ -1,6 +1,6 @@
 import { newId } from '../../env/id.js'
 import { constraintsIn, nodeMatches } from '../../model/constraint.js'
-import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
+import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import {
   isBelow,
   isCurrent,
@@ -23,7 +23,7 @@ import {
   type VolumeMove,
 } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
-import { argv, inline } from '../../model/shell.js'
+import { argv } from '../../model/shell.js'
 import { mayRun } from '../../model/task-predicates.js'
 import { hasEnded, restoredNamePattern } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
@@ -34,6 +34,7 @@ import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findNode } from './lookup.js'
+import { advising, option, otherStep } from '../../model/remedies.js'
 
 /** Number of finished moves kept in the store, so that clients can read their outcome. */
 const keptMoves = 50
@@ -123,7 +124,7 @@ function mustLeaveNoWriter(view: View, volumes: readonly string[], source: Node)
 /** @throws {SwarmError} NotFound unless `ref` is the ID of a move, or the name of a moving volume. */
 export function findMove(view: View, ref: string): VolumeMove {
   const move = view.volumeMoves.get(ref) ?? activeMoveOf(view, ref)
-  if (move === undefined) throw new SwarmError('NotFound', `no move of ${ref} is in progress`)
+  if (move === undefined) throw notFound('move', ref, `no move of ${ref} is in progress`)
   return move
 }
 
@@ -148,10 +149,12 @@ export function onlyCopy<Copy extends { readonly hostname: string }>(
   copies: readonly Copy[],
 ): Copy {
   const [copy, ...others] = copies
-  if (copy === undefined) throw new SwarmError('NotFound', `volume ${name} not found on any reachable node`)
+  if (copy === undefined) throw notFound('volume', name, `volume ${name} not found on any reachable node`)
   if (others.length === 0) return copy
   const nodes = copies.map(({ hostname }) => hostname).toSorted()
-  throw wrongState(`volume ${name} exists on ${nodes.join(', ')}: choose the source with --from`)
+  throw advising(
+    'FailedPrecondition',
+  )`volume ${name} exists on ${nodes.join(', ')}: choose the source with ${option('from')}`
 }
 
 /** Returns the copies that replicas use, or else those that are not known to be old. */
@@ -164,9 +167,9 @@ function nodeOfOnlyCopy(view: View, name: string): Node {
   const { nodeId, hostname } = onlyCopy(name, newestCopiesOf(view, parseVolumeName(name)))
   const node = view.nodes.get(nodeId)
   if (node !== undefined) return node
-  throw wrongState(
-    `volume ${name} is on ${hostname}, which has left the swarm: if another node has the data, run ${inline(argv('skep volume use', name, 'NODE'))}`,
-  )
+  throw advising(
+    'FailedPrecondition',
+  )`volume ${name} is on ${hostname}, which has left the swarm: if another node has the data, ${otherStep('tell Skep to use that copy', argv('skep volume use', name, 'NODE'))}`
 }
 
 function checkReady(node: Node): void {
@@ -182,9 +185,9 @@ export function checkTarget(view: View, target: Node): void {
   checkReady(target)
   if (isActive(target)) return
   const name = nodeArgument(view, target)
-  throw wrongState(
-    `node ${name} takes no tasks: run ${inline(argv('docker node update --availability active', name))} first`,
-  )
+  throw advising(
+    'FailedPrecondition',
+  )`node ${name} takes no tasks: ${otherStep('make it active', argv('docker node update --availability active', name))} first`
 }
 
 /** Returns the volume and all volumes that must move with it, because a replica needs all its volumes on one node. */
@@ -197,9 +200,9 @@ function withCompanions(view: View, name: string, source: Node, target: Node): r
       for (const copy of view.localVolumes.by('replica', replica)) {
         if (copy.nodeId !== source.id || !mayMount(view, replica, copy)) continue
         if (!restoredNamePattern.test(copy.source)) {
-          throw wrongState(
-            `${replica} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and run ${inline(argv('skep volume use', copy.source, nodeArgument(view, target), { '--from': nodeArgument(view, copy) }))}`,
-          )
+          throw advising(
+            'FailedPrecondition',
+          )`${replica} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and ${otherStep('tell Skep to use that copy', argv('skep volume use', copy.source, nodeArgument(view, target), { '--from': nodeArgument(view, copy) }))}`
         }
         names.add(copy.source)
       }
@@ -239,9 +242,9 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
       arriving.length > 0 && (slotIn(replica) ?? 0) > 0 && !arriving.includes(replica) && !isMerged(replica),
   )
   if (resident === undefined) return
-  throw wrongState(
-    `${resident} has its own data in volume ${name} on ${hostnameOf(target)}: choose another node. If that data is no longer needed, run ${inline(argv('skep volume forget', name, { '--node': nodeArgument(view, target) }))}`,
-  )
+  throw advising(
+    'FailedPrecondition',
+  )`${resident} has its own data in volume ${name} on ${hostnameOf(target)}: choose another node. If that data is no longer needed, ${otherStep('tell Skep to forget it', argv('skep volume forget', name, { '--node': nodeArgument(view, target) }))}`
 }
 
 /**

@@ -1,8 +1,6 @@
-import { wrongState } from '../../model/errors.js'
 import { dataIdOf, isSameData, replicaOf, targetOf } from '../../model/local-volumes.js'
 import { isData, isDeclaredScratch } from '../../model/mount-kinds.js'
 import {
-  leaveDataFlags,
   mountAt,
   mountName,
   protectedMounts,
@@ -13,6 +11,7 @@ import {
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/schema.js'
 import { servicesWithData } from './services.js'
+import { advising, option } from '../../model/remedies.js'
 
 /** A change of a stack, or of one service. */
 export interface DataChange {
@@ -46,10 +45,13 @@ export function checkDataIsKept(change: DataChange): void {
   for (const service of dataThatMatters(change)) mustNotRunTwice(service, change)
   const dropped = droppedData(change)
   if (dropped.length === 0) return
-  const flags = leaveDataFlags(dropped.map(({ name }) => name))
-  throw wrongState(
-    `${dropped.map(({ text }) => text).join('. ')}. To keep using the data, mount it as before. To go on without it, add ${flags}, which deletes nothing`,
+  const leave = option(
+    'leaveData',
+    dropped.map(({ name }) => name),
   )
+  throw advising(
+    'FailedPrecondition',
+  )`${dropped.map(({ text }) => text).join('. ')}. To keep using the data, mount it as before. To go on without it, add ${leave}, which deletes nothing`
 }
 
 /** Lists the mounts whose data a change takes from their services, each with its `mountName` and a sentence. */
@@ -115,9 +117,9 @@ function mustNotRunTwice({ spec, isRemoved, data }: ServiceData, change: DataCha
       hasSameData(spec, stored, other, mountAt(other, stored.target)),
     )
     if (twin === undefined) continue
-    throw wrongState(
-      `${spec.Name} is no longer in the stack, but would keep writing to ${describe(stored)} beside the new service ${twin.Name}. To replace it, add --prune. To run both, list both`,
-    )
+    throw advising(
+      'FailedPrecondition',
+    )`${spec.Name} is no longer in the stack, but would keep writing to ${describe(stored)} beside the new service ${twin.Name}. To replace it, add ${option('prune')}. To run both, list both`
   }
 }
 

@@ -1,5 +1,5 @@
 // The user's word about data: `skep volume use` and `forget`, `docker volume rm`, and the homes of a deployment.
-import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
+import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import {
   isChosen,
   isCurrent,
@@ -39,6 +39,7 @@ import { copiesToRead, wantsOneCopy } from './homes.js'
 import { hasStarted, isNonLocal } from './mounts.js'
 import { mustNotBeMoving } from './moves.js'
 import { droppedMounts, leaveMounts } from './services.js'
+import { advising, option } from '../../model/remedies.js'
 
 /** A deployment says where the data of this many replicas is. Further ones find their own nodes. */
 const maxPlacedSlots = 100
@@ -100,9 +101,9 @@ function defaultSources(
   const sources = used.length > 1 && lost.length === 1 ? lost : used
   if (sources.length <= 1) return sources
   const hostnames = used.map(({ hostname }) => hostname).toSorted()
-  throw wrongState(
-    `${volumeKey(volume)} is in use on ${hostnames.join(', ')}: name the copy to replace with --from`,
-  )
+  throw advising(
+    'FailedPrecondition',
+  )`${volumeKey(volume)} is in use on ${hostnames.join(', ')}: name the copy to replace with ${option('from')}`
 }
 
 /** Gives the replicas of `sources` to `target`, and replaces their tasks. */
@@ -132,9 +133,9 @@ export function forgetCopies(tx: Tx, name: string, node: string | undefined): re
       (one) => isDesired(one) && isRunning(one) && copy.users.includes(replicaName(one)),
     )
     if (task !== undefined && keepsTasks(tx, copy)) {
-      throw wrongState(
-        `${volumeKey(volume)} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with --node`,
-      )
+      throw advising(
+        'FailedPrecondition',
+      )`${volumeKey(volume)} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with ${option('node')}`
     }
     retireCopy(tx, copy)
     startAfresh(tx, copy, `${volumeKey(volume)} was forgotten`)
@@ -219,7 +220,8 @@ function isWritten({ type, users, mountedBy, stamp, hold }: LocalVolume): boolea
 /** Chooses the copies that hold tasks up or were dropped, or else all. */
 function defaultForgotten(view: View, volume: VolumeName): readonly LocalVolume[] {
   const copies = copiesOf(view, volume).filter(isCurrent)
-  if (copies.length === 0) throw new SwarmError('NotFound', `the swarm has no record of ${volumeKey(volume)}`)
+  if (copies.length === 0)
+    throw notFound('volume', volume.source, `the swarm has no record of ${volumeKey(volume)}`)
   const unavailable = copies.filter((copy) => copy.isUnconfirmed === true || !takesTasks(view, copy))
   const dropped = copies.filter((copy) => droppedMounts(view, copy).length > 0)
   return [unavailable, dropped].find(({ length }) => length > 0) ?? copies
@@ -238,7 +240,7 @@ function namedCopies(view: View, volume: VolumeName, node: string): readonly Loc
     throw badRequest(`node ${node} is ambiguous: use one of the IDs ${ids}`)
   }
   if (relevant.length > 0) return relevant
-  throw new SwarmError('NotFound', `the swarm has no record of ${volumeKey(volume)} on ${node}`)
+  throw notFound('volume', volume.source, `the swarm has no record of ${volumeKey(volume)} on ${node}`)
 }
 
 /** Whether the node that holds this copy of a volume still runs tasks: it is not removed, down or drained. */

@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { groupBy } from '../../env/group-by.js'
-import { SwarmError, wrongState } from '../../model/errors.js'
+import { wrongState } from '../../model/errors.js'
 import { holdText, type Hold } from '../../model/hold.js'
 import { isWithin, parseVolumeName, replicaName, volumeKey } from '../../model/local-volumes.js'
 import type { LocalVolume, Task, VolumeMove } from '../../model/objects.js'
-import { argv, inline } from '../../model/shell.js'
+import { argv } from '../../model/shell.js'
 import {
   endedByItself,
   isActiveTask,
@@ -18,6 +18,7 @@ import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, ensureCopy, handOver, replaceTasks, tasksUsing, firstHold } from './copies.js'
 import { isDownOrRemoved, sourceCopies } from './leases.js'
 import { interruptTask } from '../policy/stop-task.js'
+import { advising, otherStep } from '../../model/remedies.js'
 
 /** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
 
@@ -38,10 +39,9 @@ export function activeMoveOf(view: View, name: string): VolumeMove | undefined {
 export function mustNotBeMoving(view: View, name: string): void {
   const move = activeMoveOf(view, name)
   if (move !== undefined) {
-    throw new SwarmError(
+    throw advising(
       'AlreadyExists',
-      `volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or run ${inline(argv('skep volume move', name, { '--cancel': true }))}`,
-    )
+    )`volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or ${otherStep('cancel the move', argv('skep volume move', name, { '--cancel': true }))}`
   }
   const held = firstHold(copiesOf(view, parseVolumeName(name)))
   if (held !== undefined)

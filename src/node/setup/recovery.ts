@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import type { NetworkInterface } from '../../env/io.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
 import { mergedSwarmSpec } from '../../model/cluster-defaults.js'
 import { predefinedNetworkLabel } from '../../model/objects.js'
 import type { SwarmInitRequest } from '../../model/spec/index.js'
@@ -11,6 +11,7 @@ import { defaultClusterPort, formatHostPort, parseHostPort } from '../cluster-po
 import type { InitPlan } from './init-request.js'
 import type { SavedNodeState } from '../membership/state-file.js'
 import type { Membership } from '../membership/membership.js'
+import { advising, option } from '../../model/remedies.js'
 
 const anyHost = '0.0.0.0'
 
@@ -71,9 +72,9 @@ export function restoredAddresses(
     )
   }
   if (advertiseAddr === '' && !isHere(state.advertiseAddr)) {
-    throw badRequest(
-      `the backed-up manager had the address ${state.advertiseAddr}, which this machine does not have: set --advertise-addr to one of its addresses`,
-    )
+    throw advising(
+      'InvalidArgument',
+    )`the backed-up manager had the address ${state.advertiseAddr}, which this machine does not have: set ${option('advertiseAddr')} to one of its addresses`
   }
   const port = parseHostPort(state.listenAddr, defaultClusterPort)?.port ?? defaultClusterPort
   const listenHere = isHere(state.listenAddr) ? state.listenAddr : formatHostPort({ host: anyHost, port })
@@ -93,9 +94,9 @@ export async function refuseIfLed(env: Env, manager: Manager | undefined): Promi
     env.log.info({ err: error }, 'the swarm has no leader')
     return
   }
-  throw wrongState(
-    'This swarm has a leader, so it needs no recovery. To make this manager the only one anyway, use `--force`.',
-  )
+  throw advising(
+    'FailedPrecondition',
+  )`This swarm has a leader, so it needs no recovery. To make this manager the only one anyway, use ${option('force')}.`
 }
 
 /** Merges the settings given to `docker swarm init --force-new-cluster` into those that the swarm has. */

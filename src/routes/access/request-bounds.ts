@@ -21,7 +21,7 @@ export const requestBounds = {
     ),
     ...each(
       word,
-      'h w lastHour limit noticeStream revision since tail timeout until version registryAuthFrom rollback scope',
+      'h w lastHour limit noticeStream revision since tail timeoutSeconds until version registryAuthFrom rollback scope',
     ),
     ...each(word, 'deployment detachKeys dryRun logs stdin stream timeoutSeconds volumes wait'),
     ...each(name, 'author basis name node stack url user'),

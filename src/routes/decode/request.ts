@@ -38,7 +38,7 @@ function ownBody({ body: schema, takesArchive, isBodyRaw }: Operation, request: 
     return body
   }
   if (!Buffer.isBuffer(body) || body.length === 0) {
-    if (schema !== undefined) throw slip({ field: '' }, 'missing', 'is missing')
+    if (schema !== undefined) throw slip({ field: '' }, 'missing', 'is missing: send a JSON object')
     return undefined
   }
   const bytes = jsonBytes(request)

@@ -138,6 +138,6 @@ function scalar(schema: SchemaNode, value: JsonValue, place: Place): unknown {
 function unknownName(place: Place, name: string, declared: object): SwarmError {
   const known = Object.keys(declared)
   const meant = known.find((other) => other.toLowerCase() === name.toLowerCase()) ?? nearest(name, known)[0]
-  const choice = known.length === 0 ? 'leave it out' : `use one of ${known.join(', ')}`
+  const choice = known.length === 0 ? 'this request takes none' : `use one of ${known.join(', ')}`
   return slip(place, 'unknown', `is unknown: ${meant === undefined ? choice : `did you mean ${meant}?`}`)
 }

@@ -1,11 +1,12 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
-import { SwarmError, errorText, type ErrorCode } from '../../model/errors.js'
+import { SwarmError, errorText, withoutRpcPrefix, type ErrorCode } from '../../model/errors.js'
 import { DaemonError } from '../../client/client.js'
 import { mediaTypeFault } from '../decode/body.js'
 import { BodyTooLargeError } from './body.js'
 import { hasPlainTextErrors } from './versions.js'
 import { isOwnPath } from '../schema/route-name.js'
+import { inApiWords } from '../../model/remedies.js'
 
 /** The HTTP status for each error code. All other codes map to 500. Source: moby daemon/server/httpstatus. */
 const statusOf: Partial<Record<ErrorCode, number>> = {
@@ -49,16 +50,27 @@ export function sendError(env: Env, error: unknown, request: FastifyRequest, rep
     reply.send(Buffer.from(`${text}\n`))
     return
   }
+  // The errors of Docker's routes are exactly Docker's.
+  const body = isOwnPath(request.url) ? ownRefusal(error, text) : { message: text }
   // Do not append a charset. Clients compare the header with `application/json` exactly before they parse the error.
   reply.raw.setHeader('Content-Type', 'application/json')
-  reply.send(Buffer.from(`${JSON.stringify({ message: text, ...factsOf(error, request) })}\n`))
+  reply.send(Buffer.from(`${JSON.stringify(body)}\n`))
 }
 
-/** Only Skep's own routes show a code and details. The errors of Docker's routes are exactly Docker's. */
-function factsOf(error: unknown, { url }: FastifyRequest): Pick<SwarmError, 'code' | 'details'> | undefined {
-  if (!isOwnPath(url)) return undefined
-  if (error instanceof SwarmError) return { code: error.code, details: error.details }
-  return { code: httpStatus(error) < internalError ? 'InvalidArgument' : 'Internal', details: {} }
+function ownRefusal(error: unknown, text: string): Pick<SwarmError, 'message' | 'code' | 'details'> {
+  if (!(error instanceof SwarmError))
+    return {
+      message: text,
+      code: httpStatus(error) < internalError ? 'InvalidArgument' : 'Internal',
+      details: {},
+    }
+  const { code, details } = error
+  const shown = (words: string) => inApiWords(withoutRpcPrefix(words), details.remedies)
+  return {
+    message: shown(text),
+    code,
+    details: { ...details, ...(details.text !== undefined && { text: shown(details.text) }) },
+  }
 }
 
 function readableText(error: unknown, request: FastifyRequest): string {

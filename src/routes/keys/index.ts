@@ -21,7 +21,7 @@ export function keyRoutes(app: FastifyInstance, context: RouteContext): void {
     if (backupKey !== undefined) parseUnlockKey(backupKey)
     if (access.caller.fingerprint !== undefined)
       throw wrongState(
-        'a rotation ends your own credential halfway: run it on a manager, or with --host ssh://MANAGER',
+        'a rotation ends your own credential halfway: run it on a manager, or connect to one as ssh://MANAGER',
       )
     const manager = await access.manager()
     const { prepareStep } = await loadRotation()

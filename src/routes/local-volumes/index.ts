@@ -39,7 +39,7 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
   })
   serve(app, operations.use, async ({ access, query }, reply) => {
     const { view, control } = await access.manager()
-    const { name } = query
+    const { volume: name } = query
     const node = findReadyNode(view, query.node)
     const stamp = await stampOn(inspectorOf(context.env, access), node, parseVolumeName(name))
     const { former, oldSinceMs } = await control.useVolume({
@@ -57,13 +57,13 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
   })
   serve(app, operations.forget, async ({ access, query }, reply) => {
     const { control } = await access.manager()
-    const args = { name: query.name, node: query.node || undefined }
+    const args = { name: query.volume, node: query.node || undefined }
     return sendJson(reply, await control.forgetVolume(args))
   })
   serve(app, operations.move, async ({ access, query }, reply) => {
     const { view, control } = await access.manager()
     const args = {
-      name: query.name,
+      name: query.volume,
       to: query.to,
       replace: query.replace,
     }

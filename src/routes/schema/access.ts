@@ -1,8 +1,8 @@
 import { Type } from 'typebox'
 import { userRoles } from '../../model/access.js'
-import { example, flag, int64, list, struct, text, texts, word, type Spec } from '../../model/spec/schema.js'
+import { example, flag, int64, list, struct, text, texts, type Spec } from '../../model/spec/schema.js'
 import { operation } from './operation.js'
-import { oneOf, optional, responseStruct, time } from './response.js'
+import { oneOf, optional, responseStruct, time, requestStruct } from './response.js'
 
 const stacks = texts('The stacks of the user. Empty for an administrator, and for a viewer of all stacks.')
 
@@ -20,23 +20,23 @@ const UserSchema = responseStruct(
 )
 export type UserResponse = Spec<typeof UserSchema>
 
-export const UserRequestSchema = struct(
+const UserRequestSchema = requestStruct(
   'UserCreateRequest',
   {
     name: text('Up to 64 of `a-z`, `0-9` and `_.@-`.'),
-    role: word(userRoles, 'What the user may do. Required.'),
-    stacks,
-    lifetimeSeconds: int64('Time until the credential ends. Required.'),
+    role: oneOf(userRoles, 'What the user may do.'),
+    stacks: optional(stacks),
+    lifetimeSeconds: int64('Time until the credential ends.'),
     csr: text('A certificate signing request in PEM. Only its public key counts.'),
-    replace: flag('Replaces a user with this name, whose credential then ends.'),
+    replace: optional(flag('Replaces a user with this name, whose credential then ends.')),
   },
-  { description: 'A user to create.' },
+  'A user to create.',
 )
 
 const StackContentSchema = responseStruct(
   'StackContent',
   {
-    stack: text('Name of the stack.'),
+    stackName: text('Name of the stack.'),
     kind: text(
       '`services`, `networks`, `secrets`, `configs`, `volumes`, `backups`, `grants`, `users` or `history`.',
     ),
@@ -49,7 +49,7 @@ export type StackContent = Spec<typeof StackContentSchema>
 const StackNeedsSchema = responseStruct(
   'StackNeeds',
   {
-    stack: text('Name of the stack.'),
+    stackName: text('Name of the stack.'),
     grants: example(['port=443'], texts('The grants that its services need, and that it lacks.')),
     obstacles: texts('The settings that no grant allows, each with its object.'),
   },
@@ -73,7 +73,7 @@ export type CredentialResponse = Spec<typeof CredentialSchema>
 
 const grants = (description: string) => example(['port=443'], texts(description))
 
-export const GrantRequestSchema = struct(
+const GrantRequestSchema = struct(
   'GrantRequest',
   {
     add: grants(
@@ -86,7 +86,10 @@ export const GrantRequestSchema = struct(
 
 const GrantsSchema = responseStruct(
   'StackGrants',
-  { stack: text('Name of the stack.'), grants: grants('What the stack may use besides its own objects.') },
+  {
+    stackName: text('Name of the stack.'),
+    grants: grants('What the stack may use besides its own objects.'),
+  },
   'The grants of a stack.',
 )
 export type GrantsResponse = Spec<typeof GrantsSchema>
@@ -98,7 +101,7 @@ const AuditRecordSchema = responseStruct(
     user: text('Name of the caller.'),
     from: text('IP address of the caller, or its kind of socket.'),
     action: example('deploy stack shop', text('What the caller did or tried.')),
-    stack: optional(text('The stack that it concerns.')),
+    stackName: optional(text('The stack that it concerns.')),
     result: text('`ok`, `failed: REASON`, or `refused: REASON`.'),
     count: int64('Number of requests. Equal refusals within an hour share a record.'),
   },

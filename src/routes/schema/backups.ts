@@ -1,53 +1,55 @@
+import { Type } from 'typebox'
 import { backupSteps } from '../../model/objects.js'
-import { example, flag, int64, list, struct, text, texts, type Spec } from '../../model/spec/schema.js'
+import { example, flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { VolumeMoveSchema } from './local-volumes.js'
 import { flagArgument, operation } from './operation.js'
 import { BackupManifestSchema, restoreAddresses } from './recovery.js'
-import { oneOf, optional, responseStruct, time } from './response.js'
+import { oneOf, optional, responseStruct, time, requestStruct } from './response.js'
 
+const image = text('An image with restic 0.18 or newer and a shell. If empty, restic’s own.')
 const target = {
   url: text(
     '`s3:https://HOST/BUCKET`, `rest:https://HOST`, `sftp:USER@HOST:/FOLDER`, or a folder that all nodes share.',
   ),
-  credentials: text(
-    'For S3, lines such as `AWS_ACCESS_KEY_ID=…`. For a REST server, `RESTIC_REST_USERNAME=…` and `RESTIC_REST_PASSWORD=…`. For SFTP, a private key and the host’s keys.',
+  credentials: optional(
+    text(
+      'For S3, lines such as `AWS_ACCESS_KEY_ID=…`. For a REST server, `RESTIC_REST_USERNAME=…` and `RESTIC_REST_PASSWORD=…`. For SFTP, a private key and the host’s keys.',
+    ),
   ),
-  key: text('The main key, in the form `SWMKEY-1-…`.'),
-  image: text('An image with restic 0.18 or newer and a shell. If empty, restic’s own.'),
+  backupKey: text('The main key, in the form `SWMKEY-1-…`.'),
+  image: optional(image),
 }
 const at = text('Chooses the newest backup until this time (RFC 3339), or until the end of this day in UTC.')
 const replica = text('The replica, such as `db.2`. Needed if several have their own copy.')
 
-export const BackupTargetSchema = struct('BackupTarget', target, { description: 'The place for backups.' })
+export const BackupTargetSchema = requestStruct('BackupTarget', target, 'The place for backups.')
 
-export const BackupImageSchema = struct(
-  'BackupImage',
-  { image: target.image },
-  { description: 'The image that makes backups.' },
-)
+const BackupImageSchema = requestStruct('BackupImage', { image }, 'The image that makes backups.')
 
-export const SwarmRestoreRequestSchema = struct(
+const SwarmRestoreRequestSchema = requestStruct(
   'SwarmRestoreRequest',
-  { ...target, at, ...restoreAddresses },
-  { description: 'Where the backup of a swarm is, and how its manager is reached from now on.' },
+  { ...target, at: optional(at), ...Type.Partial(Type.Object(restoreAddresses)).properties },
+  'Where the backup of a swarm is, and how its manager is reached from now on.',
 )
 
-export const VolumeRestoreRequestSchema = struct(
+const VolumeRestoreRequestSchema = requestStruct(
   'VolumeRestoreRequest',
   {
-    names: texts('Volumes and host paths of one replica.'),
-    at,
-    node: text(
-      'ID or name of the node that gets the files. If empty, the node that had them, or another if it is gone.',
+    volumes: texts('Volumes and host paths of one replica.'),
+    at: optional(at),
+    node: optional(
+      text(
+        'ID or name of the node that gets the files. If empty, the node that had them, or another if it is gone.',
+      ),
     ),
-    as: text('Restores the only name into this new volume or path, and stops no task.'),
-    replica,
-    replace: flag('Restores lost data even if a node still has files of it.'),
-    rerunsJobs: flag(
-      'Runs the `jobs` of the plan again afterwards. A rebuilt swarm always does for lost data.',
+    as: optional(text('Restores the only volume into this new volume or path, and stops no task.')),
+    replica: optional(replica),
+    replace: optional(flag('Restores lost data even if a node still has files of it.')),
+    rerunsJobs: optional(
+      flag('Runs the `jobs` of the plan again afterwards. A rebuilt swarm always does for lost data.'),
     ),
   },
-  { description: 'What to restore, and where.' },
+  'What to restore, and where.',
 )
 
 const BackupStateSchema = responseStruct(
@@ -199,8 +201,8 @@ export const backupOperations = {
     id: 'BackupSnapshotList',
     summary: 'List the backups of a volume',
     description: 'This manager reads the list from the target. Unfinished copies are left out.',
-    query: { name: text('Name of a volume, a host path, or `(swarm)`.'), replica },
-    required: ['name'],
+    query: { volume: text('Name of a volume, a host path, or `(swarm)`.'), replica },
+    required: ['volume'],
     responses: {
       200: { description: 'The copies in the target, oldest first.', schema: list(BackupSnapshotSchema) },
     },

@@ -1,11 +1,22 @@
 import type { FastifySchema } from 'fastify'
 import { Type, type TSchema } from 'typebox'
 import { errorCodes, errorReasons } from '../../model/errors.js'
-import { text } from '../../model/spec/schema.js'
+import { list, text, texts } from '../../model/spec/schema.js'
 import { tarBody } from './engine/operation.js'
 import type { Operation, ResponseSpec } from './operation.js'
 import { responseStruct, oneOf, optional } from './response.js'
 import { isOwnPath, splitRoute } from './route-name.js'
+
+const RemedySchema = responseStruct(
+  'Remedy',
+  {
+    text: text('The words of the message that describe it.'),
+    option: optional(text('A parameter or member to change before you repeat the request.')),
+    values: optional(texts('The values that `option` needs, if Skep knows them.')),
+    command: optional(texts('For another operation: a program that does it, and its arguments.')),
+  },
+  'A way out of a refusal.',
+)
 
 const ErrorDetailsSchema = responseStruct(
   'ErrorDetails',
@@ -18,6 +29,7 @@ const ErrorDetailsSchema = responseStruct(
     ),
     parameter: optional(text('The name of the refused query parameter.')),
     text: optional(text("The message without the object's name.")),
+    remedies: optional(list(RemedySchema, 'The ways out.')),
   },
   'The facts of an error for programs, which should not parse its message. Only routes below `/skep` send them.',
 )

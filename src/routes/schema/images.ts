@@ -21,7 +21,8 @@ export const storeImageOperation = operation({
   summary: "Store an image of this manager's engine for a deployment",
   description:
     'A write of a service with the label `skep.image=local` stores its image too, but shows no progress. If no service uses the image within an hour, Skep releases it.',
-  query: { name: Type.String({ description: 'Tag or ID of the image.' }) },
+  query: { image: Type.String({ description: 'Tag or ID of the image.' }) },
+  required: ['image'],
   responses: {
     200: {
       description: 'One `ImageStoreProgress` per line, every two seconds and at the end.',

@@ -130,11 +130,11 @@ export const localVolumeOperations = {
     description:
       'Accepts the files on one node as they are, and replaces the tasks that use another copy. No files are copied or deleted.',
     query: {
-      name: text('Name of the volume, or the path of a bind mount.'),
+      volume: text('Name of the volume, or the path of a bind mount.'),
       node: text('ID or name of the node that has the right files.'),
       from: text('ID or name of the node whose tasks switch. Needed if replicas use several other copies.'),
     },
-    required: ['name', 'node'],
+    required: ['volume', 'node'],
     responses: { 200: { description: 'The chosen copy.', schema: UsedVolumeSchema } },
     errors: [400, 404, 409, 500, 503],
   }),
@@ -146,12 +146,12 @@ export const localVolumeOperations = {
     summary: 'Let tasks start without their data',
     description: 'Gives up a copy of a volume. Its tasks then start empty. No files are deleted.',
     query: {
-      name: text('Name of the volume, or the path of a bind mount.'),
+      volume: text('Name of the volume, or the path of a bind mount.'),
       node: text(
         'ID or name of the node. Default: the nodes that take no tasks, or else those with data that a service no longer mounts, or else all.',
       ),
     },
-    required: ['name'],
+    required: ['volume'],
     responses: { 200: { description: 'The forgotten copies.', schema: ForgottenVolumeSchema } },
     errors: [400, 404, 409, 500, 503],
   }),
@@ -164,14 +164,14 @@ export const localVolumeOperations = {
     description:
       'The leader stops the volume’s tasks, copies and verifies the files, and starts the tasks on the target. The source keeps its copy. While the move runs, the same request returns it again.',
     query: {
-      name: text('Name of the volume.'),
+      volume: text('Name of the volume.'),
       to: text('ID or name of the target node.'),
       from: text('ID or name of the source node. Needed if several nodes have the volume.'),
       replace: flagArgument(
         'Accepts a target that has files in this volume, and keeps them under another name.',
       ),
     },
-    required: ['name', 'to'],
+    required: ['volume', 'to'],
     responses: { 202: theMove },
     errors: [400, 404, 409, 500, 503],
   }),

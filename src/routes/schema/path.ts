@@ -18,6 +18,7 @@ const compare = operation({
         'The file as the client sees it: the boot ID of its kernel, the device and the inode, joined by colons.',
     }),
   },
+  required: ['path'],
   responses: {
     200: {
       description: 'The result.',

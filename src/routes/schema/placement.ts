@@ -61,7 +61,7 @@ export const TaskExplanationSchema = responseStruct(
     state: oneOf(taskStates, 'Current state of the task.'),
     desiredState: oneOf(taskStates, 'State that the swarm wants.'),
     message: text('What the node or the swarm last did with the task.'),
-    err: text('Why the task failed or cannot start. Empty if there is no error.'),
+    error: text('Why the task failed or cannot start. Empty if there is no error.'),
     summary: example('runs on node-1', text('Where the task is, or why it does not run.')),
     strategy: oneOf(
       ['swarm', ...strategies],

@@ -14,7 +14,7 @@ export const restoreAddresses = {
   advertiseAddr: advertiseAddr('the one in the backup, which this host must then have'),
 }
 
-export const RecoverRequestSchema = struct(
+const RecoverRequestSchema = struct(
   'RecoverRequest',
   {
     force: flag('Recovers the swarm even if it has a leader.'),
@@ -24,7 +24,7 @@ export const RecoverRequestSchema = struct(
   { description: 'How to recover a swarm.' },
 )
 
-export const BackupRequestSchema = struct(
+const BackupRequestSchema = struct(
   'BackupRequest',
   {
     unlockKey: text(

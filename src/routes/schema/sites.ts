@@ -35,6 +35,7 @@ export const probeOperation = operation({
     'Has a few proxies send a GET request to a task that is meant to run. Any status but 502 and 504 counts as an answer, unless the task speaks another scheme than its route says. It needs neither DNS records nor a certificate.',
   params: idParams('service'),
   query: { url: Type.String({ description: '`url` of one of the `sites` of the service in the status.' }) },
+  required: ['url'],
   responses: {
     200: {
       description: 'The result.',

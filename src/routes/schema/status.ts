@@ -44,7 +44,7 @@ export const ServiceStateSchema = responseStruct(
   {
     serviceId: text('ID of the service.'),
     serviceName: text('Name of the service.'),
-    stack: optional(text('The stack that the service belongs to.')),
+    stackName: optional(text('The stack that the service belongs to.')),
     revision: int64('Number of the current revision in the history of the service.'),
     state: oneOf(
       serviceStateNames,

@@ -52,7 +52,7 @@ export const watchOperation = operation({
       minimum: 0,
       description: '`version` of the last line that you have received, from any manager.',
     }),
-    timeout: Type.Integer({
+    timeoutSeconds: Type.Integer({
       format: 'int64',
       minimum: 0,
       description: 'Ends the stream after this number of seconds.',

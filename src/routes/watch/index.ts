@@ -11,7 +11,7 @@ import { serve } from '../serve.js'
 /** Streams changes to the swarm's objects. Works on any manager. */
 export function watchRoute(app: FastifyInstance, { env, closing }: RouteContext): void {
   serve(app, watchOperation, async (request, reply) => {
-    const { since, timeout: timeoutSeconds } = request.query
+    const { since, timeoutSeconds } = request.query
     const linesUntil = await prepareWatch(env, request.access, since)
     const stream = new ResponseStream(request, reply, 'application/jsonl', closing)
     const timeout = new AbortController()

@@ -19,6 +19,7 @@ export const failureShape = new Shape(
           name: Type.String(),
           field: Type.String(),
           text: Type.String(),
+          remedies: Type.Array(Type.Unknown()),
         }),
       ),
     ),

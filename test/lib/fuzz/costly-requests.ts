@@ -9,7 +9,7 @@ import { below, pick, type Random } from './mutations.js'
 import { operationsByRole } from '../served-routes.js'
 
 export interface Candidate {
-  /** As in `roles.ts`. */
+  /** As in `servedRoutes`. */
   readonly operation: string
   readonly query: Readonly<Record<string, string>>
   /** The spec in the body, if the operation takes one. */

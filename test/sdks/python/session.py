@@ -20,7 +20,7 @@ from skep_client.api.service import (
     service_logs,
     service_update,
 )
-from skep_client.api.skep import user_whoami
+from skep_client.api.access import user_whoami
 from skep_client.api.swarm import swarm_init
 from skep_client.api.task import task_list
 from skep_client.models import (

@@ -42,7 +42,7 @@ test('the text of an explanation has a line for each node', () => {
     state: 'pending',
     desiredState: 'running',
     message: '',
-    err: '',
+    error: '',
     summary: 'waits for a node',
     strategy: 'swarm',
     localData: [],

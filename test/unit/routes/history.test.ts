@@ -64,10 +64,7 @@ test('6.25 a rollback selects a revision by its number', async () => {
     })
     return [response.statusCode, response.json<{ readonly message?: string }>().message]
   }
-  assert.deepEqual(await rollback(''), [
-    400,
-    "invalid revision '': must be a number from the service's history",
-  ])
+  assert.deepEqual(await rollback(''), [400, 'the parameter revision is required'])
   assert.deepEqual((await rollback('?revision=7'))[0], 404)
   assert.deepEqual(await rollback('?revision=1'), [200, undefined])
   const [service] = context.store.view.services.list()

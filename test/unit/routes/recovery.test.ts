@@ -9,7 +9,7 @@ const json = { 'content-type': 'application/json' }
 
 test('recover: options are passed on, and have defaults', async () => {
   const { app, swarm } = testApp()
-  const bare = await app.inject({ method: 'POST', url: '/skep/v1/recover' })
+  const bare = await app.inject({ method: 'POST', url: '/skep/v1/recover', payload: {} })
   assert.equal(bare.statusCode, 200)
   assert.deepEqual(bare.json(), recovered)
   const payload = { force: true, advertiseAddr: '10.0.0.7' }
@@ -52,7 +52,10 @@ test('restore: an error is sent only after the whole body was read', async () =>
   const headers = { 'content-type': 'application/x-tar' }
   const payload = 'x'.repeat(100_000)
   const reply = await app.inject({ method: 'POST', url: '/skep/v1/restore', headers, payload })
-  assert.deepEqual([reply.statusCode, reply.json()], [503, { message: 'in a swarm already' }])
+  assert.deepEqual(
+    [reply.statusCode, reply.json()],
+    [503, { message: 'in a swarm already', code: 'Unavailable', details: {} }],
+  )
 })
 
 test('restore: the response waits for the end of the body', async (t) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { statusText } from '../../../src/cli/status/text.js'
-import { SwarmError } from '../../../src/model/errors.js'
+import { SwarmError, withoutRpcPrefix } from '../../../src/model/errors.js'
 import type { Node } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
@@ -64,7 +64,7 @@ test('the status names what has not converged, the reason, and the last change',
     {
       serviceId: 'blog_web',
       serviceName: 'blog_web',
-      stack: 'blog',
+      stackName: 'blog',
       revision: 1,
       state: 'pending',
       reason: 'blog_web.2: node b is down',
@@ -95,7 +95,13 @@ test('the status can be limited to one service or one stack', async (t) => {
   assert.deepEqual(await names('shop'), ['shop_web'])
   assert.deepEqual(await names('blog_web'), ['blog_web'])
   const response = await tested.app.inject('/skep/v1/status?name=nosuch')
-  assert.deepEqual([response.statusCode, response.json()], [404, { message: 'service nosuch not found' }])
+  assert.deepEqual(
+    [response.statusCode, response.json()],
+    [
+      404,
+      { message: 'service nosuch not found', code: 'NotFound', details: { kind: 'service', name: 'nosuch' } },
+    ],
+  )
 })
 
 test('a service or stack has only its own problems', async (t) => {
@@ -160,7 +166,8 @@ test("only Skep's own routes show the details of an error", async (t) => {
   const bodyOf = async (path: string) => (await tested.app.inject(path)).json<unknown>()
   assert.deepEqual(await bodyOf('/v1.41/services'), { message: error.message })
   assert.deepEqual(await bodyOf('/skep/v1/users'), {
-    message: error.message,
+    message: withoutRpcPrefix(error.message),
+    code: 'Unknown',
     details: { reason: 'no-leader' },
   })
 })

@@ -105,5 +105,5 @@ test('a malformed version is rejected', async (t) => {
   const { app } = await setUp(t)
   const response = await app.inject('/skep/v1/watch?since=last')
   assert.equal(response.statusCode, 400)
-  assert.match(response.body, /invalid value for since: \\"last\\" is not a whole number/)
+  assert.match(response.body, /the parameter since must be a whole number/)
 })

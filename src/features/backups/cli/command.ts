@@ -106,7 +106,7 @@ backupCommand
         : await findSavedData(client, [name], flags.replica)
     const snapshots = []
     for (const data of groups.flat()) {
-      const found = await call(client, 'GET /skep/v1/backups/snapshots', { query: { name: data, replica } })
+      const found = await call(client, 'GET /skep/v1/backups/snapshots', { query: { volume: data, replica } })
       snapshots.push(...found.map((snapshot) => ({ ...snapshot, data })))
     }
     const rows = snapshots.map(({ time, sizeBytes, repository, id, data }) => [

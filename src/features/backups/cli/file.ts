@@ -7,6 +7,7 @@ import type { DaemonClient } from '../../../client/daemon-client.js'
 import { systemFiles } from '../../../env/system-files.js'
 import { errorText, hasReason } from '../../../model/errors.js'
 import { readBackup, type BackupManifest } from '../../../node/backup/format.js'
+import { open as openRoute } from '../../../routes/call.js'
 
 interface FileFlags {
   readonly output: string
@@ -43,7 +44,7 @@ export async function backUpToFile(
 
 async function requestBackup(daemon: DaemonClient, unlockKey: string, stale: boolean) {
   try {
-    return await daemon.open('POST', '/skep/v1/backup', { json: { unlockKey, stale } })
+    return await openRoute(daemon, 'POST /skep/v1/backup', { json: { unlockKey, stale } })
   } catch (error) {
     if (!hasReason(error, 'no-leader')) throw error
     throw new Error(`${errorText(error)} To back up what this manager has, use --stale.`, { cause: error })

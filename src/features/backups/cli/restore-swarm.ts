@@ -45,7 +45,8 @@ of the old swarm first, because workers could follow either.`,
       new DaemonClient(findOwnEndpoint(host, process.env)),
       { advertiseAddr, listenAddr },
     ]
-    const json = from !== undefined && { ...(await readTarget(daemon, from, flags)), key, at, ...addresses }
+    const json = from !== undefined &&
+      key !== undefined && { ...(await readTarget(daemon, from, flags)), backupKey: key, at, ...addresses }
     const manifest = json
       ? await call(daemon, 'POST /skep/v1/backups/restore-swarm', { json })
       : await restoreFile(daemon, file ?? '', key, addresses)

@@ -79,14 +79,14 @@ async function restoreNamed(wanted: readonly string[], options: RestoreOptions):
  */
 async function restore(
   names: readonly string[],
-  { host, format, ...flags }: RestoreOptions,
+  { host, format, at, node, as, replica, replace }: RestoreOptions,
   moveIds: string[],
 ): Promise<number> {
   const client = new DaemonClient(host)
-  const request = { names, ...flags }
+  const request = { volumes: names, at, node, as, replica, replace }
   // A restore that already runs has no plan. The next request follows it, or explains the conflict.
   const plan =
-    process.stdin.isTTY && flags.as === ''
+    process.stdin.isTTY && as === ''
       ? await tolerating([409], call(client, 'POST /skep/v1/backups/restore-plan', { json: request }))
       : undefined
   const jobs = plan?.jobs ?? []

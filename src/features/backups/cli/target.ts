@@ -39,7 +39,7 @@ export async function setTarget(
   const target = await readTarget(client, url, { image, ...flags })
   const isNew = await ensureKeyFile(keyFile)
   await call(client, 'POST /skep/v1/backups/target', {
-    json: { ...target, key: readKeyFile(keyFile) },
+    json: { ...target, backupKey: readKeyFile(keyFile) },
   }).catch((error: unknown) => {
     if (isNew && error instanceof DaemonError && error.status < 500) rmSync(keyFile)
     throw error

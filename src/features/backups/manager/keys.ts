@@ -47,9 +47,7 @@ function rekeyedTarget(view: View, key: string | undefined) {
   if (target === undefined) return undefined
   if (isRebuilding(view)) throw wrongState(rebuildingText)
   if (key === undefined || [target, ...(target.former ?? [])].some((used) => used.key === key))
-    throw badRequest(
-      'the backups need a key that they have never had: name a new file with --backup-key-file',
-    )
+    throw badRequest('the backups need a key that they have never had: use a new one')
   return withNewKey(target, key)
 }
 

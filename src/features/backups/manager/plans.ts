@@ -40,6 +40,7 @@ import { mayRun } from '../../../model/task-predicates.js'
 import { timetableOf } from '../../../model/timetable.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
+import { advising, option } from '../../../model/remedies.js'
 
 export const swarmPlan = {
   kind: 'swarm',
@@ -265,7 +266,9 @@ export function findBackup(view: View, name: string, replica: string): JobName {
   const owners = jobs.filter(({ id }) => copyUsedBy(view, id, key) !== undefined)
   if (new Set(owners.map(({ id }) => copyUsedBy(view, id, key))).size > 1) {
     const names = owners.map(({ id }) => id).toSorted()
-    throw wrongState(`${names.join(', ')} each have their own ${key}: choose one with --replica`)
+    throw advising(
+      'FailedPrecondition',
+    )`${names.join(', ')} each have their own ${key}: choose one with ${option('replica')}`
   }
   const [job] = [
     ...owners.filter(({ id }) => isRestorable(view, id, parseVolumeName(name))),
@@ -279,7 +282,7 @@ export function findBackup(view: View, name: string, replica: string): JobName {
       `no service has used ${key}, so Skep cannot look for its backups: deploy its service first`,
     )
   const choices = all.map(({ id }) => id).toSorted()
-  throw new SwarmError('NotFound', `--replica must be ${choices.join(' or ')} for ${key}, not ${replica}`)
+  throw advising('NotFound')`${option('replica')} must be ${choices.join(' or ')} for ${key}, not ${replica}`
 }
 
 /** Leaves out the paths that another one contains. */

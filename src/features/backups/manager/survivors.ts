@@ -3,12 +3,11 @@ import { askNodes, type Answer } from '../../../manager/data/search.js'
 import { useCommand } from '../../../manager/data/waits.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { secondOf } from '../../../model/data-check.js'
-import { wrongState } from '../../../model/errors.js'
 import { parseVolumeName, volumeKey } from '../../../model/local-volumes.js'
 import { hostnameOf, type LocalVolume } from '../../../model/objects.js'
-import { inline } from '../../../model/shell.js'
 import type { View } from '../../../store/schema.js'
 import type { InspectData } from '../../../wire/calls/inspect-data.js'
+import { advising, option, otherStep } from '../../../model/remedies.js'
 
 /**
  * Asks the disks before a backup replaces data that counts as lost. Its host may have joined again as a new node.
@@ -36,13 +35,13 @@ export async function mustBeLost(
     (copy) => objectionTo(view, copy, answers.get(volumeKey(copy)) ?? []) ?? [],
   )
   if (objection !== undefined)
-    throw wrongState(
-      `the backup is from ${secondOf(atMs)}, and ${objection}, or add --replace to restore the backup anyway`,
-    )
+    throw advising(
+      'FailedPrecondition',
+    )`the backup is from ${secondOf(atMs)}, and ${objection.fact}: ${objection.wayOut}${objection.goal}, or add ${option('replace')} to restore the backup anyway`
 }
 
 /** A stamp is renewed only every few minutes. So files count even if their stamp is older than the backup. */
-function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]): string | undefined {
+function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]) {
   const mayBeItsHost = ({ node }: Answer) => node.id === copy.nodeId || hostnameOf(node) === copy.hostname
   const survivors = answers.filter((answer) => {
     const { hasFiles, stamp } = answer.facts ?? {}
@@ -57,12 +56,19 @@ function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]):
   if (found === undefined) {
     const silent = answers.find((answer) => answer.facts === undefined && mayBeItsHost(answer))
     return (
-      silent &&
-      `${nodeArgument(view, silent.node)} has not said whether it still has ${volumeKey(copy)}: wait for that node`
+      silent && {
+        fact: `${nodeArgument(view, silent.node)} has not said whether it still has ${volumeKey(copy)}`,
+        wayOut: 'wait for that node',
+        goal: '',
+      }
     )
   }
   const { node, facts: { stamp } = {} } = found
   const age = stamp === undefined ? 'of unknown age' : `in use at ${secondOf(stamp.atMs)} or later`
-  const use = inline(useCommand(view, copy, nodeArgument(view, node)))
-  return `${hostnameOf(node)} ${own ? 'still has' : 'has another'} ${volumeKey(copy)}, ${age}: run ${use} to keep these files`
+  const use = otherStep('use that copy', useCommand(view, copy, nodeArgument(view, node)))
+  return {
+    fact: `${hostnameOf(node)} ${own ? 'still has' : 'has another'} ${volumeKey(copy)}, ${age}`,
+    wayOut: use,
+    goal: ' to keep these files',
+  }
 }

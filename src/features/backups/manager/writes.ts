@@ -20,7 +20,7 @@ import { cutOffNodeIds } from '../../../manager/policy/broken-networks.js'
 import { isLeftOut, snapshotPath } from '../../../model/backups.js'
 import { existingCluster } from '../../../model/cluster-of.js'
 import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
-import { badRequest, SwarmError, wrongState } from '../../../model/errors.js'
+import { SwarmError, wrongState } from '../../../model/errors.js'
 import {
   isBelow,
   isCurrent,
@@ -49,6 +49,7 @@ import {
   swarmPlan,
 } from './plans.js'
 import { jobsUndoneBy } from './reruns.js'
+import { advising, option } from '../../../model/remedies.js'
 
 type RestoreArgs = Parameters<Control['restoreVolume']>[0]
 type TargetArgs = Parameters<Control['setBackupTarget']>[0]
@@ -136,7 +137,9 @@ export function createRestore(env: Env, tx: Tx, args: RestoreArgs): { id: string
 export function planRestore(view: View, { names, as, node, replica, snapshot, rerunsJobs }: RestoreArgs) {
   const bad = (as === '' ? names : [as]).find((name) => !restoredNamePattern.test(name))
   if (bad !== undefined)
-    throw badRequest(`"${bad}" is neither a volume's name nor a plain absolute path: set --as`)
+    throw advising(
+      'InvalidArgument',
+    )`"${bad}" is neither a volume's name nor a plain absolute path: set ${option('as')}`
   if (as !== '' && copiesOf(view, parseVolumeName(as)).some(({ users }) => users.length > 0))
     throw wrongState(`a service has its data in ${volumeKey(parseVolumeName(as))}: choose another name`)
 
@@ -146,9 +149,9 @@ export function planRestore(view: View, { names, as, node, replica, snapshot, re
     .map(parseVolumeName)
     .find((volume) => isLeftOut(serviceOfReplica(view, replica), replica, volume))
   if (unsaved !== undefined)
-    throw wrongState(
-      `skep.backup.paths leaves out ${volumeKey(unsaved)}, so ${replica} must not start on an earlier backup of it: restore that with --as`,
-    )
+    throw advising(
+      'FailedPrecondition',
+    )`skep.backup.paths leaves out ${volumeKey(unsaved)}, so ${replica} must not start on an earlier backup of it: restore that with ${option('as')}`
   const target = node === '' ? chooseNode(view, replica, replaced, used[0]) : findNode(view, node)
   checkTarget(view, target)
   const to = { nodeId: target.id, hostname: hostnameOf(target) }
@@ -197,9 +200,9 @@ function labelsOfPlainVolume(view: View, replica: string, name: string): Readonl
   const { Labels = {}, DriverConfig } =
     (service && mountOf(view, service, replica, parseVolumeName(name)))?.VolumeOptions ?? {}
   if (isPlainVolume({ Driver: 'local', Options: DriverConfig?.Options ?? {} })) return Labels
-  throw wrongState(
-    `volume ${name} has driver options, so Skep cannot replace it: restore it with --as, copy the files into a volume ${name} with these options, and run 'skep volume use'`,
-  )
+  throw advising(
+    'FailedPrecondition',
+  )`volume ${name} has driver options, so Skep cannot replace it: restore it with ${option('as')}, copy the files into a volume ${name} with these options, and run 'skep volume use'`
 }
 
 /** Refuses to spread a replica's data over several nodes, where its task could not start. */
@@ -223,7 +226,9 @@ function checkWholeReplica(
   // Lost data without a backup keeps its record. So the task waits until a user gives that data up.
   const intact = left.find((copy) => !isMissing(view, copy))
   if (intact !== undefined)
-    throw wrongState(`${need}, but ${volumeKey(intact)} has no backup: leave out --node, or add --as`)
+    throw advising(
+      'FailedPrecondition',
+    )`${need}, but ${volumeKey(intact)} has no backup: leave out ${option('node')}, or add ${option('as')}`
 }
 
 /** Finds another replica whose files the restore would replace, although it does not share them with `replica`. */

@@ -151,7 +151,7 @@ export class NodeBackups {
         if (snapshots.every(({ tags }) => tags.includes(swarmTag(swarmId))))
           return { isEmpty: snapshots.length === 0 }
         throw wrongState(
-          `${repository.url} has the backups of another swarm: bring that swarm back with 'skep swarm restore --from', or choose another folder`,
+          `${repository.url} has the backups of another swarm: bring that swarm back with 'skep swarm restore', or choose another folder`,
         )
       }),
     )

@@ -1,13 +1,14 @@
 import { cronLabel, cronRulesOf } from '../../../model/cron.js'
-import { clusterError } from '../../../model/errors.js'
 import type { Service } from '../../../model/objects.js'
-import { argv, inline } from '../../../model/shell.js'
+import { argv } from '../../../model/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { timetableOf } from '../../../model/timetable.js'
 import { startRun } from '../../policy/cron-runs.js'
 import type { ControlContext } from '../context.js'
 import type { Control } from '../interface.js'
 import { findService } from '../lookup.js'
+import { advising, option, otherStep } from '../../../model/remedies.js'
+import { clusterError } from '../../../model/errors.js'
 
 /**
  * Returns the cron fields to store when a service is created or updated, or undefined if the spec has no schedule.
@@ -44,19 +45,18 @@ export function runJob(
   return store.update((tx) => {
     const service = findService(tx, id)
     const { cron, spec } = service
+    const { Name: name = '' } = spec
     if (cron === undefined) {
-      throw clusterError(
+      throw advising(
         'FailedPrecondition',
-        `service ${spec.Name} has no label ${cronLabel}; to run another job again, use 'docker service update --force'`,
-      )
+      )`service ${name} has no label ${cronLabel}; to run another job again, ${otherStep('raise its ForceUpdate', argv('docker service update --force', name))}`
     }
     if (service.isStopped)
       throw clusterError('FailedPrecondition', `service ${spec.Name} is stopped: start it first`)
     if (cron.run !== undefined && !replace && cronRulesOf(spec.Labels)?.overlap === 'skip') {
-      throw clusterError(
+      throw advising(
         'AlreadyExists',
-        `run ${cron.run.iteration} of ${spec.Name} is still in progress; wait for it, or stop it with ${inline(argv('skep run --replace', spec.Name ?? ''))}`,
-      )
+      )`run ${cron.run.iteration} of ${name} is still in progress; wait for it, or stop it with ${option('replace')}`
     }
     return { iteration: startRun(tx, service, cron) }
   })

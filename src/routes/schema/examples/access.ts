@@ -2,7 +2,7 @@ import type { Examples } from './example.js'
 import { at } from './objects.js'
 
 const ci = { name: 'ci', role: 'deploy', stacks: ['shop'], expiresAt: at('10:02:11') }
-const grants = { stack: 'shop', grants: ['port=443'] }
+const grants = { stackName: 'shop', grants: ['port=443'] }
 const pem = '-----BEGIN CERTIFICATE-----\nMIIB…\n-----END CERTIFICATE-----\n'
 const newRequest =
   'openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ci -keyout key.pem'
@@ -18,8 +18,8 @@ export const accessExamples: Examples = {
       certificate: pem,
       ca: pem,
       host: 'tcp://192.0.2.10:2376',
-      existing: [{ stack: 'shop', kind: 'volumes', names: ['shop_data on node-1'] }],
-      needs: [{ stack: 'shop', grants: ['port=443'], obstacles: [] }],
+      existing: [{ stackName: 'shop', kind: 'volumes', names: ['shop_data on node-1'] }],
+      needs: [{ stackName: 'shop', grants: ['port=443'], obstacles: [] }],
       warnings: [],
     },
   },
@@ -41,7 +41,7 @@ export const accessExamples: Examples = {
         user: 'ci',
         from: '203.0.113.7',
         action: 'deploy stack shop',
-        stack: 'shop',
+        stackName: 'shop',
         result: 'ok',
         count: 1,
       },

@@ -3,7 +3,7 @@ import type { Examples } from './example.js'
 import { at } from './objects.js'
 import { aManifest, aMove } from './skep.js'
 
-const target = { url: '/mnt/backups', key: 'SWMKEY-1-7ol7WBUpAjzyqLRBYzBAzHC4wRvCK2tR0mJJ2VUXNXA' }
+const target = { url: '/mnt/backups', backupKey: 'SWMKEY-1-7ol7WBUpAjzyqLRBYzBAzHC4wRvCK2tR0mJJ2VUXNXA' }
 const image = defaultResticImage
 const idle = { activity: 'idle', doneBytes: 0, totalBytes: 0, problem: '', lastSuccessAt: at('09:30:12') }
 const ofDatabase = {
@@ -28,13 +28,13 @@ export const backupExamples: Examples = {
     },
   },
   BackupSnapshotList: {
-    query: { name: 'db_data' },
+    query: { volume: 'db_data' },
     response: [
       { id: '5f3a9c1e'.repeat(8), repository: 'services/db', time: at('09:30:02'), sizeBytes: 2_147_483_648 },
     ],
   },
   BackupRestorePlan: {
-    body: { names: ['db_data'] },
+    body: { volumes: ['db_data'] },
     response: {
       volumes: ['db_data'],
       hostname: aMove.from.hostname,
@@ -45,7 +45,7 @@ export const backupExamples: Examples = {
     },
   },
   BackupRestoreVolumes: {
-    body: { names: ['db_data'] },
+    body: { volumes: ['db_data'] },
     response: { ...aMove, to: aMove.from, restoredFrom: at('09:30:02') },
   },
   BackupRestoreSwarm: { body: target, response: aManifest },

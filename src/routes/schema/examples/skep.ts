@@ -192,10 +192,10 @@ export const skepExamples: Examples = {
     },
   },
   SwarmWatch: {
-    query: { timeout: 1 },
+    query: { timeoutSeconds: 1 },
     response: { version: 214, listAgain: true, changes: [] },
   },
-  ImageStore: { query: { name: 'nginx:alpine' }, response: { storedBytes: 20_971_520 } },
+  ImageStore: { query: { image: 'nginx:alpine' }, response: { storedBytes: 20_971_520 } },
   PathCompare: {
     query: { path: '/srv/shop/data', identity: '5f0c3f4e-8a52-4f0b-9d57-0c1d2b7a6e41:2049:131075' },
     response: { nodeId: ids.node, hostname: 'node-1', same: false },
@@ -331,7 +331,7 @@ export const skepExamples: Examples = {
       state: 'running',
       desiredState: 'running',
       message: 'started',
-      err: '',
+      error: '',
       summary: 'runs on node-1',
       strategy: 'swarm',
       localData: [],
@@ -369,12 +369,12 @@ export const skepExamples: Examples = {
     },
   },
   NodeVolumeUse: {
-    query: { name: 'db_data', node: 'node-1' },
+    query: { volume: 'db_data', node: 'node-1' },
     response: { node: node1, former: [] },
   },
-  NodeVolumeForget: { query: { name: 'db_data' }, response: { forgotten: [node1] } },
+  NodeVolumeForget: { query: { volume: 'db_data' }, response: { forgotten: [node1] } },
   VolumeMoveCreate: {
-    query: { name: 'db_data', to: 'node-2' },
+    query: { volume: 'db_data', to: 'node-2' },
     response: { ...aMove, state: 'checking', totalBytes: 0, copiedBytes: 0, waiting: [] },
   },
   VolumeMoveInspect: { id: 'db_data', response: aMove },

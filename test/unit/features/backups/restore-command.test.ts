@@ -23,7 +23,9 @@ test('--lost restores the data that has a backup, and names the rest', async (t)
   })
   const error = t.mock.method(console, 'error', () => undefined)
   assert.equal(await restoreLost(options), 1)
-  assert.deepEqual(requests, [{ json: { ...flags, names: ['data', 'unrecorded'], replica: 'db.1' } }])
+  assert.deepEqual(requests, [
+    { json: { ...flags, replace: undefined, volumes: ['data', 'unrecorded'], replica: 'db.1' } },
+  ])
   assert.deepEqual(
     error.mock.calls.map((call): unknown => call.arguments[0]),
     [
