@@ -2,9 +2,10 @@ import { needs } from '../../test/lib/needs.js'
 import { Samples } from '../lib/samples.js'
 import type { Row } from '../lib/table.js'
 import { deployments } from './deployments.js'
+import { faults } from './faults.js'
 import { columns, type SceneGroup } from './scenes.js'
 
-const groups: readonly SceneGroup[] = [deployments]
+const groups: readonly SceneGroup[] = [deployments, faults]
 const allScenes = groups.flatMap(({ scenes }) => scenes)
 
 export const downtimeFlags = { scenes: { type: 'string', default: allScenes.join() } } as const

@@ -8,6 +8,7 @@ import { siteName } from './orchestrator.js'
 
 const requestsPerSecond = 50
 const slowMs = 1000
+const successesInARow = 30
 /** Lets the clients and the proxies open their connections. */
 const warmUpMs = 1000
 
@@ -66,6 +67,25 @@ export class Clients {
     const replies = await Promise.all(this.#agents.map((agent) => send(agent, this.#request)))
     for (const agent of this.#agents) agent.destroy()
     return replies.every(isAnswered)
+  }
+
+  /**
+   * Waits until enough requests in a row succeed to have met each replica and each connection of its pool.
+   * @param sinceMs a time of `performance.now`.
+   * @returns the seconds from then until the first of these was answered, but at most the limit.
+   */
+  async untilServed(sinceMs: number, limitMs: number): Promise<number> {
+    let row: readonly Reply[] = []
+    while (row.length < successesInARow && performance.now() < sinceMs + limitMs) {
+      const replies = await Promise.all(
+        this.#agents.map((agent) => send(agent, { ...this.#request, timeoutMs: slowMs })),
+      )
+      row = replies.every(isAnswered) ? [...row, ...replies] : []
+      if (row.length === 0) await setTimeout(100)
+    }
+    for (const agent of this.#agents) agent.destroy()
+    const first = row.length < successesInARow ? undefined : row[0]
+    return (first === undefined ? limitMs : first.endMs - sinceMs) / 1000
   }
 
   /** Sends requests for one second. @returns the share that failed, in percent. */

@@ -83,10 +83,12 @@ export function nomad(hosts: Hosts): Orchestrator {
       run('db', 'service', {
         Affinities: [{ LTarget: '${node.unique.name}', Operand: '=', RTarget: host.name, Weight: 100 }],
         Update: { MinHealthyTime: second },
+        Networks: [{ DynamicPorts: [{ Label: 'sql', To: 5432 }] }],
+        Services: [{ Name: 'db', Provider: 'nomad', PortLabel: 'sql' }],
         Tasks: [
           task(
             'postgres',
-            { mount: [{ type: 'volume', source: 'db', target: database.folder }] },
+            { ports: ['sql'], mount: [{ type: 'volume', source: 'db', target: database.folder }] },
             database.environment,
           ),
         ],
@@ -105,6 +107,13 @@ function task(image: string, config: object, Env = {}) {
   }
 }
 
+/** Nomad restarts the site when the database's address changes. */
+const databaseTemplate = {
+  EmbeddedTmpl: '{{ range nomadService "db" }}DATABASE={{ .Address }}:{{ .Port }}\n{{ end }}',
+  DestPath: 'local/env',
+  Envvars: true,
+}
+
 /** Without the canary and the shutdown delay, an update loses requests. */
 function webGroup(release: Release) {
   // The engine also runs the image's check, as for the others. Nomad cannot use its result.
@@ -116,7 +125,12 @@ function webGroup(release: Release) {
     ShutdownDelay: second,
     Networks: [{ DynamicPorts: [{ Label: 'http', To: 8080 }] }],
     Services: [{ Name: 'web', Provider: 'nomad', PortLabel: 'http', Tags: traefikLabels, Checks: [check] }],
-    Tasks: [task('shop', { ports: ['http'] }, environmentOf(release))],
+    Tasks: [
+      {
+        ...task('shop', { ports: ['http'] }, environmentOf(release)),
+        Templates: release.usesDatabase ? [databaseTemplate] : [],
+      },
+    ],
   }
 }
 

@@ -11,6 +11,8 @@ export interface Release {
   readonly replicas: number
   /** Answers 500, but passes its health check. */
   readonly isBroken?: true
+  /** Gets the database's address in `DATABASE`. */
+  readonly usesDatabase?: true
 }
 
 /** Three hosts, of which each is a manager and runs Traefik on port 80. */
@@ -33,7 +35,10 @@ export interface Orchestrator {
 
 export const environmentOf = ({ name, isBroken }: Release) => ({ NAME: name, BROKEN: isBroken ? 'yes' : '' })
 
-export const database = { folder: '/var/lib/postgresql/data', environment: { POSTGRES_PASSWORD: 'secret' } }
+export const database = {
+  folder: '/var/lib/postgresql/data',
+  environment: { POSTGRES_HOST_AUTH_METHOD: 'trust' },
+}
 
 /** The proxies mount the program into the image `site`, which saves the import of 266 MB. */
 export const traefikPath = (): string => condaProgram('traefik', '3.7')

@@ -15,6 +15,8 @@ const replicas = 3
 const savedRows = 1000
 const settleMs = 15_000
 const idleMs = 15_000
+/** TCP itself gives up after a quarter of an hour. */
+const databaseWatchMs = 120_000
 /** The default of Skep and Docker. */
 const heartbeatMs = 5000
 const Healthcheck = {
@@ -25,25 +27,52 @@ const Healthcheck = {
 /** Takes one sample of a figure. The name ends with its unit. */
 export type Note = (name: string, value: number) => void
 
-export async function playRound(create: (hosts: Hosts) => Orchestrator, note: Note): Promise<void> {
+/** The parts of a round. Each gets new hosts, and its own program as the image `shop`. */
+export const parts = {
+  site: { source: 'test/e2e/site.go', play: (round: Round) => round.playSite() },
+  database: { source: 'bench/rivals/pool.go', play: (round: Round) => round.playDatabase() },
+}
+
+export function playPart(
+  { source, play }: typeof parts.site,
+  create: (hosts: Hosts) => Orchestrator,
+  note: Note,
+): Promise<void> {
+  return withCluster(create, source, async (hosts, orchestrator) => {
+    await Promise.all(
+      hosts.all.map(async ({ socketPath, docker }) => {
+        await importAppImage(socketPath, 'postgres')
+        await docker.ok('tag postgres postgres:1')
+      }),
+    )
+    await play(new Round(hosts, orchestrator, note))
+  })
+}
+
+/** Starts an orchestrator on three new hosts, and removes them after `work`. @param source the program of `shop`. */
+export async function withCluster<T extends Orchestrator>(
+  create: (hosts: Hosts) => T,
+  source: string,
+  work: (hosts: Hosts, orchestrator: T) => Promise<void>,
+): Promise<void> {
   const hosts = await Hosts.create(Array.from({ length: replicas }, () => ({ engine: 'docker-current' })))
-  let orchestrator: Orchestrator | undefined
+  let orchestrator: T | undefined
   try {
-    await Promise.all(hosts.all.map(prepare))
+    await Promise.all(hosts.all.map((host) => prepare(host, source)))
     orchestrator = create(hosts)
-    await new Round(hosts, orchestrator, note).play()
+    await orchestrator.start()
+    await work(hosts, orchestrator)
   } finally {
     await orchestrator?.stop?.()
     await hosts.stop()
   }
 }
 
-async function prepare(host: Host): Promise<void> {
+async function prepare(host: Host, source: string): Promise<void> {
   await host.startEngine()
-  await importAppImage(host.socketPath, 'postgres')
-  for (const archive of [siteImage(), siteImage('shop', { Healthcheck })])
+  for (const archive of [siteImage(), siteImage('shop', { Healthcheck }, source)])
     await host.docker.ok(`load -i ${archive}`)
-  for (const image of ['postgres', 'site', 'shop']) await host.docker.ok(`tag ${image} ${image}:1`)
+  for (const image of ['site', 'shop']) await host.docker.ok(`tag ${image} ${image}:1`)
 }
 
 class Round {
@@ -57,22 +86,41 @@ class Round {
     this.#note = note
   }
 
-  async play(): Promise<void> {
-    await this.#orchestrator.start()
+  async playSite(): Promise<void> {
     const leader = await this.#orchestrator.leader()
     await Promise.all([this.#orchestrator.startDatabase(leader), this.#deployOnEachHost()])
-    await query([leader], `create table orders as select generate_series(1, ${savedRows})`)
+    await query([leader], 'select 1')
     await this.#idle()
     const follower = this.#hosts.host(leader.number === 3 ? 2 : 3)
     await this.#lose('a follower', follower)
-    await this.#bringBack(follower)
+    await bringBack(follower, this.#orchestrator)
+    await eventually('its proxy', async () => (await containers([follower], 'site')).length > 0)
+    await this.#serves()
     await this.#update()
     await this.#deployBroken()
     // The updates may have left two replicas on one host.
     await this.#orchestrator.deploy({ name: 'none', replicas: 0 })
     await this.#runs(0, this.#hosts.all)
-    await Promise.all([this.#deployOnEachHost(), this.#orchestrator.protectDatabase?.()])
-    await this.#loseLeaderAndDatabase(leader)
+    await this.#deployOnEachHost()
+    await this.#lose('the leader', await this.#orchestrator.leader())
+  }
+
+  async playDatabase(): Promise<void> {
+    const leader = await this.#orchestrator.leader()
+    const others = this.#hosts.all.filter((one) => one !== leader)
+    await this.#orchestrator.startDatabase(leader)
+    await query([leader], `create table orders as select generate_series(1, ${savedRows})`)
+    await this.#orchestrator.protectDatabase?.()
+    await this.#orchestrator.deploy({ name: 'v1', replicas, usesDatabase: true })
+    await this.#serves()
+    await betweenHeartbeats()
+    const seconds = await this.#clients(others).untilServed(await cutPower(leader), databaseWatchMs)
+    this.#note(
+      `the database's host is lost: until the site works, at most ${databaseWatchMs / 1000} s`,
+      seconds,
+    )
+    const count = await query(others, 'create table if not exists orders (); select count(*) from orders')
+    this.#note(`the database's host is lost: missing rows of ${savedRows}`, savedRows - Number(count))
   }
 
   async #idle(): Promise<void> {
@@ -107,41 +155,17 @@ class Round {
     this.#note('a release answers 500: failed requests afterwards, %', await this.#clients().failedPercent())
   }
 
-  async #bringBack(host: Host): Promise<void> {
-    host.heal()
-    await Promise.all([host.startEngine(), this.#orchestrator.resume(host)])
-    await eventually('its proxy', async () => (await containers([host], 'site')).length > 0)
-    await this.#serves()
-  }
-
-  /** One loss serves both, unless the leader has changed since the database started. */
-  async #loseLeaderAndDatabase(databaseHost: Host): Promise<void> {
-    const leader = await this.#orchestrator.leader()
-    let lostAtMs = await this.#lose('the leader', leader)
-    if (leader !== databaseHost) {
-      await this.#bringBack(leader)
-      lostAtMs = await cutPower(databaseHost)
-    }
-    const others = this.#hosts.all.filter((one) => one !== databaseHost)
-    const count = await query(others, 'create table if not exists orders (); select count(*) from orders')
-    this.#note("the database's host is lost: until it answers, s", (performance.now() - lostAtMs) / 1000)
-    this.#note(`the database's host is lost: missing rows of ${savedRows}`, savedRows - Number(count))
-  }
-
   /** Like `cutPower`, under load. The clients use only the other hosts, as they would behind a balancer. */
-  async #lose(who: string, host: Host): Promise<number> {
+  async #lose(who: string, host: Host): Promise<void> {
     const others = this.#hosts.all.filter((one) => one !== host)
-    // Otherwise, each round would meet the heartbeats at the same point.
-    await setTimeout(Math.random() * heartbeatMs)
-    let lostAtMs = 0
+    await betweenHeartbeats()
     const { seconds, failed, slow } = await this.#clients(others).during(async () => {
-      lostAtMs = await cutPower(host)
+      await cutPower(host)
       await this.#runs(replicas, others)
     })
     this.#note(`${who} loses power: failed requests`, failed)
     this.#note(`${who} loses power: requests slower than 1 s`, slow)
     this.#note(`${who} loses power: until its replica runs again, s`, seconds)
-    return lostAtMs
   }
 
   async #deployOnEachHost(): Promise<void> {
@@ -168,8 +192,16 @@ class Round {
   }
 }
 
+/** Without this wait, each round would meet the heartbeats at the same point. */
+export const betweenHeartbeats = (): Promise<void> => setTimeout(Math.random() * heartbeatMs)
+
+export async function bringBack(host: Host, orchestrator: Orchestrator): Promise<void> {
+  host.heal()
+  await Promise.all([host.startEngine(), orchestrator.resume(host)])
+}
+
 /** @returns the time of the loss, as of `performance.now`. */
-async function cutPower(host: Host): Promise<number> {
+export async function cutPower(host: Host): Promise<number> {
   host.cut('both')
   const lostAtMs = performance.now()
   await host.reboot()
@@ -177,7 +209,7 @@ async function cutPower(host: Host): Promise<number> {
 }
 
 /** Lists the running containers of an image. */
-async function containers(hosts: readonly Host[], image: string) {
+export async function containers(hosts: readonly Host[], image: string) {
   const lists = hosts.map(async (host) => {
     const listed = await apiAt(host.socketPath)('GET', `/containers/json?${filters({ ancestor: [image] })}`)
     return (listed as readonly { Id: string }[]).map(({ Id }) => ({ host, id: Id }))

@@ -8,17 +8,20 @@ import type { Host } from '../../test/lib/host.js'
 import type { Hosts } from '../../test/lib/hosts.js'
 import { Laptop, managersOn } from '../../test/lib/laptop.js'
 import { apiAt } from '../host/api.js'
-import { siteName, traefikPath, type Orchestrator } from './orchestrator.js'
-import { createDatabase, leaderNumber, webService } from './stacks.js'
+import { siteName, traefikPath } from './orchestrator.js'
+import { createDatabase, leaderNumber, networksOf, webService, type SwarmOrchestrator } from './stacks.js'
 
 /** Skep, with the proxy of `skep http on`. */
-export function skep(hosts: Hosts): Orchestrator {
+export function skep(hosts: Hosts): SwarmOrchestrator {
   const laptop = new Laptop(hosts.outside)
   const bucket = new Bucket()
   let cluster: TestCluster | undefined
   const node = (number = 1) => cluster?.node(number) ?? assert.fail('Skep has not started')
+  const dataFlags = '--network data'
   return {
     processes: 'skep',
+    docker: () => node().docker,
+    dataFlags,
     async start() {
       cluster = await managersOn(hosts, hosts.all.map(withOwnNode))
       await createProxy(node().skepd.socketPath, hosts.all.length)
@@ -30,11 +33,11 @@ export function skep(hosts: Hosts): Orchestrator {
       // The timed updates have no trial, so that all three do the same work.
       const trial = release.isBroken ? ['skep.update.errors=5%'] : []
       const web = webService(release, [`skep.http=${siteName}:8080`, 'skep.http.tls=off', ...trial])
-      laptop.write('compose.yaml', JSON.stringify({ services: { web } }))
+      laptop.write('compose.yaml', JSON.stringify({ services: { web }, networks: networksOf(release) }))
       const { code, stdout, stderr } = await laptop.run('skep deploy web')
       assert.ok(code === 0 || (release.isBroken && code === 2), stdout + stderr)
     },
-    startDatabase: (host) => createDatabase(node().docker, host.number),
+    startDatabase: (host) => createDatabase(node().docker, host.number, dataFlags),
     async protectDatabase() {
       await Promise.all([
         bucket.start(hosts.outside),

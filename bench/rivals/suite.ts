@@ -2,13 +2,16 @@ import { needs } from '../../test/lib/needs.js'
 import { Samples } from '../lib/samples.js'
 import type { Row } from '../lib/table.js'
 import { nomad } from './nomad.js'
-import { playRound } from './round.js'
+import { parts, playPart } from './round.js'
 import { skep } from './skep.js'
 import { swarm } from './swarm.js'
 
 const orchestrators = new Map(Object.entries({ skep, nomad, swarm }))
 
-export const rivalFlags = { rivals: { type: 'string', default: [...orchestrators.keys()].join() } } as const
+export const rivalFlags = {
+  rivals: { type: 'string', default: [...orchestrators.keys()].join() },
+  'only-database': { type: 'boolean', default: false },
+} as const
 
 /**
  * Runs the suite `rivals`. It prints each sample at once, and at the end a Markdown table of medians and ranges.
@@ -16,6 +19,7 @@ export const rivalFlags = { rivals: { type: 'string', default: [...orchestrators
  */
 export async function measureRivals(flags: {
   readonly rivals: string
+  readonly 'only-database': boolean
   readonly rounds: string
 }): Promise<readonly Row[]> {
   const lacking = needs('cli', 'current-docker', 'nftables', 'conda', 'apt', 'go')
@@ -29,7 +33,8 @@ export async function measureRivals(flags: {
   const samples = new Samples()
   for (let round = 1; round <= Number(flags.rounds); round++) {
     for (const { name, create } of turns)
-      await playRound(create, (figure, value) => samples.note(name, figure, value))
+      for (const part of flags['only-database'] ? [parts.database] : [parts.site, parts.database])
+        await playPart(part, create, (figure, value) => samples.note(name, figure, value))
     turns.push(...turns.splice(0, 1))
   }
   return samples.report(names)

@@ -1,16 +1,23 @@
 import type { Hosts } from '../../test/lib/hosts.js'
-import { traefikFlags, traefikLabels, traefikPath, type Orchestrator } from './orchestrator.js'
-import { createDatabase, leaderNumber, webService } from './stacks.js'
+import { traefikFlags, traefikLabels, traefikPath } from './orchestrator.js'
+import { createDatabase, leaderNumber, networksOf, webService, type SwarmOrchestrator } from './stacks.js'
 
 /** Docker's swarm mode, with Traefik's provider for it. */
-export function swarm(hosts: Hosts): Orchestrator {
+export function swarm(hosts: Hosts): SwarmOrchestrator {
   const { docker, address } = hosts.host(1)
-  const deployStack = async (name: string, service: object, flag: string) => {
-    const stack = { services: { [name]: service }, networks: { default: { name: 'proxy', external: true } } }
+  const deployStack = async (name: string, service: object, flag: string, networks = {}) => {
+    const stack = {
+      services: { [name]: service },
+      networks: { ...networks, default: { name: 'proxy', external: true } },
+    }
     await docker.ok(`stack deploy --quiet ${flag} --resolve-image never -c - ${name}`, JSON.stringify(stack))
   }
+  // A virtual IP needs IPVS, which not every kernel has.
+  const dataFlags = '--network data --endpoint-mode dnsrr'
   return {
     processes: undefined,
+    docker: () => docker,
+    dataFlags,
     async start() {
       await docker.ok(`swarm init --advertise-addr ${address}`)
       const token = (await docker.ok('swarm join-token -q manager')).trim()
@@ -31,9 +38,13 @@ export function swarm(hosts: Hosts): Orchestrator {
     resume: () => Promise.resolve(),
     leader: async () => hosts.host(await leaderNumber(docker)),
     deploy(release) {
-      const labels = [...traefikLabels, 'traefik.http.services.web.loadbalancer.server.port=8080']
-      return deployStack('web', webService(release, labels), '--detach=false')
+      const labels = [
+        ...traefikLabels,
+        'traefik.http.services.web.loadbalancer.server.port=8080',
+        'traefik.swarm.network=proxy',
+      ]
+      return deployStack('web', webService(release, labels), '--detach=false', networksOf(release))
     },
-    startDatabase: (host) => createDatabase(docker, host.number),
+    startDatabase: (host) => createDatabase(docker, host.number, dataFlags),
   }
 }

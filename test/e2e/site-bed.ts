@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { Agent, request } from 'node:http'
 import type { Socket } from 'node:net'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as wait } from 'node:timers/promises'
 import { connect } from 'node:tls'
@@ -257,9 +257,9 @@ export class SiteBed {
   }
 }
 
-/** Returns the path of an image with site.go. It has the same ID on all engines, so that no node must copy it. */
-export function siteImage(name = 'site', config: ImageConfig = {}): string {
-  const program = goProgram('site', join(process.cwd(), 'test/e2e/site.go'))
+/** Returns the path of an image with a Go program. It has the same ID on all engines, so that no node must copy it. */
+export function siteImage(name = 'site', config: ImageConfig = {}, source = 'test/e2e/site.go'): string {
+  const program = goProgram(basename(source, '.go'), join(process.cwd(), source))
   return cachedFile(`${name}.tar`, [program, JSON.stringify(config)], (scratch) => {
     const root = new ImageRoot()
     root.add(program, '/bin/site')
