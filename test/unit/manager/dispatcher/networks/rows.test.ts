@@ -76,6 +76,7 @@ test('a container serves while it runs, listens and is meant to run, and its nod
   assert.equal(serving({ desiredState: TaskState.Shutdown }), false)
   assert.equal(serving({ status: { ...running, serving: false } }), false)
   assert.equal(serving({ status: { ...running, isolated: true } }), false)
+  assert.equal(serving({ status: { ...running, frozen: true } }), false)
   assert.equal(serving({ status: { ...running, state: TaskState.Starting } }), false)
   assert.equal(serving({}, carrier('n1', 1, { status: { state: 'unknown', message: '', addr: '' } })), true)
   assert.equal(serving({}, carrier('n1', 1, { status: { state: 'down', message: '', addr: '' } })), false)
