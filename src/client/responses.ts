@@ -237,7 +237,7 @@ export const imageShape = new Shape(
     Architecture: text,
     Variant: orNull(Type.String()),
     /** The keys of `Volumes` are the paths of `VOLUME` instructions, exactly as the Dockerfile spells them. */
-    Config: orNull(Type.Object({ Labels: labels, Volumes: names })),
+    Config: orNull(Type.Object({ Labels: labels, Volumes: names, ExposedPorts: names })),
     Metadata: orNull(Type.Object({ LastTagTime: text })),
   }),
 )

@@ -1,7 +1,7 @@
 import { awaitsVolumes } from '../../../model/assigned-task.js'
 import { mayComplete } from '../../../model/compose-service.js'
 import { protectsStart } from '../../../model/protected-start.js'
-import type { ContainerInspect } from '../../../client/responses.js'
+import type { ContainerInspect, ImageInspect } from '../../../client/responses.js'
 import type { ContainerCreateBody, EngineMount } from '../../engine/types.js'
 import { abortable } from '../../../env/abortable.js'
 import { sleep, type Env } from '../../../env/env.js'
@@ -307,16 +307,25 @@ export class DockerController implements Controller {
     const isStarted = (container: ContainerInspect) => {
       if (!container.State.Running) return hasEnded(container)
       if (!isHealthStarting(container)) return !(this.#outwaitsChecks && isUnhealthy(container))
-      early ??= checkEarly(container)
+      early ??= checkEarly(container).catch((err: unknown) => {
+        if (!over.signal.aborted)
+          this.#host.env.log.debug(
+            { container: id, err },
+            'cannot run a health check; waiting for the engine',
+          )
+      })
       return hasPassed
     }
     return this.#watch.until(signal, isStarted, id).finally(() => over.abort())
   }
 
-  /** Never rejects, because the engine's own checks go on. */
   async #passesEarly(container: ContainerInspect, signal: AbortSignal): Promise<boolean> {
-    const { env, api } = this.#host
-    const isServer = hasDialledPorts(this.#task) || exposesPorts(container)
+    const { env, api, cache } = this.#host
+    // Podman does not list an image's ports in its containers.
+    const image = await cache.inspect(container.Config.Image, signal)
+    const isServer = hasDialledPorts(this.#task) || exposesPorts(image ?? container)
+    // The host's own sockets would pass for those of the container.
+    if (isServer && container.HostConfig?.NetworkMode === 'host') return false
     const check: EarlyCheck = {
       container,
       startInterval: containerSpecOf(this.#task).Healthcheck?.StartInterval,
@@ -324,11 +333,7 @@ export class DockerController implements Controller {
       mayBeReady: () => !isServer || hasServerSocket(this.#sandboxOf(container)),
       exec: (Cmd) => execIn(env, api, container.Id, { Cmd }, { signal }),
     }
-    return passesEarly(env, check, signal).catch((error: unknown) => {
-      if (!signal.aborted)
-        env.log.debug({ task: this.#task.id, err: error }, 'cannot run a health check early')
-      return false
-    })
+    return passesEarly(env, check, signal)
   }
 
   /** If dockerd crashes during a start, it can run the container afterwards with only a loopback device. */
@@ -667,7 +672,8 @@ export class DockerController implements Controller {
 const mayBeNew = ({ Type, BindOptions }: EngineMount) =>
   Type === 'volume' || BindOptions?.CreateMountpoint === true
 
-const exposesPorts = ({ Config }: ContainerInspect) => Object.keys(Config.ExposedPorts ?? {}).length > 0
+const exposesPorts = ({ Config }: ContainerInspect | ImageInspect) =>
+  Object.keys(Config?.ExposedPorts ?? {}).length > 0
 
 const wholeSeconds = (ms: number | undefined): number | undefined => ms && Math.floor(ms / 1000) * 1000
 
