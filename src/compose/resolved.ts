@@ -41,7 +41,11 @@ export function readResolved(json: Value, stack: string): Project {
     written,
   )
   const complete = completeModel(tree, stack)
-  checkReferences(complete, complete.services, positions)
+  // Compose leaves out the services of inactive profiles, but not the optional dependencies on them.
+  const optional = Object.values(complete.services)
+    .flatMap(({ depends_on: others = {} }) => Object.entries(others))
+    .flatMap(([key, { required }]) => (required ? [] : [[key, {}] as const]))
+  checkReferences(complete, Object.fromEntries(optional), positions)
   const model = withoutUnused(complete)
   checkSources(model)
   return { model, directory: '/', positions, environment: {}, warnings, inactive: {} }

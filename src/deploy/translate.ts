@@ -105,7 +105,7 @@ function encoded(specs: unknown, { bytes, values }: TranslationJob['limits']): B
   counter.add(json)
   if (json.length <= bytes && counter.count <= values) return json
   throw badRequest(
-    `the specs of this model exceed ${bytes} bytes or ${values} JSON values: split the project into several stacks`,
+    `the specs of this model exceed ${bytes} bytes or ${values} JSON values: publish fewer ports, or split the project into several stacks`,
   )
 }
 

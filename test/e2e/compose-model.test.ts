@@ -137,6 +137,7 @@ test('a Compose model as the body of a deployment', async (t) => {
       longestMs = Math.max(longestMs, busyMs() - lastMs)
     }
     t.diagnostic(`skepd worked at most ${Math.round(longestMs)} ms between two pings`)
-    assert.ok(longestMs < 500, `${longestMs} ms`)
+    assert.ok(longestMs < 500, 'half of the time after which managers elect another leader')
+    assert.match((await refusal(admin, shop, one({ ports: ['1-6000:1-6000'] }))).message, /25000 JSON values/)
   })
 })

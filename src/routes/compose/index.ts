@@ -5,13 +5,15 @@ import { checkMembers } from '../access/request-bounds.js'
 import type { RouteContext } from '../context.js'
 import { decodeBody } from '../decode/body.js'
 import { decodeStrictly } from '../decode/strict.js'
-import { maxValuesWithPorts } from '../http/body.js'
 import { lines } from '../http/query.js'
 import { closingOf } from '../http/stream.js'
 import { stackOperations, type StackBody } from '../schema/stacks.js'
 import type { RequestOf } from '../serve.js'
 import type { TranslationJob } from './messages.js'
 import { Translator } from './translator.js'
+
+/** An administrator's specs may have this many JSON values. One transaction stores them, and Raft waits for it. */
+const maxValues = 25_000
 
 const translatorOf = memoize((context: RouteContext) => new Translator(context))
 
@@ -39,7 +41,7 @@ export async function translateModel(
     options: { dryRun: definition.isReadOnly === true, prune, pull, leaveData: lines(leaveData) },
     isDeployer: restriction !== undefined,
     logins,
-    limits: allowance?.body ?? { bytes: request.routeOptions.bodyLimit, values: maxValuesWithPorts },
+    limits: allowance?.body ?? { bytes: request.routeOptions.bodyLimit, values: maxValues },
   }
   const { specs, notes, warnings } = await translatorOf(context).translate(
     access,

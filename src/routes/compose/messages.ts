@@ -17,7 +17,7 @@ export interface TranslationJob {
   readonly isDeployer: boolean
   /** The values for `X-Registry-Auth`, by registry. */
   readonly logins: Readonly<Record<string, string>>
-  /** The most that the caller could send as specs. A short model can stand for far more. */
+  /** The largest specs. A short model can stand for far more. */
   readonly limits: { readonly bytes: number; readonly values: number }
 }
 

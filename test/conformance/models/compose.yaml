@@ -14,7 +14,10 @@ services:
     cpus: 0.3
     configs: [page]
     secrets: [token]
-    depends_on: [db]
+    depends_on:
+      db: { condition: service_started }
+      debug: { condition: service_started, required: false }
+  debug: { image: busybox, profiles: [debug] }
   db:
     image: postgres:17
     volumes: ['data:/data', 'named:/named', '/srv/skep-dumps:/dumps', /anonymous]

@@ -8,9 +8,11 @@ import { asMapping, mappingAt, mapValues, type Mapping } from '../../../src/comp
 import { needs } from '../../lib/needs.js'
 import { compareSpecs, projectsIn } from './same-specs.js'
 
+const swarms = 4
+
 test(
   'curl and skep deploy give the same specs for the test projects',
-  { skip: needs('conda') },
+  { skip: needs('conda'), concurrency: swarms },
   async (t) => {
     const root = mkdtempSync(join(tmpdir(), 'skep-models-'))
     t.after(() => rmSync(root, { recursive: true }))
@@ -29,6 +31,11 @@ test(
       writeFileSync(file, JSON.stringify({ ...compose, services }))
       return file
     })
-    assert.ok((await compareSpecs(t, [...projectsIn('test'), ...written])) >= 40)
+    const files = [...projectsIn('test'), ...written]
+    const shares = Array.from({ length: swarms }, (_, swarm) =>
+      files.filter((_file, at) => at % swarms === swarm),
+    )
+    const counts = await Promise.all(shares.map((share) => compareSpecs(t, share)))
+    assert.ok(counts.reduce((sum, count) => sum + count) >= 40)
   },
 )

@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { execFile } from 'node:child_process'
+import { readdirSync, readFileSync, existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import type { TestContext } from 'node:test'
-import type { ComposeModel } from '../../../src/compose/model.js'
+import type { ComposeModel, Named, SourceModel } from '../../../src/compose/model.js'
 import { condaProgram } from '../../lib/packages.js'
 import { skep } from '../../lib/skep-cli.js'
 import { Skepd } from '../../lib/skepd.js'
 import { callAsRoot, ok, type ApiCall } from '../../lib/users.js'
 import { environment } from '../../unit/cli/compose/cases.js'
+import { ownValue } from '../../../src/env/own.js'
 
 /** Returns the main files of all projects below a folder. */
 export function projectsIn(folder: string): readonly string[] {
@@ -20,7 +21,7 @@ export function projectsIn(folder: string): readonly string[] {
 }
 
 /**
- * Deploys each project without local files twice: with the real Compose and curl, and with `skep deploy`. Both must
+ * Deploys each project without builds and local mounts twice: with the real Compose and curl, and with `skep deploy`. Both must
  * store the same specs, or both must refuse it.
  * @returns the number of projects whose specs were compared.
  */
@@ -41,11 +42,8 @@ export async function compareSpecs(t: TestContext, files: readonly string[]): Pr
     const stack = `stack${at}`
     // Only a file that uses the project's name needs the stack's.
     const named = readFileSync(file, 'utf8').includes('COMPOSE_PROJECT_NAME') ? ['-p', stack] : []
-    const config = spawnSync(compose, [...named, '-f', file, 'config', '--format', 'json'], {
-      env: environment,
-      encoding: 'utf8',
-    })
-    const model = config.status === 0 ? (JSON.parse(config.stdout) as Partial<ComposeModel>) : undefined
+    const config = await run(compose, [...named, '-f', file, 'config', '--format', 'json'])
+    const model = config.isOk ? (JSON.parse(config.stdout) as Partial<ComposeModel>) : undefined
     if (model === undefined || needsMachine(model, resolve(dirname(file)))) {
       counts[model === undefined ? 'incomplete' : 'local']++
       continue
@@ -54,11 +52,12 @@ export async function compareSpecs(t: TestContext, files: readonly string[]): Pr
       await createExternals(admin, model)
       const socket = ['--unix-socket', skepd.host.replace('unix://', '')]
       const url = `http://localhost/skep/v1/stacks/${stack}`
-      const curl = spawnSync('curl', ['-s', '--fail-with-body', ...socket, '--json', '@-', url], {
-        input: config.stdout,
-        encoding: 'utf8',
-      })
-      const ofCurl = curl.status === 0 && (await takeSpecs(admin, stack))
+      const curl = await run(
+        'curl',
+        ['-s', '--fail-with-body', ...socket, '--json', '@-', url],
+        JSON.stringify(withContents(model)),
+      )
+      const ofCurl = curl.isOk && (await takeSpecs(admin, stack))
       const cli = await skep({ skepd }, ['deploy', stack, '-c', file, '--detach'], environment)
       const ofCli = cli.code === 0 && (await takeSpecs(admin, stack))
       assert.equal(ofCurl === false, ofCli === false, curl.stdout + cli.stderr)
@@ -71,15 +70,11 @@ export async function compareSpecs(t: TestContext, files: readonly string[]): Pr
   return counts.compared
 }
 
-function needsMachine(
-  { services = {}, volumes = {}, secrets = {}, configs = {} }: Partial<ComposeModel>,
-  folder: string,
-) {
+function needsMachine({ services = {}, volumes = {} }: Partial<ComposeModel>, folder: string) {
   const isLocal = (path = '') => [dirname(folder), environment.HOME].some((own) => path.startsWith(own))
   return (
     Object.values(services).some((one) => one.build || one.volumes?.some(({ source }) => isLocal(source))) ||
-    Object.values(volumes).some(({ driver_opts: options }) => isLocal(options?.['device'])) ||
-    [...Object.values(secrets), ...Object.values(configs)].some((one) => one.file ?? one.environment)
+    Object.values(volumes).some(({ driver_opts: options }) => isLocal(options?.['device']))
   )
 }
 
@@ -100,16 +95,42 @@ async function createExternals(admin: ApiCall, model: Partial<ComposeModel>): Pr
 /** Returns the specs of a stack's objects in the order of their names, as Compose prints them. Then removes the stack. */
 async function takeSpecs(admin: ApiCall, stack: string): Promise<unknown> {
   const path = `/skep/v1/stacks/${stack}`
-  const { deployments } = await ok<{ deployments: { stack: Record<string, unknown[]> }[] }>(
-    admin,
-    'GET',
-    `${path}/history`,
-  )
+  const { deployments } = await ok<{ deployments: { stack: unknown }[] }>(admin, 'GET', `${path}/history`)
   await ok(admin, 'DELETE', path)
-  const specs = deployments[0]?.stack
-  assert.ok(specs?.['services']?.length)
+  const specs = JSON.parse(JSON.stringify(deployments[0]?.stack), comparable) as Record<string, unknown[]>
+  assert.ok(specs['services']?.length)
   return Object.entries(specs).map(([kind, objects]) => [
     kind,
     objects.toSorted((a, b) => JSON.stringify(a).localeCompare(JSON.stringify(b))),
   ])
+}
+
+/** Hides new IDs, and the order of `extra_hosts`, which Compose sorts. */
+function comparable(key: string, value: unknown): unknown {
+  if (key === 'ConfigID' || key === 'SecretID') return undefined
+  if (key === 'Hosts') return (value as string[]).toSorted()
+  return value
+}
+
+/** Takes the way out for secrets and configs that come from files and variables. */
+function withContents(model: Partial<ComposeModel>): Partial<ComposeModel> {
+  const filled = ({ file, environment: name = '', ...source }: SourceModel): SourceModel => {
+    const text = file && existsSync(file) ? readFileSync(file, 'utf8') : ownValue(environment, name)
+    return text === undefined ? source : { ...source, content: text.replaceAll('$', () => '$$') }
+  }
+  const all = (sources: Named<SourceModel> = {}) =>
+    Object.fromEntries(Object.entries(sources).map(([key, source]) => [key, filled(source)]))
+  return { ...model, configs: all(model.configs), secrets: all(model.secrets) }
+}
+
+function run(
+  program: string,
+  args: readonly string[],
+  input?: string,
+): Promise<{ isOk: boolean; stdout: string }> {
+  return new Promise((done) => {
+    execFile(program, args, { env: environment }, (error, stdout) =>
+      done({ isOk: error === null, stdout }),
+    ).stdin?.end(input)
+  })
 }
