@@ -80,7 +80,6 @@ export const keepImageVolumes: DeployStep = async (draft, context) => {
           isUnchanged: async () =>
             current.some(({ Name }) => Name === spec.Name) && keepsTasks(await dryRun(draft, context), spec),
         },
-        context.wording,
         isAwaited(spec, context.written.dependencies),
       ),
     ),

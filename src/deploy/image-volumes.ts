@@ -4,16 +4,16 @@ import { targetOf } from '../model/local-volumes.js'
 import { isDeclaredScratch } from '../model/mount-kinds.js'
 import { keepsVolumes, keptTargets, withKeptVolumes } from '../compose/files/kept-volumes.js'
 import type { DeployedService } from '../compose/files/facts.js'
-import { errorText, wrongState } from '../model/errors.js'
+import { errorText } from '../model/errors.js'
 import { usesLocalImage } from '../model/local-images.js'
 import { mountAt, mountName } from '../model/service-data.js'
 import { isJob } from '../model/service-mode.js'
 import type { ServiceSpec } from '../model/spec/index.js'
+import { advising, option } from '../model/remedies.js'
 import { imageOf } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { readRunningVolumes } from './running-volumes.js'
 import type { ServiceNote } from '../compose/service-note.js'
-import type { Wording } from './wording.js'
 
 /** If an image pull takes longer than this, the user gets a "Pulling ..." message. */
 const quietPullMs = 3000
@@ -96,7 +96,6 @@ export async function keepVolumes(
   spec: ServiceSpec,
   volumes: ReadonlyMap<string | undefined, ImageVolumes>,
   { spec: before, anonymous, leaveData, isUnchanged }: FormerVolumes,
-  wording: Wording,
   isAwaited = false,
 ): Promise<{
   readonly spec: ServiceSpec
@@ -121,10 +120,13 @@ export async function keepVolumes(
     return { spec, notes: [], warnings: [warning] }
   }
   if (atRisk.length > 0) {
-    const option = wording.leaveData(atRisk.map((target) => mountName(spec, target)))
-    throw wrongState(
-      `${name} has anonymous volumes at ${atRisk.join(', ')}, which an update deletes. To keep the data, copy it to a named volume with 'docker cp' first, and mount that. Then, or to go on without the data, add ${option}`,
+    const leave = option(
+      'leaveData',
+      atRisk.map((target) => mountName(spec, target)),
     )
+    throw advising(
+      'FailedPrecondition',
+    )`${name} has anonymous volumes at ${atRisk.join(', ')}, which an update deletes. To keep the data, copy it to a named volume with 'docker cp' first, and mount that. Then, or to go on without the data, add ${leave}`
   }
   const fateOf = (target: string) => {
     if (!isData(target))

@@ -23,7 +23,6 @@ const wording: Wording = {
   pull: 'the parameter pull=true',
   registryAuth: 'the header X-Registry-Config',
   logIn: (registry = 'its registry') => `use a valid login for ${registry}`,
-  leaveData: (mounts) => `the parameter leaveData=${mounts.join('%0A')}`,
 }
 
 const noFiles: UserFiles = {

@@ -6,6 +6,4 @@ export interface Wording {
   readonly registryAuth: string
   /** Returns the instruction to get a login. */
   readonly logIn: (registry?: string) => string
-  /** Returns the option that gives up the data of these mounts. */
-  readonly leaveData: (mounts: readonly string[]) => string
 }

@@ -71,6 +71,8 @@ test('a Compose model as the body of a deployment', async (t) => {
     }
     const withoutData = await refusal(deployer, shop, { services: { db: { image: 'db:1' } } })
     assert.deepEqual([withoutData.status, withoutData.code], [400, 'FailedPrecondition'])
+    assert.deepEqual(withoutData.details.remedies?.[0]?.values, ['shop_db:/data'])
+    assert.match(withoutData.message, /add `leaveData`/)
     assert.deepEqual(await specs(), before)
   })
 

@@ -19,7 +19,6 @@ import { toStack } from '../../../../src/compose/stack/stack.js'
 import { shippedFilesLabel, unpackFiles, type ShippedEntry } from '../../../../src/model/shipped-files.js'
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackImageLabel, stackLabel } from '../../../../src/model/stack.js'
-import { flagWording } from '../../../../src/cli/deploy/wording.js'
 import { projectOfText } from './stack-of.js'
 import { noteText } from '../../../../src/compose/service-note.js'
 
@@ -221,18 +220,13 @@ test('a redeployment keeps the volumes that running tasks use', async () => {
   const kept = withKeptVolumes(spec, ['/data'])
   const paths = ['/data']
   const keep = (found: ImageVolumes, more: Partial<FormerVolumes>) =>
-    keepVolumes(
+    keepVolumes(spec, new Map([[spec.Name, found]]), {
       spec,
-      new Map([[spec.Name, found]]),
-      {
-        spec,
-        anonymous: [],
-        leaveData: [],
-        isUnchanged: () => Promise.resolve(false),
-        ...more,
-      },
-      flagWording,
-    )
+      anonymous: [],
+      leaveData: [],
+      isUnchanged: () => Promise.resolve(false),
+      ...more,
+    })
   assert.deepEqual((await keep({ failure: 'no registry' }, { spec: kept })).spec, kept)
   assert.match(
     (await keep({ paths }, { spec: kept })).notes.map(noteText).join(),
@@ -553,17 +547,12 @@ test('the volumes of an image are scratch with several replicas, unless a label 
 async function volumeWarnings(more: ServiceSpec, before?: ServiceSpec): Promise<readonly string[]> {
   const Mounts = [{ Type: 'volume', Source: 'named', Target: '/named' }]
   const spec = { Name: 'db', TaskTemplate: { ContainerSpec: { Image: 'a', Mounts } } }
-  const { warnings } = await keepVolumes(
-    { ...spec, ...more },
-    new Map([[spec.Name, { paths: ['/a/'] }]]),
-    {
-      spec: before && withKeptVolumes({ ...spec, ...before }, ['/a']),
-      anonymous: [],
-      leaveData: [],
-      isUnchanged: () => Promise.resolve(false),
-    },
-    flagWording,
-  )
+  const { warnings } = await keepVolumes({ ...spec, ...more }, new Map([[spec.Name, { paths: ['/a/'] }]]), {
+    spec: before && withKeptVolumes({ ...spec, ...before }, ['/a']),
+    anonymous: [],
+    leaveData: [],
+    isUnchanged: () => Promise.resolve(false),
+  })
   return warnings
 }
 
