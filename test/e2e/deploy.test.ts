@@ -131,8 +131,8 @@ test('skep deploy on the simulated engine', async (t) => {
       assert.equal((await deployOnly('old', {})).code, 0)
       await deployOnly('new', { command: 'false', restart: 'no' }, '--detach')
       await eventually('the verdict', async () =>
-        (await skepd.request('GET', '/skep/v1/deployments/named.2')).text.includes(
-          '"state":"failed","cause":{"kind":"ended"',
+        /"state":"failed".*"cause":{"kind":"ended"/.test(
+          (await skepd.request('GET', '/skep/v1/deployments/named.2')).text,
         ),
       )
       const status = await skep({ skepd }, ['status', 'named'])
