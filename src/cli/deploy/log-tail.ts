@@ -4,6 +4,7 @@ import type { TaskResponse } from '../../routes/schema/types.js'
 import { readOutput } from '../../client/multiplexed.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { readTimeoutMs } from '../../deploy/tasks.js'
+import { open } from '../../routes/call.js'
 
 type Api = Pick<DaemonClient, 'json' | 'open'>
 
@@ -45,7 +46,9 @@ async function readTail(
 ): Promise<readonly string[]> {
   const [last] = endedTasks(among)
   if (last === undefined) return []
-  const response = await api.open('GET', `/tasks/${last.ID}/logs?stdout=1&stderr=1&tail=${tail}`, {
+  const response = await open(api, 'GET /tasks/{id}/logs', {
+    id: last.ID,
+    query: { stdout: true, stderr: true, tail: String(tail) },
     signal: AbortSignal.timeout(readTimeoutMs),
   })
   let text = ''

@@ -7,7 +7,7 @@ import { errorText } from '../../model/errors.js'
 import { escapedLine, foreignLineBreak } from '../../model/printable.js'
 import { argv, inline } from '../../model/shell.js'
 import { parseTime } from '../../model/time.js'
-import { call } from '../../routes/call.js'
+import { call, open } from '../../routes/call.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
 import { findService, findServices, stackHere } from '../names/index.js'
 import { UnknownName } from '../names/meanings.js'
@@ -71,7 +71,7 @@ name, prints those of this folder's Compose project. A name such as web.1 means 
         console.log(lines.map((line) => (format === 'json' ? JSON.stringify(line) : textOf(line))).join('\n'))
       if (!isStdoutOpen()) stop.abort()
     }
-    const query = `follow=${follow}&tail=${tail}&since=${since}`
+    const query = { follow, tail: String(tail), since: String(since) }
     const print = async (service: string) => {
       const own = sources.filter((source) => source.service === service)
       try {
@@ -115,12 +115,14 @@ async function chooseSources(api: DaemonClient, names: readonly string[]): Promi
 async function* readService(
   api: DaemonClient,
   service: string,
-  query: string,
+  range: { readonly follow: boolean; readonly tail: string; readonly since: string },
   signal: AbortSignal,
 ): AsyncGenerator<ReplicaLine> {
-  const path = `/services/${service}/logs?stdout=1&stderr=1&timestamps=1&details=1&${query}`
+  const query = { stdout: true, stderr: true, timestamps: true, details: true, ...range }
   const replicas = new Map<string, string>()
-  for await (const line of readLogLines(await api.open('GET', path, { signal }))) {
+  for await (const line of readLogLines(
+    await open(api, 'GET /services/{id}/logs', { id: service, query, signal }),
+  )) {
     const replica = replicas.get(line.taskId) ?? `${service}.${await slotOf(api, line.taskId)}`
     replicas.set(line.taskId, replica)
     yield { ...line, replica }

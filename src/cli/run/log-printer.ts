@@ -6,6 +6,7 @@ import { readOutput } from '../../client/multiplexed.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { escapedLine } from '../../model/printable.js'
 import { unescaped } from '../output.js'
+import { open } from '../../routes/call.js'
 
 const reopenDelayMs = 1000
 
@@ -56,8 +57,12 @@ export class LogPrinter {
   }
 
   async #print(followUntil?: AbortSignal): Promise<void> {
-    const path = `/tasks/${this.#taskId}/logs?stdout=1&stderr=1&noticeStream=1&follow=${followUntil !== undefined}`
-    const response = await this.#api.open('GET', path, { signal: followUntil })
+    const query = { stdout: true, stderr: true, noticeStream: true, follow: followUntil !== undefined }
+    const response = await open(this.#api, 'GET /tasks/{id}/logs', {
+      id: this.#taskId,
+      query,
+      signal: followUntil,
+    })
     const received = new Map<number, number>()
     for await (const frames of readOutput(response)) {
       for (const { stream, data } of frames) {

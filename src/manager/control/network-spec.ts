@@ -69,7 +69,7 @@ export function validateNetworkSpec(spec: NetworkSpec, isPlugin: boolean): void 
 function validateConfigReference({ Driver, ConfigOnly, ConfigFrom, IPAM, Options }: NetworkSpec): void {
   if (ConfigOnly === true) {
     throw badSpec(
-      'a configuration-only network belongs to one host: create it on each node, without --scope swarm and without the overlay driver',
+      'a configuration-only network belongs to one host: create it on each node, without the scope swarm and without the overlay driver',
     )
   }
   if ((ConfigFrom?.Network ?? '') === '') return
@@ -87,7 +87,7 @@ function validateConfigReference({ Driver, ConfigOnly, ConfigFrom, IPAM, Options
 
 function validateOverlay({ EnableIPv4, IPAM, Options }: NetworkSpec): void {
   if (EnableIPv4 === false) {
-    throw badSpec('overlay networks always have IPv4: leave out --ipv4=false, and add --ipv6 to have both')
+    throw badSpec('overlay networks always have IPv4: keep it enabled, and enable IPv6 to have both')
   }
   for (const { Subnet = '' } of IPAM?.Config ?? []) {
     const subnet = parseIpSubnet(Subnet)

@@ -69,8 +69,8 @@ function parse(name: string, { value }: LabelDefinition, text: string, scope?: L
 const owners = { swarm: 'the swarm', service: 'services', container: 'containers' } as const
 const places = {
   swarm: "set it with 'skep label'",
-  service: 'move it to deploy.labels in a Compose file, or set it with --label',
-  container: 'move it to labels in a Compose file, or set it with --container-label',
+  service: 'move it to deploy.labels in a Compose file, or make it a label of the service',
+  container: 'move it to labels in a Compose file, or make it a container label',
 } as const
 
 function refusalOf(name: string, scope: LabelScope, rightScope: LabelScope | undefined): string {

@@ -6,7 +6,7 @@ import { nodeOperations } from '../../../src/routes/schema/nodes.js'
 import { serve } from '../../../src/routes/serve.js'
 import { call, type Api } from '../../../src/routes/call.js'
 
-export function mistakesOfHandlers(app: FastifyInstance): void {
+void function mistakesOfHandlers(app: FastifyInstance): void {
   serve(app, accessOperations.grant, ({ params, body }, reply) => {
     // @ts-expect-error -- a parameter of the path
     void params.name
@@ -34,7 +34,7 @@ export function mistakesOfHandlers(app: FastifyInstance): void {
   serve(app, accessOperations.whoami, async () => ({ nam: '' }))
 }
 
-export async function mistakesOfClients(api: Api): Promise<void> {
+void async function mistakesOfClients(api: Api): Promise<void> {
   // @ts-expect-error -- the route
   await call(api, 'GET /skep/v1/user')
   // @ts-expect-error -- a parameter of the query

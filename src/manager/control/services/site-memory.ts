@@ -1,6 +1,5 @@
 // Each proxy loads the routes of all stacks, and a short label can expand to megabytes there.
 import { groupBy } from '../../../env/group-by.js'
-import { badRequest } from '../../../model/errors.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Service } from '../../../model/objects.js'
 import { isGlobal } from '../../../model/service-mode.js'
@@ -19,6 +18,8 @@ import type { View } from '../../../store/store.js'
 import { certificateInSecret } from '../../policy/certificate-secret.js'
 import { nodeAddresses, trustedSubnets, withoutNodes } from '../../policy/site-clients.js'
 import { allowListOf, siteUsers } from '../../policy/site-guards.js'
+import { advising, otherStep } from '../../../model/remedies.js'
+import { argv } from '../../../model/shell.js'
 
 /** The fractions of a proxy's memory for routes. The rest is for requests. */
 const fractions = { stack: 1 / 4, swarm: 3 / 4 }
@@ -120,9 +121,9 @@ export function checkProxyMemory(
   const check = (whose: string, others: readonly Service[], fraction: number) => {
     const bytes = totalBytes([own, ...others.flatMap(largestOf)])
     if (bytes > fraction * memory)
-      throw badRequest(
-        `the sites ${whose} would take ${byteText(bytes)} of each proxy's memory, and may take ${byteText(fraction * memory)}: use fewer routes or replicas, or shorter protected paths. An administrator can make room with 'skep http on --memory SIZE'`,
-      )
+      throw advising(
+        'InvalidArgument',
+      )`the sites ${whose} would take ${byteText(bytes)} of each proxy's memory, and may take ${byteText(fraction * memory)}: use fewer routes or replicas, or shorter protected paths. To make room, an administrator can ${otherStep('give the proxy more memory', argv('skep http on --memory SIZE'))}`
   }
   const stack = stackOf(site)
   const others = view.services.unsorted().filter(({ id }) => id !== site.id)

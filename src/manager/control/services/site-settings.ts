@@ -144,6 +144,6 @@ function checkCanary(spec: ServiceSpec): void {
   if (spec.Mode?.Replicated?.Replicas === 1 && updateRules({ spec }).order === 'stop-first')
     throw refusal(
       label,
-      'needs an old task beside the new one: run two replicas, or set update_config.order (--update-order) to start-first',
+      'needs an old task beside the new one: run two replicas, or set the update order (update_config.order) to start-first',
     )
 }

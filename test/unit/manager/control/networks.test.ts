@@ -51,7 +51,7 @@ const refused: readonly { spec: NetworkSpec; code?: ErrorCode; text: string; rpc
   },
   {
     spec: { Name: 'x', EnableIPv4: false, EnableIPv6: true },
-    text: 'overlay networks always have IPv4: leave out --ipv4=false, and add --ipv6 to have both',
+    text: 'overlay networks always have IPv4: keep it enabled, and enable IPv6 to have both',
   },
   {
     spec: { Name: 'x', Options: { [vxlanIdsOption]: '7000,16777210' } },
@@ -63,7 +63,7 @@ const refused: readonly { spec: NetworkSpec; code?: ErrorCode; text: string; rpc
   },
   {
     spec: { Name: 'x', ConfigOnly: true },
-    text: 'a configuration-only network belongs to one host: create it on each node, without --scope swarm and without the overlay driver',
+    text: 'a configuration-only network belongs to one host: create it on each node, without the scope swarm and without the overlay driver',
   },
   {
     spec: { Name: 'x', ConfigFrom: { Network: 'y' } },
