@@ -32,6 +32,12 @@ function install(): string {
   return join(folder, 'bin/python')
 }
 
+/** Runs the command of Schemathesis, which sends random bytes for an archive. */
+const program = `
+from schemathesis import cli, serializer
+serializer.alias("application/x-tar", "application/octet-stream")
+cli.schemathesis()`
+
 /** With these parameters, each stream and each wait ends. */
 const ending = { 'query.follow': 'false', 'query.until': '1', 'query.timeoutSeconds': '0' }
 
@@ -73,16 +79,20 @@ for (const { name, selects, id } of rounds) {
     writeFileSync(join(skepd.dir, 'schemathesis.toml'), ['[parameters]', ...parameters].join('\n'))
     const ids = operations.filter(selects).map((one) => one.id)
     const args = [
-      ...[
-        '-c',
-        'from schemathesis.cli import schemathesis; schemathesis()',
-        'run',
-        `http://${address}/openapi.json`,
-      ],
+      '-c',
+      program,
+      'run',
+      `http://${address}/openapi.json`,
       ...ids.map((one) => `--include-operation-id=${one}`),
       '--checks=status_code_conformance,content_type_conformance,response_schema_conformance',
-      ...['--phases=examples,fuzzing', '--mode=all', '--max-examples=20', `--seed=${firstSeed}`],
-      ...['--no-shrink', '--suppress-health-check=all', '--request-timeout=60', '--no-color'],
+      '--phases=examples,fuzzing',
+      '--mode=all',
+      '--max-examples=20',
+      `--seed=${firstSeed}`,
+      '--no-shrink',
+      '--suppress-health-check=all',
+      '--request-timeout=60',
+      '--no-color',
     ]
     const { stdout } = await promisify(execFile)(install(), args, { cwd: skepd.dir }).catch(
       (error: { stdout: string; stderr: string }) => assert.fail(error.stdout + error.stderr),

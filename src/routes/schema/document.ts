@@ -91,7 +91,7 @@ function commonErrors({ route, role, body }: Operation): readonly number[] {
   const [method, path] = splitRoute(route)
   const isChecked = isOwnPath(path) || role !== 'admin'
   const readsBody = body !== undefined || (isChecked && method !== 'GET' && method !== 'HEAD')
-  return [401, 403, 500, ...(isChecked ? [400, 503] : []), ...(readsBody ? [413] : [])]
+  return [401, 403, 500, ...(isChecked ? [400, 503] : []), ...(readsBody ? [400, 413] : [])]
 }
 
 function responseOf(given: ResponseSpec): unknown {

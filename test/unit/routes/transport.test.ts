@@ -87,7 +87,8 @@ describe('what all routes have in common', () => {
     ] as const) {
       const response = await app.inject({ method, url })
       assert.equal(response.statusCode, 404, url)
-      if (method !== 'HEAD') assert.equal(response.body, '{"message":"page not found"}\n', url)
+      const facts = url.startsWith('/skep/') ? ',"code":"NotFound","details":{}' : ''
+      if (method !== 'HEAD') assert.equal(response.body, `{"message":"page not found"${facts}}\n`, url)
       assert.equal(response.headers['content-type'], 'application/json')
       assert.equal(response.headers['api-version'], undefined)
     }
