@@ -6,6 +6,7 @@ import { SwarmError } from '../model/errors.js'
 import type { RequestKey } from '../model/request-key.js'
 import type { CallerManager } from './access/request-access.js'
 import { waitArguments } from './schema/deployments.js'
+import type { AuditRecord } from '../model/objects.js'
 
 export type KeyedRequest = Pick<FastifyRequest, 'access' | 'headers' | 'method' | 'url' | 'rawBody'> & {
   readonly query: object
@@ -13,18 +14,18 @@ export type KeyedRequest = Pick<FastifyRequest, 'access' | 'headers' | 'method' 
 
 /**
  * Calls `write`, unless a request with the same key has succeeded. It must pass `key` on to `Control`.
- * @returns its result or, for a repeat, what the first request has recorded.
+ * @returns its result or, for a repeat, the audit record of the first request.
  * @throws {SwarmError} InvalidArgument if the key was used for another request.
  */
 export async function writeOnce<T>(
   request: KeyedRequest,
   write: (manager: CallerManager, key: { readonly request?: RequestKey }) => Promise<T>,
-): Promise<{ readonly result?: T; readonly earlier?: { readonly deploymentId?: string } }> {
+): Promise<{ readonly result?: T; readonly earlier?: AuditRecord }> {
   const manager = await request.access.manager()
   const key = keyOf(request)
-  const earlier = manager.wholeView.audit.get(key?.id)?.request
+  const earlier = manager.wholeView.audit.get(key?.id)
   if (earlier === undefined) return { result: await write(manager, key ? { request: key } : {}) }
-  if (earlier.digest !== key?.digest)
+  if (earlier.request?.digest !== key?.digest)
     throw new SwarmError(
       'InvalidArgument',
       'this Idempotency-Key was used for another request: choose a new one',

@@ -6,7 +6,7 @@ import { activeMoveOf } from '../manager/data/moves.js'
 import { blocksSuccessor } from '../manager/orchestrator/slot.js'
 import { errorText, SwarmError } from '../model/errors.js'
 import { parseVolumeName } from '../model/local-volumes.js'
-import { stackLabel } from '../model/stack.js'
+import { stackLabel, stackOf } from '../model/stack.js'
 import { TaskState } from '../model/task-state.js'
 import type { View } from '../store/schema.js'
 import { volumeCalls } from '../wire/calls/volume-calls.js'
@@ -30,10 +30,19 @@ export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): 
       params: { id: stack },
       query: { dryRun, volumes: withVolumes, wait },
     } = request
-    const specs = specsOfStack((await access.manager()).view, stack)
+    const { view } = await access.manager()
+    const specs = specsOfStack(view, stack)
     const { result, earlier } = await writeOnce(request, ({ control }, key) =>
       control.removeStack({ name: stack, dryRun, withVolumes, ...key }),
     )
+    if (earlier !== undefined && withVolumes) {
+      // A repeat passes no check of `Control`, and must spare the data of a later stack with this name.
+      access.restriction?.mustDeploy(stack)
+      if (
+        view.removedServices.unsorted().some((one) => stackOf(one) === stack && one.version > earlier.version)
+      )
+        throw deployedAgain(stack)
+    }
     const changes = (result?.changes ?? []).map(({ kind, name, action, note }) => ({
       kind,
       name,
@@ -107,9 +116,12 @@ async function deleteVolumes(access: RequestAccess, stack: string, volumes: read
 }
 
 function mustBeRemoved(view: View, name: string): void {
-  if (view.services.countBy('stack', name) === 0) return
+  if (view.services.countBy('stack', name) > 0) throw deployedAgain(name)
+}
+
+function deployedAgain(name: string): SwarmError {
   const text = `stack ${name} was removed, but has been deployed again since, so nothing more is deleted`
-  throw new SwarmError('Aborted', text, { details: { kind: 'stack', name } })
+  return new SwarmError('Aborted', text, { details: { kind: 'stack', name } })
 }
 
 function unfinished(name: string, reason: string): SwarmError {

@@ -171,13 +171,13 @@ async function deploy(context: RouteContext, request: DeployRequest, draftOf: Dr
       registryAuths: registryAuths(headers['x-registry-config']),
       ...(basis !== '' && { basis }),
       // Strip control characters, because other users see these texts in their terminals.
-      author: printable(isHostCaller(name) ? author : name).slice(0, longestAuthor),
+      author: printable((isHostCaller(name) && author) || name).slice(0, longestAuthor),
       message: printable(query.message ?? draft.message ?? '', ' ').slice(0, longestMessage),
     })
     return { ...stored, warnings: draft.warnings }
   })
   const { changes = [], warnings = [] } = result ?? {}
-  const deployment = await awaitDeployment(context, request, (result ?? earlier)?.deploymentId ?? '')
+  const deployment = await awaitDeployment(context, request, (result ?? earlier?.request)?.deploymentId ?? '')
   return { ...deployment, changes: changes.map(described), warnings: [...warnings, ...deployment.warnings] }
 }
 

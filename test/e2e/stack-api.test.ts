@@ -162,6 +162,7 @@ test('a deployer runs a stack through the API of three managers', { skip: needs(
     assert.equal((await via(3, 'down')('DELETE', `${shop}?volumes=true`)).status, 409)
 
     await remove('wait=true')
+    assert.equal((await via(3, 'down')('DELETE', `${shop}?volumes=true`)).status, 409)
     await cluster.node(1).skepd.terminate()
     await assert.rejects(remove('volumes=true'), /503.*volume shop_data is still on node-1/)
     await cluster.node(1).skepd.restart()

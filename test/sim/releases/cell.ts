@@ -9,9 +9,12 @@ import { Shop } from './shop.js'
 import { orders } from './stack.js'
 
 /** Declares a test for each chosen cell. @param isChosen gets the indexes of the state, the event and the order. */
-export function testCells(isChosen: (row: number, column: number, layer: number) => boolean): void {
+export function testCells(
+  isChosen: (row: number, column: number, layer: number) => boolean,
+  columns = events,
+): void {
   for (const [row, [stateName, state]] of Object.entries(states).entries())
-    for (const [column, [eventName, event]] of Object.entries(events).entries())
+    for (const [column, [eventName, event]] of Object.entries(columns).entries())
       for (const order of orders.filter((_, layer) => isChosen(row, column, layer)))
         test(`${stateName}, then ${eventName} (${order})`, async () => {
           // One seed gives one history, so each advised command can start from the same state.

@@ -157,3 +157,18 @@ export const events: Readonly<Record<string, (shop: Shop, state: State) => unkno
     await shop.until('the failover', () => shop.home !== home)
   },
 }
+
+/** The events that a user asks for to get new containers, and that must change no release. */
+export const actions: typeof events = {
+  async 'a stop, a backup and a start'(shop) {
+    const { cluster } = shop
+    await shop.manager.control.operateStack({ name: 'shop', action: 'stop' })
+    const isIdle = () =>
+      cluster.machines.every(({ engine }) => engine.containers().every(({ state }) => state !== 'running'))
+    await shop.lastingly('no container and no problem', () => isIdle() && cluster.problems().length === 0)
+    assert.ok(await shop.backUp(), shop.backupJob?.failure?.error)
+    assert.ok(isIdle())
+    await shop.manager.control.operateStack({ name: 'shop', action: 'start' })
+  },
+  'a restart': (shop) => shop.manager.control.operateStack({ name: 'shop', action: 'restart' }),
+}

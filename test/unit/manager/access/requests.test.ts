@@ -43,10 +43,13 @@ test('a deployer has these writes, and no others', async () => {
     'createSecret',
     'createService',
     'deployStack',
+    'operateService',
+    'operateStack',
     'removeConfig',
     'removeNetwork',
     'removeSecret',
     'removeService',
+    'removeStack',
     'rollbackService',
     'runJob',
     'updateConfig',
@@ -110,13 +113,20 @@ test("a name means one of the stack's objects, and a foreign one does not exist"
     assert.equal((confine(write, { id: `shop_${name}`, spec: plain }) as { id: string }).id, id, write)
     assert.throws(() => confine(write, { id: `zebra_${name}`, spec: plain }), { code: 'NotFound' }, write)
   }
-  for (const write of ['updateService', 'rollbackService', 'runJob', 'removeService'] as const) {
+  for (const write of [
+    'updateService',
+    'rollbackService',
+    'runJob',
+    'operateService',
+    'removeService',
+  ] as const) {
     check(write, 'web', web.id)
     assert.throws(() => confine(write, { id: 'shop_root', spec: plain }), bindRefused, write)
   }
   for (const write of ['updateSecret', 'removeSecret', 'updateConfig', 'removeConfig'] as const)
     check(write, 'key')
   check('removeNetwork', 'net')
+  assert.throws(() => confine('operateStack', { name: 'shop', action: 'restart' }), bindRefused)
 })
 
 test('a deployment, a rollback and an upload name no other stack', async () => {
