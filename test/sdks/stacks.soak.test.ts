@@ -7,17 +7,21 @@ import { Hosts } from '../lib/hosts.js'
 import { Laptop, managersOn } from '../lib/laptop.js'
 import { needs } from '../lib/needs.js'
 import { clients, withClient } from './clients.js'
+import { Registry } from '../lib/registry.js'
+
+const registryHost = '10.201.0.254:5000'
+const image = `${registryHost}/postgres`
 
 /** An application whose page shows its release, and the rows of its database. */
 function model(release: string, migration: string): string {
   const client = {
-    image: 'postgres',
+    image,
     environment: { PGHOST: 'db', PGUSER: 'postgres', PGPASSWORD: 'secret' },
   }
   const page = `psql -Atc "select '${release}', string_agg(name, ',') from items" >/tmp/index.html`
   const services = {
     db: {
-      image: 'postgres',
+      image,
       environment: { POSTGRES_PASSWORD: 'secret' },
       volumes: ['data:/var/lib/postgresql/data'],
       healthcheck: { test: 'pg_isready -h 127.0.0.1', interval: '2s', start_period: '5m' },
@@ -39,15 +43,24 @@ function model(release: string, migration: string): string {
   return JSON.stringify({ services, volumes: { data: {} } })
 }
 
-const skip = needs('cli', 'engine', 'nftables', 'apt', 'packages', 'python')
+const skip = needs('cli', 'engine', 'nftables', 'apt', 'registry', 'packages', 'python')
 
 test('a deployer runs an application with PostgreSQL through the API alone', { skip }, async (t) => {
-  const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
+  const options = { engine: 'docker', args: ['--insecure-registry', registryHost] } as const
+  const hosts = await Hosts.create([options, options])
   await hosts.startEngines()
-  for (const { socketPath } of hosts.all) await importAppImage(socketPath, 'postgres')
-  const cluster = await managersOn(hosts)
+  // A deployer's tasks do not use the images in a node's cache.
+  const registry = await Registry.start({ inNetwork: hosts.outside.wrap }, undefined, registryHost)
+  const push = async () => {
+    const { socketPath, docker } = hosts.host(1)
+    await importAppImage(socketPath, 'postgres')
+    await docker.ok(`tag postgres ${image}`)
+    await docker.ok(`push ${image}`)
+  }
+  const [cluster] = await Promise.all([managersOn(hosts), push()])
   t.after(async () => {
     await cluster.stop()
+    await registry.stop()
     await hosts.stop()
   })
   const laptop = new Laptop(hosts.outside)
@@ -83,7 +96,7 @@ test('a deployer runs an application with PostgreSQL through the API alone', { s
     }
   }
 
-  await t.test('curl, also through a stop, a start and a restart', () =>
+  const curl = t.test('curl, also through a stop, a start and a restart', () =>
     session('curl', `sh ${resolve('examples/sdk/curl/stack.sh')}`, async () => {
       const post = 'curl -sS --cacert ci/ca.pem --cert ci/cert.pem --key ci/key.pem -X POST'
       for (const action of ['stop', 'start', 'restart']) {
@@ -96,9 +109,12 @@ test('a deployer runs an application with PostgreSQL through the API alone', { s
     python: (folder) => `${folder}/.venv/bin/python ${folder}/stack.py`,
     typescript: (folder) => `${process.execPath} ${folder}/stack.js`,
   }
-  for (const client of clients) {
-    const program = programs[client.name]
-    if (program)
-      await t.test(client.name, () => withClient(client, (folder) => session(client.name, program(folder))))
-  }
+  // The clients are generated meanwhile. Their tests still run one at a time.
+  const generated = clients.flatMap((client) => {
+    const { name } = client
+    const program = programs[name]
+    return program ? withClient(client, (folder) => t.test(name, () => session(name, program(folder)))) : []
+  })
+  for (const result of await Promise.allSettled([curl, ...generated]))
+    if (result.status === 'rejected') throw result.reason
 })

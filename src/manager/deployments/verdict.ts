@@ -11,6 +11,13 @@ import { hasUndoneItself, judgeService, type ReleaseVerdict } from './service-ve
 export function judgeDeployment(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict {
   const { services: listed, startedAtMs } = deployment.attempt
   const services = new Map(deployedServices(view, deployment).map((one) => [one.spec.Name, one]))
+  // A stop during an automatic rollback must not hide that the release has failed.
+  const undone = [...services.values()].find((one) => one.isStopped && hasUndoneItself(view, one))?.spec.Name
+  if (undone !== undefined)
+    return {
+      state: 'failed',
+      cause: { kind: 'rolled-back', serviceName: undone, text: 'its update failed and was rolled back' },
+    }
   const verdict = worstOf(
     listed.map(({ name: serviceName }): ReleaseVerdict => {
       const service = services.get(serviceName)
