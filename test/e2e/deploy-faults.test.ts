@@ -23,7 +23,7 @@ test('skep deploy outlasts lost answers and a read that hangs, and names its com
 
   /** In this order, each spoils the answer to one request. */
   const faults: (readonly [RegExp, 'drop' | 'fail' | 'hang'])[] = [
-    [/\/nodes/, 'drop'],
+    [/\/service-data/, 'drop'],
     [/\/plan/, 'fail'],
     [/\/tasks/, 'drop'],
     [/basis=/, 'drop'],
