@@ -63,6 +63,8 @@ test('a deployer runs an application with PostgreSQL through the API alone', { s
     await registry.stop()
     await hosts.stop()
   })
+  // Two managers lose their leader whenever the generators keep the machine busy.
+  await cluster.node(1).docker.ok('node demote node-2')
   const laptop = new Laptop(hosts.outside)
   await laptop.ok(`skep label skep.access.listen=:2376 && skep user add ci --role deploy --stack shop -o ci &&
     skep grant shop port=8080`)
