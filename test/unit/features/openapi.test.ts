@@ -193,6 +193,8 @@ describe('the OpenAPI document', async () => {
     )
     assert.deepEqual(free, [
       'ChangedObject.object',
+      // The Compose Specification describes these.
+      ...['services', 'networks', 'volumes', 'configs', 'secrets'].map((name) => `ComposeModel.${name}`),
       'Runtime.options',
       'SpecChange.before',
       'SpecChange.after',
