@@ -1,5 +1,6 @@
 import type { Service, Task } from '../../../model/objects.js'
 import { isLive, isServing } from '../../../model/task-predicates.js'
+import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { statusTimeMs } from '../spec.js'
 
@@ -15,7 +16,7 @@ export function lacksDependency(view: View, service: Service, nowMs: number): bo
   const works = (task: Task) =>
     isServing(task) &&
     view.nodes.get(task.nodeId)?.status.state === 'ready' &&
-    (task.restart === undefined || nowMs - statusTimeMs(task) >= warmUpMs)
+    (nowMs - statusTimeMs(task) >= warmUpMs || !hasRestarted(view, task))
   const names = new Set(service.dependsOn?.map(({ dependsOn }) => dependsOn))
   for (const name of names) {
     const [other] = view.services.by('name', name.toLowerCase())
@@ -25,4 +26,10 @@ export function lacksDependency(view: View, service: Service, nowMs: number): bo
     for (const { dependsOn } of other.dependsOn ?? []) names.add(dependsOn)
   }
   return false
+}
+
+/** The replacement of a task on a node that was down, as in a slow reboot, has no restart count. */
+function hasRestarted(view: View, task: Task): boolean {
+  const isPredecessor = (other: Task) => !isLive(other) && other.specVersion === task.specVersion
+  return task.restart !== undefined || view.tasks.by('slot', slotKey(task)).some(isPredecessor)
 }

@@ -132,7 +132,7 @@ async function withDatabase(between: readonly string[] = []) {
   })
   await Promise.all([linked, h.run(1000)])
   h.behaviours.set('app:1', { endsAfterMs: 500 })
-  return { h, id, fail, failDatabase: () => h.report(h.running(db)[0]?.id ?? '', Failed) }
+  return { h, id, db, fail, failDatabase: () => h.report(h.running(db)[0]?.id ?? '', Failed) }
 }
 
 for (const [what, behaviour, between] of [
@@ -152,6 +152,19 @@ for (const [what, behaviour, between] of [
     await h.stop()
   })
 }
+
+test('a service keeps its attempts while its database recovers from the loss of its node', async () => {
+  const { h, id, db, fail } = await withDatabase()
+  const node = h.running(db)[0]?.nodeId ?? ''
+  await fail()
+  h.silent.add(node)
+  await h.setNodeState(node, 'down')
+  await h.run(50_000)
+  h.behaviours.delete('app:1')
+  await h.run(15_000)
+  assert.equal(h.running(id).length, 1)
+  await h.stop()
+})
 
 test('a service that fails beside a working database uses up its attempts', async () => {
   for (const hasRestarted of [false, true]) {
