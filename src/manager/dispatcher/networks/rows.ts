@@ -126,7 +126,8 @@ export function endpointRow(
 
 /** Whether the task is prepared to replace one that has served, and shows no sign of trouble. */
 function takesOverSoon({ mustListen, restart, status: { state, err, portFault } }: Task): boolean {
-  const isTroubled = Boolean(err) || portFault !== undefined || (restart?.quickFailures ?? 0) > 0
+  // A server without any open port may only be slow to start.
+  const isTroubled = Boolean(err) || portFault?.listensElsewhere === true || (restart?.quickFailures ?? 0) > 0
   return mustListen !== undefined && state >= TaskState.Ready && !isTroubled
 }
 

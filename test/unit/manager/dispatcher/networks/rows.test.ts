@@ -170,10 +170,18 @@ test('visitors wait only for a prepared successor that shows no sign of trouble'
     endpointRow(runs('t', 'n1', ['net'], { status, ...fields }), inProxyNetwork, undefined)?.isAwaited
   assert.equal(isAwaited({ mustListen: {} }), true)
   assert.equal(isAwaited({}), undefined)
+  const slow = { ...status, state: TaskState.Running, portFault: { text: 'closed' } }
+  assert.equal(isAwaited({ mustListen: {}, status: slow }), true)
   for (const fields of [
     { status: { ...status, state: TaskState.Preparing } },
     { status: { ...status, state: TaskState.Running } },
-    { status: { ...status, state: TaskState.Running, portFault: { text: 'closed' } } },
+    {
+      status: {
+        ...status,
+        state: TaskState.Running,
+        portFault: { text: 'on 81', listensElsewhere: true as const },
+      },
+    },
     { status: { ...status, err: 'its data is missing' } },
     { restart: { attempts: 1, quickFailures: 1 } },
     { desiredState: TaskState.Shutdown },
