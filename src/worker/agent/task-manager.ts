@@ -108,6 +108,10 @@ export class TaskManager {
     return this.#status
   }
 
+  get isPaused(): boolean {
+    return this.#status.err === pausedText
+  }
+
   /** The memory that a task of `skep deploy` used before it was stopped. Its successor will probably need as much. */
   get lastMemoryBytes(): number | undefined {
     return this.#lastMemoryBytes

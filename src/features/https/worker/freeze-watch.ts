@@ -65,7 +65,8 @@ export class FreezeWatch {
     for (let before = await proxy.measure(); isWaiting();) {
       await sleep(this.#env, stillMs)
       const now = await proxy.measure()
-      if (isWaiting() && now?.cpuSeconds === before?.cpuSeconds) return proxy.reportFrozen(true)
+      const isStill = now === undefined ? proxy.isPaused : now.cpuSeconds === before?.cpuSeconds
+      if (isWaiting() && isStill) return proxy.reportFrozen(true)
       before = now
     }
   }

@@ -134,6 +134,18 @@ test('a route waits for a successor only if no task serves, and never without it
   assert.deepEqual(routeWith({ ...successor, guards: ['auth'] }), [null, false])
 })
 
+test('a proxy that does not answer and cannot be measured is frozen only if it is paused', async (t) => {
+  const { env, manager, link, proxies } = node()
+  t.mock.method(link, 'ask', () => sleep(env, 10_000).then(() => ({ status: 418 })))
+  proxies.setSites(sites)
+  proxies.setTables(tablesOf(task(1)), () => undefined)
+  await runFor(env, 5000)
+  assert.equal(manager.status.frozen, undefined)
+  t.mock.getter(manager, 'isPaused', () => true)
+  await runFor(env, 1000)
+  assert.equal(manager.status.frozen, true)
+})
+
 test('tables count as applied only when the proxy has loaded them', async () => {
   const { env, proxies, loads } = node()
   const applied: string[] = []
