@@ -6,12 +6,11 @@ import { TaskState } from '../../model/task-state.js'
 import { isRollback } from '../../model/update-state.js'
 import type { View } from '../../store/schema.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
-import { isSettled, serviceState, slotsOf } from '../orchestrator/status/service-state.js'
+import { hasYetToEnd, isSettled, serviceState, slotsOf } from '../orchestrator/status/service-state.js'
 import { slotFacts } from '../orchestrator/status/slot-state.js'
 import { slotStability, stabilityOf } from '../orchestrator/status/stability.js'
 import { mustComplete } from '../policy/completion.js'
 import { lastUndoneRevision } from '../policy/revisions.js'
-import { hasYetToEnd } from '../orchestrator/stop.js'
 
 /** `isTimed` is true if the verdict may change merely because time passes. */
 export type ReleaseVerdict =

@@ -5,16 +5,9 @@ import { TaskState } from '../../model/task-state.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { Tx, View } from '../../store/store.js'
 import { mayFallBack } from '../policy/admission.js'
-import { blocksSuccessor } from './slot.js'
 import type { PlanStep } from './steps.js'
 import { relatedServices } from './dependencies/related.js'
-
-/** Whether a task of the service runs, or is about to. Nobody can report the end of one on a lost node. */
-export function hasYetToEnd(view: View, { id }: Pick<Service, 'id'>): boolean {
-  return view.tasks
-    .by('service', id)
-    .some((task) => isActiveTask(task) || blocksSuccessor(task, (node) => view.nodes.get(node)))
-}
+import { hasYetToEnd } from './status/service-state.js'
 
 /** Whether a service must run on, because one that depends on it is still shutting down. */
 export function awaitsDependents(view: View, service: Service): boolean {

@@ -18,7 +18,7 @@ import { imageWaitText } from '../../policy/local-images.js'
 import { lastUndoneRevision } from '../../policy/revisions.js'
 import type { View } from '../../../store/store.js'
 import { belongsOn, meetsConstraints } from '../node.js'
-import { groupByNode, groupBySlot } from '../slot.js'
+import { blocksSuccessor, groupByNode, groupBySlot } from '../slot.js'
 import { replicasOf } from '../spec.js'
 import { slotFacts, slotState, waitingReason, type SlotFacts, type SlotState } from './slot-state.js'
 
@@ -231,4 +231,11 @@ function settled(view: View, service: Service, slots: readonly SlotState[]): Jud
     return { state: 'rolled-back', reason: stall === undefined ? text : `${text} ${stall}` }
   }
   return { state: slots.every(isDone) ? 'complete' : 'converged', reason: '' }
+}
+
+/** Whether a task of the service runs, or is about to. Nobody can report the end of one on a lost node. */
+export function hasYetToEnd(view: View, { id }: Pick<Service, 'id'>): boolean {
+  return view.tasks
+    .by('service', id)
+    .some((task) => isActiveTask(task) || blocksSuccessor(task, (node) => view.nodes.get(node)))
 }
