@@ -41,8 +41,9 @@ export function fateOf(
   if (driver === 'bind') return leave('it is a path of the host')
   if (absence === 'node removed') return leave('its node has left the swarm')
   const mounts = specs.flatMap((spec) => mountsOf(spec, name))
-  const isDeclared = mounts.some(({ VolumeOptions }) => VolumeOptions?.Labels?.[stackLabel] === stack)
-  if (!isDeclared && (mounts.length > 0 || stackName !== stack)) return leave('it is external')
+  // One mount is enough, because a removed service may have declared a volume that is external by now.
+  const isExternal = mounts.some(({ VolumeOptions }) => VolumeOptions?.Labels?.[stackLabel] !== stack)
+  if (isExternal || (mounts.length === 0 && stackName !== stack)) return leave('it is external')
   if (isConfined && !isNamedAfter(stack, name)) return leave('only an administrator can delete it')
   const isShared = view.services
     .unsorted()
