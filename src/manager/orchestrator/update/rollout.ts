@@ -127,6 +127,8 @@ export class Rollout {
   #found = nothingFound()
   /** Caps the number of slots in progress, in addition to the service's update parallelism. */
   #mostActive = Infinity
+  /** Keys of the slots that a user's restart has yet to replace. */
+  readonly #restarting = new Set<string>()
 
   constructor(service: Service) {
     this.#spec = service.spec
@@ -153,6 +155,8 @@ export class Rollout {
   /** Scans a batch of slots for those that need an update or a move (see `needOf`). */
   scan(view: ScanView, slots: readonly RolloutSlot[]): void {
     const { service } = view
+    for (const { place, tasks } of slots)
+      if (tasks.some(awaitsRestart)) this.#restarting.add(placeKey(service.id, place))
     for (const slot of slots) {
       const key = placeKey(service.id, slot.place)
       // A slot may have got the release before its update began, which must still monitor it.
@@ -372,7 +376,9 @@ export class Rollout {
     const { place, tasks } = slot
     const { service, nowMs } = view
     if (isUpdating(service)) this.#recallFailure(key, slot, view)
-    const progress = progressOf(slot, view, this.#failedAtMs.get(key))
+    if (!tasks.some(awaitsRestart)) this.#restarting.delete(key)
+    const isPaced = isUpdating(service) || this.#restarting.size > 0
+    const progress = progressOf(slot, view, this.#failedAtMs.get(key), isPaced)
     const own = progress.kind === 'dirty' ? turnOf(slot, view) : undefined
     for (const [turn, queue] of this.#queues) {
       if (turn === own) queue.set(key, place)
@@ -412,6 +418,8 @@ export class Rollout {
     return { state: 'updating', startedAtMs: wallMs, message: 'update in progress', rollout }
   }
 }
+
+const awaitsRestart = (task: Task) => task.mustRestart === true && isLive(task)
 
 function completed(service: Service, wallMs: number): UpdateStatus {
   const { startedAtMs, stall, verdict } = service.updateStatus ?? {}

@@ -27,7 +27,6 @@ import {
 import { statusTimeMs, updateRules } from '../spec.js'
 import type { NewTaskOptions, Place } from '../task.js'
 import { isSite } from '../../../model/sites.js'
-import { isUpdating } from '../../../model/update-state.js'
 import { isBetweenRounds, isUnplaceable } from './budget.js'
 
 /** A slot and all its tasks. */
@@ -107,15 +106,19 @@ function listeningOf(task: Task): Task['mustListen'] {
   return port === undefined ? {} : { port }
 }
 
-/** Returns the progress of a slot's update or move. */
+/**
+ * Returns the progress of a slot's update or move.
+ * @param isPaced whether the next slot must wait until this one works, and then for the update delay.
+ */
 export function progressOf(
   { place, tasks }: RolloutSlot,
   context: SlotContext,
   failedAtMs: number | undefined,
+  isPaced: boolean,
 ): SlotProgress {
   const { service } = context
   // The update delay does not apply to node drains, because an operator is waiting for the drain to finish.
-  const { delayMs = 0, monitorMs = 0 } = isUpdating(service) ? updateRules(service) : {}
+  const { delayMs = 0, monitorMs = 0 } = isPaced ? updateRules(service) : {}
   if ('nodeId' in place) {
     const node = context.nodeOf(place.nodeId)
     if (node === undefined || !meetsConstraints(service, node)) return { kind: 'gone' }
@@ -142,7 +145,7 @@ export function progressOf(
   if (isUnplaceable(tasks) && !tasks.some((task) => blocksSuccessor(task, context.nodeOf)))
     return { kind: 'unplaceable' }
   // A drain does not wait for a slot that may never serve.
-  const isBroken = !isUpdating(service) && hasFailed
+  const isBroken = !isPaced && hasFailed
   return { kind: filling.length === 1 && (isBroken || isBetweenRounds(tasks)) ? 'done' : 'busy' }
 }
 

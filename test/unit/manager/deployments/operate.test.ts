@@ -84,6 +84,24 @@ test('services stop and start in the order of their dependencies, and a migratio
   }
 })
 
+test('a restart spares the other replicas while a new task fails, and keeps the update delay', async (t) => {
+  const stack = await openStack(t)
+  const { h } = stack
+  await stack.deploy([service('web:1', { ...three, UpdateConfig: { Parallelism: 1, Delay: 20e9 } })])
+  const old = runningIds(stack, 'web')
+  const spared = () => runningIds(stack, 'web').filter((id) => old.includes(id)).length
+  h.behaviours.set('web:1', { refuses: 'failed' })
+  await stack.operate('restart')
+  assert.deepEqual(await seen(stack, spared), ['3', '2'])
+  await h.changeLeader()
+  await h.run(10_000)
+  h.behaviours.delete('web:1')
+  await h.until('the recovery', () => stack.running().length === 3)
+  await h.run(15_000)
+  assert.deepEqual(await seen(stack, spared), ['2', '1', '0'])
+  assert.deepEqual([stack.running().length, stack.problems()], [3, []])
+})
+
 test('a restart takes along the dependents that ask for it, afterwards', async (t) => {
   const stack = await openStack(t, { 'db:1': { startMs: 3000 } })
   const names = ['db', 'web', 'other']
