@@ -15,6 +15,8 @@ export class EntryChanges {
   readonly #changes = new Map<string, { readonly entry: NetworkEntry; readonly isDeleted: boolean }>()
   /** Devices whose IPv4 routes the kernel may have dropped. It sends no notification for those. */
   readonly #flushed = new Set<string>()
+  /** Those that went down. The others have lost an IPv4 address, which drops routes only if it was their last. */
+  readonly #downed = new Set<string>()
 
   /** @param hostDevices Skep's devices, if this is the host's namespace, which also has other programs' entries. */
   constructor(hostDevices?: ReadonlySet<string>) {
@@ -32,7 +34,10 @@ export class EntryChanges {
       this.addLink({ ...before, isDeleted: true, isUp: false }, before)
     const { name, isDeleted, isUp, entries } = link
     if (!this.#isOurs(name)) return
-    if (before?.isUp === true && !isUp) this.#flush(name)
+    if (before?.isUp === true && !isUp) {
+      this.#downed.add(name)
+      this.#flush(name)
+    }
     for (const entry of entries) this.#set(entry, isDeleted)
   }
 
@@ -53,8 +58,13 @@ export class EntryChanges {
     for (const [id, { entry, isDeleted }] of this.#changes)
       if (!isSame(applied.get(id), isDeleted ? undefined : entry)) return id
     if (this.#flushed.size === 0) return undefined
+    const flushed = new Set(this.#flushed)
+    for (const [id, entry] of applied) {
+      const isKept = entry.kind === 'address' && !entry.address.includes(':') && !this.#changes.has(id)
+      if (isKept && !this.#downed.has(entry.device)) flushed.delete(entry.device)
+    }
     for (const [id, { kind, device }] of applied)
-      if (kind === 'route' && this.#flushed.has(device) && !this.#changes.has(id)) return id
+      if (kind === 'route' && flushed.has(device) && !this.#changes.has(id)) return id
     return undefined
   }
 
@@ -64,7 +74,7 @@ export class EntryChanges {
 
   #flush(device: string): void {
     this.#flushed.add(device)
-    for (const [id, { entry }] of this.#changes)
-      if (entry.kind === 'route' && entry.device === device) this.#changes.delete(id)
+    for (const [id, { entry, isDeleted }] of this.#changes)
+      if (entry.kind === 'route' && entry.device === device && !isDeleted) this.#changes.delete(id)
   }
 }
