@@ -1,3 +1,4 @@
+import { isNamedAfter } from '../../model/access.js'
 import {
   dataIdOf,
   isSameData,
@@ -134,14 +135,27 @@ export function rememberService(tx: Tx, service: Service): void {
   const data = stackOf(service) === undefined ? [] : dataOf(tx, service)
   const id = (service.spec.Name ?? '').toLowerCase()
   if (tx.removedServices.get(id) !== undefined) tx.remove('removedServices', id)
-  if (data.length === 0) return
+  if (data.length === 0 && !disownsVolume(service)) return
   const newestFirst = tx.removedServices.list().toSorted((a, b) => b.version - a.version)
   for (const [at, other] of newestFirst.entries()) {
-    if (at + 1 >= maxRemovedServices || remainingData(tx, other).length === 0)
+    if (at + 1 >= maxRemovedServices || (remainingData(tx, other).length === 0 && !disownsVolume(other)))
       tx.remove('removedServices', other.id)
   }
   const unrecordedTargets = data.flatMap(({ target, nodes }) => (nodes.length === 0 ? target : []))
   tx.create('removedServices', { id, spec: outlineOf(service.spec), unrecordedTargets })
+}
+
+/** Whether the service mounts an external volume that its stack's removal would otherwise take for the stack's own. */
+function disownsVolume({ spec }: Pick<Service, 'spec'>): boolean {
+  const stack = stackOf({ spec })
+  if (stack === undefined || isOneOff(spec)) return false
+  const withData = protectedMounts(spec).map(targetOf)
+  return (spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter((mount) => !withData.includes(targetOf(mount)))
+    .some(
+      ({ Source = '', VolumeOptions }) =>
+        isNamedAfter(stack, Source) && VolumeOptions?.Labels?.[stackLabel] !== stack,
+    )
 }
 
 function remainingData(view: View, { spec, unrecordedTargets }: RemovedService): readonly StoredData[] {

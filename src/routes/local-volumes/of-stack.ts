@@ -43,7 +43,9 @@ export function fateOf(
   const mounts = specs.flatMap((spec) => mountsOf(spec, name))
   // One mount is enough, because a removed service may have declared a volume that is external by now.
   const isExternal = mounts.some(({ VolumeOptions }) => VolumeOptions?.Labels?.[stackLabel] !== stack)
-  if (isExternal || (mounts.length === 0 && stackName !== stack)) return leave('it is external')
+  if (isExternal) return leave('it is external')
+  if (mounts.length === 0 && (stackName !== stack || !isNamedAfter(stack, name)))
+    return leave('the stack no longer declares it')
   if (isConfined && !isNamedAfter(stack, name)) return leave('only an administrator can delete it')
   const isShared = view.services
     .unsorted()

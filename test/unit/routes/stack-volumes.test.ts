@@ -53,6 +53,7 @@ test("a stack's removal deletes only the volumes that are provably its own", asy
   assert.equal(fate('named', { ...used, stackName: 'blog' }), 'it is shared outside the stack')
   assert.equal(fate('named', { ...created, users: ['removed_db.1'] }), 'it is shared outside the stack')
   assert.equal(fate('shop_data', { ...created, containers: ['box'] }), 'a container outside the stack has it')
+  assert.equal(fate('photos', created), 'the stack no longer declares it')
   specs.push({ ...db('shop', ['shop_kept'], []), Name: 'shop_removed' })
   assert.equal(fate('shop_kept', created), 'it is external')
 })

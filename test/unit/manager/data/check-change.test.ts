@@ -182,6 +182,16 @@ test('the swarm remembers the image of a removed service until its data is forgo
   )
 })
 
+test("the swarm remembers that a volume with the stack's name was external, even if it was only read", async () => {
+  const fixture = new DataFixture()
+  await fixture.deploy([
+    service('reader', { Type: 'volume', Source: 'shop_photos', Target: '/photos', ReadOnly: true }),
+  ])
+  await fixture.removeStack()
+  await (await fixture.run(db)).removeStack()
+  assert.ok(fixture.store.view.removedServices.get('shop_reader'))
+})
+
 test('the swarm forgets the oldest of too many removed services', async () => {
   const fixture = new DataFixture()
   const spec = { ...service('db', volume('a', '/data', nfs)), Labels: {} }
