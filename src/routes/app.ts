@@ -149,13 +149,14 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
 
 /** Responds to an unknown path or method. Behaviour: moby's router, which omits the standard headers here. */
 function pageNotFound({ originalUrl, url }: FastifyRequest, reply: FastifyReply): FastifyReply {
+  // An empty name must not lead from `stacks//plan` to the stack `plan`.
+  if (isOwnPath(url)) throw new SwarmError('NotFound', 'page not found')
   const [path = '', query] = originalUrl.split(/\?(.*)/s)
   const clean = posix.normalize(path)
   if (clean !== path) {
     reply.raw.setHeader('Location', query === undefined ? clean : `${clean}?${query}`)
     return reply.code(301).send()
   }
-  if (isOwnPath(url)) throw new SwarmError('NotFound', 'page not found')
   reply.raw.setHeader('Content-Type', 'application/json')
   return reply.code(404).send(Buffer.from('{"message":"page not found"}\n'))
 }

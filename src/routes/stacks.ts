@@ -8,7 +8,7 @@ import type { Env } from '../env/env.js'
 import { inSlices } from '../env/turns.js'
 import type { Dependency } from '../model/dependencies.js'
 import { badRequest, SwarmError } from '../model/errors.js'
-import type { Task } from '../model/objects.js'
+import type { AuditRecord, Task } from '../model/objects.js'
 import type { DataHome } from '../model/service-data.js'
 import { Shape } from '../model/shape.js'
 import type { NetworkSpec, ServiceSpec } from '../model/spec/index.js'
@@ -176,9 +176,18 @@ async function deploy(context: RouteContext, request: DeployRequest, draftOf: Dr
     })
     return { ...stored, warnings: draft.warnings }
   })
+  if (earlier !== undefined) mustBeSameStack((await access.manager()).view, earlier)
   const { changes = [], warnings = [] } = result ?? {}
   const deployment = await awaitDeployment(context, request, (result ?? earlier?.request)?.deploymentId ?? '')
   return { ...deployment, changes: changes.map(described), warnings: [...warnings, ...deployment.warnings] }
+}
+
+/** After a removal, a stack's deployments count from 1 again. A repeat must not get the outcome of such a namesake. */
+function mustBeSameStack(view: View, { request, createdAtMs }: AuditRecord): void {
+  const found = view.deployments.get(request?.deploymentId)
+  if (found === undefined || found.createdAtMs <= createdAtMs) return
+  const text = `stack ${found.stack} was removed after the first request with this Idempotency-Key: choose a new one to deploy again`
+  throw new SwarmError('Aborted', text, { details: { kind: 'stack', name: found.stack } })
 }
 
 function sentStack({

@@ -159,6 +159,8 @@ test('a deployer runs a stack through the API of three managers', { skip: needs(
     await ok(via(2, 'down'), 'DELETE', `${shop}?volumes=true`)
     assert.deepEqual(await onNodes('volume ls -q'), [])
     assert.equal((await deploy(ci, 'wait=true', release(1))).outcome, 'converged')
+    await assert.rejects(deploy(via(3, 'one'), 'message=first', release(1)), /409.*was removed after/)
+    assert.equal((await admin('POST', '/skep/v1/stacks//stop')).status, 404)
     assert.equal((await via(3, 'down')('DELETE', `${shop}?volumes=true`)).status, 409)
 
     await remove('wait=true')
