@@ -81,6 +81,7 @@ export class TaskManager {
   #wake: () => void = () => undefined
   #retries = 0
   #lastMemoryBytes: number | undefined
+  #isPaused = false
   #closed = false
   readonly #statusChange = new Condition()
   #isAttached = false
@@ -109,7 +110,7 @@ export class TaskManager {
   }
 
   get isPaused(): boolean {
-    return this.#status.err === pausedText
+    return this.#isPaused
   }
 
   /** The memory that a task of `skep deploy` used before it was stopped. Its successor will probably need as much. */
@@ -446,6 +447,7 @@ export class TaskManager {
   /** A paused container keeps its task RUNNING, as in Docker, because a replacement would undo what the user meant. */
   #reportPause(isPaused: boolean): void {
     if (isPaused && this.#host.gate?.hasPaused(this.#task) === true) return
+    this.#isPaused = isPaused
     const { err, timestampMs, ...status } = this.#status
     if (err !== (isPaused ? pausedText : undefined))
       this.#record({ ...status, ...(isPaused && { err: pausedText }) }, timestampMs)
