@@ -158,7 +158,7 @@ async function plan(context: RouteContext, request: StackRequest, draftOf: Draft
 
 async function deploy(context: RouteContext, request: DeployRequest, draftOf: Drafter) {
   const { access, query, headers } = request
-  const { basis = '', author = '' } = query
+  const { basis, author = '' } = query
   const { name } = access.caller
   const { result, earlier } = await writeOnce(request, async (manager, key) => {
     const draft = await draftOf(manager.view)
@@ -169,7 +169,7 @@ async function deploy(context: RouteContext, request: DeployRequest, draftOf: Dr
       ...key,
       dryRun: false,
       registryAuths: registryAuths(headers['x-registry-config']),
-      ...(basis !== '' && { basis }),
+      ...(basis !== undefined && { basis }),
       // Strip control characters, because other users see these texts in their terminals.
       author: printable((isHostCaller(name) && author) || name).slice(0, longestAuthor),
       message: printable(query.message ?? draft.message ?? '', ' ').slice(0, longestMessage),
@@ -194,6 +194,14 @@ function sentStack({
   body,
   query,
 }: Pick<RequestOf<typeof operations.planSpecs>, 'body' | 'query'>): WantedStack {
+  if (query.prune && body.services.length === 0)
+    throw new SwarmError(
+      'InvalidArgument',
+      'the member services is empty: to remove the whole stack, use DELETE',
+      {
+        details: { reason: 'invalid', field: 'services' },
+      },
+    )
   return { stack: completed(body), prune: query.prune, leaveData: lines(query.leaveData) }
 }
 

@@ -53,7 +53,11 @@ export function readDeployment(env: Env, manager: CallerManager, id: string): De
     state,
     isRepaired,
     ...(good && { rollbackTo: good.number }),
-    pruned: pruned.map(({ id: _, ...object }) => object),
+    pruned: pruned.map(({ kind, name, obstacle }) => ({
+      kind,
+      name,
+      ...(obstacle !== undefined && { obstacle }),
+    })),
     ...progress,
     ...(progress.outcome === 'converged' &&
       pruned.some(({ obstacle }) => obstacle) && { outcome: 'troubled' }),

@@ -108,6 +108,7 @@ export const lifecycleOperations = {
     tag: 'Stack',
     id: 'StackList',
     summary: 'List stacks',
+    description: 'Includes the stacks of `docker stack deploy`, and stopped ones.',
     responses: {
       200: {
         description: 'The stacks.',
@@ -126,6 +127,8 @@ export const lifecycleOperations = {
     role: 'view',
     id: 'StackInspect',
     summary: 'Get a stack, or wait for its services',
+    description:
+      'Shows how its services are doing now. For the outcome of a release, use `DeploymentInspect`.',
   }),
   inspectService: operation({
     ...ofService,
@@ -133,11 +136,12 @@ export const lifecycleOperations = {
     role: 'view',
     id: 'ServiceProgress',
     summary: 'Get the state of a service, or wait for it',
+    description: 'Use this after `ServiceCreate` or `ServiceUpdate`, which respond before any task runs.',
   }),
   remove: operation({
     route: 'DELETE /skep/v1/stacks/{id}',
     role: 'deploy',
-    isStream: isWaiting,
+    isStream: (query) => isWaiting(query) || query['volumes'] !== undefined,
     tag: 'Stack',
     id: 'StackDelete',
     summary: 'Remove a stack',

@@ -64,3 +64,12 @@ test('a deployment based on an outdated plan is rejected with 409', async () => 
   )
   await context.app.close()
 })
+
+test('an empty list prunes no stack, and an empty basis skips no check', async () => {
+  const context = testApp()
+  await post(context, '', stack())
+  const { status, json } = await post(context, '?prune=true', { services: [] })
+  assert.deepEqual([status, json['details']], [400, { reason: 'invalid', field: 'services' }])
+  assert.equal((await post(context, '?basis=', stack({ Args: ['other'] }))).status, 409)
+  await context.app.close()
+})
