@@ -134,6 +134,7 @@ for (const operation of operations) {
     await assertBound('JSON values', values, (size) => sending(JSON.stringify(Array(size).fill(0))))
     // A Compose model never enters skepd. `e2e/compose-model` tests the bounds of its specs.
     const declared = body === undefined || definition.isBodyRaw ? [] : membersOf(body as Schema)
+    const required = declared.includes('services') ? { services: [] } : {}
     for (const path of new Set([...declared, ...Object.keys(members)])) {
       const hasObjects = /^[a-z]\w*$/.test(path)
       const isList = path === 'ConsoleSize' || `${path}.*` in members || hasObjects
@@ -141,7 +142,9 @@ for (const operation of operations) {
       const nest = (inner: unknown, key: string) =>
         key === '*' ? [inner] : { [isOwnPath(route) ? key : key.toUpperCase()]: inner }
       await assertBound(path, members[path], (size) =>
-        sending(JSON.stringify(path.split('.').reduceRight(nest, valueOf(size)))),
+        sending(
+          JSON.stringify(Object.assign({}, required, path.split('.').reduceRight(nest, valueOf(size)))),
+        ),
       )
     }
   })

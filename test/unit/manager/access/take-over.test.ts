@@ -34,7 +34,7 @@ test('the needs of a stack are the grants by name, and what no grant allows', as
   )
   await shop.addService(mounting('shop_agent', bind('/var/run/docker.sock')))
   assert.deepEqual(stackNeeds(shop.store.view, 'shop'), {
-    stack: 'shop',
+    stackName: 'shop',
     grants: [...grants, 'network=shared'],
     obstacles: [
       'network shop_lan: Driver: it is macvlan, but may only be overlay',
