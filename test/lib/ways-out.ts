@@ -149,7 +149,7 @@ export async function assertNoWayOut(admin: ApiCall, deployers: readonly ApiCall
     await ok(admin, 'POST', await updatePath(), spec)
     await refused(what, 'POST', await updatePath(), clean)
     await refused(what, 'POST', '/skep/v1/stacks/shop/specs/plan?prune=true&leaveData=shop_try:/mnt', {
-      services: [],
+      services: [shopService('shop_rest')],
     })
     await refused(what, 'DELETE', `/services/${Name}`)
     await ok(admin, 'POST', await updatePath(), clean)

@@ -133,7 +133,7 @@ for (const operation of operations) {
     await assertBound('bytes', bytes, (size) => sending('{}'.padEnd(size)))
     await assertBound('JSON values', values, (size) => sending(JSON.stringify(Array(size).fill(0))))
     // A Compose model never enters skepd. `e2e/compose-model` tests the bounds of its specs.
-    const declared = body === undefined || definition.isBodyRaw ? [] : membersOf(body as Schema)
+    const declared = body === undefined || definition.isBodyRaw ? [] : membersOf(body)
     const required = declared.includes('services') ? { services: [] } : {}
     for (const path of new Set([...declared, ...Object.keys(members)])) {
       const hasObjects = /^[a-z]\w*$/.test(path)

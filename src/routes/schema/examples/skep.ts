@@ -96,7 +96,7 @@ export const skepExamples: Examples = {
   StackSpecsPlan: { id: 'shop', body: shop, response: shopPlan },
   StackSpecsDeploy: {
     id: 'shop',
-    query: { wait: true },
+    query: { message: 'Add a cache', wait: true },
     body: shop,
     response: { ...shopDeployment, changes: shopChanges },
   },
