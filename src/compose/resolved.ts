@@ -76,8 +76,6 @@ const asWritten = new PathRules<Rewrite>({
   'services.*.blkio_config.*.*': ofMappings((device) =>
     Object.fromEntries(Object.entries(device).map(([key, value]) => [key.toLowerCase(), value])),
   ),
-  // Compose 5 prints this key only if it is false.
-  'services.*.volumes.*.bind': ofMappings((bind) => ({ create_host_path: true, ...bind })),
   // It fills in the default. Another spelling of the same path would replace the tasks.
   'services.*.secrets.*': ofMappings((secret) =>
     secret['target'] === `/run/secrets/${textOf(secret['source'])}` ? without(secret, ['target']) : secret,

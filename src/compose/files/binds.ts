@@ -112,6 +112,11 @@ export function overlap(a: string, b: string): boolean {
   return isWithin(a, b) || isWithin(b, a)
 }
 
+/** Whether a mount asks to create its missing source. As in Compose 5, any `bind` options do so unless they say no. */
+export function createsSource({ bind }: Bind['written']): boolean {
+  return bind !== undefined && bind.create_host_path !== false
+}
+
 /**
  * Builds a bind mount of `source`, a path on the node.
  * @param mayCreate whether the node may create a missing source path, if Compose's `create_host_path` asks for that.
@@ -127,7 +132,7 @@ export function nodeMount(
     .flatMap(({ spec, isRemoved }) => (spec.Name === service.Name && !isRemoved ? mountsOf(spec) : []))
     .find(({ Source }) => Source === source)
   const creates =
-    written.bind?.create_host_path === true &&
+    createsSource(written) &&
     (before === undefined ? mayCreate : before.BindOptions?.CreateMountpoint === true)
   return {
     ...mount,

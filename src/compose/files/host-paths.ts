@@ -4,6 +4,7 @@ import { isGlobal } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { deployedDataMounts, withLocalDataLabels } from '../stack/local-data.js'
 import {
+  createsSource,
   constraintsOf,
   isPlaced,
   isScratchBind,
@@ -63,7 +64,7 @@ export async function placeHostPaths(
 /** Whether a mount is new, and no mount of the stack creates its path. */
 function mustExist({ service, source }: Bind, binds: readonly Bind[], { deployed }: BindFacts): boolean {
   const creates = (other: Bind) =>
-    keepsData(other) && other.written.bind?.create_host_path === true && overlap(source, other.source)
+    keepsData(other) && createsSource(other.written) && overlap(source, other.source)
   const hasMount = ({ spec }: BindFacts['deployed'][number]) =>
     spec.Name === service.Name && mountsOf(spec).some(({ Source }) => Source === source)
   return !binds.some(creates) && !deployed.some(hasMount)

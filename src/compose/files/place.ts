@@ -8,6 +8,7 @@ import { noteText, type ServiceNote } from '../service-note.js'
 import type { Project } from '../project.js'
 import { archiveLimits, toArchive } from './archives.js'
 import {
+  createsSource,
   bindsOf,
   isBlank,
   isScratchBind,
@@ -76,7 +77,7 @@ export async function placeBinds(
   const missing = own.find(
     (bind) =>
       bind.content.kind === 'missing' &&
-      bind.written.bind?.create_host_path !== true &&
+      !createsSource(bind.written) &&
       !deployed.some(({ spec }) => mountsOf(spec).some(({ Source }) => Source === nodePathOf(bind))),
   )
   if (missing !== undefined)

@@ -24,7 +24,7 @@ export function toContainerSpec(service: ServiceModel, model: ComposeModel): Con
   } = service
   const added = capabilities(service.cap_add)
   const dropped = capabilities(service.cap_drop).filter((name) => !added.includes(name))
-  const dnsConfig = { Nameservers: dns, Search: search, Options: options }
+  const dnsConfig = { Nameservers: filled(dns), Search: filled(search), Options: filled(options) }
   return present<ContainerSpec>({
     Image: withTag(service.image ?? ''),
     Labels: { ...service.labels, [stackLabel]: model.name },
