@@ -10,7 +10,7 @@ import { knownServices, type KnownServices, type UserFiles } from './bind-facts.
 import type { ImageUser, ManagerImages } from './manager-images.js'
 import type { Wording } from './wording.js'
 
-/** A project that a user wants to deploy, and the means of whoever prepares it: `skep deploy`, or a manager. */
+/** The inputs with which `skep deploy` or a manager prepares a project. */
 export interface Preparation extends ImageUser {
   /** Calls a manager with the user's rights. */
   readonly api: DockerClient

@@ -1,7 +1,7 @@
 /** A deployment is `superseded` if another one, or a change of one of its services, came before its verdict. */
 export const deploymentStates = ['running', 'done', 'failed', 'superseded'] as const
 
-/** What a client that waits is told. Unlike the stored state, it also counts certificates and open problems. */
+/** The result for a waiting client. Unlike the stored state, it also counts certificates and open problems. */
 export const outcomes = ['running', 'converged', 'troubled', 'failed'] as const
 
 /** Translates a verdict, before anything else is counted. */

@@ -47,7 +47,7 @@ const longestMessage = 200
 type DeployRequest = RequestOf<(typeof operations)['deploy' | 'deploySpecs' | 'rollback']>
 type StackRequest = Pick<DeployRequest, 'access' | 'params'>
 
-/** What a request asks to deploy. */
+/** The stack that a request deploys, with its options. */
 interface WantedStack {
   readonly stack: StackSpec
   readonly prune: boolean

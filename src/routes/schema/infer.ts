@@ -58,7 +58,7 @@ type SentQuery<O, Query = Declared<O>> = {
   readonly [Name in keyof Query]?: (Name extends 'filters' ? Filters : ValueOf<Query[Name]>) | undefined
 } & { readonly [Name in RequiredIn<O> & keyof Query]: ValueOf<Query[Name]> }
 
-/** What a client passes: the parameters of the path by name, `query` and `json`. */
+/** The arguments of a call: the path parameters by name, `query` and `json`. */
 export type ArgumentsOf<O> = ParamsOf<O> &
   (O extends { readonly query: object }
     ? [RequiredIn<O>] extends [never]

@@ -294,7 +294,7 @@ const planning = {
   errors: [404, 409],
 } as const
 
-/** What all operations share that begin a deployment. */
+/** The common fields of the operations that begin a deployment. */
 const deploying = {
   isStream: isWaiting,
   headers: {
