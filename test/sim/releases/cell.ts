@@ -4,7 +4,7 @@ import { stackHistory } from '../../../src/manager/control/stack-history.js'
 import type { Argv } from '../../../src/model/shell.js'
 import { simulateHistory } from '../cluster/simulation.js'
 import { firstSeed } from '../seeds.js'
-import { events, rival, states, type Outcome, type State } from './matrix.js'
+import { actions, events, rival, states, type Outcome, type State } from './matrix.js'
 import { Shop } from './shop.js'
 import { orders } from './stack.js'
 
@@ -32,6 +32,11 @@ export function testCells(
             if (failure !== undefined) assert.fail(failure)
           }
         })
+}
+
+/** Declares all cells of every fourth state. The whole matrix would exceed the rotation's limit for one file. */
+export function testQuarter(number: 1 | 2 | 3 | 4): void {
+  for (const columns of [events, actions]) testCells((row) => row % 4 === number - 1, columns)
 }
 
 async function reach(shop: Shop, { releases, isReached }: State): Promise<void> {

@@ -1,0 +1,3 @@
+import { testQuarter } from './cell.js'
+
+testQuarter(1)
