@@ -68,8 +68,8 @@ describe('a laptop with production and staging, which have one address behind tw
     await lab.run('skep host add --yes production')
     await importBusybox(engineSocketOf(lab.host(production)), [])
     assert.match(await lab.run(`${deploy} first`), /^Swarm: skep \(ssh:\/\/production\)\n/)
-    const [, advice = ''] = /'(docker .*?)'/.exec(await lab.run('skep logs missing', { code: 1 })) ?? []
-    assert.match(await lab.run(advice), /first_web/)
+    const [, advice = ''] = /'(docker .*?)'/.exec(await lab.run('skep drain missing', { code: 1 })) ?? []
+    assert.match(await lab.run(advice), /host-1 .* Leader/)
 
     const volumes = () => lab.host(production).run('docker volume ls --quiet --filter name=orders')
     await lab.host(production).run('docker volume create orders')

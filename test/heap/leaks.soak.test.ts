@@ -30,6 +30,7 @@ const bounded = [
   'ChangeLog.#entries', // `keptEntries`
   'NodeSet.journal', // `limit` in `NodeSet`
   'UsageHistory.#services', // `maxFormerServices`
+  'Allocation.#formerVirtualIps', // `maxRememberedServices`
   'SortedRows.#list', // a cache of `#rows`, which do count
   'BootFile.#state', // the last saved copy of other fields, which do count
   'variable ofObjects', // `memoize` keeps a result only as long as its key lives
