@@ -64,6 +64,8 @@ async function play(lab: Lab, deck: readonly EventName[], seed: number, played: 
     played.push(title)
     lab.note(`=== ${title}`)
     const startMs = performance.now()
+    // In real life, days pass between events. Neither the engines' pulls nor the test's own copies flush their files.
+    await Promise.all(lab.servers.map((server) => server.sh('sync -f /srv')))
     await events[name](scene)
     // The checker learns only from a new entry that the dumps have moved.
     const mayMoveDumps = ['drain-with-data', 'move-volume', 'cancel-move'].includes(name)
