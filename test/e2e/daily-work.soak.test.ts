@@ -142,7 +142,8 @@ suite(
       await admin('skep label skep.access.listen=:2376')
       assert.match(await admin(command.text.replace(' --yes', '')), /Nothing was granted/)
       await admin('docker context import prod ci.dockercontext')
-      const refusal = await ci('skep deploy', 1)
+      // Both folders are on one machine here, so CI must name the stack to get its data.
+      const refusal = await ci('skep deploy gitea', 1)
       t.diagnostic(refusal)
       for (const grant of [
         'port=3000',
@@ -159,7 +160,7 @@ suite(
         text.replaceAll(join(lab.folder, 'home'), '/home/ann'),
       )
       await admin('docker context import prod ci.dockercontext && skep exec server touch /data/first')
-      assert.doesNotMatch(await ci('RELEASE=2 skep deploy'), /may lose data/)
+      assert.doesNotMatch(await ci('RELEASE=2 skep deploy gitea'), /may lose data/)
       assert.equal(await ci(`skep exec server sh -c 'echo $RELEASE; ls /data/first'`), '2\n/data/first\n')
     })
 
@@ -228,9 +229,9 @@ suite(
       )
       await admin('skep volume restore server')
       assert.deepEqual(await users(), ['ann', 'bob'])
+      assert.match((await lab.laptop.run('cd home/gitea && skep status server')).stdout, /Received SIGTERM/)
       await admin('skep volume restore gitea --at $(date -u +%F)')
       assert.deepEqual(await users(), ['ann'])
-      assert.match((await lab.laptop.run('cd home/gitea && skep status server')).stdout, /Received SIGTERM/)
       assert.match(await admin('skep volume ls db'), /\/postgres-before-\w+ +node-2 +bind +\d/)
     })
 
@@ -252,7 +253,7 @@ suite(
       t.diagnostic(await admin('skep drain --move-data --wait node-2'))
       assert.match(await admin('skep volume move gitea node-1'), /already on node-1/)
       await admin('docker -H 10.201.0.2 swarm leave && docker node rm --force node-2')
-      await ci('RELEASE=3 skep deploy')
+      await ci('RELEASE=3 skep deploy gitea')
       assert.deepEqual(await users(), ['ann', 'eve'])
       await ci('skep run server ls /data/first')
       await admin('skep backup now && skep status')
