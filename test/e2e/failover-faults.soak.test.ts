@@ -1,87 +1,15 @@
 import assert from 'node:assert/strict'
-import { after, before, suite, test } from 'node:test'
-import { acknowledgeFailovers, BackupLab } from '../lib/backup-lab.js'
+import { suite, test } from 'node:test'
+import { acknowledgeFailovers } from '../lib/backup-lab.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
+import { useLeasedDatabase } from './leased-database.js'
 
 suite(
   'pauses and leases without skepd',
   { skip: needs('cli', 'engine', 'podman', 'nftables', 'conda') },
   () => {
-    const lab = new BackupLab()
-
-    /** The database's node and container, as they are now. */
-    async function home() {
-      const { host, id } = await lab.task('db')
-      const status = async () =>
-        ((await host.request('GET', `/containers/${id}/json`)).json() as { State: { Status: string } }).State
-          .Status
-      const untilIs = (wanted: string) => eventually(wanted, async () => (await status()) === wanted)
-      return { host, id, status, untilIs, skepd: lab.cluster.node(host.number).skepd }
-    }
-
-    const untilReady = () =>
-      eventually('the lease', async () => !(await lab.run('skep status')).includes('fail over'))
-
-    before(async () => {
-      await lab.boot([{ engine: 'docker' }, { engine: 'docker' }, { engine: 'podman' }])
-      await lab.cluster.init()
-      for (const number of [2, 3]) await lab.cluster.join(number, 'worker')
-      await lab.follow('skep backup target')
-      await lab.run(`docker service create -q --no-resolve-image --name db --stop-signal KILL --constraint node.role==worker \
-      -l skep.backup=@yearly -l skep.backup.mode=pause -l skep.failover=1m --mount src=data,dst=/data \
-      --health-cmd 'test ! -e /sick' --health-interval 2s busybox sh -c 'while sleep 0.2; do date >>/data/log; done'`)
-    })
-    after(() => lab.stop())
-
-    test('by hand: a restore waits until the host that is cut off has stopped its task', async (t) => {
-      await lab.run('skep backup now db')
-      await untilReady()
-      const { host, skepd, status } = await home()
-      host.cut('both')
-      skepd.signal('SIGSTOP')
-      await eventually('the advice', async () =>
-        (await lab.run('skep status', 1)).includes('skep volume restore data'),
-      )
-      assert.equal(await status(), 'running')
-      const other = lab.hosts.host(host.number === 2 ? 3 : 2)
-      const [output, oldTask] = await Promise.all([
-        lab.run('skep volume restore data'),
-        eventually('the new task', async () => (await other.containersOf('db')).length > 0).then(status),
-      ]).finally(() => {
-        host.heal()
-        skepd.signal('SIGCONT')
-      })
-      t.diagnostic(output)
-      assert.equal(oldTask, 'exited')
-      assert.match(
-        output,
-        /db.1 loses what it wrote after .*Waiting until .*Restored data .*Making a new backup/s,
-      )
-      await untilReady()
-    })
-
-    test('by hand: a node that lacks a mounted file does not get the data', async (t) => {
-      const { host } = await home()
-      const file = '/run/db.conf'
-      await host.exec('touch', file)
-      await lab.run(
-        `docker service update -q --no-resolve-image --mount-add type=bind,src=${file},dst=/conf,readonly db`,
-      )
-      await eventually('the warning', async () =>
-        /could not fail over now: node-. lacks the path/.test(await lab.run('skep status')),
-      )
-      host.cut('both')
-      await eventually('the advice', async () =>
-        (await lab.run('skep status', 1)).includes('skep volume restore data'),
-      )
-      const output = await lab.run('skep volume restore data', 1).finally(() => host.heal())
-      t.diagnostic(output)
-      assert.match(output, /Nothing was replaced.\ndb.1 cannot run on node-.*db.conf/)
-      await eventually('a green status', () => lab.run('skep status'))
-      assert.equal((await home()).host, host)
-      await lab.run('docker service update -q --no-resolve-image --mount-rm /conf db')
-    })
+    const { lab, home, untilReady } = useLeasedDatabase()
 
     // The failover of the first round takes the database to the other engine.
     for (const round of [1, 2]) {

@@ -145,6 +145,11 @@ suite(
         ),
       ])
       for (const name of names) {
+        // A failover ends with a backup, and the engine refuses `exec` during its pause.
+        await eventually(
+          'a new backup',
+          async () => (await lab.state(`shop_${name}.1`)).lastRestore?.recovery?.step === 'ended',
+        )
         const rows = saved.get(name) ?? 0
         assert.ok(rows > 100)
         assert.equal(await query(name, `select count(*) from ledger where n <= ${rows}`), String(rows))
