@@ -154,11 +154,15 @@ test(
       const search = new URLSearchParams({
         ...query,
         ...(read && { version: /"Index":(\d+)/.exec(read.text)?.[1] ?? '0' }),
+        // The stack has a pending service, so it never converges.
+        ...('wait' in query && { timeoutSeconds: '1' }),
         ...(path === '/events' && { until: String(Math.floor(Date.now() / 1000)) }),
       })
       const { status, text: reply } = await call(manager, method, `${path}?${search.toString()}`, body)
       const [, id] = status === 201 ? (/"I[Dd]":"(\w+)"/.exec(reply) ?? []) : []
       if (id !== undefined) await call(manager, 'DELETE', path.replace('create', id))
+      // A stopped stack would make the other requests cheap.
+      if (path.endsWith('/stop')) await call(manager, 'POST', path.replace(/stop$/, 'start'))
       return status
     }
     /** A manager may close a connection that it refuses. */
