@@ -1,5 +1,6 @@
 import { backupRulesOf } from '../../model/backups.js'
 import { secondOf } from '../../model/data-check.js'
+import { serviceNameIn } from '../../model/local-volumes.js'
 import type { VolumeMove } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
 import type { View } from '../../store/store.js'
@@ -12,8 +13,8 @@ type Restore = Pick<VolumeMove, 'volumes' | 'from' | 'restore' | 'outage' | 'fai
  * Whether a user restores the data of a service with `skep.backup.before`. That may be a dump, which the user has yet
  * to load, and which the next backup overwrites.
  */
-export function mayRestoreDump(view: View, { restore, failover }: Restore): boolean {
-  const service = serviceOfReplica(view, restore?.replica ?? '')
+export function mayRestoreDump(view: View, replica: string, { failover }: Restore): boolean {
+  const service = serviceOfReplica(view, replica)
   return !failover && backupRulesOf(service?.spec.Labels)?.before !== undefined
 }
 
@@ -34,8 +35,10 @@ export function restoreWarnings(view: View, move: Restore): readonly string[] {
   return [
     `${replica} loses what it wrote after ${secondOf(snapshot.atMs)}${until ?? ''}`,
     ...((outage?.mayStillWrite ?? mayStillWrite(view, move)) ? [oldWriterText(move)] : []),
-    ...(mayRestoreDump(view, move)
-      ? [`if you restore a dump, load it before the next backup of ${replica} overwrites it`]
+    ...(mayRestoreDump(view, replica, move)
+      ? [
+          `the backups of ${replica} pause for a day, so that they overwrite no restored dump. Once you have loaded it, run ${inline(argv('skep backup now', serviceNameIn(replica)))}`,
+        ]
       : []),
     ...jobs.map((job) => `the backup lacks the work of ${job}, which finished later. ${remedy(job)}`),
   ]

@@ -1,5 +1,7 @@
 // A stack with a database, two jobs in a row and a web server comes back from a backup.
 import assert from 'node:assert/strict'
+import { backupPlans } from '../../../src/features/backups/manager/plans.js'
+import { keepsDump } from '../../../src/features/backups/manager/restored-dumps.js'
 import { restoreSwarm } from '../../../src/features/backups/worker/restore-swarm.js'
 import type { ContainerSpec, ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
@@ -180,3 +182,28 @@ for (const pending of ['nothing', 'a retry', 'a request'])
       pending === 'nothing' ? /^$/ : /could overwrite a restored dump/,
     )
   })
+
+history('a restored dump pauses the schedule for a day, or until a backup by hand', async (shop) => {
+  const dump = { 'skep.failover': '', 'skep.backup.before': 'dump', 'skep.backup.paths': 'all' }
+  const frequent = { ...dump, 'skep.backup': '* * * * *' }
+  const runs = () => shop.cluster.until(120_000, () => shop.job?.run !== undefined, 5)
+  await shop.relabel(dump)
+  await shop.restore()
+  await shop.until('the end', () => shop.moves[0]?.recovery?.step === 'ended')
+  await shop.relabel(frequent)
+  assert.equal(await runs(), false)
+  assert.match(shop.problems('backup'), /could overwrite a restored dump/)
+
+  const { view, clock } = shop.manager
+  const [plan = assert.fail()] = backupPlans(view)
+  assert.deepEqual(
+    [23, 24].map((hours) => keepsDump(view, plan, clock.nowMs() + hours * 3600_000)),
+    [true, false],
+  )
+
+  // A simulated container cannot run the command.
+  await shop.relabel({ 'skep.failover': '' })
+  await shop.backUp()
+  await shop.relabel(frequent)
+  assert.equal(await runs(), true)
+})

@@ -27,6 +27,7 @@ import {
   type BackupPlan,
 } from './plans.js'
 import { mayStartJob } from './concurrency.js'
+import { keepsDump, skipForDump } from './restored-dumps.js'
 
 const retryBackoff = { firstMs: 30_000, maxMs: 3600_000 }
 /** The wall clock can step, so the loop does not rely on one long timer. */
@@ -93,7 +94,9 @@ class BackupLoop implements Loop {
       if (job !== undefined && !isNeeded && !this.#queue.errors.isSuspect(id)) retire(tx, id)
       // A rebuild finds a replica's first backup only if the saved swarm has its service.
       if (plan?.kind === 'data' && job === undefined && this.#isSwarmStale(tx)) requestBackup(tx, swarmPlan)
-      if (plan !== undefined && isDue(ensureBackupJob(tx, plan), plan, tx)) requestBackup(tx, plan)
+      if (plan === undefined || !isDue(ensureBackupJob(tx, plan), plan, tx)) return
+      if (!keepsDump(tx, plan, tx.clusterMs)) requestBackup(tx, plan)
+      else if (job?.failure === undefined) skipForDump(tx, id)
     }
     const ids = new Set([...view.backups.list().map(({ id }) => id), ...plans.keys()])
     await work.updateInChunks(this.#records, ids.size, update, ids)

@@ -17,6 +17,7 @@ import { lostWritesId } from './failover-problems.js'
 import { backupFault, backupPlans, isRebuilding, requestBackup } from './plans.js'
 import { nextStep } from './recovery.js'
 import { removeStandIn, rerun, stackAround } from './reruns.js'
+import { skipForDump } from './restored-dumps.js'
 
 const recheckMs = 500
 
@@ -33,7 +34,7 @@ export function restoreLoop(
     if (move?.restore === undefined) return
     const { recovery, failover } = move
     const restore = { ...move.restore, replica: presentUser(tx, move.restore) }
-    const isDump = mayRestoreDump(tx, { ...move, restore })
+    const isDump = mayRestoreDump(tx, restore.replica, move)
     if (isDump) postponeBackup(tx, restore.replica, move)
     if (recovery === undefined) return giveWay(tx, move)
     if (failover && clusterOf(tx)?.acknowledgements?.some((one) => one.id === lostWritesId(move)))
@@ -62,8 +63,7 @@ function postponeBackup(tx: Tx, id: string, { state, recovery }: VolumeMove): vo
   if (state !== 'installing' && recovery?.step !== 'starting') return
   const { isRequested, failure } = tx.backups.get(id) ?? {}
   if (failure?.retryAtMs === undefined && !(isRequested && state === 'installing')) return
-  const error = 'skep.backup.before could overwrite a restored dump: load that first'
-  tx.update('backups', id, { isRequested: undefined, failure: { error, count: failure?.count ?? 1 } })
+  skipForDump(tx, id)
 }
 
 /** Cancels a restore whose lost node is back, and fails one that must not wait for its lost target. */
