@@ -102,6 +102,27 @@ test('a renamed site returns with the protection that the failed deployment has 
   assert.equal(named('old').spec.Labels?.['skep.http.allow'], '192.0.2.1')
 })
 
+for (const [obstacle, old, routes] of [
+  ['a further public route', { Labels: { 'skep.http': 'a.test:80,b.test:80' } }, 'a.test:80'],
+  [
+    'a published port',
+    { ...site, EndpointSpec: { Ports: [{ PublishedPort: 81, TargetPort: 80 }] } },
+    'a.test:80',
+  ],
+  ['a path that a public site would get', site, 'a.test:80,c.test/admin:80'],
+] as const)
+  test(`a renamed site stays down if its new protection does not fit: ${obstacle}`, async (t) => {
+    const { h, deploy, running } = await openStack(t, { 'new:1': { refuses: 'failed' } })
+    const other = service('other:1', { Labels: { 'skep.http': 'c.test:80' } })
+    await deploy([other, service('old:1', old)])
+    await deploy([
+      other,
+      service('new:1', { Labels: { 'skep.http': routes, 'skep.http.allow': '192.0.2.1' } }),
+    ])
+    await h.run(7000)
+    assert.deepEqual(running(), ['other:1'])
+  })
+
 test("a deployer's failure brings back nothing that its stack may not have", async (t) => {
   const { h, deploy, running, attempt } = await openStack(t, { 'new:1': { refuses: 'failed' } })
   await deploy([service('old:1', { ...site, TaskTemplate: { ContainerSpec: { CapabilityAdd: ['ALL'] } } })])
