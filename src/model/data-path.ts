@@ -107,7 +107,7 @@ export interface DataPathEndpoint {
   readonly isAwaited?: true
   /** When the task was created, in cluster time. Only in the proxy network. */
   readonly createdMs?: number
-  /** Since when a proxy's node is down, in cluster time. Only in the proxy network. */
+  /** Since when a proxy's node is disconnected or down, in cluster time. Only in the proxy network. */
   readonly staleSinceMs?: number
   /** Set for a task with the label `skep.http.proxy`. */
   readonly isProxy?: true

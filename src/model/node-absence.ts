@@ -16,6 +16,12 @@ export function isOutOfService(node: Node | undefined): boolean {
   return node?.status.state === 'down' || node?.status.evidence === 'engine-stopped'
 }
 
+/** Returns since when a node is disconnected or down, in cluster time. */
+export function awaySinceMs(node: Node | undefined): number | undefined {
+  const { state, sinceMs = 0, disconnectedAtMs = sinceMs } = node?.status ?? {}
+  return state === 'down' || state === 'disconnected' ? disconnectedAtMs : undefined
+}
+
 /**
  * Whether the task was imported from Docker's swarm mode and is waiting for its host to be migrated to Skep. Such a
  * host is never marked as down: the task would restart elsewhere without its data, while its old container might still

@@ -366,7 +366,9 @@ export class NodeLiveness {
         const held = tasksHeldUntilMs !== undefined && {
           tasksHeldUntilUnixMs: tx.nowMs + tasksHeldUntilMs - tx.clusterMs,
         }
-        tx.update('nodes', nodeId, { status: { ...status, ...held, addr: before.addr, sinceMs } })
+        const earlier = before.state === 'disconnected' &&
+          state === 'down' && { disconnectedAtMs: before.sinceMs ?? sinceMs }
+        tx.update('nodes', nodeId, { status: { ...status, ...held, ...earlier, addr: before.addr, sinceMs } })
       })
       .then(() => {
         const node = this.#view.nodes.get(nodeId)

@@ -16,6 +16,8 @@ export interface Node extends Meta {
     readonly addr: string
     /** When the node entered this state, in cluster time. */
     readonly sinceMs?: number
+    /** If the node is down, and was disconnected before: since when, in cluster time. */
+    readonly disconnectedAtMs?: number
     /** Set if this node went down along with many others. Its tasks are not rescheduled until then (cluster time). */
     readonly tasksHeldUntilMs?: number
     /** The same moment in Unix time, for users. */

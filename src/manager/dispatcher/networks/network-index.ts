@@ -3,7 +3,7 @@ import { unguarded, type KeyGuard } from '../../../env/error-boundary.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { defaultDataPathPort } from '../../../model/cluster-defaults.js'
 import type { DataPathNetwork, DataPathNode } from '../../../model/data-path.js'
-import { isOutOfService } from '../../../model/node-absence.js'
+import { awaySinceMs, isOutOfService } from '../../../model/node-absence.js'
 import type { Network, Node, Service, Task } from '../../../model/objects.js'
 import { peerAddress } from '../../../model/peer-checks.js'
 import { isDesired, isOpeningPorts, isRunning, mayRun } from '../../../model/task-predicates.js'
@@ -142,7 +142,7 @@ export class NetworkIndex {
           break
         case 'nodes':
           this.setNode(change.id, change.after)
-          if (isOutOfService(change.before) || isOutOfService(change.after))
+          if ([isOutOfService, awaySinceMs].some((fact) => fact(change.before) !== fact(change.after)))
             for (const task of this.#view.tasks.by('node', change.id)) this.setTask(task.id, task)
           break
         case 'clusters':

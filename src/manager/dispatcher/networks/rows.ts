@@ -12,7 +12,7 @@ import { withoutPrefix } from '../../../model/ip.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { networkLabelsOf } from '../../../model/network-labels.js'
-import { isOutOfService } from '../../../model/node-absence.js'
+import { awaySinceMs, isOutOfService } from '../../../model/node-absence.js'
 import {
   createdClusterMs,
   predefinedNetworkLabel,
@@ -110,6 +110,7 @@ export function endpointRow(
   const isWanted = isDesired(task) && status.isolated !== true && !isOutOfService(node)
   const answers = !isOpeningPorts(task) && portFaultOf(task) === undefined && status.proxy?.frozen !== true
   const serving = isWanted && isRunning(task) && answers
+  const staleSinceMs = isProxy(labels) ? awaySinceMs(node) : undefined
   return {
     id,
     nodeId,
@@ -127,7 +128,7 @@ export function endpointRow(
       names: [],
       routes: routesOf(labels),
       createdMs: createdClusterMs(task),
-      ...(isProxy(labels) && node?.status.state === 'down' && { staleSinceMs: node.status.sinceMs ?? 0 }),
+      ...(staleSinceMs !== undefined && { staleSinceMs }),
       ...(guards.length > 0 && { guards }),
       ...(isWanted && !serving && !isProxy(labels) && takesOverSoon(task) && { isAwaited: true }),
     }),

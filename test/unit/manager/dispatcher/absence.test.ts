@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import type { StopScope } from '../../../../src/model/node-absence.js'
+import { awaySinceMs, type StopScope } from '../../../../src/model/node-absence.js'
 import { CloseCode } from '../../../../src/wire/index.js'
 import { Fixture } from './fixture.js'
 
@@ -133,4 +133,12 @@ test('a daemon that returns is READY, and its host is no longer probed', async (
   const { probes } = host
   await cluster.run(10_000)
   assert.deepEqual([state(), cluster.node()?.status.evidence, host.probes], ['ready', undefined, probes])
+})
+
+test('a node that goes down has been away since it disconnected', async (t) => {
+  const { cluster, stop, isDownAfter } = await start(t, true)
+  await stop('daemon')
+  const sinceMs = awaySinceMs(cluster.node()) ?? assert.fail()
+  await isDownAfter(120_000)
+  assert.equal(awaySinceMs(cluster.node()), sinceMs)
 })

@@ -198,7 +198,7 @@ test('visitors wait only for a prepared successor that shows no sign of trouble'
     )
 })
 
-test('a proxy on a node that is down reaches only the tasks from before', () => {
+test('a proxy on a node that is away reaches only the tasks from before', () => {
   const row = (address: string, fields: Partial<Task>, node?: Node) =>
     endpointRow(
       runs(address, 'n1', ['net'], fields),
@@ -218,5 +218,6 @@ test('a proxy on a node that is down reaches only the tasks from before', () => 
       .match(/10\.0\.0\.2 \. [\d.]+/g)
   }
   assert.deepEqual(refused('down'), ['10.0.0.2 . 10.0.0.4'])
-  assert.equal(refused('ready'), null)
+  assert.deepEqual(refused('disconnected'), refused('down'))
+  assert.deepEqual([refused('ready'), refused('unknown')], [null, null])
 })
