@@ -87,6 +87,12 @@ test("links in a deployer's folder", { skip }, async (t) => {
     await assertReads('reader', '/www/index /www/sub/index /file /pages/index', 'page sub page page')
   })
 
+  await t.test('an overlay volume gets no link as its layer', async () => {
+    const options =
+      'volume-opt=type=overlay,volume-opt=device=overlay,volume-opt=o=lowerdir=/run/disk/data/out:/etc'
+    await assertRefused('layered', `--mount src=layers,dst=/www,${options}`)
+  })
+
   await t.test('a missing folder is created, and a successor finds its data there', async () => {
     const Source = '/run/shop/data/new/db'
     const Mounts = [{ Type: 'bind', Source, Target: '/db', BindOptions: { CreateMountpoint: true } }]

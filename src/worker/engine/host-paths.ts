@@ -39,7 +39,8 @@ export interface FollowedPath {
 /** Returns the folders of this host in which deployers may have put links. */
 export function deployerFolders(files: DeployerFiles, volumes: readonly EngineVolume[]): readonly string[] {
   const own = volumes.flatMap((volume) => {
-    if (files.volumes.includes(volume.Name)) return boundPath(volume) ?? volume.Mountpoint
+    if (files.volumes.includes(volume.Name))
+      return boundPath(volume) ?? [volume.Mountpoint, ...layersOf(volume, 'upperdir')]
     // Without a grant, a deployer gets no volume that has options.
     return isPlainVolume(volume) && files.stacks.some((stack) => isNamedAfter(stack, volume.Name))
       ? volume.Mountpoint
@@ -48,17 +49,53 @@ export function deployerFolders(files: DeployerFiles, volumes: readonly EngineVo
   return [...files.paths, ...own].filter(isAbsolute)
 }
 
+type VolumeSettings = Pick<EngineVolume, 'Driver' | 'Options'>
+
 /** Returns the host path of a volume with the option `bind`. */
-export function boundPath({ Driver, Options }: Pick<EngineVolume, 'Driver' | 'Options'>): string | undefined {
+export function boundPath({ Driver, Options }: VolumeSettings): string | undefined {
   const { o: flags = '', device = '' } = Options ?? {}
   return Driver === 'local' && /(^|,)r?bind(,|$)/.test(flags) ? device : undefined
 }
 
+/** Returns the host paths in the options of an overlay volume whose names begin with `option`. */
+function layersOf({ Driver, Options }: VolumeSettings, option = ''): readonly string[] {
+  const { type, o: flags = '' } = Options ?? {}
+  if (Driver !== 'local' || type !== 'overlay') return []
+  return flags
+    .split(',')
+    .filter((flag) => flag.startsWith(option))
+    .flatMap((flag) => flag.slice(flag.indexOf('=') + 1).split(':'))
+    .filter(isAbsolute)
+}
+
+/** The engine ignores a mount's options if its volume exists. */
+function volumeOf({ Source, VolumeOptions }: EngineMount, volumes: readonly EngineVolume[]): VolumeSettings {
+  const { Name, Options = {} } = VolumeOptions?.DriverConfig ?? {}
+  return volumes.find((one) => one.Name === Source) ?? { Driver: Name || 'local', Options }
+}
+
+/**
+ * The engine resolves the layers of an overlay volume at each mount, so skepd cannot pin them.
+ * @throws {SwarmError} FailedPrecondition if a deployer could swap a layer for a link.
+ */
+export async function checkLayers(
+  mount: EngineMount,
+  volumes: readonly EngineVolume[],
+  folders: readonly string[],
+): Promise<void> {
+  for (const layer of layersOf(volumeOf(mount, volumes))) {
+    const { exposedIn } = await followPath(layer, folders)
+    if (exposedIn !== undefined)
+      throw wrongState(
+        `a deployer can replace ${layer}, a layer of the volume ${mount.Source}: use all of ${exposedIn}, or a folder outside it`,
+      )
+  }
+}
+
 /** Turns the mount of a volume with the option `bind` into a mount of its path. Returns other mounts unchanged. */
 export function asBind(mount: EngineMount, volumes: readonly EngineVolume[]): EngineMount {
-  const { Type, Source, Target, ReadOnly, VolumeOptions: { DriverConfig, Subpath = '' } = {} } = mount
-  const created = { Driver: DriverConfig?.Name || 'local', Options: DriverConfig?.Options ?? {} }
-  const volume = volumes.find(({ Name }) => Name === Source) ?? created
+  const { Type, Target, ReadOnly, VolumeOptions: { Subpath = '' } = {} } = mount
+  const volume = volumeOf(mount, volumes)
   const path = Type === 'volume' ? boundPath(volume) : undefined
   if (path === undefined) return mount
   const isReadOnly = ReadOnly === true || /(^|,)ro(,|$)/.test(volume.Options?.['o'] ?? '')

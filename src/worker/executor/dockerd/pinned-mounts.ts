@@ -9,7 +9,14 @@ import { O_PATH } from '../../../env/libc.js'
 import { isMountPoint, readMountInfo } from '../../../env/mount-table.js'
 import { errorText } from '../../../model/errors.js'
 import type { EngineApi } from '../../engine/api.js'
-import { asBind, deployerFolders, followPath, pinFolder, pinPath } from '../../engine/host-paths.js'
+import {
+  asBind,
+  checkLayers,
+  deployerFolders,
+  followPath,
+  pinFolder,
+  pinPath,
+} from '../../engine/host-paths.js'
 import type { HostIds } from '../../engine/interface.js'
 import type { EngineMount } from '../../engine/types.js'
 import { TaskError, type Dependencies } from '../interface.js'
@@ -82,6 +89,7 @@ export class PinnedMounts {
     const exposed = []
     for (const [index, mount] of mounts.entries()) {
       const bind = asBind(mount, volumes)
+      if (bind.Type === 'volume') await checkLayers(mount, volumes, folders)
       if (bind.Type !== 'bind') continue
       const { path, exposedIn } = await followPath(bind.Source ?? '', folders)
       if (exposedIn !== undefined) exposed.push({ index, bind, path })

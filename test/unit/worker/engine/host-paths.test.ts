@@ -5,6 +5,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { test } from 'node:test'
 import {
   asBind,
+  checkLayers,
   deployerFolders,
   followPath,
   pinPath,
@@ -69,4 +70,21 @@ test('volumes count as the folders that they lead to', () => {
 
 test('a pin names the path that it stands for', () => {
   assert.equal(unpinnedPath(pinPath('task1', 2, '/srv/data/')), '/srv/data')
+})
+
+test("an overlay volume can have a deployer's folder as a layer, but nothing in it", async (t) => {
+  const { at } = plantLinks(t)
+  const overlay = (o: string) => [
+    { Name: 'site', Driver: 'local', Mountpoint: '/site', Options: { type: 'overlay', o } },
+  ]
+  const check = (o: string) =>
+    checkLayers({ Type: 'volume', Source: 'site', Target: '/m' }, overlay(o), [at('shared')])
+  await check(`ro,lowerdir=/usr:${at('shared')}`)
+  await assert.rejects(
+    check(`lowerdir=/usr:${at('alias/inner')}`),
+    /a deployer can replace \S+inner, a layer/,
+  )
+  await assert.rejects(check(`lowerdir=/usr,upperdir=${at('shared/planted')}`), /planted is a link/)
+  const granted = { paths: [], volumes: ['site'], stacks: [] }
+  assert.deepEqual(deployerFolders(granted, overlay('lowerdir=/usr,upperdir=/up')), ['/site', '/up'])
 })
