@@ -5,7 +5,7 @@ import { certificateLoop } from './certificate-loop.js'
 import { siteKeyPart } from './keys.js'
 import { missingProtections, trustedNodes } from './open-sites.js'
 import { outageLoop } from './outage-loop.js'
-import { outageProblems, proxyProblems, siteProblems, siteStates } from './problems.js'
+import { outageProblems, proxyProblems, sharedHostWarnings, siteProblems, siteStates } from './problems.js'
 import { retirementLoop } from './retirement-loop.js'
 import { siteCheck } from './site-check.js'
 import { SiteFeed } from './site-feed.js'
@@ -33,7 +33,11 @@ export const httpsOnManager: ManagerPart = {
     const { problems, warnings } = siteProblems(facts, service)
     return {
       problems: [...problems, ...outageProblems(service)],
-      warnings: [...warnings, ...proxyWarnings(facts.view, service)],
+      warnings: [
+        ...warnings,
+        ...proxyWarnings(facts.view, service),
+        ...sharedHostWarnings(facts.view, service),
+      ],
     }
   },
   siteStates,

@@ -7,6 +7,7 @@ import {
   type ProblemFacts,
   type Warning,
 } from '../../../manager/problems/problem.js'
+import { grantsOfKind } from '../../../model/access.js'
 import { hostnameOf, type HostCertificate, type Service, type Task } from '../../../model/objects.js'
 import { argv, inline } from '../../../model/shell.js'
 import {
@@ -144,6 +145,26 @@ export function siteProblems(
     else found.warnings.push(common)
   }
   return found
+}
+
+/** Finds the host names that a service shares with a stack whose deployers may serve there. */
+export function sharedHostWarnings(view: View, service: Service): readonly Warning[] {
+  const hostsOf = ({ spec }: Service) => sitePrefixes(spec.Labels).map(({ host }) => host)
+  const { Name: name } = service.spec
+  return [...new Set(hostsOf(service))].flatMap((host) =>
+    view.stacks
+      .list()
+      .filter(
+        ({ id, grants }) =>
+          id !== stackOf(service) &&
+          grantsOfKind(grants, 'host').includes(host) &&
+          view.services.by('stack', id).some((other) => hostsOf(other).includes(host)),
+      )
+      .map(({ id }) => ({
+        text: `${name} shares ${host} with the stack ${id}, whose deployers can act as its visitors: give each stack its own host name, unless you trust them`,
+        services: [name],
+      })),
+  )
 }
 
 function adviceFor(cause: (typeof siteFailures)[number], host: string, service: string): readonly Advice[] {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
+import { sharedHostWarnings } from '../../../../src/features/https/manager/problems.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { confinedLabel } from '../../../../src/model/access.js'
 import { proxyNetwork } from '../../../../src/model/sites.js'
@@ -77,4 +78,23 @@ test("a deployer's failure brings back no path on a host name that another stack
   await deploy([service('shop_new:1', site('shop.test', { [confinedLabel]: 'true' }))])
   await h.run(7000)
   assert.deepEqual(running(), ['zebra_bank:1'])
+})
+
+test("the status warns of a host name that a deployer's stack shares, but does not tell that deployer", async (t) => {
+  const { app, store, control } = await userApp(t, 'deploy', { parts: [httpsOnManager] })
+  const grant = (grants: string[]) => store.update((tx) => tx.update('stacks', 'shop', { grants }))
+  const warnings = () =>
+    store.view.services.list().flatMap((one) => sharedHostWarnings(store.view, one).map(({ text }) => text))
+  await store.update((tx) => tx.create('stacks', { id: 'shop', grants: ['host=bank.test'], images: [] }))
+  await control.createService({ spec: shopService('zebra_bank', site('bank.test', foreign)) })
+  assert.deepEqual(warnings(), [])
+  await control.createService({ spec: shopService('shop_web', site('bank.test/shop')) })
+  assert.deepEqual(
+    warnings().map((text) => text.split(',')[0]),
+    ['zebra_bank shares bank.test with the stack shop'],
+  )
+  const { statusCode, body } = await app.inject('/skep/v1/status')
+  assert.deepEqual([statusCode, body.includes('zebra')], [200, false])
+  await grant([])
+  assert.deepEqual(warnings(), [])
 })
