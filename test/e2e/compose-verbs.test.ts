@@ -56,6 +56,7 @@ test("Compose's verbs", async (t) => {
       await run('scale web=5 web=2', 4)
       await run('stop')
       assert.deepEqual(await ps(' db'), ['shop_db db:1 - stopped -'])
+      assert.match(await run('cp db:/a .', 1), /no running/)
       assert.match((await node.skepd.request('GET', '/skep/v1/status')).text, / · 2 stopped · /)
       assert.match(await run('start', 4), /--rollback 1/)
       assert.deepEqual(await ps(), [
@@ -176,6 +177,8 @@ configs: { b: { file: b.conf } }`,
     writeFileSync(other.COMPOSE_FILE, composeFile.replace(/ports:.*/, link))
     await run('deploy', 0, other)
     assert.match(await run('restart db', 0, other), /^linked_web +converged/m)
+    const { text } = await node.skepd.request('POST', '/skep/v1/services/linked_db/restart?wait=true')
+    assert.match(text, /"serviceName":"linked_web"[^}]*"state":"converged"/)
   })
 
   await t.test('a verb names the variable that replaces --env-file', async () => {

@@ -22,18 +22,17 @@ Without a name, takes this folder's Compose project. Waits for the services, and
       const api = new DaemonClient(host)
       const changed = []
       for (const { kind, name } of await dependentsFirst(api, await findSubjects(api, names))) {
-        const dependents = action === 'restart' && kind === 'service' ? await restartedWith(api, name) : []
         const { services } = await call(api, `POST /skep/v1/${kind}s/{id}/${action}`, { id: name })
-        if (action !== 'stop' && kind === 'service' && services[0]?.state === 'stopped')
+        const own = services.find(({ serviceName }) => serviceName === name)
+        if (action !== 'stop' && kind === 'service' && own?.state === 'stopped')
           throw new Error(
             `${name} has no replicas to ${action}: run ${inline(argv('skep scale', `${name}=1`))}`,
           )
-        changed.push({
-          name,
-          replicasOf: kind,
-          services: services.map(({ serviceName }) => serviceName).sort(),
-        })
-        for (const other of dependents) changed.push({ name: other, replicasOf: kind, services: [other] })
+        const affected = services.map(({ serviceName }) => serviceName).sort()
+        if (kind === 'stack') changed.push({ name, replicasOf: kind, services: affected })
+        else
+          for (const one of new Set([name, ...affected]))
+            changed.push({ name: one, replicasOf: kind, services: [one] })
       }
       if (!detach) process.exitCode = await followReplicas(api, changed)
       const serviceNames = changed.flatMap(({ services }) => services)
@@ -41,13 +40,6 @@ Without a name, takes this folder's Compose project. Waits for the services, and
       // People restart in order to apply a file. A start has done its job either way.
       if (hasEdits && action === 'restart') process.exitCode ||= exitCodes.troubled
     })
-}
-
-/** Returns the names of the other services that a restart of this one affects through `depends_on`. */
-async function restartedWith(api: DaemonClient, name: string): Promise<readonly string[]> {
-  const preview = { id: name, query: { dryRun: true } }
-  const { effects = [] } = await call(api, 'POST /skep/v1/services/{id}/restart', preview)
-  return effects.map(({ serviceName }) => serviceName).filter((other) => other !== name)
 }
 
 export const stopCommand = newCommand(

@@ -32,6 +32,10 @@ export function progressRoutes(app: FastifyInstance, context: RouteContext): voi
     awaitOutcome(context, request, async (manager) =>
       (await loadReaders()).readService(env, manager, request.params.id, anyRelease),
     )
+  const awaitRestart = (request: Request) =>
+    awaitOutcome(context, request, async (manager) =>
+      (await loadReaders()).readRestart(env, manager, request.params.id),
+    )
 
   serve(app, lifecycleOperations.list, async ({ access }, reply) => {
     const manager = await access.manager()
@@ -61,7 +65,9 @@ export function progressRoutes(app: FastifyInstance, context: RouteContext): voi
       const { result } = await writeOnce(request, ({ control }, key) =>
         control.operateService({ id: request.params.id, action, dryRun: request.query.dryRun, ...key }),
       )
-      return sendJson(reply, { ...(await awaitService(request, { anyRelease: true })), ...result })
+      const report =
+        action === 'restart' ? awaitRestart(request) : awaitService(request, { anyRelease: true })
+      return sendJson(reply, { ...(await report), ...result })
     })
   }
 

@@ -1,6 +1,7 @@
 // Describes a deployment, a stack or a service with its outcome. Only managers load this code.
 import type { Env } from '../../env/env.js'
 import { findService, findStack } from '../../manager/control/lookup.js'
+import { restartedWith } from '../../manager/control/services/operate.js'
 import {
   isUnderFailedRelease,
   judgeReplicas,
@@ -95,6 +96,13 @@ export function readService(
   return progressOf(env, manager, service.id, judgeService(manager.view, service, manager.clock.nowMs()), [
     service,
   ])
+}
+
+/** Reads a service together with the dependents that its restart affects. @throws {SwarmError} NotFound. */
+export function readRestart(env: Env, manager: CallerManager, ref: string): ProgressReport {
+  const service = findService(manager.view, ref)
+  const others = restartedWith(manager.view, [service]).filter(({ id }) => id !== service.id)
+  return progressOfReplicas(env, manager, service.id, [service, ...others])
 }
 
 export function summariseStack({ view, clock }: CallerManager, stackName: string) {

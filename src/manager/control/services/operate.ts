@@ -6,7 +6,7 @@ import { argv, inline } from '../../../model/shell.js'
 import { stackOf } from '../../../model/stack.js'
 import { isLive, isRunning } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import type { Tx } from '../../../store/store.js'
+import type { Tx, View } from '../../../store/store.js'
 import { hasDoneItsWork } from '../../orchestrator/completion.js'
 import { planRetry } from '../../orchestrator/index.js'
 import { slotIdOf } from '../../orchestrator/slot.js'
@@ -69,16 +69,19 @@ const actions: Readonly<Record<ServiceAction, (tx: Tx, services: readonly Servic
       tx,
       services.filter(({ isStopped }) => isStopped),
     )
-    const dependents = relatedServices(tx, services, 'dependents', (one) => one.restart)
-    const servers = distinct([...services, ...dependents]).filter(
-      (one) => !one.isStopped && !mustComplete(tx, one),
-    )
+    const servers = restartedWith(tx, services)
     for (const service of servers) {
       retry(tx, service, () => true)
       for (const task of tx.tasks.by('service', service.id).filter(isLive)) restartTask(tx, task)
     }
     startInOrder(tx, servers)
   },
+}
+
+/** Returns the services that get new tasks when these restart: they themselves, and their dependents with `restart`. */
+export function restartedWith(view: View, services: readonly Service[]): readonly Service[] {
+  const dependents = relatedServices(view, services, 'dependents', (one) => one.restart)
+  return distinct([...services, ...dependents]).filter((one) => !one.isStopped && !mustComplete(view, one))
 }
 
 /** Ends a stop. A cron job does not make up for the runs that it has left out. */
