@@ -99,7 +99,7 @@ export async function placeBinds(
     }
     const { binds: located, ...location } = await locate(onNode, written, facts)
     for (const bind of located) {
-      if (written(bind.nodePath).length > 0) mustNotBeNamesake(project, bind, facts)
+      if (written(bind.nodePath).length > 0) mustNotBeNamesake(project, bind, services, facts)
       if (!isScratchBind(bind))
         decisions.push({ bind, ...location, mount: mountOf(bind), follows: !isWritable(bind) })
       else if (writers.length > 0) decisions.push({ ...asScratch(bind), mount: mountOf(bind) })

@@ -1,4 +1,5 @@
 import { posix } from 'node:path'
+import { repositoryOfImage } from '../../model/image-reference.js'
 import { parseProjectPaths, projectPathsLabel } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { argv, inline } from '../../model/shell.js'
@@ -34,16 +35,23 @@ export function recordedPaths(
 
 /**
  * `blog/docker` and `shop/docker` are both the stack `docker`, but one must not get the other's `./data`.
- * @throws {ComposeError} if the data belongs to another project folder of this machine, and only their names link them.
+ * @throws {ComposeError} if the data belongs to another project folder, and only their names link them. On
+ *   another machine, that folder is usually a second checkout, so it counts only if it has no service in common.
  */
 export function mustNotBeNamesake(
   { directory, isNamedAfterFolder, model }: Project,
   { name, source, nodePath, refusal }: NodeBind,
-  { realPath }: BindFacts,
+  services: readonly ServiceSpec[],
+  { realPath, deployed }: BindFacts,
 ): void {
   const other = posix.resolve(nodePath, posix.relative(source, directory))
   if (!isNamedAfterFolder || realPath(other) === realPath(directory)) return
-  if (standardNames.some((file) => realPath(posix.join(other, file)) !== undefined))
+  const isKnown = (one: ServiceSpec) =>
+    deployed.some(({ spec }) => spec.Name === one.Name || repositoryOfImage(spec) === repositoryOfImage(one))
+  if (
+    !services.some(isKnown) ||
+    standardNames.some((file) => realPath(posix.join(other, file)) !== undefined)
+  )
     throw refusal(
       `${name} would be the data of the project in ${other}, whose stack is also named ${model.name}. Give this project a \`name\` of its own. If both are the same project, run ${inline(argv('skep deploy', model.name))}`,
     )

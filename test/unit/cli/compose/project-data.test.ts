@@ -4,6 +4,7 @@ import { constraintsOf, mountsOf } from '../../../../src/compose/files/binds.js'
 import type { DeployedService } from '../../../../src/compose/files/facts.js'
 import { placeBinds } from '../../../../src/compose/files/place.js'
 import { toStack } from '../../../../src/compose/stack/stack.js'
+import { withImage } from '../../../../src/deploy/choose-image.js'
 import { isWithin } from '../../../../src/model/local-volumes.js'
 import { mountLocation, writableMounts, type DataHome } from '../../../../src/model/service-data.js'
 import { projectOfText } from './stack-of.js'
@@ -155,6 +156,23 @@ test("a project does not get another's data merely because their folders have th
   await assert.rejects(world.deploy(namesake, ['./data:/d']), /data of the project in \/srv\/shop,/)
   world.isNamedAfterFolder = false
   assert.deepEqual(await world.deploy(namesake, ['./data:/d']), ['n1:/srv/shop/data'])
+})
+
+test('on another machine, a folder of the same name gets the data only if it has a name or an image in common', async () => {
+  const deployAfter = async (Name: string, Image: string, place = colleague) => {
+    const world = new World()
+    world.isNamedAfterFolder = true
+    await world.deploy(laptop, ['./data:/d'])
+    world.deployed = world.deployed.map((one) => ({
+      ...one,
+      spec: withImage({ ...one.spec, Name }, Image, []),
+    }))
+    return String(await world.deploy(place, ['./data:/d']))
+  }
+  await assert.rejects(deployAfter('shop_wiki', 'wiki'), /data of the project in \/home\/ann\/shop,/)
+  assert.equal(await deployAfter('shop_wiki', 'a:2'), 'n3:/home/ann/shop/data')
+  assert.equal(await deployAfter('shop_s0', 'wiki'), 'n3:/home/ann/shop/data')
+  assert.equal(await deployAfter('shop_wiki', 'wiki', laptop), 'n3:/home/ann/shop/data')
 })
 
 test('a manager with data of its own in another folder is refused, until the user chooses', async () => {
