@@ -393,3 +393,11 @@ test('a target that was off or replaced gets its earlier keys back', async () =>
     assert.deepEqual(requiredTarget(view).former, former)
   }
 })
+
+test('the backups of a service that the swarm lacks are found once it is deployed', async () => {
+  const { store, create, place } = await setUp()
+  assert.throws(() => findBackup(store.view, 'data', ''), /deploy its service first/)
+  await create('shop_db', ['data'])
+  await place('shop_db.1', 'a', ['data'])
+  assert.equal(findBackup(store.view, 'data', '').id, 'shop_db.1')
+})

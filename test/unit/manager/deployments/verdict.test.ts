@@ -315,3 +315,17 @@ test('two services that swap their host ports run on and wait, until one is stop
   for (const action of ['stop', 'start'] as const) await operate(action, 'a').then(() => h.run(5000))
   assert.deepEqual(running(), ['a:2', 'b:2'])
 })
+
+test('crashes after the monitor period reach only the status, and a longer period catches them', async (t) => {
+  const late = { endsAfterMs: 8000, endState: TaskState.Failed } as const
+  const { h, deploy, problems } = await openStack(t, { 'web:2': late, 'web:4': late })
+  await deploy([service('web:1')])
+  assert.equal(await deploy([service('web:2')]), 'done')
+  await h.run(30_000)
+  assert.deepEqual(
+    problems().map(({ kind }) => kind),
+    ['service'],
+  )
+  await deploy([service('web:3')])
+  assert.match(await deploy([service('web:4', { UpdateConfig: { Monitor: 20_000 * ms } })]), /^failed/)
+})
