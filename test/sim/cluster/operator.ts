@@ -4,6 +4,7 @@ import type { Manager } from '../../../src/manager/manager.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import type { Cluster as ClusterObject } from '../../../src/model/objects.js'
 import type { NodeSpec, ServiceSpec, SwarmSpec } from '../../../src/model/spec/index.js'
+import { openDeployment } from '../../../src/manager/policy/deployments.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import type { Build } from './builds.js'
 import type { Cluster } from './cluster.js'
@@ -92,6 +93,12 @@ export class Operator {
       dependencies,
       networks: [{ Name: network, Driver: 'overlay', Labels }],
     })
+  }
+
+  /** A failed deployment holds its waiting services back, even after the cause is gone. So the user deploys again. */
+  async repairFailedRelease(): Promise<void> {
+    const view = this.#cluster.leader?.manager?.view
+    if (view && openDeployment(view, 'web')?.attempt.isHalted) await this.deployWeb()
   }
 
   deployDatabase(): Promise<unknown> {

@@ -110,7 +110,7 @@ export class Scenario {
     ])
     await pause(world, obstacleMs)
     for (const end of ends) end()
-    await this.#converge()
+    await this.#converge(() => operator.repairFailedRelease())
   }
 
   /** A user changes something while clients write, and up to two faults begin at about the same time. */
@@ -225,11 +225,12 @@ export class Scenario {
     await this.#converge()
   }
 
-  async #converge(): Promise<void> {
+  async #converge(repair?: () => Promise<void>): Promise<void> {
     const cluster = this.#cluster
     const endMs = cluster.world.clock.nowMs + convergenceMs
     do {
       await this.#operator.tidy()
+      await repair?.()
       assert.ok(
         cluster.world.clock.nowMs < endMs,
         `the swarm does not converge: ${unfinishedWork(cluster).join('; ')}`,
