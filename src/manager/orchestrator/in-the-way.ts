@@ -1,5 +1,6 @@
-import type { Task } from '../../model/objects.js'
-import { isDead } from '../../model/task-predicates.js'
+import { isDeepStrictEqual } from 'node:util'
+import { createdClusterMs, type Task } from '../../model/objects.js'
+import { hasPlacementError, isDead, isRunning } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 
 /** Asks the scheduler whether `task` would fit if `old` were gone. */
@@ -10,6 +11,19 @@ export type FitsInsteadOf = (task: Task, old: Task) => boolean
  */
 export function isInTheWay(old: Task, successor: Task, fitsInsteadOf: FitsInsteadOf): boolean {
   return isRefused(successor) && !isDead(old) && fitsInsteadOf(successor, old)
+}
+
+/**
+ * Whether the allocator has refused a task, while an older one runs in the same networks. A task that was created later
+ * does not count: it has refilled the slot because a stop did not help.
+ */
+export function holdsAddressFor(old: Task, successor: Task): boolean {
+  if (successor.status.state !== TaskState.New || !hasPlacementError(successor)) return false
+  if (!isRunning(old) || old.networks.length === 0) return false
+  return (
+    createdClusterMs(old) < createdClusterMs(successor) &&
+    isDeepStrictEqual(old.spec.Networks, successor.spec.Networks)
+  )
 }
 
 /** Whether the scheduler has tried to place the task and found no node. */

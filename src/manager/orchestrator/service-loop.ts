@@ -33,7 +33,7 @@ import {
 import { updateRules } from './spec.js'
 import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from './steps.js'
 import type { SlotId } from './task.js'
-import { mayStopAnother } from './update/budget.js'
+import { isSpare, mayStopAnother } from './update/budget.js'
 import { canaries } from './update/canary.js'
 import { enforceDeadline } from './update/deadline.js'
 import { afterUpdateFailure, isUpdateFailure } from './update/failure.js'
@@ -285,6 +285,7 @@ class ServiceLoop implements Loop {
       ranMs: (task) => this.#marks.ranMs(task),
       failedUpdate: failed,
       mayStop: () => mayStopAnother(tx, service, (other) => rollout?.skipped.has(other) === true),
+      isSpare: (task) => isSpare(tx, task),
       lacksDependency: () => lacksDependency(tx, service, tx.clusterMs),
       fitsInsteadOf: (task, old) => this.#fitsInsteadOf(timedViewOf(tx), task, old),
     })

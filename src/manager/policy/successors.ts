@@ -11,7 +11,8 @@ import type { View } from '../../store/schema.js'
  * gets the image, checks the platform, mounts, data and secrets, and creates the container. It reports READY if all of
  * that worked. It reports REJECTED for a fault that will stay, and `Status.Err` for one that may pass.
  * Moves, restores and backups have the node rehearse that step (`transfer/successors.ts`).
- * A drain is the exception: its tasks also stop if no successor can be prepared (see `Rollout`).
+ * There are two exceptions. A drain's tasks also stop if no successor can be prepared (see `Rollout`). In a full subnet,
+ * one of several replicas stops to free its address (see `isSpare`).
  */
 
 /**

@@ -15,7 +15,7 @@ import { TaskState } from '../../../model/task-state.js'
 import { awaitsVerdict, isPaused } from '../../../model/update-state.js'
 import { mayFallBack, releaseFor } from '../../policy/admission.js'
 import { isPrepared } from '../../policy/successors.js'
-import { isInTheWay, type FitsInsteadOf } from '../in-the-way.js'
+import { holdsAddressFor, isInTheWay, type FitsInsteadOf } from '../in-the-way.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
 import {
   blocksSuccessor,
@@ -43,6 +43,8 @@ export interface SlotView {
   readonly failedUpdate: ReadonlySet<string>
   /** See `mayStopAnother`. */
   readonly mayStop: () => boolean
+  /** See `isSpare`. */
+  readonly isSpare: (task: Task) => boolean
   readonly lacksDependency: () => boolean
   readonly fitsInsteadOf: FitsInsteadOf
 }
@@ -120,6 +122,11 @@ export function planSlot(slot: SlotView): SlotPlan {
   const prepared: string[] = []
   for (const task of left) {
     if (task.desiredState !== TaskState.Ready || isDead(task)) continue
+    const holder = left.find((old) => holdsAddressFor(old, task) && orderOf(old, view) === 'stop-first')
+    if (holder !== undefined && !isFallback(service, task) && !isDirtyTask(task, view)) {
+      if (view.isSpare(holder) && view.fitsInsteadOf(task, holder)) superseded.push(holder)
+      else due.push(nowMs + budgetCheckMs)
+    }
     // Wait while an outdated task is being stopped, because it may already be starting.
     if (superseded.length > 0 || awaitsPreparation(task, view)) continue
     const isBesideNewer = isFallback(service, task) && isDirtyTask(task, view)

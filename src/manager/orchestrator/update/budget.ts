@@ -9,6 +9,7 @@ import {
   isServing,
   isStopping,
 } from '../../../model/task-predicates.js'
+import { TaskState } from '../../../model/task-state.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { statusTimeMs, updateRules } from '../spec.js'
@@ -25,6 +26,15 @@ export function mayStopAnother(view: View, service: Service, isSkipped: (key: st
   if (keys.size <= parallelism) return true
   const down = [...keys].filter((key) => !isSkipped(key) && isDown(service, view.tasks.by('slot', key)))
   return down.length < parallelism
+}
+
+/** Whether a task may stop without a prepared successor: its service has other slots, and all of them serve. */
+export function isSpare(view: View, task: Task): boolean {
+  const others = view.tasks
+    .by('service', task.serviceId)
+    .filter((one) => isLive(one) && slotKey(one) !== slotKey(task))
+  const serving = new Set(others.filter(isServing).map(slotKey))
+  return serving.size > 0 && others.every((one) => serving.has(slotKey(one)))
 }
 
 /** Whether a slot should serve and does not. A failure that the update's settings have tolerated no longer counts. */
@@ -46,10 +56,14 @@ export function isAdded({ good, specVersion }: Service, tasks: readonly Task[]):
   return tasks.every((task) => task.slot > Replicas && task.specVersion === specVersion && isFirst(task))
 }
 
-/** Whether a slot waits for a node or for its data. That can last for days, so an update goes on without it. */
+/**
+ * Whether a slot waits for a node or for its data. That can last for days, so an update goes on without it. A wait for
+ * an address does not count, because the next slot would compete for it.
+ */
 export function isUnplaceable(tasks: readonly Task[]): boolean {
   const live = tasks.filter(isLive)
-  const waits = (task: Task) => hasPlacementError(task) || task.status.data?.fault !== undefined
+  const waits = (task: Task) =>
+    (task.status.state > TaskState.New && hasPlacementError(task)) || task.status.data?.fault !== undefined
   return live.length > 0 && live.every(waits)
 }
 

@@ -327,22 +327,56 @@ test('a node that loses its label stops all its replicas together, as in Docker'
   await h.until('their replacements', () => h.running(id).length === 6)
 })
 
-test('an update in a full subnet waits with its reason, until the service is scaled down', async (t) => {
-  const { h, id, ...s } = await start(t, 0)
+/** Starts a service in a subnet whose addresses are all taken, by itself and by a neighbour. */
+async function startInFullSubnet(t: TestContext, replicas: number, Order = 'stop-first', Parallelism = 1) {
+  const s = await start(t, 0, { UpdateConfig: { Order, Parallelism } })
   const IPAM = { Config: [{ Subnet: '10.9.0.0/29' }] }
-  await h.write((tx) =>
+  await s.h.write((tx) =>
     tx.create('networks', { id: 'small', spec: { Name: 'small', Driver: 'overlay', IPAM } }),
   )
-  await s.update((spec) => ({
-    ...spec,
-    TaskTemplate: { ...spec.TaskTemplate, Networks: [{ Target: 'small' }] },
-  }))
-  await s.update(scaledTo(8))
-  const room = s.serving().length
-  await s.update(scaledTo(room))
+  const TaskTemplate = { ContainerSpec: { Image: 'app:1' }, Networks: [{ Target: 'small' }] }
+  const neighbour = await s.h.createService(replicated('neighbour', 3 - replicas, { TaskTemplate }))
+  await s.update((spec) => ({ ...spec, TaskTemplate }))
+  await s.update(scaledTo(replicas))
+  return { ...s, neighbour }
+}
+
+for (const parallelism of [0, 1]) {
+  for (const [image, serving] of Object.entries({
+    'app:2': ['app:2', 'app:2', 'app:2'],
+    missing: old(3),
+    unplaceable: old(3),
+  })) {
+    test(`in a full subnet, an update ends or keeps the old replicas: ${image}, parallelism ${parallelism}`, async (t) => {
+      const s = await startInFullSubnet(t, 3, 'stop-first', parallelism)
+      await s.release(image)
+      assert.deepEqual(s.serving(), serving)
+      await s.release('app:1')
+      assert.deepEqual(s.serving(), old(3))
+    })
+  }
+}
+
+test('in a full subnet, a replica whose address has gone to a neighbour holds the update', async (t) => {
+  const { h, id, ...s } = await startInFullSubnet(t, 2)
+  await s.act(h.updateService(s.neighbour, scaledTo(2)))
   await s.release('app:2')
-  assert.deepEqual(s.serving(), old(room))
-  assert.match(serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason, /address|IP/)
-  await s.update(scaledTo(room - 1))
-  assert.equal(s.state(), 'completed')
+  assert.deepEqual(s.serving(), old(1))
+  assert.equal(h.live(id).filter((task) => imageOf(task) === 'app:2').length, 1)
+  await s.act(h.updateService(s.neighbour, scaledTo(1)))
+  assert.deepEqual(s.serving(), ['app:2', 'app:2'])
 })
+
+for (const [replicas, order] of [
+  [1, 'stop-first'],
+  [2, 'start-first'],
+] as const) {
+  test(`an update in a full subnet waits with its reason: ${replicas} with ${order}`, async (t) => {
+    const { h, id, ...s } = await startInFullSubnet(t, replicas, order)
+    await s.release('app:2')
+    assert.deepEqual(s.serving(), old(replicas))
+    assert.match(serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason, /address|IP/)
+    await s.act(h.updateService(s.neighbour, scaledTo(0)))
+    assert.equal(s.state(), 'completed')
+  })
+}

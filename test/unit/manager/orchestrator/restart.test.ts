@@ -343,6 +343,7 @@ test('7.10 an old task that ends while its successor starts gets no second succe
     nodeOf: () => aNode(),
     mayStop: () => true,
     lacksDependency: () => false,
+    isSpare: () => false,
     fitsInsteadOf: () => false,
     isTied: () => false,
     nowMs: 0,
