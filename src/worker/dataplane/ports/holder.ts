@@ -15,11 +15,11 @@ import {
   type HeldPorts,
   type HostPortClaim,
 } from '../plan/published.js'
-import { localAddresses, type Interfaces } from './local-addresses.js'
+import { isSingleIpv4, localAddresses, type Interfaces } from './local-addresses.js'
 import type { Ipv6Proxy } from './ipv6-proxy.js'
 import type { KeptPorts } from './kept-ports.js'
 import { isOnLoopback } from './listening-sockets.js'
-import { bindProblem, reserve, takenProblem } from './sockets.js'
+import { bindProblem, isOwnAddress, reserve, takenProblem } from './sockets.js'
 
 export interface PortHolderOptions {
   readonly env: Env
@@ -204,6 +204,9 @@ export class PortHolder {
       return
     // Bind each address separately: another program, such as a DNS server, may have the port on just one of them.
     const addresses = addressesOf(claim, interfaces).filter((address) => !isIpv6(address))
+    // Node.js does not list an interface without a carrier, such as a `docker0` that has no containers.
+    for (const address of claim.at.filter(isSingleIpv4))
+      if (!addresses.includes(address) && (await isOwnAddress(this.#env, address))) addresses.push(address)
     for (const [address, socket] of sockets) {
       if (addresses.includes(address)) continue
       socket.close()

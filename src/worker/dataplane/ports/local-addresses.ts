@@ -1,3 +1,4 @@
+import { isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { isSubnetWithin, parseIp, parseIpOrSubnet, parseIpSubnet, type IpSubnet } from '../../../model/ip.js'
 import { reservedSubnetIn } from '../../../model/reserved-ranges.js'
@@ -24,6 +25,12 @@ export function localAddresses(interfaces: Interfaces, publishAddrs: readonly st
   // Also include any 127.x.x.x address that the caller asked for. All of 127.0.0.0/8 is local, but the loopback
   // interface normally lists only 127.0.0.1.
   return [...new Set([...listed, ...publishAddrs.filter((entry) => /^127(\.\d+){3}$/.test(entry))])]
+}
+
+/** Whether an entry of `publishAddrs` is one IPv4 address, and none of Skep's own. */
+export function isSingleIpv4(entry: string): boolean {
+  const subnet = isIPv4(entry) && entry !== '0.0.0.0' ? subnetIn(entry) : undefined
+  return subnet !== undefined && reservedSubnetIn(subnet) === undefined
 }
 
 /** Matches loopback and the engines' bridges. No packet leaves the host through them, and bridges change often. */

@@ -51,6 +51,17 @@ export async function reserve(
   return { close: () => socket.close() }
 }
 
+/** Whether a socket can listen at an IPv4 address. After other errors it says yes, so that `reserve` reports them. */
+export async function isOwnAddress(env: Env, address: string): Promise<boolean> {
+  try {
+    const probe = await reserve(env, { protocol: 'tcp', address, port: 0 })
+    probe.close()
+    return true
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'EADDRNOTAVAIL'
+  }
+}
+
 /**
  * Ends a connection with a FIN. After a mere reset, conntrack would reuse the untranslated entry for the next connection
  * from the same source port. That connection would then bypass rules that have arrived in between.

@@ -167,6 +167,13 @@ test("a claim binds only its own addresses, and a container's address need not b
   })
 })
 
+test('a service gets its port at the address of an idle bridge, but not at that of another node', async (t) => {
+  const { taken, holder, hold, bound } = aHolder(t, '10.0.0.1')
+  taken.set('10.0.0.2', 'EADDRNOTAVAIL')
+  await hold({ ...http, at: ['172.17.0.1', '10.0.0.2'] })
+  assert.deepEqual([bound(), warningsOf(holder)], [['172.17.0.1 80'], []])
+})
+
 test('an SCTP port needs no socket, but a kernel that tracks its connections', async (t) => {
   const { holder, hold, bound } = aHolder(t, '10.0.0.1')
   const exists = t.mock.method(fs, 'existsSync', () => true)
