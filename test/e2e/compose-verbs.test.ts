@@ -70,11 +70,28 @@ test("Compose's verbs", async (t) => {
   await t.test('the volume of an inactive profile is deleted only with the name of its stack', async () => {
     const other = { COMPOSE_FILE: join(node.skepd.dir, 'profiles.yaml') }
     writeFileSync(other.COMPOSE_FILE, composeFile.replace('db: {', 'db: { profiles: [db],'))
-    assert.match(await run('down -v -y', 1, other), /volume shop_data belongs to no active profile/)
+    assert.match(await run('down -v -y', 1, other), /volume shop_data belongs to no active service/)
     assert.match(await run('down -v --dry-run shop', 0, other), /^- +volume +shop_data/m)
     writeFileSync(other.COMPOSE_FILE, composeFile.replace('ports:', 'profiles: [web]\n    ports:'))
     assert.match(await run('down -v --dry-run', 0, other), /^- +volume +shop_data/m)
   })
+
+  await t.test(
+    'a second file of the project ends only its own services, and deletes no other data',
+    async () => {
+      const other = { COMPOSE_FILE: join(node.skepd.dir, 'tools.yaml') }
+      writeFileSync(other.COMPOSE_FILE, 'name: shop\nservices: { tool: { image: tool } }')
+      await run('deploy -d', 0, other)
+      assert.match(await run('stop', 0, other), /^shop_tool +stopped/m)
+      await run('down -v -y', 1, other)
+      assert.match(await run('down -y', 0, other), /Removed service shop_tool[^]*skipping .*shop_db/)
+      assert.deepEqual(await ps(' db'), ['shop_db.1 db:1 node-1 running'])
+      writeFileSync(other.COMPOSE_FILE, composeFile.replace('volumes: [data:/data],', ''))
+      assert.match(await run('down -v -y', 1, other), /volume shop_data belongs to no active service/)
+      writeFileSync(other.COMPOSE_FILE, composeFile.replace(':-1', ':?'))
+      assert.match(await run('down -v -y', 1, other), /does not load/)
+    },
+  )
 
   await t.test(
     'nothing is removed without consent, while it is in use, or by a name with two meanings',
@@ -82,7 +99,7 @@ test("Compose's verbs", async (t) => {
       assert.match(await run('down -v', 1), /^- +volume +shop_data on node-1[^]*add --yes/m)
       assert.match(await run('volume rm shop_data -y', 1), /in use by shop_db: run 'skep down shop_db' first/)
       assert.match(await run('down db -y'), /Removed service shop_db/)
-      assert.doesNotMatch((await node.skepd.request('GET', '/containers/json')).text, /shop_db/)
+      assert.doesNotMatch((await node.skepd.request('GET', '/containers/json?all=1')).text, /shop_db/)
       assert.match(await run('down db -y', 1), /service db of project shop is not deployed/)
       assert.match(await run('volume rm data -y', 1), /can mean volume shop_data or data/)
       assert.match(await run('volume rm shop_data', 1), /^shop_data +node-1[^]*add --yes/m)
@@ -145,6 +162,16 @@ test("Compose's verbs", async (t) => {
       assert.deepEqual(await volumes(), ['data'])
     },
   )
+
+  await t.test('anonymous volumes go with their project', async () => {
+    const other = { COMPOSE_FILE: join(node.skepd.dir, 'anonymous.yaml'), COMPOSE_PROJECT_NAME: 'anonymous' }
+    writeFileSync(
+      other.COMPOSE_FILE,
+      'services: { a.b: { image: a, volumes: [/d], deploy: { mode: global, update_config: { monitor: 100ms } } } }',
+    )
+    await run('deploy', 0, other)
+    assert.match(await run('down -v -y', 0, other), /^- +volume +anonymous_a-b_d-/m)
+  })
 
   await t.test('a run says how to deploy its service', async () => {
     assert.match(await run('run web true', 1), /not deployed: first run 'skep deploy --detach'/)

@@ -1,7 +1,12 @@
 import { Command } from 'commander'
-import { DaemonClient, DaemonError, tolerating } from '../../client/daemon-client.js'
+import { DaemonClient, DaemonError, filtersQuery, tolerating } from '../../client/daemon-client.js'
+import { containersShape } from '../../client/responses.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { sleep } from '../../env/env.js'
+import { silentLog } from '../../env/log.js'
+import { systemEnv } from '../../env/system.js'
 import { argv, inline } from '../../model/shell.js'
+import { stackLabel } from '../../model/stack.js'
 import { byteText } from '../../model/units.js'
 import { call, type Api } from '../../routes/call.js'
 import type { AnswerOf } from '../../routes/schema/index.js'
@@ -12,8 +17,11 @@ import { UnknownName } from '../names/resolve.js'
 import { table } from '../table.js'
 import { effectLines } from '../deploy/text.js'
 import { dependentsFirst } from './order.js'
+import { withoutOrphans } from './orphans.js'
 
 type Removal = AnswerOf<'DELETE /skep/v1/stacks/{id}'>
+
+const cleanup = { waitMs: 30_000, pollMs: 200 }
 
 export const downCommand = new Command('down')
   .summary('Remove a stack or services, and perhaps the data')
@@ -32,11 +40,14 @@ volumes, paths of the hosts and backups always stay. Without a name, takes this 
   .addOption(hostOption())
   .action(async (names, { volumes, dryRun, yes, host }) => {
     const api = new DaemonClient(host)
-    const subjects = await findSubjects(api, names, findEvenIfRemoved)
+    const subjects =
+      names.length === 0
+        ? await withoutOrphans(api, 'skep down')
+        : await findSubjects(api, names, findEvenIfRemoved)
     const toRemove: (StackOrService & { readonly removal: Removal })[] = []
     for (const subject of subjects) {
       const removal = await preview(api, subject, volumes)
-      if (volumes && removal && names.length === 0) mustSpareOtherProfiles(removal)
+      if (volumes && removal && names.length === 0) mustSpareUndeclared(subject.name, removal)
       if (removal !== undefined) console.log(removalText(removal))
       if (removal && [...removal.changes, ...removal.volumes].some(({ action }) => action === 'remove'))
         toRemove.push({ ...subject, removal })
@@ -50,23 +61,26 @@ volumes, paths of the hosts and backups always stay. Without a name, takes this 
       await stopFirst(api, { kind, name: id })
       if (kind === 'service') await call(api, 'DELETE /services/{id}', { id })
       else await removeStack(api, id, volumes, removal)
+      await awaitCleanup(api, { kind, name: id })
       console.log(`Removed ${kind} ${id}.`)
     }
   })
 
-/** Compose deletes only the volumes of the active profiles, so people protect a database with a profile of its own. */
-function mustSpareOtherProfiles({ volumes }: Removal): void {
-  const { model, inactive = {} } = loadHere() ?? {}
-  if (model === undefined || Object.keys(inactive).length === 0) return
+/** Compose deletes only the volumes that it has loaded, so people protect a database with its own file or profile. */
+function mustSpareUndeclared(stack: string, { volumes }: Removal): void {
+  const model = loadHere()?.model
   const isActive = (volume: string) =>
-    Object.values(model.volumes ?? {}).some(({ name }) => name === volume) ||
+    Object.values(model?.volumes ?? {}).some(({ name }) => name === volume) ||
     // An anonymous volume is named after its service and replica.
-    (/\.\d+$/.test(volume) &&
-      Object.keys(model.services).some((key) => volume.startsWith(`${serviceNameOf(model.name, key)}_`)))
+    (/-[\da-f]{6}\.\w+$/.test(volume) &&
+      Object.keys(model?.services ?? {}).some((key) => volume.startsWith(`${serviceNameOf(stack, key)}_`)))
   const spared = volumes.find(({ action, name }) => action === 'remove' && !isActive(name))
+  const reason = model
+    ? 'belongs to no active service of the Compose file'
+    : 'may not belong to the Compose file, which does not load'
   if (spared !== undefined)
     throw new Error(
-      `volume ${spared.name} belongs to no active profile. To keep it, run 'skep down', and delete the others with 'skep volume rm'. To delete it too, run ${inline(argv('skep down --volumes', model.name))}`,
+      `volume ${spared.name} ${reason}. To keep it, run 'skep down', and delete the others with 'skep volume rm'. To delete it too, run ${inline(argv('skep down --volumes', stack))}`,
     )
 }
 
@@ -92,6 +106,23 @@ async function stopFirst(api: Api, { kind, name: id }: StackOrService): Promise<
     // A manager with a full disk accepts only removals.
     if (!(error instanceof DaemonError)) throw error
     console.error(`! cannot stop ${id} before its removal: ${error.message}`)
+  }
+}
+
+/** Waits until the daemon's own engine has deleted the stopped containers, which would block a `docker volume rm`. */
+async function awaitCleanup(api: DaemonClient, { kind, name }: StackOrService): Promise<void> {
+  const serviceLabel = 'com.docker.swarm.service.name'
+  const label = [serviceLabel, `${kind === 'stack' ? stackLabel : serviceLabel}=${name}`]
+  const path = `/containers/json?all=1&${filtersQuery({ label })}`
+  const signal = AbortSignal.timeout(cleanup.waitMs)
+  try {
+    // A deployer may not use the engine, and the audit log would show the attempt.
+    if ((await call(api, 'GET /skep/v1/whoami')).role !== 'admin') return
+    while ((await api.read(containersShape, 'GET', path, { signal })).length > 0)
+      await sleep(systemEnv(silentLog), cleanup.pollMs, signal)
+  } catch (error) {
+    if (!signal.aborted && !(error instanceof DaemonError)) throw error
+    console.error(`! the engine may still have stopped containers of ${name}: see 'docker ps --all'`)
   }
 }
 

@@ -7,6 +7,7 @@ import { hostOption } from '../flags.js'
 import { findSubjects } from '../names/index.js'
 import { warnOfEditedFiles } from './edited-files.js'
 import { dependentsFirst } from './order.js'
+import { withoutOrphans } from './orphans.js'
 
 function newCommand(action: 'stop' | 'start' | 'restart', summary: string, description: string) {
   return new Command(action)
@@ -20,8 +21,12 @@ Without a name, takes this folder's Compose project. Waits for the services, and
     .addOption(hostOption())
     .action(async (names, { detach, host }) => {
       const api = new DaemonClient(host)
+      const subjects =
+        action === 'stop' && names.length === 0
+          ? await withoutOrphans(api, 'skep stop')
+          : await findSubjects(api, names)
       const changed = []
-      for (const { kind, name } of await dependentsFirst(api, await findSubjects(api, names))) {
+      for (const { kind, name } of await dependentsFirst(api, subjects)) {
         const { services } = await call(api, `POST /skep/v1/${kind}s/{id}/${action}`, { id: name })
         const own = services.find(({ serviceName }) => serviceName === name)
         if (action !== 'stop' && kind === 'service' && own?.state === 'stopped')

@@ -12,6 +12,7 @@ deploy() {
 
 remove() {
   [ "$TOOL" != compose ] || exec "$COMPOSE" down
+  [ "$TOOL" != skep ] || exec "$NODE" "$SKEP" down --yes
   until docker stack rm "$SCENE"; do
     # Docker's swarm sometimes finds the network still in use. Skep gets no second try.
     [ -z "$SKEP" ] && sleep 2 || return
