@@ -4,6 +4,8 @@ import { createControl } from '../../../../src/manager/control/index.js'
 import { dataSearchLoop } from '../../../../src/manager/data/search-loop.js'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
 import { isOnTrial } from '../../../../src/manager/orchestrator/status/trial.js'
+import { leaderFacts } from '../../../../src/manager/problems/problem.js'
+import { serviceProblems } from '../../../../src/manager/problems/services.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { isRunning } from '../../../../src/model/task-predicates.js'
 import { TaskState } from '../../../../src/model/task-state.js'
@@ -376,7 +378,21 @@ for (const [replicas, order] of [
     await s.release('app:2')
     assert.deepEqual(s.serving(), old(replicas))
     assert.match(serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason, /address|IP/)
+    const time = { nowMs: h.store.clock.nowMs(), unixMs: h.env.nowMs() }
+    const facts = leaderFacts({ parts: [], managerStatus: () => undefined }, h.store.view, time)
+    assert.match(serviceProblems(facts, h.service(id))[0]?.advice[0]?.text ?? '', /scale one of the services/)
     await s.act(h.updateService(s.neighbour, scaledTo(0)))
     assert.equal(s.state(), 'completed')
   })
 }
+
+test('in a full subnet, a task that never got a node gives its address back, and only once', async (t) => {
+  const { h, ...s } = await startInFullSubnet(t, 1)
+  await s.act(h.updateService(s.neighbour, scaledTo(1)))
+  await s.release('unplaceable')
+  await s.release('app:2')
+  assert.deepEqual(s.serving(), ['app:2'])
+  await h.changeLeader()
+  await s.update(scaledTo(3))
+  assert.equal(s.serving().length, 2)
+})
