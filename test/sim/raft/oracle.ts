@@ -18,8 +18,8 @@ export class Oracle {
    * All entries ever written, by index and term. Entries with the same key must have the same content and predecessor.
    */
   readonly #written = new Map<string, Written>()
-  /** Terms of committed entries, by index. */
-  readonly #committed = new Map<number, number>()
+  /** By index: a committed entry's own term, and the term of the member that first knew of the commit. */
+  readonly #committed = new Map<number, { readonly term: number; readonly committedIn: number }>()
   /** Hash of the state after each applied entry, by index. */
   readonly #applied = new Map<number, number>()
   #appliedTo = 0
@@ -83,8 +83,9 @@ export class Oracle {
     }
     this.#leaders.set(message.term, message.from)
     this.counts.leaders++
-    for (const [index, term] of this.#committed) {
-      if (index <= log.snapshot.index) continue
+    for (const [index, { term, committedIn }] of this.#committed) {
+      // A delayed vote can elect the leader of a past term. Raft promises an entry only to the terms after its commit.
+      if (index <= log.snapshot.index || message.term < committedIn) continue
       if (log.entries[index - log.snapshot.index - 1]?.term !== term) {
         throw new Violation(`${message.from} leads term ${message.term} without committed entry ${index}`)
       }
@@ -119,8 +120,8 @@ export class Oracle {
       const term = termAt(log, index)
       const known = this.#committed.get(index)
       if (term === undefined) throw new Violation(`${id} applied entry ${index} and does not have it`)
-      if (known === undefined) this.#committed.set(index, term)
-      else if (known !== term) throw new Violation(`committed entry ${index} was replaced on ${id}`)
+      if (known === undefined) this.#committed.set(index, { term, committedIn: log.hardState.term })
+      else if (known.term !== term) throw new Violation(`committed entry ${index} was replaced on ${id}`)
     }
   }
 
