@@ -301,3 +301,25 @@ for (const seed of seeds(5, 200)) {
     assert.deepEqual([world.where(db), world.store.view.localVolumes.size, world.violations], [home, 1, []])
   })
 }
+
+for (const next of ['app:1', 'app:2', 'app:3']) {
+  test(`a slot that waits with tasks of two releases starts only one, when the user then deploys ${next}`, async () => {
+    const world = await World.create()
+    for (const image of ['app:1', 'app:2', 'app:3'])
+      world.behaviours.set(image, { stopMs: 400, localMounts: [0] })
+    world.watchWriters()
+    const db = await world.settled(world.createService(specOf('db', { Labels: composed })))
+    const home = world.where(db)
+    for (const step of [
+      () => world.updateService(db, withImage('app:2')),
+      () => world.setAvailability(home, 'drain'),
+      () => world.setAvailability(home, 'active'),
+    ]) {
+      await step()
+      await world.run(3)
+    }
+    await world.settled(world.updateService(db, withImage(next)))
+    const images = world.running(db).map(({ spec }) => spec.ContainerSpec?.Image)
+    assert.deepEqual([images, world.violations], [[next], []])
+  })
+}

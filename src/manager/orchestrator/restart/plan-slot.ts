@@ -26,6 +26,7 @@ import {
   orderOf,
   originOfNext,
 } from '../slot.js'
+import { updateRules } from '../spec.js'
 import type { NewTaskOptions } from '../task.js'
 import { isFinal, movedRestart, nextRestart, shouldRestart, withExcusedAttempts } from '../restart-policy.js'
 import { planFallback } from './fallback.js'
@@ -129,6 +130,9 @@ export function planSlot(slot: SlotView): SlotPlan {
     }
     // Wait while an outdated task is being stopped, because it may already be starting.
     if (superseded.length > 0 || awaitsPreparation(task, view)) continue
+    // Tasks of two releases can wait in one slot. With stop-first, only one of them may start.
+    if (updateRules(service).order === 'stop-first' && (promoted.length > 0 || left.some(isAboutToRun)))
+      continue
     const isBesideNewer = isFallback(service, task) && isDirtyTask(task, view)
     const running = isBesideNewer ? [] : left.filter((old) => old !== task && isRunning(old))
     if (running.some((old) => orderOf(old, view, task) === undefined)) continue
@@ -170,11 +174,19 @@ function isWithdrawn(task: Task, view: ReleaseView): boolean {
   return isFallback(service, task) && task.status.state < TaskState.Starting && !mayFallBack(service, tasks)
 }
 
-/** Whether an outdated task that does not run must stop, because its successor is prepared or needs its room. */
+/**
+ * Whether an outdated task that does not run must stop, because its successor is prepared or needs its room. A waiting
+ * task of an abandoned release gives way to any successor.
+ */
 function givesWay(old: Task, left: readonly Task[], view: ReleaseView): boolean {
-  const takesOver = (task: Task) => standsBy(task) || isInTheWay(old, task, view.fitsInsteadOf)
+  const isAbandoned = old.desiredState === TaskState.Ready && !isFallback(view.service, old)
+  const takesOver = (task: Task) => isAbandoned || standsBy(task) || isInTheWay(old, task, view.fitsInsteadOf)
   if (isRunning(old) || isDead(old) || !isDirtyTask(old, view)) return false
   return left.some((task) => !isDirtyTask(task, view) && takesOver(task))
+}
+
+function isAboutToRun({ desiredState, status }: Task): boolean {
+  return desiredState === TaskState.Running && status.state < TaskState.Running
 }
 
 /** Whether a new release's task must be prepared before it is told to run, so that the slot can still fall back. */
