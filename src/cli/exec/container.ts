@@ -1,5 +1,6 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { argv, inline } from '../../model/shell.js'
+import { parseTime } from '../../model/time.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 import { findServiceToEnter } from '../names/index.js'
 import { containerName, listTasks } from '../../deploy/tasks.js'
@@ -9,6 +10,8 @@ interface Choice {
   readonly index?: number | undefined
   /** The name or ID of a node. */
   readonly node?: string | undefined
+  /** If no replica runs, accept the newest task, provided that it has completed. */
+  readonly allowsCompleted?: boolean
 }
 
 /**
@@ -19,23 +22,24 @@ interface Choice {
 export async function findContainers(
   api: Pick<DaemonClient, 'json'>,
   wanted: string,
-  { index, node }: Choice,
+  { index, node, allowsCompleted = false }: Choice,
 ): Promise<readonly [string, ...string[]]> {
   const name = await findServiceToEnter(api, wanted)
   const filters = {
     service: [name],
-    'desired-state': ['running'],
     ...(node !== undefined && { node: [node] }),
   }
   const tasks = (await listTasks(api, filters))
     .filter(({ Slot }) => index === undefined || Slot === index)
     .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0))
   const inState = (state: TaskResponse['Status']['State']) =>
-    tasks.filter(({ Status }) => Status.State === state)
+    tasks.filter(({ DesiredState, Status }) => DesiredState === 'running' && Status.State === state)
   const [first, ...others] = [...inState('running'), ...inState('starting')].map((task) =>
     containerName(name, task),
   )
   if (first !== undefined) return [first, ...others]
+  const [newest] = tasks.toSorted((a, b) => (parseTime(b.CreatedAt) ?? 0) - (parseTime(a.CreatedAt) ?? 0))
+  if (allowsCompleted && newest?.Status.State === 'complete') return [containerName(name, newest)]
   const which = `${index === undefined ? '' : ` ${index}`}${node === undefined ? '' : ` on ${node}`}`
   throw new Error(`${name} has no running replica${which}: see ${inline(argv('skep ps', name))}`)
 }

@@ -21,7 +21,11 @@ other is a local path, or - for a tar archive. Needs the docker CLI, and the rol
     const remote = from ?? to
     if (remote === undefined || (from && to))
       throw new Error('exactly one side must be SERVICE:PATH. Begin a local path that has a colon with ./')
-    const containers = await findContainers(new DaemonClient(host), remote.service, { index, node })
+    const containers = await findContainers(new DaemonClient(host), remote.service, {
+      index,
+      node,
+      allowsCompleted: from !== undefined,
+    })
     if (source === '-' && containers.length > 1)
       throw new Error(
         `${remote.service} has several replicas, but the input lasts for one: add --index or --node`,
