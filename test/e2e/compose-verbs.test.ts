@@ -13,7 +13,7 @@ services:
   web:
     image: web:\${TAG:-1}
     labels: { skep.sim.pull: '\${PULL:-0s}' }
-    ports: ['8080:80', '127.0.0.1:8081:81']
+    ports: ['\${PUBLIC:-8080}:80', '\${PRIVATE:-127.0.0.1:8081}:81']
     deploy: &quick { update_config: { monitor: 100ms } }
   db: { image: db:1, labels: { skep.sim.stop: 500ms }, volumes: [data:/data], deploy: *quick }
 volumes: { data: }
@@ -48,6 +48,14 @@ test("Compose's verbs", async (t) => {
   })
   await post('/volumes/create', { Name: 'data' })
   await run('deploy', 0, { TAG: '2' })
+
+  await t.test('a port that loses an address gets new tasks, so that its clients are cut off', async () => {
+    const plan = (ports: object, code = 10) => run('deploy --dry-run', code, { TAG: '2', ...ports })
+    assert.match(await plan({ PUBLIC: '127.0.0.1:8080' }), /shop_web restarts/)
+    assert.match(await plan({ PRIVATE: '127.0.0.2:8081' }), /shop_web restarts/)
+    assert.doesNotMatch(await plan({ PRIVATE: '8081' }), /restarts/)
+    await plan({}, 0)
+  })
 
   await t.test(
     'a start brings back the deployed release and its replicas, also after a failed one',

@@ -4,7 +4,9 @@ import { ownValue } from '../../../env/own.js'
 import { findCycle, waitingText, type Dependency } from '../../../model/dependencies.js'
 import { badRequest, SwarmError } from '../../../model/errors.js'
 import { isSameTag, parseImageReference } from '../../../model/image-reference.js'
+import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { usesLocalImage } from '../../../model/local-images.js'
+import { networkLabelsOf } from '../../../model/network-labels.js'
 import type { Service } from '../../../model/objects.js'
 import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
 import { argv, inline } from '../../../model/shell.js'
@@ -97,7 +99,23 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
     )
   }
   if (existing !== undefined) checkKeepsNodes(tx, existing, spec)
-  return { name: spec.Name, existing, spec }
+  const planned = { name: spec.Name, existing, spec }
+  // Open connections pass the new rules, and end only with their task.
+  return losesAddress(planned) && !replacesAllTasks(tx, planned)
+    ? { ...planned, spec: forced(spec) }
+    : planned
+}
+
+/** Whether the new spec takes an address from a published port. Compares addresses and subnets as text. */
+function losesAddress({ existing, spec }: PlannedService): boolean {
+  if (existing === undefined) return false
+  const before = publishAddrsOfPorts(networkLabelsOf(existing.spec.Labels).publishAddr)
+  const after = publishAddrsOfPorts(networkLabelsOf(spec.Labels).publishAddr)
+  return (spec.EndpointSpec?.Ports ?? []).some(({ PublishedPort = 0, TargetPort = 0, Protocol = 'tcp' }) => {
+    const old = before(PublishedPort, TargetPort, Protocol)
+    const kept = new Set(after(PublishedPort, TargetPort, Protocol))
+    return kept.size > 0 && (old.length === 0 || old.some((address) => !kept.has(address)))
+  })
 }
 
 /** Refuses constraints that exclude all nodes from a global service, because a typo would stop it at once. */
