@@ -129,7 +129,7 @@ export async function keepVolumes(
   const fateOf = (target: string) => {
     if (!isData(target))
       return `${target} is scratch. If it is data, add skep.data=${target} to deploy.labels`
-    return before === undefined || keptBefore.includes(target)
+    return before === undefined || before.Mode?.Replicated?.Replicas === 0 || keptBefore.includes(target)
       ? `each replica keeps its data in ${target} across updates`
       : `its new tasks start without the data that is in ${target} now. Later updates keep the data there`
   }

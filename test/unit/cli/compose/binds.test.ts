@@ -244,6 +244,8 @@ test('a redeployment keeps the volumes that running tasks use', async () => {
   })
   for (const found of [{ paths }, { paths: [] }])
     await assert.rejects(keep(found, { anonymous: paths }), /an update deletes.* add --leave-data db:\/data$/)
+  const idle = await keep({ paths }, { spec: { ...spec, Mode: { Replicated: { Replicas: 0 } } } })
+  assert.match(idle.notes.map(noteText).join(), /^db: each replica keeps its data/)
   const first = await keep({ paths }, { anonymous: paths, leaveData: ['db:/data'] })
   assert.deepEqual(first.spec, kept)
   assert.match(
