@@ -1,12 +1,17 @@
 import { isDeepStrictEqual } from 'node:util'
 import { mustAllowOptions } from '../../../model/container-options.js'
-import { SwarmError, clusterError } from '../../../model/errors.js'
+import { SwarmError, clusterError, wrongState } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
-import { checkKeepsProtection, siteSpecsIn, withGuardsOf } from '../../orchestrator/update/rollback-spec.js'
+import {
+  checkKeepsProtection,
+  removedNetwork,
+  siteSpecsIn,
+  withGuardsOf,
+} from '../../orchestrator/update/rollback-spec.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, revisionsOf } from '../../policy/revisions.js'
 import { dataOf, leaveDroppedData } from '../../data/services.js'
@@ -108,8 +113,7 @@ export function rollbackService(context: ControlContext, args: RollbackArgs): Pr
       !service.isStopped
     )
       return
-    checkReferencesExist(tx, spec)
-    checkPortConflicts(tx, spec, service.id)
+    checkCanReturn(tx, service, spec)
     checkIngressPresent(tx, spec)
     mustAllowOptions(tx, spec, service.spec)
     const before = [{ spec: service.spec, isRemoved: false, data: dataOf(tx, service) }]
@@ -167,12 +171,23 @@ function rollback(tx: Tx, service: Service): Patch<Service> {
   if (spec === undefined) {
     throw clusterError('FailedPrecondition', `service ${service.id} does not have a previous spec`)
   }
-  // The previous spec may use a secret or config that has since been removed. swarmkit does not check this, and leaves
-  // the new tasks waiting forever.
-  checkReferencesExist(tx, spec)
-  checkPortConflicts(tx, spec, service.id)
+  checkCanReturn(tx, service, spec)
   const { previousSpecVersion: specVersion = 0, previousRegistryAuth: registryAuth } = service
   return rollBackGuarded(tx, service, { spec, specVersion, registryAuth }, 'manually requested rollback')
+}
+
+/**
+ * Refuses an earlier spec whose objects are gone, or whose ports are taken. swarmkit does not check this, so its tasks
+ * wait forever for a secret, or start without their network.
+ */
+function checkCanReturn(tx: Tx, { id, spec }: Service, earlier: ServiceSpec): void {
+  checkReferencesExist(tx, earlier)
+  checkPortConflicts(tx, earlier, id)
+  const network = removedNetwork(tx, earlier)
+  if (network === undefined) return
+  throw wrongState(
+    `the earlier version of ${spec.Name} needs network ${network}, which was removed: deploy that version again, with a network that exists`,
+  )
 }
 
 /** Keeps a site's protection, unless the rollback undoes an update that has changed nothing else. */

@@ -9,7 +9,7 @@ import { TaskState } from '../../../model/task-state.js'
 import { isJudgedByTraffic, isPaused, isRollingBack, isUpdating } from '../../../model/update-state.js'
 import { hasEndedRound } from '../restart-policy.js'
 import { updateRules } from '../spec.js'
-import { protectionObstacle, siteSpecsIn, withGuardsOf } from './rollback-spec.js'
+import { protectionObstacle, removedNetwork, siteSpecsIn, withGuardsOf } from './rollback-spec.js'
 import { extraWatchMs } from '../status/trial.js'
 
 /**
@@ -88,6 +88,7 @@ function obstacleToRollback(view: View, service: Service, previous: Service['spe
   if (view.tasks.by('service', service.id).some(isProtected)) return 'a new task is still starting'
   if (protectionObstacle(service.spec, previous, siteSpecsIn(view)))
     return "that would remove the site's new protection"
+  if (removedNetwork(view, previous)) return 'a network of the previous spec was removed'
   const removed = (['secret', 'config'] as const).find((kind) =>
     referencesOf[kind](previous).some((id) => view[`${kind}s`].get(id) === undefined),
   )

@@ -1,7 +1,8 @@
-// A rollback must not open a site, or bring a revoked password back. Pure.
+// A rollback must not open a site, bring a revoked password back, or return to a removed network. Pure.
 import { ownValue } from '../../../env/own.js'
 import { foreignService } from '../../../model/audience.js'
 import { wrongState } from '../../../model/errors.js'
+import { joinedNetworks } from '../../../model/joined-networks.js'
 import { guardsOf, hasRoute, matchesHost, publishedRoute, routesOf } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
@@ -15,6 +16,11 @@ export function withGuardsOf<S extends ServiceSpec>({ Labels = {} }: ServiceSpec
   )
   if (changed.length === 0 || routesOf(earlier.Labels).length === 0) return earlier
   return { ...earlier, Labels: { ...earlier.Labels, ...Object.fromEntries(changed) } }
+}
+
+/** Returns the ID of a network that an earlier spec joins, but that is gone. Its tasks would start without it. */
+export function removedNetwork(view: View, earlier: ServiceSpec): string | undefined {
+  return joinedNetworks(earlier).find(({ Target }) => view.networks.get(Target) === undefined)?.Target
 }
 
 export const siteSpecsIn = (view: View): readonly ServiceSpec[] =>

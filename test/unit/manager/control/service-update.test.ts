@@ -90,6 +90,28 @@ test('13.8 a rollback to a spec whose secret is gone is refused', async () => {
   )
 })
 
+test('13.8 a rollback needs the networks of its spec', async () => {
+  const fixture = new Fixture()
+  const { id } = await fixture.control.createNetwork({ spec: { Name: 'old', Driver: 'overlay' } })
+  const service = await fixture.addService(aSpec({}, {}, { Networks: [{ Target: 'old' }] }))
+  const rollbacks = [
+    () => fixture.update(service, v2, { rollback: 'previous' }),
+    () => fixture.control.rollbackService({ id: service.id, revision: 1 }),
+  ]
+  for (const rollBack of rollbacks) {
+    await fixture.update(service, v2)
+    await rollBack()
+    assert.deepEqual(fixture.service(service.id).spec, service.spec)
+  }
+  await fixture.update(service, v2)
+  await fixture.control.removeNetwork({ id })
+  for (const rollBack of rollbacks)
+    await assert.rejects(rollBack(), {
+      code: 'FailedPrecondition',
+      message: new RegExp(`network ${id}, which was removed`),
+    })
+})
+
 test('12.6 an update keeps the credentials of the spec that registryAuthFrom selects', async () => {
   const fixture = new Fixture()
   const service = await fixture.addService(aSpec(), 'first')

@@ -252,6 +252,25 @@ for (const [Image, outcome] of [
     assert.equal(s.serving().length, 2)
   })
 
+test('13.8 a failed update does not roll back to a network that was removed', async (t) => {
+  const UpdateConfig = { Parallelism: 1, FailureAction: 'rollback', Monitor: 30 * second } as const
+  const { h, id, ...s } = await start(t, 1, { UpdateConfig })
+  const control = createControl(h.env, h.store)
+  const [network] = await Promise.all([
+    control.createNetwork({ spec: { Name: 'old', Driver: 'overlay' } }),
+    h.run(100),
+  ])
+  const join = (...Networks: { Target: string }[]) =>
+    s.update((spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks } }))
+  await join({ Target: network.id })
+  await h.run(30_000)
+  await join()
+  await Promise.all([control.removeNetwork(network), h.run(100)])
+  await s.crash()
+  assert.match(h.service(id).updateStatus?.message ?? '', /not rolled back, because a network/)
+  assert.deepEqual([s.state(), s.serving()], ['paused', old(1)])
+})
+
 test('6.16 scaling continues a paused update once its fault has passed', async (t) => {
   const s = await start(t, 2)
   await s.release('exits')
