@@ -185,7 +185,12 @@ rm password`)
 
   /** The times (Unix ms) of the rows that the database has acknowledged. */
   async acknowledged(): Promise<readonly number[]> {
-    return lines((await this.inTasks('shop_writer', 'cat /acks/rows')).join('')).map(Number)
+    const notes = (await this.inTasks('shop_writer', 'cat /acks/rows')).join('')
+    // The writer does not flush its notes, so a power cut can leave zeros in place of the last ones.
+    return lines(notes.replaceAll(/^\d*\0+/gm, '')).map((line) => {
+      assert.match(line, /^\d+$/, `the writer has noted ${JSON.stringify(line)}`)
+      return Number(line)
+    })
   }
 
   /** The times (Unix ms) of the rows in the database. */
