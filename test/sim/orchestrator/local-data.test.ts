@@ -302,8 +302,8 @@ for (const seed of seeds(5, 200)) {
   })
 }
 
-for (const next of ['app:1', 'app:2', 'app:3']) {
-  test(`a slot that waits with tasks of two releases starts only one, when the user then deploys ${next}`, async () => {
+for (const next of [['app:1'], ['app:2'], ['app:3'], ['app:1', 'app:2']]) {
+  test(`a slot that waits with tasks of two releases starts only one, when the user then deploys ${next.join(' and ')}`, async () => {
     const world = await World.create()
     for (const image of ['app:1', 'app:2', 'app:3'])
       world.behaviours.set(image, { stopMs: 400, localMounts: [0] })
@@ -318,8 +318,12 @@ for (const next of ['app:1', 'app:2', 'app:3']) {
       await step()
       await world.run(3)
     }
-    await world.settled(world.updateService(db, withImage(next)))
+    for (const image of next) {
+      await world.updateService(db, withImage(image))
+      await world.run(1)
+    }
+    await world.run(60_000)
     const images = world.running(db).map(({ spec }) => spec.ContainerSpec?.Image)
-    assert.deepEqual([images, world.violations], [[next], []])
+    assert.deepEqual([images, world.violations], [next.slice(-1), []])
   })
 }

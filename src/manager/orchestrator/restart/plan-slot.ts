@@ -116,7 +116,7 @@ export function planSlot(slot: SlotView): SlotPlan {
   const isBaseline = (task: Task) => awaitsVerdict(view.service) && isServing(task) && isDirtyTask(task, view)
   const superseded =
     winner === undefined
-      ? left.filter((task) => givesWay(task, left, view))
+      ? left.filter((task) => givesWay(task, left, view) || isOvertaken(task, left, view))
       : left.filter((task) => task !== winner && !isDead(task) && !isBaseline(task))
   const promoted: string[] = []
   const relieved: Task[] = []
@@ -183,6 +183,12 @@ function givesWay(old: Task, left: readonly Task[], view: ReleaseView): boolean 
   const takesOver = (task: Task) => isAbandoned || standsBy(task) || isInTheWay(old, task, view.fitsInsteadOf)
   if (isRunning(old) || isDead(old) || !isDirtyTask(old, view)) return false
   return left.some((task) => !isDirtyTask(task, view) && takesOver(task))
+}
+
+/** Whether a task that was told to run has no node, while another is prepared. Each could wait for the other forever. */
+function isOvertaken(task: Task, left: readonly Task[], view: ReleaseView): boolean {
+  if (!isAboutToRun(task) || task.nodeId !== undefined) return false
+  return left.some((other) => standsBy(other) && !isDirtyTask(other, view))
 }
 
 function isAboutToRun({ desiredState, status }: Task): boolean {
