@@ -93,6 +93,7 @@ test("Compose's verbs", async (t) => {
       assert.match(await run('stop', 0, other), /^shop_tool +stopped/m)
       await run('down -v -y', 1, other)
       assert.match(await run('down -y', 0, other), /Removed service shop_tool[^]*skipping .*shop_db/)
+      await run('stop', 0, other)
       assert.deepEqual(await ps(' db'), ['shop_db.1 db:1 node-1 running'])
       writeFileSync(other.COMPOSE_FILE, composeFile.replace('volumes: [data:/data],', ''))
       assert.match(await run('down -v -y', 1, other), /volume shop_data belongs to no active service/)
@@ -100,6 +101,16 @@ test("Compose's verbs", async (t) => {
       assert.match(await run('down -v -y', 1, other), /does not load/)
     },
   )
+
+  await t.test('a stop does not take included services for orphans if a variable is missing', async () => {
+    const other = { COMPOSE_FILE: join(node.skepd.dir, 'including.yaml') }
+    writeFileSync(other.COMPOSE_FILE, 'name: shop\ninclude: [included.yaml]')
+    writeFileSync(join(node.skepd.dir, 'included.yaml'), composeFile.replace(':-1', ':?'))
+    assert.match(await run('stop', 1, other), /does not load.*'skep stop shop'/)
+    assert.doesNotMatch(await run('down --dry-run', 0, { ...other, TAG: '2' }), /skipping/)
+    writeFileSync(other.COMPOSE_FILE, composeFile.replace(':-1', ':?'))
+    assert.match(await run('down --dry-run', 0, other), /^- +network/m)
+  })
 
   await t.test(
     'nothing is removed without consent, while it is in use, or by a name with two meanings',

@@ -8,6 +8,7 @@ import { declarationHere, listServices, loadHere, stackHere, type StackOrService
 /**
  * Returns what a command without a name ends: this folder's stack, or only the services of its Compose file if the stack
  * has others. Like Compose, it spares those and warns, because they may come from a second file of the project.
+ * @throws {Error} if it cannot tell, because the file does not load. It may include the others.
  */
 export async function withoutOrphans(
   api: Api,
@@ -23,8 +24,11 @@ export async function withoutOrphans(
     .flatMap(({ spec }) => spec.Name ?? [])
   const orphans = deployed.filter((name) => !isDeclared(name))
   if (orphans.length === 0) return [{ kind: 'stack', name: stack }]
-  console.error(
-    `! skipping ${orphans.join(', ')}, which the Compose file does not list. For the whole stack, run ${inline(argv(command, stack))}`,
-  )
+  const wayOut = `For the whole stack, run ${inline(argv(command, stack))}`
+  if (project === undefined)
+    throw new Error(
+      `${orphans.join(', ')} may not belong to the Compose file, which does not load: 'skep deploy --dry-run' says why. ${wayOut}`,
+    )
+  console.error(`! skipping ${orphans.join(', ')}, which the Compose file does not list. ${wayOut}`)
   return deployed.filter((name) => !orphans.includes(name)).map((name) => ({ kind: 'service', name }))
 }
