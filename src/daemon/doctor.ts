@@ -7,6 +7,7 @@ import type { Facts } from '../worker/doctor/facts.js'
 import { Doctor, type Gauges, type NetworkExaminer } from '../worker/doctor/index.js'
 import { freeSpace, syncTime } from '../worker/doctor/measure/disk.js'
 import { engineState, leftovers } from '../worker/doctor/measure/engine.js'
+import { findMissedRules } from '../worker/doctor/measure/firewall.js'
 import { managerLink } from '../worker/doctor/measure/managers.js'
 import { findClashes, portHolder } from '../worker/doctor/measure/network.js'
 import { DockerEngine, type HostEngine } from '../worker/engine/index.js'
@@ -94,6 +95,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
           `Node.js ${process.versions.node}`,
         ].join(', '),
       ),
+    missedRules: () => findMissedRules(programs, network?.dataPath.publishedPorts ?? []),
     clashes() {
       const gateway = network?.dataPath.gateway
       const overlays = network?.dataPath.networks() ?? []

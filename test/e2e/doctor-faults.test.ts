@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import type { Examination } from '../../src/routes/schema/types.js'
 import { hostChecks } from '../../src/worker/doctor/checks/host.js'
@@ -102,6 +104,36 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     ])
     await fix(named, two)
     await isHealthy(one)
+  })
+
+  test('a firewall rule for the container’s port leaves the published port open', async (t) => {
+    const host = hosts.host(1)
+    const reject = (match: string) => {
+      const rule = `DOCKER-USER -i eth0 -p tcp ${match} -j REJECT`
+      host.run(`iptables -I ${rule}`)
+      t.after(() => host.run(`iptables -D ${rule}`))
+    }
+    const ask = () => hosts.outside.ask(host.address, 8080)
+    reject('--dport 80')
+    await eventually('an answer', ask)
+    const warning = /--dport 80 .* does not close the published port 8080\/tcp/
+    const found = await finds(host, 'firewall', warning)
+    await eventually('the warning', async () =>
+      warning.test((await skep(cluster.node(1), ['status'])).stdout),
+    )
+    reject(/"(.+?)"/.exec(found.fix)?.[1] ?? assert.fail(found.fix))
+    assert.equal(await ask(), undefined)
+    await isHealthy(host)
+  })
+
+  test('a deployment does not skip a program’s port in a published range, and is refused', async (t) => {
+    const server = await hosts.host(2).serve(8700)
+    t.after(() => server.signal('SIGKILL'))
+    const file = join(hosts.host(1).dir, 'range.yaml')
+    writeFileSync(file, 'services: { web: { image: whoami, ports: ["8700-8701:80"] } }')
+    const { code, stderr } = await skep(cluster.node(1), ['deploy', 'range', '-c', file])
+    assert.equal(code, 1, stderr)
+    assert.match(stderr, /8700.*node-2|node-2.*8700/)
   })
 
   test('large packets are lost between hosts', async () => {

@@ -6,6 +6,7 @@ import type { DataPathNetwork } from '../../src/model/data-path.js'
 /** A fake data path that only stores its tables, and does not touch the kernel. */
 export class MemoryDataPath implements DataPath {
   readonly harms = []
+  readonly publishedPorts = []
   readonly description = { addr: '' }
   readonly failures = []
   readonly repaired = 0

@@ -213,6 +213,11 @@ export class KernelDataPath implements DataPath {
     return [...this.#ports.harms, ...(this.#dns?.warnings ?? []).map((text) => ({ text, isFault: false }))]
   }
 
+  get publishedPorts(): readonly PublishedPort[] {
+    const input = this.#meshInput()
+    return input === undefined ? [] : portsOf(input)
+  }
+
   get #hasIpv6Mesh(): boolean {
     const input = this.#meshInput()
     return input !== undefined && hasIpv6Mesh(input)

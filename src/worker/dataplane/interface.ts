@@ -1,7 +1,14 @@
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
 import type { Harm } from '../../model/harm.js'
+import type { WantedPort } from '../../model/host-ports.js'
 import type { Gateway, GatewaySettings } from './gateway.js'
 import type { LocalEndpoint } from './local-endpoint.js'
+
+/** A port of the host, and the container's port to which it leads. */
+export interface MappedPort extends WantedPort {
+  readonly targetPort: number
+  readonly isHostMode: boolean
+}
 
 /** One difference between the kernel's state and the desired state. */
 export interface Drift {
@@ -20,6 +27,8 @@ export interface DataPath {
   readonly description: DataPathDescription
   /** The published ports that this host cannot serve, and failures of its DNS server. */
   readonly harms: readonly Harm[]
+  /** The ports that this node should publish. */
+  readonly publishedPorts: readonly MappedPort[]
 
   /** Replaces the desired overlay state (nodes, networks, endpoints). Resolves once the kernel matches it. */
   setTables(tables: NetworkTables): Promise<void>

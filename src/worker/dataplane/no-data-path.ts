@@ -8,6 +8,7 @@ import type { LocalEndpoint } from './local-endpoint.js'
 export class NoDataPath implements DataPath {
   readonly description: DataPathDescription
   readonly harms = []
+  readonly publishedPorts = []
   readonly failures = []
   readonly repaired = 0
   readonly gateway = undefined

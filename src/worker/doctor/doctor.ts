@@ -38,10 +38,17 @@ export class Doctor {
 
   /** Returns the findings that harm services, faults first. Cheap enough for each change of a network. Never rejects. */
   async findHarms(): Promise<readonly Harm[]> {
-    const { engine, clashes, dataPathHarms } = this.#gauges
+    const { engine, clashes, missedRules, dataPathHarms } = this.#gauges
     const key = [Math.floor(this.#env.monotonicMs() / reuseMs), ...this.#networkIds()].join()
     if (this.#recent?.key !== key)
-      this.#recent = { key, measurements: { engine: this.#inTime(engine), clashes: this.#inTime(clashes) } }
+      this.#recent = {
+        key,
+        measurements: {
+          engine: this.#inTime(engine),
+          clashes: this.#inTime(clashes),
+          missedRules: this.#inTime(missedRules),
+        },
+      }
     const findings = await runChecks({ ...this.#recent.measurements, dataPathHarms: dataPathHarms() })
     return findings
       .flatMap(({ harms, result, measured }) =>
@@ -81,6 +88,7 @@ export class Doctor {
       quorum: this.#inTime(gauges.quorum),
       openListeners: this.#inTime(gauges.openListeners),
       clashes: this.#inTime(gauges.clashes),
+      missedRules: this.#inTime(gauges.missedRules),
       backup: this.#inTime(gauges.backup),
       versions: this.#inTime(gauges.versions),
     }

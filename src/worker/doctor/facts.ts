@@ -33,6 +33,8 @@ export interface Facts {
   /** The non-loopback addresses on which the API accepts clients without a certificate. */
   readonly openListeners: readonly string[]
   readonly clashes: readonly Clash[]
+  /** The firewall rules that fail to close a published port, such as `8080/tcp`. */
+  readonly missedRules: readonly { readonly rule: string; readonly port: string }[]
   /** When the swarm was last backed up. Undefined unless this node is a manager. */
   readonly backup: BackupTimes | undefined
   /** The versions of the components involved, on one line for bug reports. */

@@ -43,6 +43,17 @@ export const networkChecks = [
       port === undefined ? [] : harming({ port }, (isFault ? fail : warn)(text, portFix)),
     ),
   ),
+  check('firewall', 'missedRules', (rules) =>
+    rules.map(({ rule, port }) =>
+      harming(
+        { port },
+        warn(
+          `the rule "${rule}" of chain DOCKER-USER does not close the published port ${port}, because it names the container's port`,
+          `Add the same rule with "-m conntrack --ctorigdstport ${parseInt(port, 10)}" as its port. If the port should be open, end that rule with "-j RETURN"`,
+        ),
+      ),
+    ),
+  ),
   check('DNS', 'dataPathHarms', (harms) =>
     harms.flatMap(({ port, text }) =>
       port === undefined ? harming({}, warn(text, 'See the log: `journalctl -u skepd`')) : [],

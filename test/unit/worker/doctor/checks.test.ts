@@ -66,6 +66,7 @@ const healthy: Facts = {
   quorum,
   openListeners: [],
   clashes: [],
+  missedRules: [],
   backup: { nowMs: 10 * day, swarmCreatedMs: 0, lastMs: 9.5 * day },
   versions: 'skepd 1.0.0',
 }

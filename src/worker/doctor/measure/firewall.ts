@@ -1,0 +1,44 @@
+import { portText } from '../../../model/host-ports.js'
+import { ProgramError, type Programs } from '../../dataplane/apply/programs.js'
+import type { MappedPort } from '../../dataplane/interface.js'
+import { isOnLoopback } from '../../dataplane/ports/listening-sockets.js'
+
+/** Matches rules for the containers' own requests, for one container, or for one published port. */
+const otherTraffic =
+  /(?<!!) (-i (docker|br-)|-o (?!docker_gwbridge)|-s 172\.(1[6-9]|2\d|3[01])\.|-d \S+\/32|--ctorigdstport)/
+
+/**
+ * Finds rules in DOCKER-USER that close a container's port, while no rule names its port in the routing mesh. They work
+ * with Compose, but here the firewall sees the published port.
+ */
+export async function findMissedRules(programs: Programs, ports: readonly MappedPort[]) {
+  const mapped = ports
+    .filter(({ isHostMode, port, targetPort }) => !isHostMode && port !== targetPort)
+    .filter(({ at }) => at.length === 0 || !at.every((address) => isOnLoopback({ address })))
+  if (mapped.length === 0) return []
+  const listing = await programs.run('iptables', ['-w', '2', '-S', 'DOCKER-USER']).catch((error: unknown) => {
+    // Exit code 1 means that the chain does not exist.
+    if (error instanceof ProgramError && (error.isMissing || error.exitCode === 1)) return ''
+    throw error
+  })
+  const rules = listing.split('\n').map(parseRule)
+  return mapped.flatMap(({ protocol, port, targetPort }) => {
+    const own = rules.filter((rule) => (rule.protocol ?? protocol) === protocol)
+    const missed = own.find(({ closes, ranges }) => closes && ranges.includes(String(targetPort)))
+    const isNamed = own.some(({ ranges }) => ranges.some((range) => contains(range, port)))
+    return missed && !isNamed ? { rule: missed.text, port: portText({ protocol, port }) } : []
+  })
+}
+
+/** Parses a line of `iptables -S`. `ranges` are its destination ports, such as `80` and `8000:8010`. */
+const parseRule = (line: string) => ({
+  text: line.replace('-A DOCKER-USER ', ''),
+  protocol: / -p (\w+)/.exec(line)?.[1],
+  closes: / -j (DROP|REJECT)( |$)/.test(line) && !otherTraffic.test(line),
+  ranges: line.match(/(?<=[^!] --(dports?|ctorigdstport) )\S+/g)?.flatMap((list) => list.split(',')) ?? [],
+})
+
+function contains(range: string, port: number): boolean {
+  const [first = 0, last = first] = range.split(':').map(Number)
+  return first <= port && port <= last
+}
