@@ -2,17 +2,40 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
 import { proxySpec } from '../../src/features/https/cli/proxy-service.js'
 import { newImportedRoot, newServerPem } from '../lib/certificates.js'
+import { DaemonProcess } from '../lib/daemon-process.js'
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { needs } from '../lib/needs.js'
+import { condaProgram } from '../lib/packages.js'
+import { reservePort } from '../lib/reserve-port.js'
 import { clientAddress, SiteBed, siteNeeds, succeeded } from './site-bed.js'
 
 const shop = 'https://shop.test'
+
+test('a proxy that stops closes an idle connection without notice', { skip: needs('conda') }, async (t) => {
+  const [port, tlsPort] = [await reservePort(), await reservePort()]
+  const args = (proxySpec({ image: 'traefik' }).TaskTemplate?.ContainerSpec?.Args ?? [])
+    .filter((arg) => !arg.startsWith('--providers.file'))
+    .map((arg) => arg.replace('=:80', `=127.0.0.1:${port}`).replace('=:443', `=127.0.0.1:${tlsPort}`))
+  const proxy = new DaemonProcess('traefik', condaProgram('traefik', '3.7'), args)
+  t.after(() => proxy.signal('SIGKILL'))
+  const socket = await eventually('the proxy to listen', () => {
+    proxy.assertRunning()
+    const attempt = connect(port, '127.0.0.1')
+    return once(attempt, 'connect').then(() => attempt)
+  })
+  socket.write('HEAD / HTTP/1.1\r\nHost: shop.test\r\n\r\n')
+  assert.doesNotMatch(String(await once(socket, 'data')), /Connection: close/i)
+  proxy.signal('SIGTERM')
+  assert.deepEqual(await socket.toArray(), [])
+  assert.equal(await proxy.exit(), 0)
+})
 
 describe('HTTPS under faults', { skip: needs(...siteNeeds, 'wireguard') }, () => {
   let bed: SiteBed

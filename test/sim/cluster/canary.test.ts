@@ -34,6 +34,7 @@ class Shop {
   readonly #replicas: number
   readonly #proxies = new SimulatedProxies()
   readonly #onSilent = new Map<Machine, (nodeIds: ReadonlySet<string>) => void>()
+  readonly #statuses = new Set<number | undefined>()
   #releases = 0
 
   constructor(cluster: Cluster, replicas: number) {
@@ -108,6 +109,13 @@ class Shop {
     return [message, rollbackReason ?? verdict ?? []].flat().join(' ')
   }
 
+  /** Returns the different statuses that visitors get from now on. */
+  async statusesFor(durationMs: number): Promise<readonly unknown[]> {
+    this.#statuses.clear()
+    await pause(this.#cluster.world, durationMs)
+    return [...this.#statuses]
+  }
+
   async change(fields: ServiceSpec): Promise<void> {
     const { id, version, spec: current } = this.#state?.service ?? assert.fail('no leader')
     const spec = { ...current, ...fields }
@@ -163,6 +171,7 @@ class Shop {
       if (container.spec.image.includes('hanging')) return 499
       return container.spec.image.includes('bad') || this.fails(number) ? 500 : 200
     })
+    this.#statuses.add(status)
     if (status !== 200) this.failed++
     world.clock.after(this.requestGapMs, () => this.#request(number + 1))
   }
@@ -294,3 +303,27 @@ scene('a quiet site keeps no bad release', [1], async (shop) => {
   )
   assert.deepEqual(shop.images, ['good'])
 })
+
+scene(
+  'a site is down for a while if its only task and its canary lose the same host',
+  [1],
+  async (shop, cluster) => {
+    const { nodeId } = shop.serving[0] ?? assert.fail()
+    const others = cluster.machines
+      .flatMap(({ node }) => node?.status().nodeId ?? [])
+      .filter((id) => id !== nodeId)
+    for (const id of others) await shop.operator.updateNode(id, { Availability: 'pause' })
+    await shop.release('good', { Monitor: 20e9 }, async (host) => {
+      for (const id of others) await shop.operator.updateNode(id, { Availability: 'active' })
+      assert.deepEqual(
+        shop.serving.map((task) => task.nodeId),
+        [nodeId, nodeId],
+      )
+      const outage = shop.breakFor(90_000, 'power loss', host)
+      assert.ok(!(await shop.statusesFor(8000)).includes(200))
+      await pause(cluster.world, 70_000)
+      assert.deepEqual(await shop.statusesFor(1000), [200])
+      await outage
+    })
+  },
+)

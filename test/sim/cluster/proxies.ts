@@ -8,7 +8,10 @@ import type { Machine } from './machine.js'
 
 interface TraefikFile {
   readonly http: {
-    readonly services: Record<string, { weighted?: { services: { name: string; weight: number }[] } }>
+    readonly services: Record<
+      string,
+      { loadBalancer?: { servers: unknown[] }; weighted?: { services: { name: string; weight: number }[] } }
+    >
   }
 }
 
@@ -44,6 +47,17 @@ class SimulatedProxy {
     const series = `traefik_service_requests_total{code="${status}",service="${next.name}@file"}`
     this.#counters.set(series, (this.#counters.get(series) ?? 0) + 1)
     return status
+  }
+
+  /** Whether a request would wait for a task that does not serve yet. */
+  get holdsRequests(): boolean {
+    const { services } = (JSON.parse(this.config.text) as TraefikFile).http
+    return (
+      this.#turns.length === 0 &&
+      Object.entries(services).some(
+        ([name, { loadBalancer }]) => !name.startsWith('skep-') && loadBalancer?.servers.length,
+      )
+    )
   }
 
   get metrics(): string {

@@ -6,7 +6,7 @@ import { Attachment } from '../../../src/cli/run/attachment.js'
 import { DaemonClient } from '../../../src/client/daemon-client.js'
 import { connectionPair } from '../../../src/env/connection-pair.js'
 
-test('a terminal has its size before the answer to its first prompt arrives', async (t) => {
+test('a terminal gets its size only after the command has started, but before the first input', async (t) => {
   const keyboard = Object.assign(new PassThrough(), { setRawMode: () => undefined })
   t.mock.getter(process, 'stdin', () => keyboard)
   const [hijacked, container] = connectionPair()
@@ -15,6 +15,8 @@ test('a terminal has its size before the answer to its first prompt arrives', as
   t.mock.method(api, 'open', () => Promise.resolve({ hijacked }))
   t.mock.method(api, 'send', () => setImmediate().then(() => seen.push('resize')))
   const attachment = await Attachment.open(api, 'db', 'terminal')
+  await setImmediate()
+  seen.push('start')
   hijacked.once('data', () => keyboard.write('sesame'))
   container.write('\n')
   container.once('data', (data: Buffer) => {
@@ -22,5 +24,5 @@ test('a terminal has its size before the answer to its first prompt arrives', as
     container.end()
   })
   await attachment.drain()
-  assert.deepEqual(seen, ['resize', 'sesame'])
+  assert.deepEqual(seen, ['start', 'resize', 'sesame'])
 })

@@ -34,3 +34,19 @@ test("a site's counts begin with the meter, and outlive proxies and tasks", asyn
   await runFor(env, 60_000)
   assert.deepEqual([await meter.report(['web']), [...meter.totals]], [[], [{ name: 'web', total }]])
 })
+
+test('a restart of skepd erases its part of the graph, although the proxy keeps its counters', async () => {
+  const env = new SimulatedEnv()
+  const proxies = new Map([['proxy', proxyWith({})]])
+  const graphOfNewMeter = async (counter: string) => {
+    const meter = new TrafficMeter(env, () => proxies)
+    meter.watch([{ serviceId: 'web', name: 'web', prefixes: [], tls: 'off', balancing: 'roundrobin' }])
+    await runFor(env, 1000)
+    proxies.set('proxy', proxyWith({ 200: counter }))
+    await runFor(env, 120_000)
+    const [hour] = await meter.reportHour(['web'])
+    meter.watch([])
+    return hour?.requests.filter((count) => count > 0)
+  }
+  assert.deepEqual([await graphOfNewMeter('100'), await graphOfNewMeter('107')], [[100], [7]])
+})
