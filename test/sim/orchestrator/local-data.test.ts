@@ -278,12 +278,13 @@ for (const seed of seeds(5, 200)) {
     const world = await World.create(seed)
     const random = seededRandom(seed)
     const spec = specOf('db', { Labels: composed })
-    for (const image of ['app:0', 'app:1']) world.behaviours.set(image, { stopMs: 400, localMounts: [0] })
+    for (const image of ['app:0', 'app:1', 'app:2'])
+      world.behaviours.set(image, { stopMs: 400, localMounts: [0] })
     world.watchWriters()
     let db = await world.settled(world.createService(spec))
     const home = world.where(db)
     const faults = [
-      () => world.updateService(db, withImage(`app:${Math.round(random())}`)),
+      () => world.updateService(db, withImage(`app:${Math.floor(random() * 3)}`)),
       () => world.setNodeState(home, random() < 0.4 ? 'down' : 'ready'),
       () => world.setAvailability(home, random() < 0.3 ? 'drain' : 'active'),
       () => world.changeLeader().then(() => world.watchWriters()),
@@ -325,5 +326,26 @@ for (const next of [['app:1'], ['app:2'], ['app:3'], ['app:1', 'app:2']]) {
     await world.run(60_000)
     const images = world.running(db).map(({ spec }) => spec.ContainerSpec?.Image)
     assert.deepEqual([images, world.violations], [next.slice(-1), []])
+  })
+}
+
+for (const seed of seeds(5, 200)) {
+  test(`a burst of deployments and drains ends with one writer, of the last release (seed ${seed})`, async () => {
+    const world = await World.create(seed)
+    const random = seededRandom(seed)
+    for (const image of ['app:0', 'app:1', 'app:2'])
+      world.behaviours.set(image, { stopMs: 400, localMounts: [0] })
+    world.watchWriters()
+    const db = await world.settled(world.createService(specOf('db', { Labels: composed })))
+    const home = world.where(db)
+    let image = 'app:1'
+    for (let step = 0; step < 8; step++) {
+      if (random() < 0.5) await world.setAvailability(home, random() < 0.5 ? 'drain' : 'active')
+      else await world.updateService(db, withImage((image = `app:${Math.floor(random() * 3)}`)))
+      await world.run(Math.floor(600 ** random()))
+    }
+    await world.settled(world.setAvailability(home, 'active'))
+    const images = world.running(db).map(({ spec }) => spec.ContainerSpec?.Image)
+    assert.deepEqual([images, world.violations], [[image], []])
   })
 }
