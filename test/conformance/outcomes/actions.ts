@@ -129,8 +129,11 @@ export const actions = {
     if (ends(service)) return false
     const broken = mistaken(context, { environment: { ...service.environment, BROKEN: '1' } })
     service.environment['RELEASE'] = String(release)
+    // A rollback between the CLI's read and its write gives `update out of sequence`, in Docker too.
+    const rollsBack = project.rival === 'swarm' && service.deploy['update_config']?.includes('rollback')
+    const pause = rollsBack ? `await_rollback ${nameOf(context)}` : 'sleep 3'
     // The rivals do not wait for the crash, so their exit code says nothing.
-    return [deploy(broken, 'deploy; sleep 3'), deploy(project)]
+    return [deploy(broken, `deploy; ${pause}`), deploy(project)]
   },
 
   'publish a port of the host': (context) => {

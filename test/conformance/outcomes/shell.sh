@@ -21,6 +21,14 @@ remove() {
     until_none on_each_host docker network ls --quiet --filter "name=${SCENE}_default"
 }
 
+# Gives up after a while, because a task without a node never crashes.
+await_rollback() {
+  for _ in $(seq 20); do
+    docker service inspect --format '{{.Spec.TaskTemplate.ContainerSpec.Env}}' "$1" | grep -q BROKEN || break
+    sleep 1
+  done
+}
+
 until_none() {
   while [ -n "$("$@")" ]; do sleep 2; done
 }
