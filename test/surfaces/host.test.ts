@@ -24,6 +24,9 @@ const ofDocker =
 const notOnThisHost =
   /^(\/etc\/|\/tmp\/|\/var\/cache\/|udp …:(4789|5182.)$|\/run\/(docker.sock|skep-host.lock|skep-engine|skep\/…\/|wireguard)|DATA_ROOT\/((engine|migration|spawn)\/|pulled))/
 
+/** Exists only for a moment, so the test may or may not see it. */
+const ping = 'raw 0.0.0.0:1'
+
 /** Flags of `docker run`, after the Compose files of these programs. The host's paths are below `/host`. */
 const containers = {
   Selenium: '--ipc host -v /dev/shm:/host/dev/shm -v /run/tmp:/host/run/tmp --network none',
@@ -131,7 +134,8 @@ suite('what Skep has on a host', { skip: needs('cli', 'engine', 'nftables', 'wir
       await discover()
       const missing = documented
         .filter(
-          ({ name, pattern }) => !notOnThisHost.test(name) && !surfaces.some((one) => pattern.test(one.name)),
+          ({ name, pattern }) =>
+            name !== ping && !notOnThisHost.test(name) && !surfaces.some((one) => pattern.test(one.name)),
         )
         .map(({ name }) => name)
       assert.deepEqual(missing, [])
