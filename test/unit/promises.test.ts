@@ -5,7 +5,10 @@ import { readTestFiles, selectTests } from '../lib/tiers.js'
 import { proofs } from '../promises/proofs.js'
 
 /** The cells of Skep's column that admit a lack, and so promise nothing. */
-const admissions = ['No', '**Version 0.1.0, not released yet.** Tested in a lab, on Debian']
+const admissions = [
+  'No',
+  '**Version 0.1.0, not released yet.** Tested in a lab, on Debian. Trials still find faults',
+]
 
 /** The cells of Skep's column, without the targets of their links. */
 const cells = [...readFileSync('README.md', 'utf8').matchAll(/^\|.*\| (.+) \|$/gm)]
