@@ -107,6 +107,11 @@ export function hasPlacementError(task: Observed): boolean {
   return !isAssigned(task) && (task.status.err ?? '') !== ''
 }
 
+/** Whether the allocator has refused the task. */
+export function lacksAddress(task: Observed): boolean {
+  return task.status.state === TaskState.New && hasPlacementError(task)
+}
+
 /** Whether the task is meant to run and has not ended. */
 export function isActiveTask(task: Desired & Observed): boolean {
   return isDesired(task) && !isDead(task)

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { createdClusterMs, type Task } from '../../model/objects.js'
-import { hasPlacementError, isDead, isRunning } from '../../model/task-predicates.js'
+import { isDead, isRunning, lacksAddress } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 
 /** Asks the scheduler whether `task` would fit if `old` were gone. */
@@ -18,8 +18,7 @@ export function isInTheWay(old: Task, successor: Task, fitsInsteadOf: FitsInstea
  * does not count: it has refilled the slot because a stop did not help.
  */
 export function holdsAddressFor(old: Task, successor: Task): boolean {
-  if (successor.status.state !== TaskState.New || !hasPlacementError(successor)) return false
-  if (!isRunning(old) || old.networks.length === 0) return false
+  if (!lacksAddress(successor) || !isRunning(old) || old.networks.length === 0) return false
   return (
     createdClusterMs(old) < createdClusterMs(successor) &&
     isDeepStrictEqual(old.spec.Networks, successor.spec.Networks)

@@ -5,8 +5,8 @@ import { isOneOff } from '../../model/one-off.js'
 import { isJob } from '../../model/service-mode.js'
 import { argv } from '../../model/shell.js'
 import { neverStarted } from '../../model/task-failure.js'
-import { hasCompleted, hasPlacementError, isActiveTask } from '../../model/task-predicates.js'
-import { TaskState, taskStateName } from '../../model/task-state.js'
+import { hasCompleted, isActiveTask, lacksAddress } from '../../model/task-predicates.js'
+import { taskStateName } from '../../model/task-state.js'
 import { formatTime } from '../../model/time.js'
 import { counted } from '../../model/units.js'
 import type { View } from '../../store/schema.js'
@@ -62,7 +62,6 @@ function waitsOnlyForBackup({ view, nowMs }: ProblemFacts, service: Service): bo
   return missing.length > 0 && missing.every((tasks) => tasks.some(isHalted))
 }
 
-const lacksAddress = (task: Task) => task.status.state === TaskState.New && hasPlacementError(task)
 const awaitsRun = ({ cron }: Service) => cron !== undefined && cron.run === undefined
 
 /** Docker's default stop grace period. A stop that takes no longer needs no mention. */
