@@ -1,6 +1,7 @@
 // The differences that do not fail a scene.
+import { isDeepStrictEqual } from 'node:util'
 import type { Difference } from './compare.js'
-import { outages } from './events.js'
+import { outages, type EventName } from './events.js'
 import { ends, type Service } from './project.js'
 import type { Turn } from './round.js'
 
@@ -13,6 +14,15 @@ interface Accepted {
 
 const hasVolume = (service?: Service) => service !== undefined && service.volumes.length > 0
 const databaseOf = ({ services }: Turn) => services.find(({ kind }) => kind === 'database')
+
+/** Returns the service with the restart condition `none` that only Docker has started again. */
+function revivedIn({ aspect, service, turn }: Difference): Service | undefined {
+  if (!['runs fewer', 'does not run', 'misses its database'].includes(aspect)) return undefined
+  const ended = aspect === 'misses its database' ? databaseOf(turn) : service
+  return ended?.deploy['restart_policy']?.includes('none') ? ended : undefined
+}
+
+const restarts: readonly EventName[] = ['Docker restarts', 'reboot', 'power failure', 'the host boots']
 
 export const accepted: readonly Accepted[] = [
   {
@@ -38,10 +48,10 @@ export const accepted: readonly Accepted[] = [
     page: 'docs/contributing/minor-differences.md',
     quote: 'Update that only reorders mounts',
     // Docker's needless update also revives a task that had ended for good.
-    covers: ({ aspect, service, round, step, turn }) => {
-      const ended = aspect === 'misses its database' ? databaseOf(turn) : service
-      if (!['runs fewer', 'does not run', 'misses its database'].includes(aspect)) return false
-      if (ended?.deploy['restart_policy']?.includes('none') !== true) return false
+    covers: (difference) => {
+      const { round, step, turn } = difference
+      const ended = revivedIn(difference)
+      if (ended === undefined) return false
       // `docker service update` rewrites the spec, and the next `docker stack deploy` writes it back.
       const rewrites = ({ what, commands }: Turn, at: number) =>
         commands.some(
@@ -49,6 +59,28 @@ export const accepted: readonly Accepted[] = [
         ) &&
         (at < step || (at === step && what === 'add a label'))
       return round.steps.some(({ turns }, at) => turns.some((one) => rewrites(one, at)))
+    },
+  },
+  {
+    page: 'docs/contributing/minor-differences.md',
+    quote: 'Unchanged deployment of a service whose task has ended for good',
+    // Swarmkit's `UpdatableTasksInSlot` picks the task with the latest report, which may be an outdated one.
+    covers: (difference) => {
+      const { round, step, turn } = difference
+      const ended = revivedIn(difference)
+      if (round.rival !== 'swarm' || ended === undefined) return false
+      const turns = round.steps
+        .slice(0, step + 1)
+        .flatMap((one) => one.turns.filter(({ scene }) => scene === turn.scene))
+      const lastChange =
+        1 + turns.findLastIndex(({ services }) => !services.some((one) => isDeepStrictEqual(one, ended)))
+      const lastStart = turns.findLastIndex(({ what, commands }) =>
+        commands.some(
+          ({ line }) => what === 'scale' || line === 'remove' || line.endsWith(`${turn.scene}_${ended.kind}`),
+        ),
+      )
+      const lastRestart = turns.findLastIndex(({ what }) => restarts.some((event) => event === what))
+      return lastChange > 0 && lastRestart > Math.max(lastChange, lastStart)
     },
   },
   {
