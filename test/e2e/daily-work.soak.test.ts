@@ -183,7 +183,7 @@ suite(
       const keys = [type('Password for', password), type('gitea=', '\\! stty size'), type('31 97', '\\q')]
       const line = `stty rows 31 cols 97; ${process.execPath} ${skepPath} run ${psql}`
       const screen = await ci(`{ ${keys.join('; ')}; } | timeout 200 script -qefc '${line}' screen`)
-      assert.match(screen, /^Password for user gitea: [^]*31 97/)
+      assert.match(screen, /^Swarm: prod .*\r\nPassword for user gitea: [^]*31 97/)
       assert.ok(!screen.includes(password))
     })
 
