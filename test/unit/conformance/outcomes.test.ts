@@ -5,7 +5,7 @@ import { actions } from '../../conformance/outcomes/actions.js'
 import { compare } from '../../conformance/outcomes/compare.js'
 import { events } from '../../conformance/outcomes/events.js'
 import type { Exit } from '../../conformance/outcomes/lab.js'
-import { accepted } from '../../conformance/outcomes/listed.js'
+import { accepted, isAccepted } from '../../conformance/outcomes/listed.js'
 import type { Sight } from '../../conformance/outcomes/observe.js'
 import { generateRound } from '../../conformance/outcomes/round.js'
 
@@ -73,4 +73,20 @@ test('Skep may start once what the rival fails to start after a removal', () => 
   assert.deepEqual([found(replicas, replicas), found(0, replicas)], [[], []])
   assert.deepEqual(found(replicas, replicas + 1), ['starts more often'])
   assert.deepEqual(found(replicas + 1, replicas + 1), ['runs more'])
+})
+
+test('Docker may revive an ended task by chance only after a release and a restart of its node', () => {
+  const round = generateRound('swarm', 221551182, 10)
+  const mayRunFewer = (kind: string) =>
+    round.steps.flatMap(({ turns }, step) => {
+      const turn = turns.find(({ scene }) => scene === 's7') ?? assert.fail()
+      const service = turn.services.find((one) => one.kind === kind) ?? assert.fail()
+      return isAccepted({ round, step, turn, service, aspect: 'runs fewer', canPass: true, text: '' })
+        ? step
+        : []
+    })
+
+  // The database never restarts. It is released in step 3. Both wait for their host, which is down in step 4.
+  assert.deepEqual(mayRunFewer('database'), [4, 5, 6])
+  assert.deepEqual(mayRunFewer('site'), [4])
 })
