@@ -19,19 +19,32 @@ export class Disruptions {
   /** The slots whose task was stopped on purpose, and that have had no running task since. */
   readonly #stopped = new Set<string | undefined>()
 
-  /** Checks a change that is already applied to `view`. Returns the violation, if any. */
-  note(view: View, { table, before, after }: Change): string | undefined {
+  /**
+   * Checks a change that is already applied to `view`. Returns the violation, if any.
+   * @param entry all changes of its log entry. A stop does not answer for what follows it there, such as a rollback.
+   */
+  note(view: View, change: Change, entry: readonly Change[]): string | undefined {
+    const { table, before, after } = change
     if (table !== 'tasks' || before === undefined || after === undefined) return undefined
     const own = slotKey(after)
     if (isServing(after) || after.desiredState === TaskState.Remove) this.#stopped.delete(own)
-    const service = view.services.get(after.serviceId)
-    if (service === undefined || !isStoppedOnPurpose(view, before, after)) return undefined
-    if (!isDown(service, view.tasks.by('slot', own))) return undefined
+    if (!isStoppedOnPurpose(view, before, after)) return undefined
+    const later = entry.slice(entry.indexOf(change) + 1)
+    const [service = view.services.get(after.serviceId)] = later.flatMap((one) =>
+      one.table === 'services' && one.id === after.serviceId ? [one.before] : [],
+    )
+    if (service === undefined || !isDown(service, view.tasks.by('slot', own))) return undefined
     const isDrained = view.nodes.get(after.nodeId)?.spec.Availability === 'drain'
     if (isDrained && cannotMove(view, after)) return undefined
     this.#stopped.add(own)
+    const asItWas = (task: Task) => {
+      const next = later.find(({ id }) => id === task.id)
+      return next?.table === 'tasks' ? (next.before ?? []) : task
+    }
     const down = [...groupBy(view.tasks.by('service', service.id), slotKey)].flatMap(([key, tasks]) =>
-      isDown(service, tasks) && (!isDrained || this.#stopped.has(key)) ? [key] : [],
+      (key === own || isDown(service, tasks.flatMap(asItWas))) && (!isDrained || this.#stopped.has(key))
+        ? [key]
+        : [],
     )
     const { parallelism } = updateRules(service)
     if (parallelism === 0 || down.length <= parallelism) return undefined
@@ -54,6 +67,8 @@ export function cannotMove(view: View, task: Task): boolean {
   const all = view.tasks.by('service', task.serviceId ?? '')
   const isInTrouble = (other: Task) =>
     endedByItself(other) ||
+    // A short history has already lost the task that crashed.
+    (isLive(other) && !isServing(other) && other.restart?.firstFailureId !== undefined) ||
     hasPlacementError(other) ||
     (isLive(other) && !isServing(other) && task.updatedAtMs - other.createdAtMs > 30_000)
   return runsOnlyOnce(task) || isTiedToNode(view, task) || all.some(isInTrouble)

@@ -386,7 +386,7 @@ export class Harness {
     this.#runner.start()
     store.watch(({ changes }) => {
       for (const change of changes) {
-        const disruption = this.#disruptions.note(store.view, change)
+        const disruption = this.#disruptions.note(store.view, change, changes)
         if (disruption !== undefined) this.violations.push(disruption)
         if (change.table !== 'tasks') continue
         this.#check(change.before, change.after)
