@@ -74,7 +74,8 @@ export async function runReleases(
   const h = releaseHarness(seed, [witness, ...planted])
   const { env } = h
   const pick = <T>(items: readonly T[]): T => items[env.randomInt(items.length)] ?? assert.fail('no items')
-  await h.cluster(pick([1, 5, 5]))
+  const historyLimit = pick([1, 5, 5])
+  await h.cluster(historyLimit)
   const nodes = await h.addNodes(3)
   const isGlobal = env.randomInt(4) === 0
   const id = await h.createService(
@@ -95,6 +96,8 @@ export async function runReleases(
       () =>
         !h.live(id).some(isRunning) || h.live(id).some((task) => imageOf(task) !== 'crashes' || task.restart),
     )
+    // No task may be left to show that the release has worked. docs/updates.md states this limit.
+    if (historyLimit === 1 && !h.service(id).good && !h.tasks(id).some(isRunning)) return
     await release(h, id, pick(images))
   }
   const kill = async (tasks: readonly Task[]) => {

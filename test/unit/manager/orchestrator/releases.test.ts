@@ -415,3 +415,18 @@ test('in a full subnet, a task that never got a node gives its address back, and
   await s.update(scaledTo(3))
   assert.equal(s.serving().length, 2)
 })
+
+for (const historyLimit of [1, 2])
+  test(`a crashed service has a good release only if its history shows it: limit ${historyLimit}`, async (t) => {
+    const h = releaseHarness(1)
+    t.after(() => h.stop())
+    await h.cluster(historyLimit)
+    await h.addNodes(1)
+    const TaskTemplate = { ContainerSpec: { Image: 'app:1' }, RestartPolicy: { Delay: 5 * second } }
+    const id = await h.createService(replicated('web', 1, { TaskTemplate }))
+    await h.run(6000)
+    for (const task of h.running(id)) await h.report(task.id, TaskState.Failed)
+    await h.run(1000)
+    await release(h, id, 'waits')
+    assert.equal(h.service(id).good !== undefined, historyLimit === 2)
+  })
