@@ -32,4 +32,5 @@ test('the seeds that once found a bug pass', async () => {
   await runHistory(72, true)
   await runHistory(377_018_799, false)
   await runHistory(233_659_517, false)
+  await runHistory(842_989_460, false)
 })

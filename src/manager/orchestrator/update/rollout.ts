@@ -389,6 +389,8 @@ export class Rollout {
     if (!tasks.some(awaitsRestart)) this.#restarting.delete(key)
     const isPaced = isUpdating(service) || this.#restarting.size > 0
     const progress = progressOf(slot, view, this.#failedAtMs.get(key), isPaced)
+    // A node that returns gets the good release, so its slot needs another turn.
+    if (progress.kind === 'unplaceable' || progress.kind === 'gone') this.#failedAtMs.delete(key)
     const own = progress.kind === 'dirty' ? priorityOf(slot, view) : undefined
     for (const [priority, queue] of this.#queues) {
       if (priority === own) queue.set(key, slotId)

@@ -430,3 +430,22 @@ for (const historyLimit of [1, 2])
     await release(h, id, 'waits')
     assert.equal(h.service(id).good !== undefined, historyLimit === 2)
   })
+
+for (const absence of ['down', 'drained'])
+  test(`an update returns to a node where it had failed before the node was ${absence}`, async (t) => {
+    const UpdateConfig = {
+      Parallelism: 1,
+      Delay: 120 * second,
+      Order: 'start-first',
+      FailureAction: 'continue',
+    }
+    const s = await start(t, 1, { Mode: { Global: {} }, UpdateConfig })
+    const { h } = s
+    await s.release('exits')
+    const nodeId = h.tasks(s.id).find((task) => imageOf(task) === 'exits')?.nodeId ?? assert.fail()
+    await s.act(absence === 'down' ? h.setNodeState(nodeId, 'down') : h.setAvailability(nodeId, 'drain'))
+    h.behaviours.delete('exits')
+    await s.act(absence === 'down' ? h.setNodeState(nodeId, 'ready') : h.setAvailability(nodeId, 'active'))
+    await h.until('the end of the update', () => s.state() === 'completed', 600_000)
+    assert.deepEqual(s.serving(), ['exits', 'exits', 'exits'])
+  })
