@@ -162,9 +162,7 @@ export class Rollout {
       if (tasks.some(awaitsRestart)) this.#restarting.add(keyOfSlot(service.id, slotId))
     for (const slot of slots) {
       const key = keyOfSlot(service.id, slot.slotId)
-      // A slot may have got the release before its update began, which must still monitor it.
-      const isAhead = service.updateStatus === undefined && newerTasks(service, slot.tasks).some(isLive)
-      const need = isAhead && !this.#isHeldBack ? 'update' : needOf(slot, view)
+      const need = isAhead(service, slot) ? 'update' : needOf(slot, view)
       if (need === 'update') this.#recallFailure(key, slot, view)
       this.#sort(key, slot, view)
       this.#found.slots++
@@ -388,7 +386,9 @@ export class Rollout {
     if (isUpdating(service)) this.#recallFailure(key, slot, view)
     if (!tasks.some(awaitsRestart)) this.#restarting.delete(key)
     const isPaced = isUpdating(service) || this.#restarting.size > 0
-    const progress = progressOf(slot, view, this.#failedAtMs.get(key), isPaced)
+    // An update that is about to begin has no status yet.
+    const mustServe = isPaced || this.#total > 0 || isAhead(service, slot)
+    const progress = progressOf(slot, view, this.#failedAtMs.get(key), { isPaced, mustServe })
     // A node that returns gets the good release, so its slot needs another turn.
     if (progress.kind === 'unplaceable' || progress.kind === 'gone') this.#failedAtMs.delete(key)
     const own = progress.kind === 'dirty' ? priorityOf(slot, view) : undefined
@@ -437,6 +437,11 @@ export class Rollout {
 }
 
 const awaitsRestart = (task: Task) => task.requested?.restart === true && isLive(task)
+
+/** Whether a slot has got the release before its update began, which must still monitor it. */
+function isAhead(service: Service, { tasks }: RolloutSlot): boolean {
+  return service.updateStatus === undefined && !isHeldBack(service) && newerTasks(service, tasks).some(isLive)
+}
 
 function completed(service: Service, wallMs: number): UpdateStatus {
   const { startedAtMs, rollbackReason, verdict } = service.updateStatus ?? {}

@@ -116,15 +116,19 @@ function listeningOf(task: Task): Predecessor | undefined {
   return { kind: 'listening', ...(port !== undefined && { port }) }
 }
 
-/**
- * Returns the progress of a slot's update or move.
- * @param isPaced whether the next slot must wait until this one works, and then for the update delay.
- */
+interface Pace {
+  /** Whether the next slot waits for the update delay. */
+  readonly isPaced: boolean
+  /** False for a drain, which does not wait for a slot that may never serve. */
+  readonly mustServe: boolean
+}
+
+/** Returns the progress of a slot's update or move. */
 export function progressOf(
   { slotId, tasks }: RolloutSlot,
   context: SlotContext,
   failedAtMs: number | undefined,
-  isPaced: boolean,
+  { isPaced, mustServe }: Pace,
 ): SlotProgress {
   const { service } = context
   // The update delay does not apply to node drains, because an operator is waiting for the drain to finish.
@@ -155,8 +159,7 @@ export function progressOf(
     }
   if (isUnplaceable(tasks) && !tasks.some((task) => blocksSuccessor(task, context.nodeOf)))
     return { kind: 'unplaceable' }
-  // A drain does not wait for a slot that may never serve.
-  const isBroken = !isPaced && hasFailed
+  const isBroken = !mustServe && hasFailed
   return { kind: filling.length === 1 && (isBroken || isBetweenRounds(tasks)) ? 'done' : 'busy' }
 }
 

@@ -449,3 +449,14 @@ for (const absence of ['down', 'drained'])
     await h.until('the end of the update', () => s.state() === 'completed', 600_000)
     assert.deepEqual(s.serving(), ['exits', 'exits', 'exits'])
   })
+
+for (const isGood of [true, false])
+  test(`a release that arrives with a crash must still run, ${isGood ? 'with' : 'without'} a good one`, async (t) => {
+    const TaskTemplate = { ContainerSpec: { Image: isGood ? 'app:1' : 'hangs' } }
+    const s = await start(t, 1, { TaskTemplate, UpdateConfig: { Parallelism: 1, Order: 'stop-first' } })
+    await s.release('hangs')
+    const [task = assert.fail()] = s.h.live(s.id)
+    await Promise.all([s.update(withImage('exits')), s.h.report(task.id, TaskState.Failed)])
+    assert.equal(s.state(), 'paused')
+    assert.equal(s.h.service(s.id).good !== undefined, isGood)
+  })
