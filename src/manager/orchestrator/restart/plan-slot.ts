@@ -9,6 +9,7 @@ import {
   isRunning,
   isServing,
   newestTask,
+  servesAsDesired,
   standsBy,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
@@ -165,13 +166,15 @@ export function planSlot(slot: SlotView): SlotPlan {
 }
 
 /**
- * Whether a task that does not serve yet is obsolete: it is new and the slot has returned to the last good release, or
- * it is of that release and the slot can no longer return.
+ * Whether a task that does not serve yet is obsolete. A new one is if the slot has returned to the last good release, or
+ * if its update has paused while the old task serves. One of the good release is if the slot can no longer return.
  */
 function isWithdrawn(task: Task, view: ReleaseView): boolean {
   const { service, release, tasks } = view
   if (release !== service) return !isFallback(service, task) && !isServing(task)
-  return isFallback(service, task) && task.status.state < TaskState.Starting && !mayFallBack(service, tasks)
+  if (isFallback(service, task)) return task.status.state < TaskState.Starting && !mayFallBack(service, tasks)
+  if (!isPaused(service) || task.desiredState !== TaskState.Ready) return false
+  return tasks.some(servesAsDesired) && !tasks.some((old) => isLeaving(old, view.nodeOf))
 }
 
 /**
