@@ -28,6 +28,8 @@ export function firstFailureLoop(readLogs: ReadLogs): LoopFactory {
       const task = firstFailureOf(store.view.tasks.by('service', serviceId))
       if (task === undefined || task.lastLines !== undefined || task.status.state === TaskState.Rejected)
         return
+      // A power cut can tear the log, and Docker 20.10 crashes when it reads a torn one of the `local` format.
+      if (task.status.failure === 'lost') return
       const { id } = task
       const lastLines = await withDeadline(env, readTimeoutMs, (signal) =>
         readTail(readLogs, id, signal),
