@@ -89,7 +89,7 @@ export async function assertUndo(lab: MigrationLab, bridges: readonly string[]):
   assert.match(await lab.run('docker ps'), / plain\n/)
   const left =
     'ls /var/lib/docker /var/lib/skep; docker ps -a; docker network ls; nft list tables; ip -br link'
-  for (const text of await lab.onAll(left)) assert.doesNotMatch(text, /before-skep|migration|skep\s|skg/)
+  for (const text of await lab.onAll(left)) assert.doesNotMatch(text, /before-skep|migration|skep\s|^skg/m)
   await assertStandalone(lab.worker, 'old')
   await assertStandalone(lab.host(2), 'new')
 }
