@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { nextRunMs } from '../../../src/model/cron.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { seededRandom } from '../../lib/simulated-env.js'
 import { seeds } from '../seeds.js'
@@ -78,12 +79,19 @@ async function playMonth(seed: number): Promise<ReadonlyMap<string, readonly num
     if (below(2) === 0) h.stepClock(-stepMs)
     else await changeLeader()
   }
+  // The last test shows what happens after more jumps than this between two runs.
+  const jumpTimes: number[] = []
+  const jumpAhead = async () => {
+    if (h.env.nowMs() - (jumpTimes.at(-9) ?? 0) < dayMs + 2 * hourMs) return
+    jumpTimes.push(h.env.nowMs())
+    await stepClock(40 * dayMs + below(300 * dayMs), below(30 * minuteMs))
+  }
   const faults = [
     changeLeader,
     changeLeader,
     () => stepClock(below(50 * minuteMs) - 25 * minuteMs, below(20 * minuteMs)),
     () => stepClock(-below(60 * dayMs), below(30 * minuteMs)),
-    () => stepClock(40 * dayMs + below(300 * dayMs), below(30 * minuteMs)),
+    jumpAhead,
     () =>
       h.updateService('hourly', (spec) => ({
         ...spec,
@@ -130,3 +138,25 @@ for (const [seed, starts] of months) {
     }
   })
 }
+
+test('after 20 jumps ahead, but not 19, a job waits for the earliest wrong date', async (t) => {
+  const h = new Harness({ seed: 1 })
+  t.after(() => h.stop())
+  h.env.stepClock(startMs - h.env.nowMs())
+  h.behaviours.set('job', { endsAfterMs: 2000, endState: TaskState.Complete })
+  await h.addNodes(1)
+  await addCronJob(h, 'noon', { 'skep.cron': '0 12 * * *' })
+  const nextRun = () => nextRunMs(h.service('noon').cron?.handled ?? [], h.env.nowMs())
+  const noonMs = startMs + 12 * hourMs
+
+  for (let week = 1; week <= 20; week++) {
+    assert.equal(nextRun(), noonMs)
+    h.stepClock(week * 7 * dayMs)
+    await h.run(2 * minuteMs)
+    h.stepClock(-week * 7 * dayMs)
+  }
+  assert.equal(nextRun(), noonMs + 7 * dayMs)
+
+  await h.updateService('noon', (spec) => ({ ...spec, Labels: { 'skep.cron': '1 12 * * *' } }))
+  assert.equal(nextRun(), noonMs + minuteMs)
+})
