@@ -1,11 +1,17 @@
 import assert from 'node:assert/strict'
-import { suite, test } from 'node:test'
+import { afterEach, suite, test } from 'node:test'
 import { eventually } from '../lib/eventually.js'
 import { skip, useLoadedService } from './loaded-service.js'
 
 suite('connections every 5 ms', { skip }, () => {
   const { host, skepd, settles, tasksOn, update, scale, isListed, losesNothing, recovers } =
     useLoadedService(5)
+
+  // This warning tells a node that was too busy to drain from a fault in the draining.
+  afterEach(() => {
+    const lines = [1, 2, 3].flatMap((number) => skepd(number).log().split('\n'))
+    for (const line of lines) if (line.includes('stopping these containers anyway')) console.log(line)
+  })
 
   test('a rolling update that stops first', (t) => losesNothing(t, () => update('--force')))
 
