@@ -15,8 +15,18 @@ interface Accepted {
 const hasVolume = (service?: Service) => service !== undefined && service.volumes.length > 0
 const databaseOf = ({ services }: Turn) => services.find(({ kind }) => kind === 'database')
 
-/** Returns the service with the restart condition `none` that only Docker has started again. */
-function revivedIn({ aspect, service, turn }: Difference): Service | undefined {
+/** Whether the step before had the same service. */
+function isUnchanged({ round, step, turn, service }: Difference): boolean {
+  const before = round.steps[step - 1]?.turns.find(({ scene }) => scene === turn.scene)
+  return before?.services.some((one) => isDeepStrictEqual(one, service)) === true
+}
+
+/** Returns the service whose task had ended for good, and that only Docker has started again. */
+function revivedIn(difference: Difference): Service | undefined {
+  const { round, aspect, service, turn } = difference
+  // A set-up task exits with 0, so it also ends for good with `on-failure`.
+  const isRedeployed = turn.commands[0]?.line === 'deploy' && isUnchanged(difference)
+  if (round.rival === 'swarm' && aspect === 'does not run' && isRedeployed) return service
   if (!['runs fewer', 'does not run', 'misses its database'].includes(aspect)) return undefined
   const ended = aspect === 'misses its database' ? databaseOf(turn) : service
   return ended?.deploy['restart_policy']?.includes('none') ? ended : undefined
@@ -96,12 +106,15 @@ export const accepted: readonly Accepted[] = [
   {
     page: 'docs/compose.md',
     quote: 'A set-up service that others wait for',
-    covers: ({ round, step, turn, aspect, service }) => {
-      const before = round.steps[step - 1]?.turns.find(({ scene }) => scene === turn.scene)
-      const isUnchanged =
-        before?.services.some((one) => JSON.stringify(one) === JSON.stringify(service)) === true
+    covers: (difference) => {
+      const { turn, aspect } = difference
       const isAwaited = turn.services.some(({ keys }) => keys['depends_on']?.includes('setup'))
-      return aspect === 'does not run' && isAwaited && isUnchanged && turn.commands[0]?.line !== 'remove'
+      return (
+        aspect === 'does not run' &&
+        isAwaited &&
+        isUnchanged(difference) &&
+        turn.commands[0]?.line !== 'remove'
+      )
     },
   },
   {

@@ -90,3 +90,17 @@ test('Docker may revive an ended task by chance only after a release and a resta
   assert.deepEqual(mayRunFewer('database'), [4, 5, 6])
   assert.deepEqual(mayRunFewer('site'), [4])
 })
+
+test('Docker may repeat a finished set-up task in an unchanged deployment, and Skep must run it in a release', () => {
+  const round = generateRound('swarm', 678596443, 10)
+  const mayNotRun = round.steps.flatMap(({ turns }, step) => {
+    const turn = turns.find(({ scene }) => scene === 's7') ?? assert.fail()
+    const [service = assert.fail()] = turn.services
+    return isAccepted({ round, step, turn, service, aspect: 'does not run', canPass: true, text: '' })
+      ? step
+      : []
+  })
+
+  // Step 1 changes the tag with `docker service update`, step 3 deploys, and step 6 removes and deploys.
+  assert.deepEqual(mayNotRun, [3])
+})
