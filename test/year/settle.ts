@@ -12,6 +12,9 @@ const cureAfterMs = 1500
 /** After this time, a problem with intact data counts as a needless wait, whether or not it ends by itself. */
 const needlessAfterMs = 10_000
 
+/** A container that has only just started misses its stop signal, so its successor waits this much longer. */
+const stopGraceMs = 10_000
+
 const onlyShows = /^(skep (explain|history|logs|ps)|docker service (logs|ps)) /
 
 type Problem = Status['problems'][number]
@@ -105,7 +108,8 @@ class Administrator {
       .filter((text) => /\b(volume|path) /.test(text) && !hasCause(text))
     this.#seen = new Map(texts.map((text) => [text, this.#seen.get(text) ?? nowMs]))
     for (const [text, sinceMs] of this.#seen) {
-      if (nowMs - sinceMs < needlessAfterMs || this.#counted.has(text)) continue
+      const limitMs = needlessAfterMs + (text.endsWith('must stop first') ? stopGraceMs : 0)
+      if (nowMs - sinceMs < limitMs || this.#counted.has(text)) continue
       this.#counted.add(text)
       needlessWaits.push(text)
       console.log(`needless wait: ${text}`)
