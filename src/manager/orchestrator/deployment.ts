@@ -7,7 +7,7 @@ import { TaskState } from '../../model/task-state.js'
 import { isPaused } from '../../model/update-state.js'
 import type { View } from '../../store/schema.js'
 import { hasDoneItsWork } from './completion.js'
-import { planReplicated } from './replicated/plan.js'
+import { divideSlots } from './replicated/plan.js'
 import { replicatedView } from './replicated/view.js'
 import { fillingTasks, groupBySlot, slotIdOf } from './slot.js'
 import { slotsOf } from './status/service-state.js'
@@ -74,7 +74,7 @@ export function slotsToKeep(
 ): readonly (RolloutSlot & { filling: readonly Task[] })[] {
   if (modeOf(service.spec) === 'replicated') {
     const tasks = view.tasks.by('service', service.id)
-    const { slots } = planReplicated(service, groupBySlot(tasks), replicatedView(view, service, tasks))
+    const { slots } = divideSlots(service, groupBySlot(tasks), replicatedView(view, service, tasks))
     return slots.map((slot) => ({ ...slot, slotId: { slot: slot.slot } }))
   }
   return slotsOf(view, service).flatMap((tasks) => {

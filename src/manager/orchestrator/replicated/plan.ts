@@ -49,6 +49,30 @@ export function planReplicated(
   tasks: ReadonlyMap<number, readonly Task[]>,
   view: ReplicatedView,
 ): ReplicatedPlan {
+  const { slots, extra, dead } = divideSlots(service, tasks, view)
+  const createSlots = freeSlots(slots, replicasOf(service.spec) - slots.length)
+  // A slot that is filled again keeps its old tasks as history.
+  for (const slot of createSlots) dead.delete(slot)
+  const surplus = [...extra.map(({ tasks }) => tasks), ...dead.values()].flat()
+  return {
+    createSlots,
+    removeTaskIds: surplus
+      .filter((task) => !isMarkedForRemoval(task))
+      .map(({ id }) => id)
+      .sort(),
+    slots,
+  }
+}
+
+/**
+ * Divides the existing slots into those that stay, the extra ones, and those that no task fills. Its cost does not
+ * depend on the number of replicas, so a request may call it before its quota is checked.
+ */
+export function divideSlots(
+  service: Service,
+  tasks: ReadonlyMap<number, readonly Task[]>,
+  view: ReplicatedView,
+): { slots: readonly Slot[]; extra: readonly Slot[]; dead: Map<number, readonly Task[]> } {
   const filled: Slot[] = []
   const dead = new Map<number, readonly Task[]>()
   for (const [slot, slotTasks] of tasks) {
@@ -59,18 +83,7 @@ export function planReplicated(
   const replicas = replicasOf(service.spec)
   const ordered = filled.length > replicas ? inOrderOfKeeping(filled, service, view) : filled
   const slots = ordered.slice(0, replicas).sort((a, b) => a.slot - b.slot)
-  const createSlots = freeSlots(filled, replicas - slots.length)
-  // A slot that is filled again keeps its old tasks as history.
-  for (const slot of createSlots) dead.delete(slot)
-  const surplus = [...ordered.slice(replicas).map(({ tasks }) => tasks), ...dead.values()].flat()
-  return {
-    createSlots,
-    removeTaskIds: surplus
-      .filter((task) => !isMarkedForRemoval(task))
-      .map(({ id }) => id)
-      .sort(),
-    slots,
-  }
+  return { slots, extra: ordered.slice(replicas), dead }
 }
 
 /** The `count` lowest slot numbers that are not filled. */

@@ -276,3 +276,19 @@ test('large specs cannot pile up in the history', async () => {
     /of earlier specs, but may have 16 MiB/,
   )
 })
+
+test('refusing a million replicas costs about as much as refusing a hundred', async () => {
+  const shop = await openShop()
+  const cost = async (count: number) => {
+    const services = times(50, (at) => shopService(`shop_web${at}`, replicas(count)))
+    const stack = { services, networks: [], configs: [], secrets: [], dependencies: [] }
+    const before = process.cpuUsage()
+    await assert.rejects(
+      shop.ci.deployStack({ name: 'shop', stack, prune: false, dryRun: true }),
+      /but may have 100 tasks/,
+    )
+    return process.cpuUsage(before).user
+  }
+  const [few, many] = [await cost(100), await cost(999_999)]
+  assert.ok(many < 20 * few, `${many} µs against ${few} µs`)
+})
