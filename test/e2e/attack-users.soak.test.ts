@@ -144,6 +144,8 @@ test(
       return { status: response.statusCode ?? 0, text: isEndless ? '' : await text(response) }
     }
     let serial = 0
+    /** The latest reply with status 500, by operation. Docker also gives that status to some bad requests. */
+    const serverErrors = new Map<string, string>()
     const play = async (manager: Manager, candidate: Candidate) => {
       const isUpdate = candidate.operation.endsWith('/:id/update')
       const named = candidate.operation.startsWith('POST')
@@ -159,6 +161,7 @@ test(
         ...(path === '/events' && { until: String(Math.floor(Date.now() / 1000)) }),
       })
       const { status, text: reply } = await call(manager, method, `${path}?${search.toString()}`, body)
+      if (status === 500) serverErrors.set(candidate.operation, reply.trim().slice(0, 300))
       const [, id] = status === 201 ? (/"I[Dd]":"(\w+)"/.exec(reply) ?? []) : []
       if (id !== undefined) await call(manager, 'DELETE', path.replace('create', id))
       // A stopped stack would make the other requests cheap.
@@ -239,6 +242,7 @@ test(
       }
       for (const measured of [...ranking().slice(0, floods + 3), ...(longest ? [longest] : [])])
         search.diagnostic(describe(measured))
+      for (const [operation, reply] of serverErrors) search.diagnostic(`${operation} (500): ${reply}`)
       assert.ok(longest !== undefined && longest.turnMs < maxTurnMs, longest && describe(longest))
     })
 
