@@ -72,10 +72,10 @@ ip route replace default via 10.201.0.254; systemctl restart skepd`)
   })
 
   test("Skep's swarm works with Docker's tokens and root key", async () => {
+    const oldId = (await lab.worker.run("docker info -f '{{.Swarm.NodeID}}'")).trim()
     await lab.worker.run(`docker swarm leave; docker swarm join --token ${token} ${newAddress}`)
-    await lab.run(
-      'docker node rm $(docker node ls --format "{{.ID}} {{.Status}}" | grep Down | cut -d " " -f 1)',
-    )
+    // If the worker's session still led to the manager's old address, only the missed heartbeats show that it has left.
+    await eventually('the old node to be down and removed', () => lab.run(`docker node rm ${oldId}`))
     await lab.run('docker swarm ca --rotate --quiet')
   })
 })
