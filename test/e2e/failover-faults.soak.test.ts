@@ -11,16 +11,36 @@ suite(
   () => {
     const { lab, home, untilReady } = useLeasedDatabase()
 
+    /** Starts a backup, and suspends skepd in its pause. Returns false if the pause was too short to catch. */
+    async function suspendDuringBackup(): Promise<boolean> {
+      const { skepd, status } = await home()
+      const before = await lab.state('db.1')
+      const reply = await lab.cluster.node(1).skepd.request('POST', '/skep/v1/backups/run?name=db')
+      assert.equal(reply.status, 202, reply.text)
+      const seen = await eventually(
+        'the pause or the end of the backup',
+        async () => {
+          if ((await status()) === 'paused') return 'paused'
+          const state = await lab.state('db.1')
+          return state.activity === 'idle' && state
+        },
+        { isTimed: true },
+      )
+      if (seen === 'paused') skepd.signal('SIGSTOP')
+      else assert.ok(seen.lastSuccessAt !== before.lastSuccessAt && seen.stoppedMs, JSON.stringify(seen))
+      return seen === 'paused'
+    }
+
     // The failover of the first round takes the database to the other engine.
     for (const round of [1, 2]) {
-      test(`round ${round}: the watchdog ends the pause of a suspended skepd`, async () => {
+      test(`round ${round}: the watchdog ends the pause of a suspended skepd`, async (t) => {
         const { id, skepd, untilIs } = await home()
-        await lab.cluster.node(1).skepd.request('POST', '/skep/v1/backups/run?name=db')
-        await untilIs('paused')
-        skepd.signal('SIGSTOP')
+        for (let misses = 0; !(await suspendDuringBackup()); misses++)
+          assert.ok(misses < 5, 'the engine never showed the container as paused')
         await untilIs('running').finally(() => skepd.signal('SIGCONT'))
         await eventually('the end of the backup', async () => (await lab.state('db.1')).activity === 'idle')
         await lab.run('skep backup now db')
+        t.diagnostic(`an undisturbed pause took ${(await lab.state('db.1')).stoppedMs} ms`)
         assert.equal((await home()).id, id)
       })
 
