@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { TestCluster } from '../lib/cluster.js'
+import { installGauges } from '../lib/fuzz/gauge.js'
 import { needs } from '../lib/needs.js'
 
 test('a follower does not keep forwarded writes in memory', { skip: needs('cli') }, async (t) => {
+  const { gaugeOf } = await installGauges(t)
   const cluster = await TestCluster.start(2)
   t.after(() => cluster.stop())
   await cluster.init()
@@ -17,16 +18,15 @@ test('a follower does not keep forwarded writes in memory', { skip: needs('cli')
       assert.equal(response.status, status, response.text)
     }
   }
-  const residentBytes = () => {
-    const [, kilobytes] = /^VmRSS:\s+(\d+)/m.exec(readFileSync(`/proc/${skepd.pid}/status`, 'utf8')) ?? []
-    return Number(kilobytes) * 1024
-  }
+  // The resident size would include garbage that V8 has not collected yet.
+  const gauge = await gaugeOf(skepd.pid)
   await write(1, 201)
   // The leader refuses these writes as conflicts, so they add nothing to the store.
   await write(300, 409)
-  const before = residentBytes()
+  const before = await gauge.usedBytes(true)
   await write(1000, 409)
-  const grown = residentBytes() - before
+  const grown = (await gauge.usedBytes(true)) - before
+  t.diagnostic(`it grew by ${grown} bytes`)
   assert.ok(grown < 50_000_000, `it grew by ${grown} bytes`)
   assert.doesNotMatch(skepd.log(), /MaxListenersExceeded/)
 })
