@@ -23,8 +23,9 @@ remove() {
 
 # Gives up after a while, because a task without a node never crashes.
 await_rollback() {
-  for _ in $(seq 20); do
-    docker service inspect --format '{{.Spec.TaskTemplate.ContainerSpec.Env}}' "$1" | grep -q BROKEN || break
+  for _ in $(seq 40); do
+    docker service inspect --format '{{.Spec.TaskTemplate.ContainerSpec.Env}} {{json .UpdateStatus}}' "$1" |
+      grep -qE 'BROKEN|rollback_started' || break
     sleep 1
   done
 }
