@@ -1,6 +1,6 @@
 // The tutorial on the smallest host that docs/install.md names. systemd, sshd, Docker, skepd and all containers share it.
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
 import { after, before, suite } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
 import { limitCgroup, memoryOfCgroup } from '../lib/cgroups.js'
@@ -13,15 +13,16 @@ const rounds = 10
 /** The pause of each visitor between two pages. */
 const readingMs = 700
 
-/** Counts for the whole machine, because a container's own count vanishes with its cgroup. */
-const oomKills = () =>
-  Number(/^oom_kill (\d+)/m.exec(readFileSync('/proc/vmstat', 'utf8'))?.[1] ?? assert.fail())
+/** Reads the kernel's log, because a container's count vanishes with its cgroup, and the machine's includes other tests. */
+const oomKillsIn = (cgroup: string) =>
+  execFileSync('dmesg', { encoding: 'utf8', maxBuffer: Infinity })
+    .split('\n')
+    .filter((line) => line.includes('oom-kill:') && line.includes(cgroup))
 const megabytes = (bytes: number) => `${Math.round(bytes / 1e6)} MB`
 
 suite('a host with 1 GB and one core', { skip }, () => {
   let lab: TutorialLab
   let sampler: NodeJS.Timeout | undefined
-  let killsBefore = 0
   const peak = { data: 0, withCode: 0 }
   const step = labSteps(() => lab)
   const visit = () =>
@@ -53,7 +54,6 @@ suite('a host with 1 GB and one core', { skip }, () => {
     lab = await TutorialLab.create({ servers: 1 })
     const { cgroup } = lab.host(1)
     limitCgroup(cgroup, limitBytes)
-    killsBefore = oomKills()
     sampler = setInterval(() => {
       const { data, mapped } = memoryOfCgroup(cgroup)
       peak.data = Math.max(peak.data, data)
@@ -94,7 +94,7 @@ suite('a host with 1 GB and one core', { skip }, () => {
       // The tutorial stops its database for a backup, so some of these visits fail.
       await underTraffic('skep backup now')
       await eventually('the database to run again', async () => (await visit()).startsWith('Hello'))
-      assert.equal(oomKills(), killsBefore)
+      assert.deepEqual(oomKillsIn(lab.host(1).cgroup), [])
     }
     assert.deepEqual(errors, [])
     await eventually('a good status', () => lab.run('skep status'))
