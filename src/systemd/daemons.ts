@@ -94,12 +94,20 @@ export function removeUnits(): Promise<readonly string[]> {
 
 export async function startDaemons(services = 'skepd.service docker.service'): Promise<void> {
   await systemctl('daemon-reload')
-  // Reset the start counters, because Docker's unit allows only three starts a minute. The command fails harmlessly for
-  // a unit that is not loaded.
-  await tryEach(() => systemctl('reset-failed docker.service docker.socket skepd.service'))
+  await resetStartCounters()
   await systemctl('start docker.socket')
   await systemctl(`start ${services}`)
 }
+
+/** Restarts dockerd in one job of systemd, so that a crash of the caller cannot leave it stopped. */
+export async function restartDockerd(): Promise<void> {
+  await resetStartCounters()
+  await systemctl('restart docker.service')
+}
+
+/** Docker's unit allows only three starts a minute. The command fails harmlessly for a unit that is not loaded. */
+const resetStartCounters = () =>
+  tryEach(() => systemctl('reset-failed docker.service docker.socket skepd.service'))
 
 /**
  * Runs all steps in order, and continues after a failure.

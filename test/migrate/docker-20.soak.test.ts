@@ -1,4 +1,5 @@
 // Repeats the parts of `docker-28` that read Docker's files or depend on its API, on the smallest swarm.
+import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { needs } from '../lib/needs.js'
 import { MigrationLab, migrationNeeds } from './lab.js'
@@ -34,7 +35,16 @@ suite('a swarm of Docker 20.10 with one manager', { skip: needs(...migrationNeed
 
   test('no file of Skep shows a secret or an unprotected key', () => assertNoSecretsOnDisk(lab))
 
-  test('--undo returns to Docker with all data and containers', () => assertUndo(lab, bridges))
+  test('--undo returns to Docker with all data and containers, despite a stale endpoint', async () => {
+    // Docker leaves one by chance, or if it cannot write its database while it removes a container.
+    await lab.worker.run(`docker run -d --name stale --network docker_gwbridge busybox sleep 1000000
+database=/var/lib/docker/network/files/local-kv.db
+mount --bind -o ro $database $database
+docker rm -f stale
+umount $database`)
+    assert.match(await lab.worker.run('docker network inspect docker_gwbridge'), /"Name": "stale"/)
+    await assertUndo(lab, bridges)
+  })
 
   test('after --undo, a rollback leads to the version before the last update', () => assertRollback(lab))
 })

@@ -13,6 +13,7 @@ import {
   installUnits,
   isSocketOn,
   removeUnits,
+  restartDockerd,
   socketAccess,
   startDaemons,
   stopDaemons,
@@ -133,7 +134,13 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
         () => new Iptables(new HostPrograms()).repair([]),
       )
     }
-    await removeSkepNetworks(dockerd)
+    await removeSkepNetworks(dockerd).catch(async (error: unknown) => {
+      if (!errorText(error).includes('has active endpoints')) throw error
+      // dockerd can keep counting a removed container until it restarts (moby/moby#43286). No container runs now.
+      env.log.warn({ err: error }, 'dockerd has stale endpoints; restarting it')
+      await restartDockerd()
+      await removeSkepNetworks(dockerd)
+    })
     const { gatewayBridge } = journalOf(host)
     if (gatewayBridge === undefined) return []
     return warningOf('docker_gwbridge has lost its settings', restoreGatewayBridge(dockerd, gatewayBridge))
