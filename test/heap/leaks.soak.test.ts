@@ -21,6 +21,8 @@ const roundsPerPeriod = 3 * roundKinds
 const periods = 3
 /** Longer than a manager keeps an idle connection to the leader. */
 const restMs = 20_000
+/** How long `idleDataLoop` keeps the timer of a removed volume. A fast machine plays all rounds in that time. */
+const lingerMs = 300_000
 
 /** The lists that grow on purpose. Each comment names the limit. */
 const bounded = [
@@ -98,16 +100,24 @@ test('nothing grows while stacks come and go', { skip: needs('cli', 'engine', 'n
   for (let period = 0; period <= periods; period++)
     censuses.push(await censusAfter(roundKinds + period * roundsPerPeriod))
 
-  const leaks = [...(censuses[0]?.keys() ?? [])].flatMap((what) => {
-    const counts = censuses.map((census) => census.get(what) ?? 0)
-    const isLeak = counts.slice(1).every((count, at) => count - (counts[at] ?? 0) >= roundsPerPeriod)
-    return isLeak ? `${what}: ${counts.join(', ')}` : []
+  const countsOf = (what: string) => censuses.map((census) => census.get(what) ?? 0)
+  const describe = (what: string) => `${what}: ${countsOf(what).join(', ')}`
+  const growing = [...(censuses[0]?.keys() ?? [])].filter((what) => {
+    const counts = countsOf(what)
+    return counts.slice(1).every((count, at) => count - (counts[at] ?? 0) >= roundsPerPeriod)
   })
-  const planted = leaks.filter((leak) => leak.includes('plantedLeak'))
-  assert.deepEqual(
-    leaks.filter((leak) => !planted.includes(leak)),
-    [],
-  )
-  const inDaemons = planted.filter((leak) => leak.includes(' in skepd-'))
+  const planted = growing.filter((what) => what.includes('plantedLeak'))
+  const inDaemons = planted.filter((what) => what.includes(' in skepd-'))
   assert.equal(inDaemons.length, cluster.nodes.length, `the census misses a planted leak: ${planted.join()}`)
+
+  const suspects = growing.filter((what) => !planted.includes(what))
+  if (suspects.length === 0) return
+  // Whatever only waited for a timer returns to its first count.
+  await sleep(lingerMs - restMs)
+  const idle = await takeCensus(cluster, probes, 'idle')
+  censuses.push(idle)
+  for (const what of suspects) t.diagnostic(describe(what))
+  const remains = (what: string) => (idle.get(what) ?? 0) - (censuses[0]?.get(what) ?? 0) >= roundsPerPeriod
+  assert.ok(inDaemons.every(remains), 'the last census misses a planted leak')
+  assert.deepEqual(suspects.filter(remains).map(describe), [])
 })
