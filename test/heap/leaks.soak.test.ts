@@ -23,6 +23,8 @@ const periods = 3
 const restMs = 20_000
 /** How long `idleDataLoop` keeps the timer of a removed volume. A fast machine plays all rounds in that time. */
 const lingerMs = 300_000
+/** The owners that such a timer adds to: its queue, and the closures of `addAfter` and `Env.after`. */
+const timerOwners = /^(WorkQueue\.#timers|variable (this|key|fn|begin|timer)) in skepd-/
 
 /** The lists that grow on purpose. Each comment names the limit. */
 const bounded = [
@@ -111,6 +113,7 @@ test('nothing grows while stacks come and go', { skip: needs('cli', 'engine', 'n
   assert.equal(inDaemons.length, cluster.nodes.length, `the census misses a planted leak: ${planted.join()}`)
 
   const suspects = growing.filter((what) => !planted.includes(what))
+  assert.deepEqual(suspects.filter((what) => !timerOwners.test(what)).map(describe), [])
   if (suspects.length === 0) return
   // Whatever only waited for a timer returns to its first count.
   await sleep(lingerMs - restMs)
