@@ -11,7 +11,7 @@ import { LoopRunner } from '../src/manager/loop/loop.js'
 import { emptyTables } from '../src/store/schema.js'
 import type { Store } from '../src/store/store.js'
 import { encodeMessage, type AgentMessage, type Connection } from '../src/wire/index.js'
-import { timed } from '../test/lib/builders.js'
+import { timed } from '../test/lib/fakes/builders.js'
 import { nodeCount, nodes, services, storeOf, taskCount, tasks, taskSpec } from './large-cluster.js'
 
 /** The cost of one part of a manager in a large cluster. Less is better, and the goal is the only comparison. */

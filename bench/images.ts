@@ -1,10 +1,10 @@
 import { setTimeout } from 'node:timers/promises'
 import { eventually } from '../test/lib/eventually.js'
-import { request } from '../test/lib/http-client.js'
-import { ImageLab } from '../test/lib/image-lab.js'
-import { Laptop } from '../test/lib/laptop.js'
-import { growthMb } from '../test/lib/memory.js'
-import { Registry } from '../test/lib/registry.js'
+import { request } from '../test/lib/clients/http-client.js'
+import { ImageLab } from '../test/e2e/images/image-lab.js'
+import { Laptop } from '../test/lib/hosts/laptop.js'
+import { growthMb } from '../test/lib/hosts/memory.js'
+import { Registry } from '../test/lib/servers/registry.js'
 import { below, median, type Row } from './lib/table.js'
 
 export const imageFlags = {

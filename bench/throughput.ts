@@ -1,9 +1,9 @@
 import { fileURLToPath } from 'node:url'
-import { TestCluster } from '../test/lib/cluster.js'
+import { TestCluster } from '../test/lib/cluster/cluster.js'
 import { eventually } from '../test/lib/eventually.js'
-import type { Host } from '../test/lib/host.js'
-import { Hosts } from '../test/lib/hosts.js'
-import type { Machine } from '../test/lib/machine.js'
+import type { Host } from '../test/lib/hosts/host.js'
+import { Hosts } from '../test/lib/hosts/hosts.js'
+import type { Machine } from '../test/lib/hosts/machine.js'
 
 const program = fileURLToPath(new URL('stream-program.js', import.meta.url))
 const port = 5001

@@ -24,7 +24,7 @@ export async function bundleChanged(out) {
 export async function compileChanged(out) {
   const sources = ['src', 'test', 'bench', 'dashboard/src']
     .flatMap(withContents)
-    .filter((path) => /\.(ts|json)$/.test(path) && !/\.d\.ts$|^test\/sdks\/typescript\//.test(path))
+    .filter((path) => /\.(ts|json)$/.test(path) && !/\.d\.ts$|^test\/e2e\/api\/sdks\/typescript\//.test(path))
   const outputOf = (path) => join(out, path.replace(/\.ts$/, '.js'))
   await build({
     entryPoints: sources.filter((path) => changedAtMs(path) > changedAtMs(outputOf(path))),

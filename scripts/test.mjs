@@ -28,9 +28,9 @@ const { out } = values
 const root = resolve(out, 'test')
 // This script runs twice: first it compiles, and then `runApart` starts it again to run the tests.
 if (process.env.SKEP_TEST_SANDBOX === undefined) await compileChanged(out)
-const { readTestFiles, selectTests, tierOf, usesPrograms } = await import(join(root, 'lib/tiers.js'))
-const { isApart, runApart, sandboxObstacle } = await import(join(root, 'lib/sandbox.js'))
-const { cacheFolder } = await import(join(root, 'lib/cache.js'))
+const { readTestFiles, selectTests, tierOf, usesPrograms } = await import(join(root, 'lib/runner/tiers.js'))
+const { isApart, runApart, sandboxObstacle } = await import(join(root, 'lib/runner/sandbox.js'))
+const { cacheFolder } = await import(join(root, 'lib/runner/cache.js'))
 
 const tier = values.soak ? 'soak' : values.system ? 'system' : positionals.length === 0 ? 'quick' : undefined
 const all = readTestFiles()
@@ -63,8 +63,8 @@ if (!isApart) {
 }
 
 const { withSourcePositions } = await import(resolve(out, 'src/env/stack-trace.js'))
-const { runFiles } = await import(join(root, 'lib/run-files.js'))
-const { inBatches } = await import(join(root, 'lib/batches.js'))
+const { runFiles } = await import(join(root, 'lib/runner/run-files.js'))
+const { inBatches } = await import(join(root, 'lib/runner/batches.js'))
 // In a batch, a pattern would also match the names of the files.
 const batches =
   values.name === undefined

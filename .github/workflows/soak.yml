@@ -41,7 +41,7 @@ jobs:
         with:
           name: ledger
           path: |
-            test/soak/ledger.tsv
+            test/lib/soak/ledger.tsv
             docs/tested.md
       - if: ${{ !cancelled() }}
         uses: actions/upload-artifact@v4
@@ -74,7 +74,7 @@ jobs:
           path: ${{ runner.temp }}/ledger
       - name: Commit the ledger
         run: |
-          for file in test/soak/ledger.tsv docs/tested.md; do cp "$RUNNER_TEMP/ledger/$file" "$file"; done
+          for file in test/lib/soak/ledger.tsv docs/tested.md; do cp "$RUNNER_TEMP/ledger/$file" "$file"; done
           if git diff --quiet; then exit 0; fi
           git config user.name 'github-actions[bot]'
           git config user.email '41898282+github-actions[bot]@users.noreply.github.com'

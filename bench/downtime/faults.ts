@@ -5,8 +5,8 @@ import type { Socket } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
 import { connectInside } from '../../src/features/https/worker/proxy-link.js'
 import { eventually } from '../../test/lib/eventually.js'
-import type { Host } from '../../test/lib/host.js'
-import type { Hosts } from '../../test/lib/hosts.js'
+import type { Host } from '../../test/lib/hosts/host.js'
+import type { Hosts } from '../../test/lib/hosts/hosts.js'
 import { Clients } from '../rivals/clients.js'
 import {
   betweenHeartbeats,

@@ -1,4 +1,4 @@
-import { request } from '../../test/lib/http-client.js'
+import { request } from '../../test/lib/clients/http-client.js'
 
 /**
  * Sends one request to Docker's API.

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Host } from '../../test/lib/host.js'
+import type { Host } from '../../test/lib/hosts/host.js'
 import type { Container } from './lab.js'
 
 const resolver = '127.0.0.11'

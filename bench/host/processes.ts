@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { basename } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import type { Host } from '../../test/lib/host.js'
+import type { Host } from '../../test/lib/hosts/host.js'
 
 /** Measures the CPU time and memory of a host's processes. The host has its own PID namespace, so `/proc` lists no others. */
 

@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
 import { median } from '../lib/table.js'
-import { dnsPeer } from '../../test/lib/dns.js'
+import { dnsPeer } from '../../test/lib/network/dns.js'
 import { eventually } from '../../test/lib/eventually.js'
 import { measureDns, resolveOwnService } from './dns.js'
 import type { Figures } from './figures.js'

@@ -1,5 +1,5 @@
 import type { Row } from '../lib/table.js'
-import type { EngineKind } from '../../test/lib/engine-command.js'
+import type { EngineKind } from '../../test/lib/engines/engine-command.js'
 import { findProgram, needs } from '../../test/lib/needs.js'
 import { formatHostRow, hostHeader, rowsOf, type Figures } from './figures.js'
 import { contenders, Lab, type Contender } from './lab.js'

@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { skepPath } from '../../test/lib/programs.js'
+import { skepPath } from '../../test/lib/cluster/programs.js'
 import { startSkepd } from './processes.js'
 import { Target } from './target.js'
 

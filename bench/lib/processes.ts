@@ -2,7 +2,7 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { skepdPath } from '../../test/lib/programs.js'
+import { skepdPath } from '../../test/lib/cluster/programs.js'
 import type { Target } from './target.js'
 
 const startTimeoutMs = 60_000

@@ -3,9 +3,9 @@ import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { second } from '../../src/model/duration.js'
 import { eventually } from '../../test/lib/eventually.js'
-import type { Host } from '../../test/lib/host.js'
-import type { Hosts } from '../../test/lib/hosts.js'
-import { condaProgram } from '../../test/lib/packages.js'
+import type { Host } from '../../test/lib/hosts/host.js'
+import type { Hosts } from '../../test/lib/hosts/hosts.js'
+import { condaProgram } from '../../test/lib/images/packages.js'
 import {
   database,
   environmentOf,

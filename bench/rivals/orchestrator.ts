@@ -1,6 +1,6 @@
 // The three orchestrators share this interface and these settings.
-import type { Host } from '../../test/lib/host.js'
-import { condaProgram } from '../../test/lib/packages.js'
+import type { Host } from '../../test/lib/hosts/host.js'
+import { condaProgram } from '../../test/lib/images/packages.js'
 import type { Group } from '../host/processes.js'
 
 export const siteName = 'shop.test'

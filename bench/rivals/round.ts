@@ -1,11 +1,11 @@
 // One round for one orchestrator. It asks only the engines and the site, so that all three are measured alike.
 import { setTimeout } from 'node:timers/promises'
 import { second } from '../../src/model/duration.js'
-import { siteImage } from '../../test/e2e/site-bed.js'
-import { importAppImage } from '../../test/lib/app-images.js'
+import { siteImage } from '../../test/e2e/https/site-bed.js'
+import { importAppImage } from '../../test/lib/images/app-images.js'
 import { eventually } from '../../test/lib/eventually.js'
-import type { Host } from '../../test/lib/host.js'
-import { Hosts } from '../../test/lib/hosts.js'
+import type { Host } from '../../test/lib/hosts/host.js'
+import { Hosts } from '../../test/lib/hosts/hosts.js'
 import { apiAt, filters } from '../host/api.js'
 import { cpuMs, memoryMb, type Group } from '../host/processes.js'
 import { Clients } from './clients.js'
@@ -29,7 +29,7 @@ export type Note = (name: string, value: number) => void
 
 /** The parts of a round. Each gets new hosts, and its own program as the image `shop`. */
 export const parts = {
-  site: { source: 'test/e2e/site.go', play: (round: Round) => round.playSite() },
+  site: { source: 'test/e2e/https/site.go', play: (round: Round) => round.playSite() },
   database: { source: 'bench/rivals/pool.go', play: (round: Round) => round.playDatabase() },
 }
 

@@ -1,5 +1,5 @@
 // Skep and Docker's swarm run the same services.
-import type { DockerCli } from '../../test/lib/docker-cli.js'
+import type { DockerCli } from '../../test/lib/clients/docker-cli.js'
 import { database, environmentOf, type Orchestrator, type Release } from './orchestrator.js'
 
 export interface SwarmOrchestrator extends Orchestrator {

@@ -1,4 +1,4 @@
-import type { Hosts } from '../../test/lib/hosts.js'
+import type { Hosts } from '../../test/lib/hosts/hosts.js'
 import { traefikFlags, traefikLabels, traefikPath } from './orchestrator.js'
 import { createDatabase, leaderNumber, networksOf, webService, type SwarmOrchestrator } from './stacks.js'
 

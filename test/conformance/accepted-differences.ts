@@ -1,4 +1,4 @@
-import type { DockerVersion } from '../lib/docker-versions.js'
+import type { DockerVersion } from '../lib/engines/docker-versions.js'
 import type { Difference } from './compare.js'
 
 /** A deliberate difference between Skep's response and that of the recorded dockerd. The docs list each one. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { before, describe, test } from 'node:test'
-import { needOf, type DockerVersion } from '../lib/docker-versions.js'
+import { needOf, type DockerVersion } from '../lib/engines/docker-versions.js'
 import { needs } from '../lib/needs.js'
 import { acceptedAs, acceptedFrom } from './accepted-differences.js'
 import { compareRuns, formatDifference, type Difference } from './compare.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { before, test } from 'node:test'
-import { dockerVersions, type DockerVersion } from '../lib/docker-versions.js'
+import { dockerVersions, type DockerVersion } from '../lib/engines/docker-versions.js'
 import { acceptedAs, acceptedFrom } from './accepted-differences.js'
 import { compareRuns, formatDifference, type Difference } from './compare.js'
 import { readRecording } from './recording.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { describe, test } from 'node:test'
-import { dockerVersions, type DockerVersion } from '../lib/docker-versions.js'
+import { dockerVersions, type DockerVersion } from '../lib/engines/docker-versions.js'
 import { acceptedFrom, acceptedAs, acceptedDifferences } from './accepted-differences.js'
 import { compareWithRecordings } from './compare-recordings.js'
 import { readRecording } from './recording.js'

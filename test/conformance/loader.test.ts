@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { needs } from '../lib/needs.js'
-import { condaProgram } from '../lib/packages.js'
+import { condaProgram } from '../lib/images/packages.js'
 import { seeds } from '../sim/seeds.js'
 import { readWithCompose, silentDifferences } from './loader/compare.js'
 import { generateProject, type ProjectFiles } from './loader/projects.js'

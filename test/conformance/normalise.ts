@@ -1,4 +1,4 @@
-import type { Reply } from '../lib/http-client.js'
+import type { Reply } from '../lib/clients/http-client.js'
 
 /** The parts of a response that are compared: everything that is stable from run to run. */
 export interface NormalisedResponse {

@@ -1,6 +1,6 @@
 // Records the responses of both Docker versions again. Run `node dist/test/conformance/record.js`, then review the
 // diff.
-import { dockerVersions } from '../lib/docker-versions.js'
+import { dockerVersions } from '../lib/engines/docker-versions.js'
 import { recordDockerd, writeRecording } from './recording.js'
 
 for (const version of dockerVersions) {

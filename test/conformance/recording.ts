@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { DockerVersion } from '../lib/docker-versions.js'
+import type { DockerVersion } from '../lib/engines/docker-versions.js'
 import { runScript, type Exchange } from './runner.js'
 import { script } from './steps/index.js'
 import { openDockerd } from './targets.js'

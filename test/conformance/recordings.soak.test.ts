@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dockerVersions, needOf } from '../lib/docker-versions.js'
+import { dockerVersions, needOf } from '../lib/engines/docker-versions.js'
 import { needs } from '../lib/needs.js'
 import { compareRuns, formatDifference } from './compare.js'
 import { readRecording, recordDockerd } from './recording.js'

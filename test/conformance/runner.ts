@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { hostname } from 'node:os'
 import { eventually } from '../lib/eventually.js'
-import type { Reply, RequestOptions } from '../lib/http-client.js'
+import type { Reply, RequestOptions } from '../lib/clients/http-client.js'
 import { normalise, type NormalisedResponse } from './normalise.js'
 import type { Call, Context, Step } from './script.js'
 

@@ -1,4 +1,4 @@
-import type { Reply, RequestOptions } from '../lib/http-client.js'
+import type { Reply, RequestOptions } from '../lib/clients/http-client.js'
 
 /** One HTTP request of the script. */
 export interface Call {

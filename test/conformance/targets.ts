@@ -1,6 +1,6 @@
 import { createServer, type AddressInfo } from 'node:net'
-import { Dockerd, type DockerdOptions } from '../lib/dockerd.js'
-import { Skepd } from '../lib/skepd.js'
+import { Dockerd, type DockerdOptions } from '../lib/engines/dockerd.js'
+import { Skepd } from '../lib/cluster/skepd.js'
 import type { Target } from './runner.js'
 
 /** A real engine that a script can be run against. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Dockerd } from '../lib/dockerd.js'
+import { Dockerd } from '../lib/engines/dockerd.js'
 import { needs } from '../lib/needs.js'
-import { enterOwnNetwork } from '../lib/own-network.js'
+import { enterOwnNetwork } from '../lib/runner/own-network.js'
 import { attachSuite } from './attach-suite.js'
 
 const skip = needs('engine', 'nftables')

@@ -1,7 +1,7 @@
 import { describe, it } from 'node:test'
-import { Podman } from '../lib/podman.js'
+import { Podman } from '../lib/engines/podman.js'
 import { needs } from '../lib/needs.js'
-import { enterOwnNetwork } from '../lib/own-network.js'
+import { enterOwnNetwork } from '../lib/runner/own-network.js'
 import { attachSuite } from './attach-suite.js'
 
 const skip = needs('podman', 'nftables')

@@ -14,7 +14,7 @@ import { EngineApi } from '../../src/worker/engine/api.js'
 import { DockerExecutor, type AssignedTask, type Controller } from '../../src/worker/executor/index.js'
 import type { ContainerSpec, PortConfig } from '../../src/model/spec/index.js'
 import { eventually, waitTimeoutMs } from '../lib/eventually.js'
-import { openReadyEngine } from '../lib/open-engine.js'
+import { openReadyEngine } from '../lib/engines/open-engine.js'
 import { image } from './engine-bed.js'
 import { aTask, dependencies } from './executor-suite.js'
 

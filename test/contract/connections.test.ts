@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { forgetConnections, forgetUnaccepted } from '../../src/worker/dataplane/apply/connections.js'
 import { HostPrograms, type Programs } from '../../src/worker/dataplane/apply/programs.js'
-import { Machine } from '../lib/machine.js'
+import { Machine } from '../lib/hosts/machine.js'
 import { needs } from '../lib/needs.js'
-import { mountNetworkTools, networkTools } from '../lib/network-tools.js'
+import { mountNetworkTools, networkTools } from '../lib/network/network-tools.js'
 
 const kinds = ['udp', 'SYN_SENT', 'ESTABLISHED', 'FIN_WAIT', 'CLOSE', 'TIME_WAIT']
 const firstPort = 5000

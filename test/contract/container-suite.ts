@@ -20,10 +20,10 @@ import { DockerExecutor, TaskError, type AssignedTask } from '../../src/worker/e
 import { predefinedNetworkLabel } from '../../src/model/objects.js'
 import type { ContainerSpec } from '../../src/model/spec/index.js'
 import { eventually } from '../lib/eventually.js'
-import { openReadyEngine } from '../lib/open-engine.js'
+import { openReadyEngine } from '../lib/engines/open-engine.js'
 import { image } from './engine-bed.js'
 import { aTask, dependencies } from './executor-suite.js'
-import { removeFolder } from '../lib/remove-folder.js'
+import { removeFolder } from '../lib/hosts/remove-folder.js'
 
 const never = new AbortController().signal
 

@@ -8,10 +8,10 @@ import { dataSealer } from '../../src/node/replica/data-key-rotation.js'
 import { openManagerDatabase } from '../../src/node/replica/manager-database.js'
 import { SwarmDirectory } from '../../src/node/membership/state-file.js'
 import { SqliteLog } from '../../src/raft/index.js'
-import { SimulatedEnv } from '../lib/simulated-env.js'
-import { Skepd } from '../lib/skepd.js'
+import { SimulatedEnv } from '../lib/fakes/simulated-env.js'
+import { Skepd } from '../lib/cluster/skepd.js'
 import { seeds } from '../sim/seeds.js'
-import { realEnv } from '../lib/real-env.js'
+import { realEnv } from '../lib/cluster/real-env.js'
 
 const pageBytes = 4096
 const clearRefusal =

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, test } from 'node:test'
-import { DataPathLab, endpoint, network, service } from '../lib/dataplane-lab.js'
-import { dualStackGateway } from '../lib/gateway.js'
+import { DataPathLab, endpoint, network, service } from '../lib/network/dataplane-lab.js'
+import { dualStackGateway } from '../lib/network/gateway.js'
 import { findProgram, needs } from '../lib/needs.js'
 
 const skip = needs('nftables')

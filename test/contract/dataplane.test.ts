@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { DataPathLab, endpoint, network } from '../lib/dataplane-lab.js'
+import { DataPathLab, endpoint, network } from '../lib/network/dataplane-lab.js'
 import { eventually, waitTimeoutMs } from '../lib/eventually.js'
-import { dualStackGateway } from '../lib/gateway.js'
-import type { TrafficClient } from '../lib/traffic.js'
+import { dualStackGateway } from '../lib/network/gateway.js'
+import type { TrafficClient } from '../lib/network/traffic.js'
 import { needs } from '../lib/needs.js'
 
 const skip = needs('nftables')

@@ -8,8 +8,8 @@ import { DnsForwarder } from '../../src/worker/dataplane/dns/server/forwarder.js
 import { codeOf, rcode, readQuery } from '../../src/worker/dataplane/dns/server/messages.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
-import { enterOwnNetwork } from '../lib/own-network.js'
-import { SimulatedEnv } from '../lib/simulated-env.js'
+import { enterOwnNetwork } from '../lib/runner/own-network.js'
+import { SimulatedEnv } from '../lib/fakes/simulated-env.js'
 
 // Uses a separate network namespace, so that other tests cannot take ports that these tests have closed.
 if (needs('netns') === false) enterOwnNetwork(import.meta.url)

@@ -5,15 +5,15 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { encode, streamEncode } from 'dns-packet'
-import { CallProcess } from '../lib/call-process.js'
-import { dnsPeer } from '../lib/dns.js'
+import { CallProcess } from '../lib/hosts/call-process.js'
+import { dnsPeer } from '../lib/network/dns.js'
 import { eventually } from '../lib/eventually.js'
-import { Machine } from '../lib/machine.js'
+import { Machine } from '../lib/hosts/machine.js'
 import { needs } from '../lib/needs.js'
-import { endpoint, networkTable, networkTables, service } from '../lib/network-tables.js'
-import type { NodeNetworkCalls } from '../lib/node-network-process.js'
+import { endpoint, networkTable, networkTables, service } from '../lib/fakes/network-tables.js'
+import type { NodeNetworkCalls } from '../lib/network/node-network-process.js'
 
-const program = fileURLToPath(new URL('../lib/node-network-process.js', import.meta.url))
+const program = fileURLToPath(new URL('../lib/network/node-network-process.js', import.meta.url))
 const table = networkTable(
   { id: 'shop' },
   Array.from({ length: 200 }, (_, n) => endpoint(`web.${n}`, [`10.0.1.${n + 10}`], { serviceId: 'web' })),

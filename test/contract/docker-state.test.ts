@@ -10,9 +10,9 @@ import { readDockerAddresses, readDockerKeys } from '../../src/migrate/docker-st
 import { readHiddenData } from '../../src/migrate/docker-state/raft-data.js'
 import { readUnlockKey, readSwarmObjects } from '../../src/migrate/swarm-objects.js'
 import { systemFiles } from '../../src/env/system-files.js'
-import { DockerCli } from '../lib/docker-cli.js'
-import { dockerVersions, needOf, type DockerVersion } from '../lib/docker-versions.js'
-import { Dockerd } from '../lib/dockerd.js'
+import { DockerCli } from '../lib/clients/docker-cli.js'
+import { dockerVersions, needOf, type DockerVersion } from '../lib/engines/docker-versions.js'
+import { Dockerd } from '../lib/engines/dockerd.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 

@@ -8,12 +8,12 @@ import { gatewayNetworkId } from '../../src/worker/dataplane/local-endpoint.js'
 import { openDataPath } from '../../src/worker/dataplane/open.js'
 import { ProbeResponder } from '../../src/worker/dataplane/peers/host-probe.js'
 import type { NetworkTables } from '../../src/model/data-path.js'
-import { endpoint, network, service } from '../lib/dataplane-lab.js'
+import { endpoint, network, service } from '../lib/network/dataplane-lab.js'
 import { eventually } from '../lib/eventually.js'
-import { dualStackGateway } from '../lib/gateway.js'
-import { HeldTimers } from '../lib/held-timers.js'
+import { dualStackGateway } from '../lib/network/gateway.js'
+import { HeldTimers } from '../lib/fakes/held-timers.js'
 import { findProgram, needs } from '../lib/needs.js'
-import { enterOwnNetwork } from '../lib/own-network.js'
+import { enterOwnNetwork } from '../lib/runner/own-network.js'
 
 /**
  * In these tests, only timers shorter than half a second fire automatically. A repair that needs a longer one never

@@ -1,4 +1,4 @@
-import { Dockerd } from '../lib/dockerd.js'
+import { Dockerd } from '../lib/engines/dockerd.js'
 import { needs } from '../lib/needs.js'
 import { containerSuite } from './container-suite.js'
 

@@ -1,7 +1,7 @@
 import { SimulatedEngine, SimWorld } from '../../src/worker/engine/index.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
-import { EngineServer } from '../lib/engine-server.js'
+import { EngineServer } from '../lib/engines/engine-server.js'
 import { needs } from '../lib/needs.js'
 import { dockerdBed, engineBed } from './engine-bed.js'
 import { executorSuite, type Bed } from './executor-suite.js'

@@ -1,5 +1,5 @@
 import { needs } from '../lib/needs.js'
-import { Podman } from '../lib/podman.js'
+import { Podman } from '../lib/engines/podman.js'
 import { containerSuite } from './container-suite.js'
 import { engineBed, image, realBehaviours } from './engine-bed.js'
 import { executorSuite } from './executor-suite.js'

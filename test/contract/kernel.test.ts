@@ -9,7 +9,7 @@ import { createVeth } from '../../src/worker/dataplane/attach/veth.js'
 import { sysctlEntry, type KernelOperation } from '../../src/worker/dataplane/netlink/entries.js'
 import { emptyNamespace, type DesiredNamespace } from '../../src/worker/dataplane/plan/desired.js'
 import { needs } from '../lib/needs.js'
-import { enterOwnNetwork } from '../lib/own-network.js'
+import { enterOwnNetwork } from '../lib/runner/own-network.js'
 
 const skip = needs('netns')
 if (skip === false) enterOwnNetwork(import.meta.url)

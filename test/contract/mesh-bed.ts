@@ -9,13 +9,13 @@ import type {
   DataPathService,
   NetworkTables,
 } from '../../src/model/data-path.js'
-import { CallProcess } from '../lib/call-process.js'
-import type { DataPathCalls } from '../lib/dataplane-process.js'
-import { dualStackGateway } from '../lib/gateway.js'
-import type { Host } from '../lib/host.js'
-import { Hosts } from '../lib/hosts.js'
-import type { Machine } from '../lib/machine.js'
-import { TrafficClient } from '../lib/traffic.js'
+import { CallProcess } from '../lib/hosts/call-process.js'
+import type { DataPathCalls } from '../lib/network/dataplane-process.js'
+import { dualStackGateway } from '../lib/network/gateway.js'
+import type { Host } from '../lib/hosts/host.js'
+import { Hosts } from '../lib/hosts/hosts.js'
+import type { Machine } from '../lib/hosts/machine.js'
+import { TrafficClient } from '../lib/network/traffic.js'
 
 /** The hosts and the ingress network deliberately share this subnet, because nodes must work even then. */
 const ingressSubnet = '10.201.0.0/24'
@@ -261,4 +261,4 @@ const strictReversePath = `table inet firewalld {
 }
 `
 
-const dataPathModule = new URL('../lib/dataplane-process.js', import.meta.url).pathname
+const dataPathModule = new URL('../lib/network/dataplane-process.js', import.meta.url).pathname

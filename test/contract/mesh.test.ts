@@ -3,10 +3,10 @@ import { after, before, describe, test } from 'node:test'
 import type { DataPathEndpoint, DataPathService, ServiceNetworkOptions } from '../../src/model/data-path.js'
 import { gatewayOf } from '../../src/worker/dataplane/gateway.js'
 import { eventually } from '../lib/eventually.js'
-import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../lib/gateway.js'
+import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../lib/network/gateway.js'
 import { needs } from '../lib/needs.js'
 import { address4, address6, MeshBed } from './mesh-bed.js'
-import type { TrafficClient } from '../lib/traffic.js'
+import type { TrafficClient } from '../lib/network/traffic.js'
 
 const hostCount = 3
 /** Enough requests to reach each container twice, wherever the round robin starts. */

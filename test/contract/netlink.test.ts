@@ -11,7 +11,7 @@ import {
 import { NetlinkSocket, type NetlinkBatch } from '../../src/worker/dataplane/netlink/socket.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
-import { enterOwnNetwork } from '../lib/own-network.js'
+import { enterOwnNetwork } from '../lib/runner/own-network.js'
 
 const skip = needs('netns')
 if (skip === false) enterOwnNetwork(import.meta.url)

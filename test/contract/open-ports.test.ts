@@ -5,7 +5,7 @@ import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 import { untilListening } from '../../src/worker/executor/dockerd/listening.js'
 import { eventually } from '../lib/eventually.js'
-import { Machine } from '../lib/machine.js'
+import { Machine } from '../lib/hosts/machine.js'
 import { needs } from '../lib/needs.js'
 
 const server = `

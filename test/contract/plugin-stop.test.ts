@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { NetworkPlugin } from '../../src/worker/dataplane/attach/plugin.js'
-import { MemoryDataPath } from '../lib/memory-data-path.js'
-import { SimulatedEnv } from '../lib/simulated-env.js'
+import { MemoryDataPath } from '../lib/fakes/memory-data-path.js'
+import { SimulatedEnv } from '../lib/fakes/simulated-env.js'
 
 test('the network plugin responds to its last request and stops, although Docker keeps its connections open', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-plugin-'))

@@ -7,11 +7,11 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { PortHolder } from '../../src/worker/dataplane/ports/holder.js'
 import { Ipv6Proxy } from '../../src/worker/dataplane/ports/ipv6-proxy.js'
-import { realEnv } from '../lib/real-env.js'
-import { SimulatedEnv } from '../lib/simulated-env.js'
+import { realEnv } from '../lib/cluster/real-env.js'
+import { SimulatedEnv } from '../lib/fakes/simulated-env.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
-import { enterOwnNetwork } from '../lib/own-network.js'
+import { enterOwnNetwork } from '../lib/runner/own-network.js'
 
 const skip = needs('netns')
 if (skip === false) enterOwnNetwork(import.meta.url)

@@ -13,7 +13,7 @@ import {
   type LogStorage,
   type SnapshotMetadata,
 } from '../../src/raft/index.js'
-import { MemoryLog } from '../lib/memory-raft.js'
+import { MemoryLog } from '../lib/fakes/memory-raft.js'
 
 /** Storage for a Raft log. `reopen` returns the log as a restarted process would find it. */
 interface Disk {

@@ -6,9 +6,9 @@ import { broadcastRules } from '../../src/worker/dataplane/plan/broadcast.js'
 import { nftSet } from '../../src/worker/dataplane/plan/nft.js'
 import { sampleRules } from '../../src/worker/dataplane/plan/sample-rules.js'
 import { silentLog } from '../../src/env/log.js'
-import { written } from '../lib/log-fields.js'
+import { written } from '../lib/fakes/log-fields.js'
 import { needs } from '../lib/needs.js'
-import { enterOwnNetwork } from '../lib/own-network.js'
+import { enterOwnNetwork } from '../lib/runner/own-network.js'
 
 const skip = needs('nftables')
 if (skip === false) enterOwnNetwork(import.meta.url)

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { needs } from '../lib/needs.js'
 
-const sandbox = new URL('../lib/sandbox.js', import.meta.url).href
+const sandbox = new URL('../lib/runner/sandbox.js', import.meta.url).href
 
 test(
   'a run of the tests has its own namespaces, and leaves only its cache',

@@ -1,9 +1,9 @@
-// A kernel without SCTP skips this file. `e2e/arm64` runs it on Debian's kernel.
+// A kernel without SCTP skips this file. `e2e/engine/arm64` runs it on Debian's kernel.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dualStackGateway } from '../lib/gateway.js'
+import { dualStackGateway } from '../lib/network/gateway.js'
 import { needs } from '../lib/needs.js'
-import { service } from '../lib/network-tables.js'
+import { service } from '../lib/fakes/network-tables.js'
 import { address4, MeshBed } from './mesh-bed.js'
 
 // Perl code, because Node.js has no SCTP (protocol 132). The server runs in the background and sends each client its

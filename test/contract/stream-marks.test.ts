@@ -8,7 +8,7 @@ import { streamMark, streamMarkRules } from '../../src/worker/dataplane/plan/str
 import { connections, destroySockets } from '../../src/worker/dataplane/ports/listening-sockets.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
-import { enterOwnNetwork } from '../lib/own-network.js'
+import { enterOwnNetwork } from '../lib/runner/own-network.js'
 
 const skip = needs('nftables')
 if (skip === false) enterOwnNetwork(import.meta.url)

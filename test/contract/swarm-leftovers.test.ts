@@ -3,7 +3,7 @@ import { open } from 'node:fs/promises'
 import { afterEach, beforeEach, suite, test } from 'node:test'
 import { removeLeftovers } from '../../src/migrate/host/leftovers.js'
 import { HostPrograms, type Programs } from '../../src/worker/dataplane/apply/programs.js'
-import { Machine } from '../lib/machine.js'
+import { Machine } from '../lib/hosts/machine.js'
 import { needs } from '../lib/needs.js'
 
 /** dockerd's names for the device and the namespace of one overlay network. */

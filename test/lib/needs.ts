@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process'
 import { accessSync, constants, existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
-import { currentDockerUsr } from './current-docker.js'
-import { networkTools } from './network-tools.js'
-import { online } from './sandbox.js'
+import { currentDockerUsr } from './engines/current-docker.js'
+import { networkTools } from './network/network-tools.js'
+import { online } from './runner/sandbox.js'
 
 /**
  * A requirement of a test. `engine`: a private dockerd; `current-docker`: a newer one than the installed; `netns`: network namespaces; `nftables`: packet filters in them; `cli`: the

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ChangeFeed } from '../../src/manager/events/change-feed.js'
-import { aTask, newObject } from '../lib/builders.js'
-import { memoryStore } from '../lib/memory-log.js'
-import { SimulatedEnv } from '../lib/simulated-env.js'
+import { aTask, newObject } from '../lib/fakes/builders.js'
+import { memoryStore } from '../lib/fakes/memory-log.js'
+import { SimulatedEnv } from '../lib/fakes/simulated-env.js'
 
 test('the change feed remembers the last 10,000 removals, and few more', async () => {
   const { store } = memoryStore(new SimulatedEnv())

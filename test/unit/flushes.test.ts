@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { flushes, lookalikes } from '../flushes/list.js'
+import { flushes, lookalikes } from '../contract/flushes/list.js'
 
 const flushPattern =
   /\.(data)?sync\(|\bf(data)?sync(Sync)?\(|\.syncFolder\(|syncFileSystem\(|[([]'sync'|\bsync -f|'(syncfs|fsync|fdatasync)'|O_D?SYNC|synchronous ?=|flush: true|--verify|(link|restic)\.flush\(|\.flush\([^)]/
 
-test('test/flushes/list.ts has each flush in src', () => {
+test('test/contract/flushes/list.ts has each flush in src', () => {
   const paths = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((path) =>
     path.endsWith('.ts'),
   )

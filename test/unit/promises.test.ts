@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { readTestFiles, selectTests } from '../lib/tiers.js'
-import { proofs } from '../promises/proofs.js'
+import { readTestFiles, selectTests } from '../lib/runner/tiers.js'
+import { proofs } from '../e2e/docs/promises/proofs.js'
 
 /** The cells of Skep's column that admit a lack, and so promise nothing. */
 const admissions = [
@@ -22,7 +22,7 @@ test("each promise in the README's table has a test on real hosts", () => {
     .filter((cell) => !admissions.includes(cell))
     .map((cell) => longestFirst.reduce((rest, promise) => rest.replace(promise, ''), cell))
     .filter((rest) => /\w/.test(rest.replaceAll(/\band\b/g, '')))
-  assert.deepEqual(unproved, [], 'add a test to test/promises/proofs.ts')
+  assert.deepEqual(unproved, [], 'add a test to test/e2e/docs/promises/proofs.ts')
 })
 
 test('the README still makes each promise that a test proves', () => {
@@ -33,7 +33,7 @@ test('the README still makes each promise that a test proves', () => {
 })
 
 test('the gate runs the promises and the tutorial', () => {
-  const gate = ['promises/readme.test.ts', 'e2e/tutorial.test.ts']
+  const gate = ['e2e/docs/promises/promises.test.ts', 'e2e/docs/tutorial.test.ts']
   const found = selectTests(readTestFiles(), 'system', gate).map(({ path }) => path)
   assert.deepEqual(found.toSorted(), gate.toSorted())
 })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
 import { retireMonitor } from '../../src/worker/dataplane/dns/monitor-process.js'
-import { DaemonExited, DaemonProcess, endGroup, endProcess } from '../lib/daemon-process.js'
+import { DaemonExited, DaemonProcess, endGroup, endProcess } from '../lib/cluster/daemon-process.js'
 
 test('tests cannot signal their own group, all processes or init', (t) => {
   const kill = t.mock.method(process, 'kill', () => true)

@@ -68,9 +68,9 @@ test('each socket has a row in docs/contributing/sockets.md, and each row has a 
     .flat(2)
     .filter((name) => !rows.includes(name))
   assert.deepEqual(withoutRow, [])
-  const fuzzed = readdirSync('test/e2e')
-    .filter((file) => file.startsWith('attack-'))
-    .flatMap((file) => read(join('test/e2e', file)).match(/(?<=await fuzz\(t, ')[^']+/g) ?? [])
-  // The proxy is Traefik's code. `e2e/https` attacks its limits.
+  const fuzzed = readdirSync('test/e2e/attacks').flatMap(
+    (file) => read(join('test/e2e/attacks', file)).match(/(?<=await fuzz\(t, ')[^']+/g) ?? [],
+  )
+  // The proxy is Traefik's code. `e2e/https/https` attacks its limits.
   assert.deepEqual([...fuzzed, 'HTTPS proxy'].sort(), rows.sort())
 })

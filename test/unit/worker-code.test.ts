@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { skepdPath } from '../lib/programs.js'
+import { skepdPath } from '../lib/cluster/programs.js'
 
 const managerCode =
   /^src\/(cli|compose|deploy|manager|raft|store|features\/\w+\/(manager|cli))\/|^node_modules\/(@fastify\/swagger|yaml|prom-client)/

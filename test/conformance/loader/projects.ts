@@ -1,5 +1,5 @@
 // Generates small Compose projects: one odd scalar, or a few keys that several files set in different ways.
-import { seededRandom } from '../../lib/simulated-env.js'
+import { seededRandom } from '../../lib/fakes/simulated-env.js'
 
 /** The texts of a project's files, by their relative paths. Compose reads `compose.yaml`, then `override.yaml`. */
 export type ProjectFiles = Readonly<Record<string, string>>

@@ -17,7 +17,7 @@ test(
     const root = mkdtempSync(join(tmpdir(), 'skep-models-'))
     t.after(() => rmSync(root, { recursive: true }))
     const scenes = mappingAt(
-      parse(readFileSync('test/apps/differential/projects.yaml', 'utf8')) as Mapping,
+      parse(readFileSync('test/e2e/apps/differential/projects.yaml', 'utf8')) as Mapping,
       'projects',
     )
     const written = Object.entries(scenes).map(([name, scene]) => {

@@ -1,5 +1,5 @@
 import { pick, type Random } from '../../lib/fuzz/mutations.js'
-import { seededRandom } from '../../lib/simulated-env.js'
+import { seededRandom } from '../../lib/fakes/simulated-env.js'
 
 /** Makes the same choices for the same seed. */
 export class Dice {

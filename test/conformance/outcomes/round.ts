@@ -1,6 +1,6 @@
 // Generates a round: scenes that share their hosts, and the events on those hosts.
 import assert from 'node:assert/strict'
-import type { EngineKind } from '../../lib/engine-command.js'
+import type { EngineKind } from '../../lib/engines/engine-command.js'
 import { actions, type ActionName, type Command } from './actions.js'
 import { Dice } from './dice.js'
 import { outages, routines, type EventName } from './events.js'

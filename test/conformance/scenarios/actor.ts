@@ -1,6 +1,6 @@
-import type { DockerCli } from '../../lib/docker-cli.js'
+import type { DockerCli } from '../../lib/clients/docker-cli.js'
 import { eventually } from '../../lib/eventually.js'
-import type { Reply } from '../../lib/http-client.js'
+import type { Reply } from '../../lib/clients/http-client.js'
 
 /** A daemon that scenarios run against. */
 export interface ScenarioTarget {

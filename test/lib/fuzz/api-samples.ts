@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { maxJsonValues } from '../../../src/routes/http/body.js'
 import { examples } from '../../../src/routes/schema/examples/index.js'
-import type { Skepd } from '../skepd.js'
+import type { Skepd } from '../cluster/skepd.js'
 import { httpRequest, type HttpSample } from './http.js'
 import { costlyJson, manyLabels } from './mutations.js'
 import type { StreamProtocol } from './stream-attacks.js'

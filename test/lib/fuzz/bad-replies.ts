@@ -2,7 +2,7 @@ import { Readable, type Duplex } from 'node:stream'
 import type { Env } from '../../../src/env/env.js'
 import { FrameType } from '../../../src/wire/rpc/channel.js'
 import type { Call } from '../../../src/wire/rpc/index.js'
-import { frameBytes } from '../calls.js'
+import { frameBytes } from '../fakes/calls.js'
 import { below, mutateJson, pick, randomBytes, type Random } from './mutations.js'
 
 /** The parts of a JSON schema that `sampleOf` reads. */

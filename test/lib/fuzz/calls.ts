@@ -1,5 +1,5 @@
 import { FrameType } from '../../../src/wire/rpc/channel.js'
-import { callBytes, callPreface, frameBytes } from '../calls.js'
+import { callBytes, callPreface, frameBytes } from '../fakes/calls.js'
 import { below, mutateJson, pick, randomBytes } from './mutations.js'
 import type { StreamProtocol } from './stream-attacks.js'
 

@@ -3,10 +3,10 @@ import { labelNamesOf } from '../../../src/model/labels/index.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { requestBounds } from '../../../src/routes/access/request-bounds.js'
-import { merged, specFields, type SpecField } from '../spec-bounds.js'
-import { shopService } from '../ways-out.js'
+import { merged, specFields, type SpecField } from '../api/spec-bounds.js'
+import { shopService } from '../attacks/ways-out.js'
 import { below, pick, type Random } from './mutations.js'
-import { operationsByRole } from '../served-routes.js'
+import { operationsByRole } from '../api/served-routes.js'
 
 export interface Candidate {
   /** As in `servedRoutes`. */

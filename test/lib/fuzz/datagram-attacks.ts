@@ -1,6 +1,6 @@
 import { createSocket } from 'node:dgram'
 import { isIPv6 } from 'node:net'
-import { seededRandom } from '../simulated-env.js'
+import { seededRandom } from '../fakes/simulated-env.js'
 import type { Attack, Attacks } from './fuzz.js'
 import { mutateBytes, type Grammar, type Random } from './mutations.js'
 

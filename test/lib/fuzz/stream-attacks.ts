@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
-import { closed } from '../attacker.js'
+import { closed } from '../attacks/attacker.js'
 import type { Attack, Attacks, Victim } from './fuzz.js'
 import { below, mutateBytes, pick, type Grammar, type Random } from './mutations.js'
 

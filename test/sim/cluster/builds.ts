@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
-import { invented } from '../../lib/builds.js'
+import { invented } from '../../lib/fakes/builds.js'
 import type * as program from './program.js'
 
 /** One release of Skep. */

@@ -8,7 +8,7 @@ import type { Cluster } from './cluster.js'
 import type { Machine } from './machine.js'
 import { pause } from './world.js'
 import { discoverCall, type DiscoveryRequest } from '../../../src/features/discovery/calls.js'
-import { managersReplying } from '../../lib/calls.js'
+import { managersReplying } from '../../lib/fakes/calls.js'
 
 export const proxyName = 'proxy_main'
 

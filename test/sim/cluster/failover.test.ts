@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import { TaskError } from '../../../src/worker/executor/interface.js'
-import { invented } from '../../lib/builds.js'
+import { invented } from '../../lib/fakes/builds.js'
 import { loadBuild } from './builds.js'
 import { failureOf, harm, history, type Play } from './failover-history.js'
 import { delayMs, image, type FailoverShop } from './failover-shop.js'

@@ -1,6 +1,6 @@
 // `npm run simulate -- [FIRST [COUNT]]`: plays seeds of the cluster simulation. For one seed, it prints the trace.
 import { availableParallelism } from 'node:os'
-import { playSeeds } from '../../lib/seed-workers.js'
+import { playSeeds } from '../../lib/runner/seed-workers.js'
 import type { Outcome } from './simulation.js'
 
 const [first = 1, count = 1] = process.argv.slice(2).map(Number)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { playSeeds } from '../../lib/seed-workers.js'
+import { playSeeds } from '../../lib/runner/seed-workers.js'
 import type { Patch } from './builds.js'
 import type { Outcome } from './simulation.js'
 

@@ -12,7 +12,7 @@ import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import { unpackBackup } from '../../../src/node/backup/restore.js'
 import { SwarmDirectory } from '../../../src/node/membership/state-file.js'
 import type { View } from '../../../src/store/schema.js'
-import { frozenVersions, recordingOf, type RecordedSwarm } from '../../lib/recorded-swarm.js'
+import { frozenVersions, recordingOf, type RecordedSwarm } from '../../lib/cluster/recorded-swarm.js'
 import type { Cluster } from './cluster.js'
 import { unfinishedWork } from './convergence.js'
 import { dumpDatabase } from './database-dump.js'
@@ -104,7 +104,7 @@ function revive(cluster: Cluster, node: RecordedSwarm['nodes'][number], folder: 
   return machine
 }
 
-/** Checks what `e2e/freeze` has created. */
+/** Checks what `e2e/cluster/freeze` has created. */
 function assertObjects(view: View, { atMs }: RecordedSwarm): void {
   const contents = [...view.secrets.list(), ...view.configs.list()].map(({ spec }) =>
     Buffer.from(spec.Data ?? '', 'base64').toString(),

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { setImmediate as nextTurn } from 'node:timers'
-import { seededRandom } from '../../lib/simulated-env.js'
+import { seededRandom } from '../../lib/fakes/simulated-env.js'
 import { Chance } from '../raft/options.js'
 import { SimulatedClock } from '../raft/simulated-clock.js'
 import { Cluster } from './cluster.js'

@@ -1,6 +1,6 @@
 import { test } from 'node:test'
-import { runFor } from '../../lib/run-for.js'
-import { seededRandom } from '../../lib/simulated-env.js'
+import { runFor } from '../../lib/fakes/run-for.js'
+import { seededRandom } from '../../lib/fakes/simulated-env.js'
 import { seeds } from '../seeds.js'
 import { DispatchHarness } from './harness.js'
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { problemLines } from '../../../src/cli/status/text.js'
-import { commandLinesIn, paste } from '../../lib/paste.js'
+import { commandLinesIn, paste } from '../../lib/clients/paste.js'
 import { database, required, specOf, type World } from './data-world.js'
 
 const problemsOf = (world: World) => world.problems().open.filter(({ services }) => services.includes('db'))

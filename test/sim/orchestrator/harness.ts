@@ -16,7 +16,13 @@ import { LoopRunner, type LoopFactory } from '../../../src/manager/loop/loop.js'
 import type { Proposer } from '../../../src/store/proposer.js'
 import type { View } from '../../../src/store/schema.js'
 import { Store, type Tx } from '../../../src/store/store.js'
-import { seededRandom, settle, SimulatedEnv, withWallClock, type WallClock } from '../../lib/simulated-env.js'
+import {
+  seededRandom,
+  settle,
+  SimulatedEnv,
+  withWallClock,
+  type WallClock,
+} from '../../lib/fakes/simulated-env.js'
 import { Disruptions } from './disruptions.js'
 
 /** How the simulated containers of an image behave. Times in ms. */

@@ -4,7 +4,7 @@ import { maxRemovedReplicas, maxUnusedRecords } from '../../../src/manager/data/
 import type { Hold } from '../../../src/model/hold.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
-import { seededRandom } from '../../lib/simulated-env.js'
+import { seededRandom } from '../../lib/fakes/simulated-env.js'
 import { seeds } from '../seeds.js'
 import { composed, data, database, on, required, scratch, specOf, World, type Options } from './data-world.js'
 import { withImage } from './harness.js'

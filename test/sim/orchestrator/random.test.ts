@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { playSeeds } from '../../lib/seed-workers.js'
+import { playSeeds } from '../../lib/runner/seed-workers.js'
 import { firstSeed, seedCount } from '../seeds.js'
 import { runHistory } from './history.js'
 import type { Share } from './seed-worker.js'

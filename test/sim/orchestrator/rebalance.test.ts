@@ -14,8 +14,8 @@ import {
   schedulerLoop,
 } from '../../../src/manager/scheduler/index.js'
 import { seeds } from '../seeds.js'
-import { searchOfEmptyNodes } from '../../lib/empty-nodes.js'
-import { timed } from '../../lib/builders.js'
+import { searchOfEmptyNodes } from '../../lib/fakes/empty-nodes.js'
+import { timed } from '../../lib/fakes/builders.js'
 import { Harness, replicated, withImage } from './harness.js'
 
 const auto = { 'skep.rebalance': 'auto' }

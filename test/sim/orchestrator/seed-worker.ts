@@ -1,5 +1,5 @@
 import { parentPort as port, workerData } from 'node:worker_threads'
-import type { SeedShare } from '../../lib/seed-workers.js'
+import type { SeedShare } from '../../lib/runner/seed-workers.js'
 import { runHistory } from './history.js'
 import { runUpdates } from './updates.js'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { playSeeds } from '../../lib/seed-workers.js'
+import { playSeeds } from '../../lib/runner/seed-workers.js'
 import { firstSeed, seedCount, seeds } from '../seeds.js'
 import type { Oracle } from './oracle.js'
 import { simulate } from './simulation.js'

@@ -56,7 +56,7 @@ function isServing(shop: Shop, { serves, loses: { web = 0, store = 0 } = {} }: O
   return isEnough(answers.length, shop.replicas, web) && isEnough(stores.length, 1, store)
 }
 
-/** These commands change nothing. `e2e/deploy-example` runs advice through the real programs. */
+/** These commands change nothing. `e2e/deploy/example` runs advice through the real programs. */
 const reads = /^(skep (history|explain|logs --tail 50)|skep ps --all) shop(_web|_store|_migrate)?$/
 
 /** Checks what serves, and what the status says. @returns the advised commands that change something. */

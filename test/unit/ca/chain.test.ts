@@ -4,7 +4,7 @@ import { parseCertificate, type Certificate } from '../../../src/ca/certificate.
 import { verifyChain } from '../../../src/ca/chain.js'
 import { createSigner, crossSign } from '../../../src/ca/issue.js'
 import { privateKeyPem } from '../../../src/ca/keys.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { newNode, newRoot } from './helpers.js'
 
 const hourMs = 3_600_000

@@ -6,7 +6,7 @@ import { createCsr, parseCsr } from '../../../src/ca/csr.js'
 import { generateKey, privateKeyPem, publicKeyDer } from '../../../src/ca/keys.js'
 import { formatPem, parsePem } from '../../../src/ca/pem.js'
 import { ecKey, openssl, rsaKey, temporaryFolder, withoutOpenssl } from './helpers.js'
-import { realEnv } from '../../lib/real-env.js'
+import { realEnv } from '../../lib/cluster/real-env.js'
 
 test('a request carries the key and nothing else', () => {
   const key = generateKey(realEnv)

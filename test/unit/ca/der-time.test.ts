@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { timeDigits, unixMsOf } from '../../../src/ca/der-time.js'
 import { fromDer, time, timeOf, toDer } from '../../../src/ca/der.js'
-import { seededRandom } from '../../lib/simulated-env.js'
+import { seededRandom } from '../../lib/fakes/simulated-env.js'
 
 test('dates agree with those of JavaScript', () => {
   const random = seededRandom(1)

@@ -10,7 +10,7 @@ import { createRootCa, defaultNodeExpiryMs, issueNodeCertificate } from '../../.
 import type { NodeIdentity } from '../../../src/ca/identity.js'
 import { generateKey, publicKeyDer } from '../../../src/ca/keys.js'
 import type { NodeCredentials } from '../../../src/ca/key-read-writer.js'
-import { realEnv } from '../../lib/real-env.js'
+import { realEnv } from '../../lib/cluster/real-env.js'
 
 export function newRoot(env: Env, expiryMs?: number): Signer {
   const { certPem, keyPem } = createRootCa(env, expiryMs === undefined ? {} : { expiryMs })

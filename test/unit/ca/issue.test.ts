@@ -8,7 +8,7 @@ import { verifyChain } from '../../../src/ca/chain.js'
 import { certificateIdentity } from '../../../src/ca/identity.js'
 import { createRootCa, createSigner, crossSign, rootExpiryMs } from '../../../src/ca/issue.js'
 import { privateKeyPem } from '../../../src/ca/keys.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { dockerCluster, dockerNodePem, dockerRootPem } from './docker-fixture.js'
 import { ecKey, newNode, newRoot, openssl, rsaKey, temporaryFolder, withoutOpenssl } from './helpers.js'
 

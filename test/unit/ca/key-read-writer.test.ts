@@ -5,9 +5,9 @@ import { test } from 'node:test'
 import { KeyReadWriter } from '../../../src/ca/key-read-writer.js'
 import { publicKeyDer } from '../../../src/ca/keys.js'
 import { createUnlockKey, formatUnlockKey } from '../../../src/ca/unlock-key.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { newNode, newRoot, openssl, temporaryFolder, withoutOpenssl } from './helpers.js'
-import { realEnv } from '../../lib/real-env.js'
+import { realEnv } from '../../lib/cluster/real-env.js'
 
 const env = new SimulatedEnv(21)
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { renewalDelayMs } from '../../../src/ca/renewal.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 const hourMs = 3_600_000
 

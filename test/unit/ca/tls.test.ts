@@ -16,7 +16,7 @@ import {
   peerIdentity,
   serverTlsOptions,
 } from '../../../src/ca/tls.js'
-import { newImportedRoot, newIntermediate, type Root } from '../../lib/certificates.js'
+import { newImportedRoot, newIntermediate, type Root } from '../../lib/fakes/certificates.js'
 import { aManager, newNode, newRoot, temporaryFolder } from './helpers.js'
 
 // Use the real clock, because OpenSSL checks certificate dates against it.

@@ -8,7 +8,7 @@ import {
   parseJoinToken,
 } from '../../../src/ca/join-token.js'
 import { createUnlockKey, formatUnlockKey, parseUnlockKey } from '../../../src/ca/unlock-key.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { dockerCluster, dockerRootPem } from './docker-fixture.js'
 
 test('a token names the root it belongs to', () => {

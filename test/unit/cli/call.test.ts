@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { call } from '../../../src/routes/call.js'
-import { replyTo } from '../../lib/replies.js'
+import { replyTo } from '../../lib/api/replies.js'
 
 const replying = (reply: unknown) => ({ json: () => Promise.resolve(reply) })
 

@@ -10,7 +10,7 @@ import { checkLabels } from '../../../src/model/labels/index.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { withPosition } from '../../../src/cli/deploy/refusals.js'
 import { projectOfText, stackOfText } from './compose/stack-of.js'
-import { replyTo } from '../../lib/replies.js'
+import { replyTo } from '../../lib/api/replies.js'
 
 const socket = 'volumes: ["/var/run/docker.sock:/var/run/docker.sock"]'
 const specsOf = (...services: string[]) =>

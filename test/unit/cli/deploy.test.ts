@@ -11,7 +11,7 @@ import type { Output } from '../../../src/cli/output.js'
 import { sideEffects } from '../../../src/cli/deploy/side-effects.js'
 import { planText } from '../../../src/cli/deploy/text.js'
 import type { DeployPlan, SwarmState, TaskResponse } from '../../../src/routes/schema/types.js'
-import { replyTo } from '../../lib/replies.js'
+import { replyTo } from '../../lib/api/replies.js'
 import { newNotes } from '../../../src/compose/service-note.js'
 
 const web = { name: 'shop_web', services: ['shop_web'] }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findContainers } from '../../../src/cli/exec/container.js'
-import { replyTo } from '../../lib/replies.js'
+import { replyTo } from '../../lib/api/replies.js'
 
 const task = (ID: string, State: string, Slot?: number) => ({
   ID,

@@ -13,7 +13,7 @@ import { examineSwarm, type NodeInventory } from '../../../src/cli/host/swarm.js
 import { lackAfter, planUpgrade } from '../../../src/cli/host/upgrade-plan.js'
 import { createContext, hasContext } from '../../../src/client/contexts.js'
 import { findEndpoint } from '../../../src/client/endpoint.js'
-import { replyTo } from '../../lib/replies.js'
+import { replyTo } from '../../lib/api/replies.js'
 
 const packages = packagesAmong([
   '/p/skep_1.0.0_amd64.deb',

@@ -11,7 +11,7 @@ import {
 } from '../../../src/cli/names/resolve.js'
 import { DaemonError } from '../../../src/client/daemon-client.js'
 import { stackLabel } from '../../../src/model/stack.js'
-import { replyTo } from '../../lib/replies.js'
+import { replyTo } from '../../lib/api/replies.js'
 
 const inStack = (stack: string, key: string, ...sources: string[]) => ({
   Name: `${stack}_${key}`,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { replicaRows } from '../../../src/cli/ps/rows.js'
 import { call } from '../../../src/routes/call.js'
-import { replyTo } from '../../lib/replies.js'
+import { replyTo } from '../../lib/api/replies.js'
 
 const answering = (reply: unknown) => ({ json: () => Promise.resolve(reply) })
 

@@ -3,7 +3,7 @@ import { PassThrough, Readable } from 'node:stream'
 import { test } from 'node:test'
 import { LogPrinter } from '../../../src/cli/run/log-printer.js'
 import { noticeStream } from '../../../src/model/logs.js'
-import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
+import { settle, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 function frame(stream: number, text: string): Buffer {
   return Buffer.concat([Buffer.from([stream, 0, 0, 0, 0, 0, 0, text.length]), Buffer.from(text)])

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { stepProgress } from '../../../src/cli/deploy/step-progress.js'
 import { sleep } from '../../../src/env/env.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 /** Runs steps of these lengths together, and returns all writes. A step's text changes every 20 s. */
 async function writesOf(isTTY: boolean, seconds: Readonly<Record<string, number>>) {

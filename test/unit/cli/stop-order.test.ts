@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dependentsFirst } from '../../../src/cli/lifecycle/order.js'
-import { replyTo } from '../../lib/replies.js'
+import { replyTo } from '../../lib/api/replies.js'
 
 test('a service comes before one that it needs through a third, and a stack comes last', async () => {
   const services = ['db', 'api', 'web'].map((Name) => ({

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { followRecoveries } from '../../../src/cli/volume/recovery.js'
 import { DaemonClient } from '../../../src/client/daemon-client.js'
-import { replyTo } from '../../lib/replies.js'
+import { replyTo } from '../../lib/api/replies.js'
 
 const crash = { step: 'starting', awaited: 'migrate', obstacle: 'exit code 1' } as const
 const cases = [

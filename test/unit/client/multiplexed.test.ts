@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { clampApiVersion } from '../../../src/model/api-version.js'
 import { readFrames, readLines } from '../../../src/client/multiplexed.js'
-import { seededRandom } from '../../lib/simulated-env.js'
+import { seededRandom } from '../../lib/fakes/simulated-env.js'
 
 /** Cuts bytes into chunks of random sizes, as a socket does. */
 async function* chunked(bytes: Buffer, random: () => number): AsyncGenerator<Buffer> {

@@ -13,7 +13,7 @@ import {
 } from '../../../src/daemon/known-engine.js'
 import { unknownEngine } from '../../../src/worker/engine/docker/facts.js'
 import { openEngine } from '../../../src/worker/engine/index.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 test('skepd follows dockerd when "skep socket" moves its socket, and never dials itself', () => {
   const auto = (path: string) => ({ engine: 'auto', known: { ...unknownEngine(''), socketPath: path } })

@@ -11,7 +11,7 @@ import { readBody } from '../../../src/routes/http/body.js'
 import { BrowserGuard } from '../../../src/routes/http/browsers.js'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 const guard = new BrowserGuard({
   hosts: [],

@@ -8,7 +8,7 @@ import { offerMigration } from '../../../src/daemon/migration.js'
 import type { Node } from '../../../src/node/node.js'
 import type { DockerEngine } from '../../../src/worker/engine/index.js'
 import { eventually } from '../../lib/eventually.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { temporaryFolder } from '../ca/helpers.js'
 
 /** Replaces systemd's programs with scripts that note the settings of each launch. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { connectionPair } from '../../../src/env/connection-pair.js'
-import { settle } from '../../lib/simulated-env.js'
+import { settle } from '../../lib/fakes/simulated-env.js'
 
 const large = 'a'.repeat(1_000_000)
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FairSemaphore } from '../../../src/env/fair-semaphore.js'
-import { settle } from '../../lib/simulated-env.js'
+import { settle } from '../../lib/fakes/simulated-env.js'
 
 const never = new AbortController().signal
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { newId } from '../../../src/env/id.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 test('1.1 an ID has 25 characters of [0-9a-z], and two differ', () => {
   const env = new SimulatedEnv(7)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SerialQueue } from '../../../src/env/serial-queue.js'
-import { settle } from '../../lib/simulated-env.js'
+import { settle } from '../../lib/fakes/simulated-env.js'
 
 test('tasks run one after the other, in the order of the calls', async () => {
   const queue = new SerialQueue()

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TimeShares } from '../../../src/env/time-shares.js'
-import { runFor } from '../../lib/run-for.js'
-import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
+import { runFor } from '../../lib/fakes/run-for.js'
+import { settle, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 function setUp() {
   const env = new SimulatedEnv(1)

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inSlices, ownTurn } from '../../../src/env/turns.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
-import { realEnv } from '../../lib/real-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
+import { realEnv } from '../../lib/cluster/real-env.js'
 
 test('each caller gets its own turn of the event loop', async () => {
   let turn = 0

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { WorkQueue } from '../../../src/env/work-queue.js'
-import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
+import { settle, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 function setUp() {
   const env = new SimulatedEnv()

@@ -10,10 +10,10 @@ import type { DataWait, Node, Service, Task, TaskStatus, VolumeMove } from '../.
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import type { Tx } from '../../../src/store/transaction.js'
-import { aCluster, aNode, aRecordedMount, aService, aTask, newObject } from '../../lib/builders.js'
-import { instantStore } from '../../lib/instant-store.js'
-import { commandLinesIn, hostileNames, paste } from '../../lib/paste.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { aCluster, aNode, aRecordedMount, aService, aTask, newObject } from '../../lib/fakes/builders.js'
+import { instantStore } from '../../lib/fakes/instant-store.js'
+import { commandLinesIn, hostileNames, paste } from '../../lib/clients/paste.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { managerParts } from '../../lib/features.js'
 
 /** Writes a swarm that has every kind of problem, with `name` in each of its names, paths and errors. */

@@ -9,8 +9,8 @@ import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import type { PortConfig, ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import type { Tx } from '../../../src/store/store.js'
-import { aService, aTask, newObject } from '../../lib/builders.js'
-import { settle } from '../../lib/simulated-env.js'
+import { aService, aTask, newObject } from '../../lib/fakes/builders.js'
+import { settle } from '../../lib/fakes/simulated-env.js'
 import { Fixture } from '../manager/control/fixture.js'
 
 const publishing = (PublishedPort: number, TargetPort: number, PublishMode = 'ingress') => ({

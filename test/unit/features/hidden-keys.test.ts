@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { aCluster, newObject } from '../../lib/builders.js'
-import { shopService } from '../../lib/ways-out.js'
+import { aCluster, newObject } from '../../lib/fakes/builders.js'
+import { shopService } from '../../lib/attacks/ways-out.js'
 import { root, userApp } from '../routes/user-app.js'
 import { allFeatures } from '../../lib/features.js'
-import { operationsByRole } from '../../lib/served-routes.js'
+import { operationsByRole } from '../../lib/api/served-routes.js'
 
 for (const [role, stacks] of [
   ['view', []],

@@ -12,12 +12,12 @@ import {
 import { bodyBoundOf, requestBounds } from '../../../src/routes/access/request-bounds.js'
 import { harmlessExecOptions } from '../../../src/routes/remote/exec-options.js'
 import { engineOperations } from '../../../src/routes/schema/engine/index.js'
-import { runFor } from '../../lib/run-for.js'
-import { settle } from '../../lib/simulated-env.js'
-import { shopService } from '../../lib/ways-out.js'
+import { runFor } from '../../lib/fakes/run-for.js'
+import { settle } from '../../lib/fakes/simulated-env.js'
+import { shopService } from '../../lib/attacks/ways-out.js'
 import { addOwnTask, root, userApp } from '../routes/user-app.js'
 import { allFeatures } from '../../lib/features.js'
-import { operationsByRole, servedRoutes } from '../../lib/served-routes.js'
+import { operationsByRole, servedRoutes } from '../../lib/api/served-routes.js'
 import type { Operation, RouteDefinition } from '../../../src/routes/schema/operation.js'
 import { isOwnPath } from '../../../src/routes/schema/route-name.js'
 import { relayedRoutes } from '../../../src/routes/schema/engine/routes.js'
@@ -132,7 +132,7 @@ for (const operation of operations) {
     const sending = (payload: string) => ({ payload, headers: { 'content-type': 'application/json' } })
     await assertBound('bytes', bytes, (size) => sending('{}'.padEnd(size)))
     await assertBound('JSON values', values, (size) => sending(JSON.stringify(Array(size).fill(0))))
-    // A Compose model never enters skepd. `e2e/compose-model` tests the bounds of its specs.
+    // A Compose model never enters skepd. `e2e/deploy/compose-model` tests the bounds of its specs.
     const declared = body === undefined || definition.isBodyRaw ? [] : membersOf(body)
     const required = declared.includes('services') ? { services: [] } : {}
     for (const path of new Set([...declared, ...Object.keys(members)])) {

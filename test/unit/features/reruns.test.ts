@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { rerun } from '../../../src/features/backups/manager/reruns.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { aService, aTask, newObject } from '../../lib/builders.js'
+import { aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { managerParts } from '../../lib/features.js'
-import { instantStore } from '../../lib/instant-store.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { instantStore } from '../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 test('a job does not spend its one attempt while no node has its built image', async () => {
   await instantStore(new SimulatedEnv()).update((tx) => {

@@ -6,7 +6,7 @@ import { labelNamesOf } from '../../../src/model/labels/index.js'
 import { checkServiceOrNetworkName } from '../../../src/model/names.js'
 import { NetworkSpecSchema, SecretSpecSchema, ServiceSpecSchema } from '../../../src/model/spec/index.js'
 import { emptyTables } from '../../../src/store/schema.js'
-import { operationsByRole } from '../../lib/served-routes.js'
+import { operationsByRole } from '../../lib/api/served-routes.js'
 import { root, userApp } from '../routes/user-app.js'
 
 interface Schema {

@@ -8,9 +8,9 @@ import {
   gatedControl,
   serviceSpecIn,
 } from '../../../src/manager/forwarding-control.js'
-import { inventFeature } from '../../lib/invented-feature.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
-import { instantStore } from '../../lib/instant-store.js'
+import { inventFeature } from '../../lib/fakes/invented-feature.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
+import { instantStore } from '../../lib/fakes/instant-store.js'
 
 const specWith = (...networks: readonly string[]) => ({
   Name: 'web',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Harm } from '../../../src/model/harm.js'
-import { aService, aTask, newObject } from '../../lib/builders.js'
+import { aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { statusAfter } from './problem-fixture.js'
 
 /** Returns what the status says if a node reports a harm. The service has a memory limit, and its task is on `a`. */

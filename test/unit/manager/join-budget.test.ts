@@ -3,9 +3,9 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import { test } from 'node:test'
 import { Fleet } from '../../../src/cli/sim/fleet.js'
-import { PortCluster } from '../../lib/cluster-port.js'
+import { PortCluster } from '../../lib/cluster/cluster-port.js'
 import { eventually } from '../../lib/eventually.js'
-import { realEnv } from '../../lib/real-env.js'
+import { realEnv } from '../../lib/cluster/real-env.js'
 
 // The join rate depends mostly on the connections per node and on the leader's log entries. These ceilings are the
 // current costs of one join. Unlike timings, counts are the same on every machine.

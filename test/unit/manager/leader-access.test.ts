@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { hasNotReachedLeader, LeaderAccess, noLeaderError } from '../../../src/manager/leader-access.js'
 import { clusterError, SwarmError } from '../../../src/model/errors.js'
-import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
+import { settle, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 const passing = noLeaderError('Unavailable')
 

@@ -4,10 +4,10 @@ import { readLogs, type LogReaderHost } from '../../../src/manager/log-reader.js
 import { SwarmError, errorText } from '../../../src/model/errors.js'
 import type { LogBatch, LogOptions, LogRequest } from '../../../src/model/logs.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { aTask, newObject } from '../../lib/builders.js'
-import { instantStore } from '../../lib/instant-store.js'
-import { runFor } from '../../lib/run-for.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { aTask, newObject } from '../../lib/fakes/builders.js'
+import { instantStore } from '../../lib/fakes/instant-store.js'
+import { runFor } from '../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 const web = { serviceIds: ['web'], taskIds: [] }
 const once: LogOptions = { follow: false, stdout: true, stderr: true }

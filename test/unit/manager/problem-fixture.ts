@@ -3,9 +3,9 @@ import type { Problem, ProblemFacts } from '../../../src/manager/problems/proble
 import type { Node } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import type { Tx } from '../../../src/store/transaction.js'
-import { aNode, aService, newObject } from '../../lib/builders.js'
-import { instantStore } from '../../lib/instant-store.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { aNode, aService, newObject } from '../../lib/fakes/builders.js'
+import { instantStore } from '../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 export const down: Node['status'] = { state: 'down', message: '', addr: '' }
 export const noManagers = () => undefined

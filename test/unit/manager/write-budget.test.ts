@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TaskState } from '../../../src/model/task-state.js'
-import { CountedLeader, type Counts } from '../../lib/counted-leader.js'
-import { runFor } from '../../lib/run-for.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { CountedLeader, type Counts } from '../../lib/fakes/counted-leader.js'
+import { runFor } from '../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 // A leader's throughput depends on how often it logs, encodes, encrypts and stores each object. The ceilings in this
 // file are the current counts. Unlike timings, counts are the same on every machine.

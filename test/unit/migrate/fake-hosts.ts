@@ -5,7 +5,7 @@ import { isManager, planSwitch } from '../../../src/migrate/plan/survey.js'
 import { runClean, runSwitch, runUndo } from '../../../src/migrate/procedures.js'
 import type { Goal, HostStep, MigrationPlan } from '../../../src/migrate/protocol.js'
 import { sleep } from '../../../src/env/env.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { FakeDocker, tasksFor } from './fake-docker.js'
 import { aPlan, fakeApi } from './fixture.js'
 

@@ -11,11 +11,11 @@ import {
   type SkepSwarm,
   type SwarmObjects,
 } from '../../../src/migrate/swarm-objects.js'
-import { anInventory } from '../../lib/imported-swarm.js'
+import { anInventory } from '../../lib/fakes/imported-swarm.js'
 
 type Writable<T> = { -readonly [K in keyof T]: Writable<T[K]> }
 
-/** The responses of dockerd 28.5 for `lib/odd-swarm.ts`. `contract/dockerd.soak` says how to record it again. */
+/** The responses of dockerd 28.5 for `lib/engines/odd-swarm.ts`. `contract/dockerd.soak` says how to record it again. */
 const original = readFileSync('test/unit/migrate/recordings/odd-swarm.json', 'utf8')
 const recording = original.replaceAll(/(?<="NodeID":")\w+/.exec(original)?.[0] ?? assert.fail(), 'm1')
 

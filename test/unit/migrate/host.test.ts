@@ -18,9 +18,9 @@ import type { Inventory } from '../../../src/migrate/protocol.js'
 import { migrationCalls, migrationServer, remoteHost } from '../../../src/migrate/port.js'
 import { MigrationService } from '../../../src/migrate/service.js'
 import type { Files, IoEnv } from '../../../src/env/io.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
-import { anInventory } from '../../lib/imported-swarm.js'
+import { anInventory } from '../../lib/fakes/imported-swarm.js'
 import { aPlan, fakeApi } from './fixture.js'
 
 /** TLS needs the real date. Timers never fire, so no call times out on a slow machine. */

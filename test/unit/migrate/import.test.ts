@@ -7,8 +7,8 @@ import { vxlanIdsOption } from '../../../src/model/objects.js'
 import { firstVxlanId } from '../../../src/model/reserved-ranges.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { currentAddresses } from '../../../src/node/cluster-port/addresses.js'
-import { assertKeepsTasks, takeOver } from '../../lib/imported-swarm.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { assertKeepsTasks, takeOver } from '../../lib/fakes/imported-swarm.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { aPlan, RecordedSwarm } from './fixture.js'
 
 const byId = <T extends { readonly id: string }>(objects: readonly T[], id: string): T =>

@@ -14,7 +14,7 @@ import {
 import { engineEndpoint } from '../../../src/node/attachments/requests.js'
 import { decodeBody } from '../../../src/routes/decode/body.js'
 import { taskIdLabel } from '../../../src/worker/executor/container-config.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { fakeApi } from './fixture.js'
 
 interface FakeContainer {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { stepCallMs, StepRunner } from '../../../src/migrate/host/step-runner.js'
 import type { HostStep, MigrationPlan } from '../../../src/migrate/protocol.js'
 import { sleep } from '../../../src/env/env.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { aPlan } from './fixture.js'
 
 const first = aPlan()

@@ -13,8 +13,8 @@ import {
 } from '../../../src/migrate/plan/survey.js'
 import type { MigrationReport } from '../../../src/migrate/protocol.js'
 import { progressLines, reportText } from '../../../src/cli/migrate/text.js'
-import { newImportedRoot } from '../../lib/certificates.js'
-import { timeOf } from '../../lib/imported-swarm.js'
+import { newImportedRoot } from '../../lib/fakes/certificates.js'
+import { timeOf } from '../../lib/fakes/imported-swarm.js'
 import { aPlan, RecordedSwarm } from './fixture.js'
 
 type Cases = Readonly<Record<string, (swarm: RecordedSwarm) => unknown>>

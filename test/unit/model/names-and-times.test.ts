@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkSecretOrConfigName, checkServiceOrNetworkName, randomName } from '../../../src/model/names.js'
 import { formatTime, parseTime } from '../../../src/model/time.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 test('names that Docker accepts are accepted', () => {
   for (const name of ['a', 'A-b_c9', 'a--_b', '0', 'a'.repeat(63)]) checkServiceOrNetworkName(name)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { newKeyPair } from '../../../src/worker/dataplane/encryption/keys.js'
 import { hostAddress, isPublicKey, peerAddress } from '../../../src/model/peer-checks.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 test('addresses are normalized', () => {
   for (const text of ['10.0.0.1', '::ffff:10.0.0.1', '0::FFFF:a00:1'])

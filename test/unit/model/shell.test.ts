@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Command } from 'commander'
 import { foreignLineBreak, printable } from '../../../src/model/printable.js'
 import { argv, commandLine, inline } from '../../../src/model/shell.js'
-import { hostileNames, paste } from '../../lib/paste.js'
+import { hostileNames, paste } from '../../lib/clients/paste.js'
 
 const commands = hostileNames.map((name) => argv('skep volume use', name, { '--from': name }))
 

@@ -8,7 +8,7 @@ import { unpackBackup } from '../../../src/node/backup/restore.js'
 import { SwarmDirectory } from '../../../src/node/membership/state-file.js'
 import { createBackup } from '../../../src/node/backup/backup.js'
 import { KeyReadWriter } from '../../../src/ca/index.js'
-import { realEnv } from '../../lib/real-env.js'
+import { realEnv } from '../../lib/cluster/real-env.js'
 import { newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
 
 const manifest: BackupManifest = {

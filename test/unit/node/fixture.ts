@@ -4,7 +4,7 @@ import type { IoEnv } from '../../../src/env/io.js'
 import type { Host } from '../../../src/node/host/host.js'
 import { Node } from '../../../src/node/node.js'
 import type { SwarmDirectory } from '../../../src/node/membership/state-file.js'
-import { FakeExecutor } from '../../lib/fake-executor.js'
+import { FakeExecutor } from '../../lib/fakes/fake-executor.js'
 import { FakeEngine } from '../routes/fake-backend.js'
 
 /** A host whose engine does nothing. */

@@ -36,7 +36,7 @@ import { ManagerRole } from '../../../src/node/roles/manager.js'
 import { ClusterServer } from '../../../src/node/cluster-port/cluster-server.js'
 import { doctorCall } from '../../../src/wire/calls/doctor-call.js'
 import { joinRaftCall, rootCaCall } from '../../../src/wire/calls/manager-calls.js'
-import { looseCall, managersReplying } from '../../lib/calls.js'
+import { looseCall, managersReplying } from '../../lib/fakes/calls.js'
 
 const build = { ...program, clusterVersion: latestClusterVersion }
 const ListenAddr = '0.0.0.0:2377'

@@ -17,7 +17,7 @@ import { noManagerText } from '../../../src/node/membership/refusals.js'
 import { SwarmDirectory } from '../../../src/node/membership/state-file.js'
 import { eventually } from '../../lib/eventually.js'
 import { newLocalNode } from './fixture.js'
-import { realEnv as env } from '../../lib/real-env.js'
+import { realEnv as env } from '../../lib/cluster/real-env.js'
 
 const anyPort = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1:0' }
 

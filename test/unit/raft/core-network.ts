@@ -5,7 +5,7 @@ import {
   type Member,
   type Message,
 } from '../../../src/raft/core/index.js'
-import { seededRandom } from '../../lib/simulated-env.js'
+import { seededRandom } from '../../lib/fakes/simulated-env.js'
 
 export function voter(id: string): Member {
   return { id, kind: 'voter', context: '' }

@@ -11,8 +11,8 @@ import {
   type StateMachine,
   type Transport,
 } from '../../../src/raft/index.js'
-import { MemoryLog, noTransport } from '../../lib/memory-raft.js'
-import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
+import { MemoryLog, noTransport } from '../../lib/fakes/memory-raft.js'
+import { settle, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 class ListMachine implements StateMachine {
   readonly appliedIndex: number

@@ -5,7 +5,7 @@ import { Sealer } from '../../../src/env/db/index.js'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { RaftDriver, raftLogSchema, SqliteLog } from '../../../src/raft/index.js'
-import { noTransport } from '../../lib/memory-raft.js'
+import { noTransport } from '../../lib/fakes/memory-raft.js'
 
 const [path = '', round = ''] = process.argv.slice(2)
 const db = await DatabaseThread.open(path, { schema: raftLogSchema })

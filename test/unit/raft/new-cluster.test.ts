@@ -4,7 +4,7 @@ import { emptyMembership, RaftCore, type Entry, type Member } from '../../../src
 import { encodeChange, type MembershipChange } from '../../../src/raft/core/membership.js'
 import { formNewCluster } from '../../../src/raft/index.js'
 import type { LogState } from '../../../src/raft/log/log-storage.js'
-import { MemoryLog } from '../../lib/memory-raft.js'
+import { MemoryLog } from '../../lib/fakes/memory-raft.js'
 
 const member = (id: string, kind: Member['kind'] = 'voter'): Member => ({ id, kind, context: `at ${id}` })
 

@@ -11,8 +11,8 @@ import {
 import { PeerTransport } from '../../../src/raft/transport/index.js'
 import { MalformedError } from '../../../src/raft/transport/bytes.js'
 import { messagesFrame, readFrame, snapshotHeadFrame } from '../../../src/raft/transport/frames.js'
-import { PeerLink } from '../../lib/peer-link.js'
-import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
+import { PeerLink } from '../../lib/fakes/peer-link.js'
+import { settle, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 const ends = { from: 'a', to: 'b' }
 const head = { ...ends, term: 3 }

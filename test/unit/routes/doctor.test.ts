@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { Examination } from '../../../src/routes/schema/types.js'
-import { aNode } from '../../lib/builders.js'
+import { aNode } from '../../lib/fakes/builders.js'
 import type { Role } from '../../../src/model/objects.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { silentLog } from '../../../src/env/log.js'
 import { activeManager, finding, inactive, testApp } from './fake-backend.js'
 import { handle } from '../../../src/wire/rpc/index.js'
-import { calleeServing, looseCall } from '../../lib/calls.js'
+import { calleeServing, looseCall } from '../../lib/fakes/calls.js'
 
 /** Requests the doctor's findings for all nodes, from a manager whose only peer sends `reply`. */
 async function examineAll(t: TestContext, reply: unknown, role: Role = 'worker') {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { documented } from '../../lib/documented-responses.js'
+import { documented } from '../../lib/api/documented-responses.js'
 
 const secret = {
   ID: 'ktnbjxoalbkvbvedmg1urrz8h',

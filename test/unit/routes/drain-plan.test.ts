@@ -6,9 +6,9 @@ import type { ServiceSpec, WithName } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { DrainPlanner } from '../../../src/routes/drain-plan.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
-import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
-import { instantStore } from '../../lib/instant-store.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { aNode, aService, aTask, newObject } from '../../lib/fakes/builders.js'
+import { instantStore } from '../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 const reserving = (gib: number) => ({ Resources: { Reservations: { MemoryBytes: gib * 2 ** 30 } } })
 const nameOf = (source: string) => ({ type: source.startsWith('/') ? 'bind' : 'volume', source }) as const

@@ -23,10 +23,10 @@ import type { BackupManifest } from '../../../src/node/backup/format.js'
 import type { LogBatch, LogOptions, LogSelector } from '../../../src/model/logs.js'
 import type { Backend, ManagerBackend, SwarmBackend } from '../../../src/routes/backend.js'
 import { Store } from '../../../src/store/store.js'
-import { documented } from '../../lib/documented-responses.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { documented } from '../../lib/api/documented-responses.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import type { NodeStatus } from '../../../src/node/status.js'
-import { unreachableCallee } from '../../lib/calls.js'
+import { unreachableCallee } from '../../lib/fakes/calls.js'
 import { translatorProgram } from '../../../src/deploy/program.js'
 
 /** Returns a store without Raft: each proposal is applied in the next turn of the event loop. */

@@ -5,7 +5,7 @@ import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { taskName } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import type { NodeVolumeList } from '../../../src/routes/schema/local-volumes.js'
-import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
+import { aNode, aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { testApp } from './fake-backend.js'
 
 test('the list of volumes does not show a removed service as a user', async () => {

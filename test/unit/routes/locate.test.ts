@@ -3,9 +3,9 @@ import { test } from 'node:test'
 import { taskName } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { locate } from '../../../src/routes/task-container.js'
-import { aTask, newObject } from '../../lib/builders.js'
-import { instantStore } from '../../lib/instant-store.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { aTask, newObject } from '../../lib/fakes/builders.js'
+import { instantStore } from '../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 const container = (containerId: string) => ({ containerId, pid: 1, exitCode: 0 })
 const status = (containerId: string) => ({

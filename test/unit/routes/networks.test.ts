@@ -4,7 +4,7 @@ import { SwarmError } from '../../../src/model/errors.js'
 import { predefinedNetworkLabel } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { driverName } from '../../../src/worker/dataplane/attach/index.js'
-import { aNetwork, aNode, aService, aTask, newObject } from '../../lib/builders.js'
+import { aNetwork, aNode, aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { activeManager, inactive, testApp, type TestApp } from './fake-backend.js'
 
 const json = { 'content-type': 'application/json' }

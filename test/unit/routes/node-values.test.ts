@@ -15,7 +15,7 @@ import {
   encodeLogFrame,
   type AgentMessage,
 } from '../../../src/wire/index.js'
-import { aNode, aTask } from '../../lib/builders.js'
+import { aNode, aTask } from '../../lib/fakes/builders.js'
 import { testApp } from './fake-backend.js'
 
 const numbers = [

@@ -3,7 +3,7 @@ import { describe, test, type TestContext } from 'node:test'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import type { TableName, Tables } from '../../../src/model/objects.js'
-import { aNetwork, aNode, aService, aTask } from '../../lib/builders.js'
+import { aNetwork, aNode, aService, aTask } from '../../lib/fakes/builders.js'
 import { testApp, type TestApp } from './fake-backend.js'
 
 const json = { 'content-type': 'application/json' }

@@ -12,7 +12,7 @@ import {
   SwarmSpecSchema,
   VolumeCreateOptionsSchema,
 } from '../../../src/model/spec/index.js'
-import { aNode, newObject } from '../../lib/builders.js'
+import { aNode, newObject } from '../../lib/fakes/builders.js'
 import { inheritedNames } from '../../lib/fuzz/mutations.js'
 import { testApp, type TestApp } from './fake-backend.js'
 

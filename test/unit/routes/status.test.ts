@@ -6,7 +6,7 @@ import type { Node } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
 import type { SwarmState } from '../../../src/routes/schema/types.js'
-import { aCluster, aNode, aService, aTask, aRecordedMount } from '../../lib/builders.js'
+import { aCluster, aNode, aService, aTask, aRecordedMount } from '../../lib/fakes/builders.js'
 import { testApp, type TestApp } from './fake-backend.js'
 import { noLeaderError } from '../../../src/manager/leader-access.js'
 

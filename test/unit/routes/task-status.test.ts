@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TaskState } from '../../../src/model/task-state.js'
 import { encodeTask } from '../../../src/routes/convert/task.js'
-import { aTask } from '../../lib/builders.js'
+import { aTask } from '../../lib/fakes/builders.js'
 
 /** Returns the `ContainerStatus` that the API shows for a task without a container. */
 function containerStatus(state: TaskState, nodeId?: string): unknown {

@@ -6,9 +6,9 @@ import { oldestFirst } from '../../../src/model/audit.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import type { Store } from '../../../src/store/store.js'
-import { aTask, newObject } from '../../lib/builders.js'
-import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
-import { shopService } from '../../lib/ways-out.js'
+import { aTask, newObject } from '../../lib/fakes/builders.js'
+import { settle, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
+import { shopService } from '../../lib/attacks/ways-out.js'
 import { testApp, type TestFeatures } from './fake-backend.js'
 
 export const ci = { name: 'ci', from: '203.0.113.7', fingerprint: 'key' }

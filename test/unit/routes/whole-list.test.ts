@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { TaskState } from '../../../src/model/task-state.js'
-import { aNetwork, aTask } from '../../lib/builders.js'
+import { aNetwork, aTask } from '../../lib/fakes/builders.js'
 import { testApp } from './fake-backend.js'
 
 /** Creates an app with `count` tasks. With enough tasks, encoding the list takes several event loop turns. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { frozenVersions, recordingOf } from '../../lib/recorded-swarm.js'
+import { frozenVersions, recordingOf } from '../../lib/cluster/recorded-swarm.js'
 import { describeSchema, recordingPath } from './describe.js'
 
 const linesOf = (text: string) => text.trimEnd().split('\n')

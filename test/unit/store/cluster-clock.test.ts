@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ClusterClock } from '../../../src/store/cluster-clock.js'
-import { aNetwork, aNode, aService, aTask } from '../../lib/builders.js'
-import { SimulatedEnv, withWallClock } from '../../lib/simulated-env.js'
+import { aNetwork, aNode, aService, aTask } from '../../lib/fakes/builders.js'
+import { SimulatedEnv, withWallClock } from '../../lib/fakes/simulated-env.js'
 
 const hourMs = 3_600_000
 

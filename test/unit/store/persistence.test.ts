@@ -22,13 +22,13 @@ import {
 } from '../../../src/store/persistence.js'
 import type { Store, Tx } from '../../../src/store/store.js'
 import { chunksOf } from '../../../src/env/chunks.js'
-import { aService, aTask, newObject } from '../../lib/builders.js'
+import { aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { eventually } from '../../lib/eventually.js'
-import { written } from '../../lib/log-fields.js'
-import { memoryStore, type MemoryLog } from '../../lib/memory-log.js'
-import { seededRandom, SimulatedEnv } from '../../lib/simulated-env.js'
-import { realEnv } from '../../lib/real-env.js'
-import { stateHash } from '../../lib/state-hash.js'
+import { written } from '../../lib/fakes/log-fields.js'
+import { memoryStore, type MemoryLog } from '../../lib/fakes/memory-log.js'
+import { seededRandom, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
+import { realEnv } from '../../lib/cluster/real-env.js'
+import { stateHash } from '../../lib/cluster/state-hash.js'
 
 const dataKey = new Uint8Array(32).fill(7)
 const sealer = Sealer.of(dataKey)

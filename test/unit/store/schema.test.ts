@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tableNames, type Task } from '../../../src/model/objects.js'
 import { emptyTables, isUniquelyNamed, type IndexName } from '../../../src/store/schema.js'
-import { aNode, aService, aTask } from '../../lib/builders.js'
+import { aNode, aService, aTask } from '../../lib/fakes/builders.js'
 
 const mounts = (...names: string[]) => ({ Mounts: names.map((Source) => ({ Type: 'volume', Source })) })
 

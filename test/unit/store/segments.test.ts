@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Sealer } from '../../../src/env/db/index.js'
 import { FlushSegments, type ChangedObjects } from '../../../src/store/segments.js'
-import { aService, aTask } from '../../lib/builders.js'
+import { aService, aTask } from '../../lib/fakes/builders.js'
 
 test('a segment ends after 64 kB of objects or task specs, and an empty one is not written', () => {
   const sealer = new Sealer(new Map([[1, Buffer.alloc(32)]]), 1)

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeSnapshot, encodeSnapshot } from '../../../src/store/snapshot.js'
 import type { StoredObject } from '../../../src/store/spec-sharing.js'
-import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
-import { memoryStore } from '../../lib/memory-log.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
-import { realEnv } from '../../lib/real-env.js'
-import { stateHash } from '../../lib/state-hash.js'
+import { aNode, aService, aTask, newObject } from '../../lib/fakes/builders.js'
+import { memoryStore } from '../../lib/fakes/memory-log.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
+import { realEnv } from '../../lib/cluster/real-env.js'
+import { stateHash } from '../../lib/cluster/state-hash.js'
 
 async function filled() {
   const { store } = memoryStore(new SimulatedEnv())

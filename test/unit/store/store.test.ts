@@ -5,11 +5,11 @@ import { tableNames } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { decodeActions, encodeActions, type Patch } from '../../../src/store/action.js'
 import { lostLeadershipText, Store, type Commit, type Tx } from '../../../src/store/store.js'
-import { aCluster, aNode, aService, aTask, newObject } from '../../lib/builders.js'
-import { inventFeature } from '../../lib/invented-feature.js'
-import { memoryStore } from '../../lib/memory-log.js'
-import { seededRandom, settle, SimulatedEnv, withWallClock } from '../../lib/simulated-env.js'
-import { stateHash } from '../../lib/state-hash.js'
+import { aCluster, aNode, aService, aTask, newObject } from '../../lib/fakes/builders.js'
+import { inventFeature } from '../../lib/fakes/invented-feature.js'
+import { memoryStore } from '../../lib/fakes/memory-log.js'
+import { seededRandom, settle, SimulatedEnv, withWallClock } from '../../lib/fakes/simulated-env.js'
+import { stateHash } from '../../lib/cluster/state-hash.js'
 
 function open() {
   const env = new SimulatedEnv()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { indexBy, Table } from '../../../src/store/table.js'
-import { seededRandom } from '../../lib/simulated-env.js'
+import { seededRandom } from '../../lib/fakes/simulated-env.js'
 
 interface Thing {
   readonly id: string

@@ -4,9 +4,9 @@ import { test } from 'node:test'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import { decodeSnapshot } from '../../../src/store/snapshot.js'
 import { checkSupported } from '../../../src/store/unsupported.js'
-import { aService, newObject } from '../../lib/builders.js'
-import { memoryStore } from '../../lib/memory-log.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { aService, newObject } from '../../lib/fakes/builders.js'
+import { memoryStore } from '../../lib/fakes/memory-log.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 const refusal = (what: string) => new RegExp(`the swarm uses ${what}, .* upgrade its skepd$`)
 

@@ -19,9 +19,9 @@ import {
   type CallPeer,
   type Handler,
 } from '../../../src/wire/rpc/index.js'
-import { callBytes, frameBytes, looseCall } from '../../lib/calls.js'
-import { runFor } from '../../lib/run-for.js'
-import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { callBytes, frameBytes, looseCall } from '../../lib/fakes/calls.js'
+import { runFor } from '../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 const limits = { requestBytes: 100, replyBytes: 1_000_000, timeoutMs: 1000, perPeer: 2 }
 const definition = { request: Type.String(), reply: Type.Object({ text: Type.String() }), limits }

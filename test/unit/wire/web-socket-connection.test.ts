@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { webSocketConnection, type Connection } from '../../../src/wire/index.js'
-import { webSocketPair } from '../../lib/web-socket-pair.js'
+import { webSocketPair } from '../../lib/fakes/web-socket-pair.js'
 
 async function pair(context: TestContext) {
   const { near, far } = await webSocketPair(context)

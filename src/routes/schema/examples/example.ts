@@ -1,5 +1,5 @@
 /**
- * An example of one operation. `test/e2e/examples.test.ts` runs all examples in order, so an example may use objects
+ * An example of one operation. `test/e2e/api/examples.test.ts` runs all examples in order, so an example may use objects
  * that earlier ones created (secret `db-password`, config `web-config`, network `backend`, service `web`, container
  * `toolbox`).
  */

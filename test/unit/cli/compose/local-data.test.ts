@@ -5,7 +5,7 @@ import { withLocalDataLabels } from '../../../../src/compose/stack/local-data.js
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
 import { volumeNotes } from '../../../../src/manager/data/plan-notes.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aService } from '../../../lib/builders.js'
+import { aService } from '../../../lib/fakes/builders.js'
 
 function service(more: ServiceSpec, mount: Mount = {}, MaxReplicas = 0): ServiceSpec {
   const Mounts = [{ Type: 'volume', Source: 'data', Target: '/d', ...mount }]

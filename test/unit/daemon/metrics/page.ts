@@ -2,7 +2,7 @@ import type { Collector } from '../../../../src/daemon/metrics/collector.js'
 import { Metrics } from '../../../../src/daemon/metrics/index.js'
 import type { ManagerPart } from '../../../../src/manager/part.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { aNetwork, aNode, aService, aTask } from '../../../lib/builders.js'
+import { aNetwork, aNode, aService, aTask } from '../../../lib/fakes/builders.js'
 import { activeManager, testApp } from '../../routes/fake-backend.js'
 
 /** Returns the metrics of a two-node swarm in which one node is down, and a stack's service has lost a replica. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { OnDemandDatabase, type SqlOp } from '../../../../src/env/db/index.js'
 import { closeAfterIdleMs } from '../../../../src/env/db/on-demand-database.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const op = (sql: string): SqlOp[] => [{ sql, params: [] }]
 

@@ -16,10 +16,10 @@ import { mayStartCopy, FairQueue } from '../../../../src/manager/transfer/fair-q
 import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
 import { stackLabel } from '../../../../src/model/stack.js'
 import type { Callee } from '../../../../src/wire/rpc/index.js'
-import { aCluster, aNode, aService, newObject } from '../../../lib/builders.js'
-import { managersReplying } from '../../../lib/calls.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aCluster, aNode, aService, newObject } from '../../../lib/fakes/builders.js'
+import { managersReplying } from '../../../lib/fakes/calls.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 test('an owner without a copy gets a place after its turn, and no other owner does', () => {
   const copyLimits = { maxConcurrent: 2, waitPerCopyMs: 1000 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { backupsOnManager } from '../../../../src/features/backups/manager/index.js'
 import { backupMetrics } from '../../../../src/features/backups/metrics.js'
-import { aCluster } from '../../../lib/builders.js'
+import { aCluster } from '../../../lib/fakes/builders.js'
 import { page } from '../../daemon/metrics/page.js'
 
 test('a backup shows its last success, and that it has failed since', async () => {

@@ -11,9 +11,9 @@ import { execIn } from '../../../../src/worker/engine/exec.js'
 import { NodeBackups } from '../../../../src/features/backups/worker/node-backups.js'
 import { NodeVolumes } from '../../../../src/worker/transfer/volumes/node-volumes.js'
 import { simulatedFiles } from '../../../../src/worker/transfer/volumes/volume-files.js'
-import { calleeServing } from '../../../lib/calls.js'
-import { realEnv as env } from '../../../lib/real-env.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { calleeServing } from '../../../lib/fakes/calls.js'
+import { realEnv as env } from '../../../lib/cluster/real-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const newEngine = () =>
   new SimulatedEngine(env, new SimWorld(env, { hostname: 'h', cpus: 1, memoryBytes: 1e9 }))

@@ -24,9 +24,9 @@ import type { DataFacts } from '../../../../src/model/data-check.js'
 import { parseVolumeName } from '../../../../src/model/local-volumes.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stack.js'
-import { aCluster, aNode, newObject } from '../../../lib/builders.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aCluster, aNode, newObject } from '../../../lib/fakes/builders.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const target = {
   url: 's3:https://s3/secret-bucket',

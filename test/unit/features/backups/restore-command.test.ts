@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { DaemonClient, DaemonError } from '../../../../src/client/daemon-client.js'
 import { restoreLost } from '../../../../src/features/backups/cli/restore-volumes.js'
-import { replyTo } from '../../../lib/replies.js'
+import { replyTo } from '../../../lib/api/replies.js'
 
 const flags = { at: '', node: '', as: '', replica: '' }
 const options = { ...flags, host: 'unix:///unused.sock', format: 'text' } as const

@@ -8,12 +8,12 @@ import type { Patch } from '../../../../src/store/action.js'
 import { markVolumesUnconfirmed } from '../../../../src/manager/policy/cluster-volumes.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { NodeCsi } from '../../../../src/features/csi/worker/node-csi.js'
-import { aNode, aTask, newObject } from '../../../lib/builders.js'
+import { aNode, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { eventually } from '../../../lib/eventually.js'
-import { csiVolume, FakeCsiPlugin } from '../../../lib/fake-csi-plugin.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { calleeServing, unreachableCallee } from '../../../lib/calls.js'
+import { csiVolume, FakeCsiPlugin } from '../../../lib/fakes/fake-csi-plugin.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
+import { calleeServing, unreachableCallee } from '../../../lib/fakes/calls.js'
 
 const on = (nodeId: string, state: VolumePublishStatus['state']): VolumePublishStatus => ({
   nodeId,

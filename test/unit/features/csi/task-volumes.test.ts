@@ -4,10 +4,10 @@ import { NodeCsi } from '../../../../src/features/csi/worker/node-csi.js'
 import type { AssignedTask } from '../../../../src/model/assigned-task.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { csiCalls } from '../../../../src/features/csi/calls.js'
-import { csiVolume, FakeCsiPlugin } from '../../../lib/fake-csi-plugin.js'
+import { csiVolume, FakeCsiPlugin } from '../../../lib/fakes/fake-csi-plugin.js'
 import { assignment, Fixture } from '../../worker/agent/fixture.js'
-import { aCallContext } from '../../../lib/calls.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aCallContext } from '../../../lib/fakes/calls.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const attached = { clusterVolumes: { attached: [{ ...csiVolume, publishContext: {} }] } }
 const mountCalls = ['NodeStageVolume', 'NodePublishVolume']

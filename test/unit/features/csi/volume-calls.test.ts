@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CsiVolume } from '../../../../src/model/cluster-volumes.js'
 import { VolumeCalls } from '../../../../src/features/csi/worker/volume-calls.js'
-import { csiVolume, FakeCsiPlugin } from '../../../lib/fake-csi-plugin.js'
+import { csiVolume, FakeCsiPlugin } from '../../../lib/fakes/fake-csi-plugin.js'
 
 function callsOf(plugin: FakeCsiPlugin, spec: Partial<CsiVolume['spec']> = {}): VolumeCalls {
   const volume = { ...csiVolume, spec: { ...csiVolume.spec, ...spec } }

@@ -13,7 +13,7 @@ import { routesOf } from '../../../../src/model/sites.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stack.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { aTask, newObject } from '../../../lib/builders.js'
+import { aTask, newObject } from '../../../lib/fakes/builders.js'
 import { aSpec, Fixture } from '../../manager/control/fixture.js'
 
 const times = <T>(length: number, item: (at: number) => T) => Array.from({ length }, (_, at) => item(at))

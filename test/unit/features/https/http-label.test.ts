@@ -9,8 +9,8 @@ import { predefinedNetworkLabel } from '../../../../src/model/objects.js'
 import { proxyNetwork } from '../../../../src/model/sites.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stack.js'
-import { newImportedRoot, newServerPem } from '../../../lib/certificates.js'
-import { aService, aTask, newObject } from '../../../lib/builders.js'
+import { newImportedRoot, newServerPem } from '../../../lib/fakes/certificates.js'
+import { aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { aSpec, Fixture } from '../../manager/control/fixture.js'
 
 const root = newImportedRoot()

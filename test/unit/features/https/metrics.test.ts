@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
 import { siteMetrics } from '../../../../src/features/https/metrics.js'
-import { aService } from '../../../lib/builders.js'
+import { aService } from '../../../lib/fakes/builders.js'
 import { page } from '../../daemon/metrics/page.js'
 import { TrafficMeter } from '../../../../src/features/https/worker/traffic-meter.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 test('a site shows the state of its certificate, the cause of a failure, and the expiry', async () => {
   const site = aService({ id: 'site', spec: { Name: 'web', Labels: { 'skep.http': 'a.test:80' } } })

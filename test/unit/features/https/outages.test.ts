@@ -9,11 +9,11 @@ import { existingCluster } from '../../../../src/model/cluster-of.js'
 import type { Deployment } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { handle } from '../../../../src/wire/rpc/index.js'
-import { aCluster, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
-import { calleeServing } from '../../../lib/calls.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aCluster, aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { calleeServing } from '../../../lib/fakes/calls.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const deployment: Deployment = {
   id: 'd',

@@ -5,8 +5,8 @@ import { stackLabel } from '../../../../src/model/stack.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { probeCall } from '../../../../src/features/https/calls.js'
 import { handle } from '../../../../src/wire/rpc/index.js'
-import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
-import { calleeServing, unreachableCallee } from '../../../lib/calls.js'
+import { aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { calleeServing, unreachableCallee } from '../../../lib/fakes/calls.js'
 import { userApp } from '../../routes/user-app.js'
 
 test("a deployer tries its own site through another stack's proxies", async (t) => {

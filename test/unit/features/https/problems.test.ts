@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TaskState } from '../../../../src/model/task-state.js'
 import type { Tx } from '../../../../src/store/transaction.js'
-import { aService, aTask, newObject } from '../../../lib/builders.js'
+import { aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { statusAfter as statusOf } from '../../manager/problem-fixture.js'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
 

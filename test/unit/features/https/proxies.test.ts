@@ -8,10 +8,10 @@ import { TaskState } from '../../../../src/model/task-state.js'
 import { Proxies } from '../../../../src/features/https/worker/proxies.js'
 import { parseCounters } from '../../../../src/features/https/worker/task-counters.js'
 import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
-import { aTask } from '../../../lib/builders.js'
-import { FakeExecutor } from '../../../lib/fake-executor.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aTask } from '../../../lib/fakes/builders.js'
+import { FakeExecutor } from '../../../lib/fakes/fake-executor.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const route = { host: 'a.test', path: '' }
 const site: ServedSite = {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TaskState } from '../../../../src/model/task-state.js'
 import type { Tx } from '../../../../src/store/store.js'
-import { aService, newObject } from '../../../lib/builders.js'
+import { aService, newObject } from '../../../lib/fakes/builders.js'
 import { Fixture } from '../../manager/dispatcher/fixture.js'
 import { SiteFeed } from '../../../../src/features/https/manager/site-feed.js'
 

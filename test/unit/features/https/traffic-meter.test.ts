@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TrafficMeter } from '../../../../src/features/https/worker/traffic-meter.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const proxyWith = (byCode: Record<number, string>) => {
   const lines = Object.entries(byCode).map(

@@ -20,11 +20,11 @@ import { serveBlob } from '../../../../src/features/images/manager/serve-blob.js
 import { imageCalls } from '../../../../src/features/images/calls.js'
 import { handle, type Callee } from '../../../../src/wire/rpc/index.js'
 import type { FetchBlob } from '../../../../src/features/images/worker/copy-job.js'
-import { aNode, aTask, newObject } from '../../../lib/builders.js'
+import { aNode, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { eventually } from '../../../lib/eventually.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { calleeServing } from '../../../lib/calls.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
+import { calleeServing } from '../../../lib/fakes/calls.js'
 
 const local = { 'skep.image': 'local' }
 const specOf = (Image: string, Labels: ServiceSpec['Labels'] = local): ServiceSpec => ({

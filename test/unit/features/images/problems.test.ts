@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LocalImage, Node } from '../../../../src/model/objects.js'
 import type { Tx } from '../../../../src/store/transaction.js'
-import { aNode, newObject } from '../../../lib/builders.js'
+import { aNode, newObject } from '../../../lib/fakes/builders.js'
 import { addDatabase, down, outline, statusAfter as statusOf } from '../../manager/problem-fixture.js'
 import { imagesOnManager } from '../../../../src/features/images/manager/index.js'
 

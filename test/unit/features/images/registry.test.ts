@@ -12,8 +12,8 @@ import {
   writeManifest,
 } from '../../../../src/features/images/worker/manifest.js'
 import { LoopbackRegistry, type RegistrySession } from '../../../../src/features/images/worker/registry.js'
-import { request } from '../../../lib/http-client.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { request } from '../../../lib/clients/http-client.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const descriptorOf = (content: string | Buffer, mediaType = 'application/json') => ({
   mediaType,

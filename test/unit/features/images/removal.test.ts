@@ -6,7 +6,7 @@ import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
 import { EngineCache } from '../../../../src/features/images/worker/engine-cache.js'
 import { EngineImages } from '../../../../src/features/images/worker/engine-images.js'
 import { RegistryLink } from '../../../../src/features/images/worker/engine-link.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeEngine } from '../../routes/fake-backend.js'
 
 const id = `sha256:${'a'.repeat(64)}`

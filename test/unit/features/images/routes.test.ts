@@ -6,7 +6,7 @@ import { withSystemIo } from '../../../../src/env/system-io.js'
 import { imageRoutes } from '../../../../src/features/images/routes.js'
 import { NodeImages } from '../../../../src/features/images/worker/node-images.js'
 import { eventually } from '../../../lib/eventually.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeEngine } from '../../routes/fake-backend.js'
 import { userApp } from '../../routes/user-app.js'
 

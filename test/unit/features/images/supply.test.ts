@@ -15,11 +15,11 @@ import { imageCalls } from '../../../../src/features/images/calls.js'
 import { handle, handleStream } from '../../../../src/wire/rpc/index.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
 import { digestOf } from '../../../../src/features/images/worker/manifest.js'
-import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
-import { calleeServing } from '../../../lib/calls.js'
+import { aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { calleeServing } from '../../../lib/fakes/calls.js'
 import { eventually } from '../../../lib/eventually.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const json = (value: object) => Buffer.from(JSON.stringify(value))
 

@@ -4,8 +4,8 @@ import type { Web } from '../../../../src/env/web.js'
 import { withHiddenUrl } from '../../../../src/model/notify-url.js'
 import { postNotification } from '../../../../src/features/notifications/manager/post.js'
 import { noLeader } from '../../../../src/manager/problems/nodes.js'
-import { aCluster } from '../../../lib/builders.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aCluster } from '../../../lib/fakes/builders.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const labelled = (url: string) => ({ Labels: { 'skep.notify': url } })
 const cluster = aCluster(withHiddenUrl(labelled('https://me:KEY@chat.example.org/hooks/KEY?KEY')))

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { notifyRoute } from '../../../../src/features/notifications/routes.js'
 import { existingCluster } from '../../../../src/model/cluster-of.js'
-import { aCluster, newObject } from '../../../lib/builders.js'
-import { newImportedRoot } from '../../../lib/certificates.js'
+import { aCluster, newObject } from '../../../lib/fakes/builders.js'
+import { newImportedRoot } from '../../../lib/fakes/certificates.js'
 import { ci, root, userApp } from '../../routes/user-app.js'
 
 test('only an administrator sets and tests the receiver, and no record has its URL', async (t) => {

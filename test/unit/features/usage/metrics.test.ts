@@ -5,8 +5,8 @@ import { usageMetrics } from '../../../../src/features/usage/metrics.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { UsageSampler } from '../../../../src/features/usage/worker/sampler.js'
 import { SimMeter } from '../../../../src/worker/executor/sim/meter.js'
-import { aTask } from '../../../lib/builders.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aTask } from '../../../lib/fakes/builders.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { activeManager, testApp } from '../../routes/fake-backend.js'
 
 test('a node reports what it and its running tasks use', async (t) => {

@@ -9,9 +9,9 @@ import { TaskState } from '../../../../src/model/task-state.js'
 import type { Usage } from '../../../../src/routes/schema/usage.js'
 import { handle } from '../../../../src/wire/rpc/index.js'
 import { usageCall, type UsageReport } from '../../../../src/features/usage/calls.js'
-import { aNode, aService, aTask } from '../../../lib/builders.js'
+import { aNode, aService, aTask } from '../../../lib/fakes/builders.js'
 import { testApp } from '../../routes/fake-backend.js'
-import { calleeServing, unreachableCallee } from '../../../lib/calls.js'
+import { calleeServing, unreachableCallee } from '../../../lib/fakes/calls.js'
 
 const mib = 2 ** 20
 const Resources = {

@@ -10,8 +10,8 @@ import {
 import { minReadingGapMs, UsageSampler } from '../../../../src/features/usage/worker/sampler.js'
 import type { Meter } from '../../../../src/worker/executor/meter.js'
 import { SimMeter } from '../../../../src/worker/executor/sim/meter.js'
-import { aTask } from '../../../lib/builders.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aTask } from '../../../lib/fakes/builders.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 /** A task that uses one CPU and 100 bytes on the simulated engine. */
 function local(id: string, serviceId: string, state: TaskState = TaskState.Running) {

@@ -8,8 +8,8 @@ import {
 } from '../../../../src/manager/access/admission.js'
 import { confined } from '../../../../src/model/access.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { aTask } from '../../../lib/builders.js'
-import { shopService } from '../../../lib/ways-out.js'
+import { aTask } from '../../../lib/fakes/builders.js'
+import { shopService } from '../../../lib/attacks/ways-out.js'
 import { caller, foreign, refusalOf, Shop } from './shop.js'
 
 const mounting = (Type: string, Source: string) =>

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { labelDefinitions, labelNamesOf } from '../../../../src/model/labels/index.js'
-import { specFields } from '../../../lib/spec-bounds.js'
-import { shopService } from '../../../lib/ways-out.js'
+import { specFields } from '../../../lib/api/spec-bounds.js'
+import { shopService } from '../../../lib/attacks/ways-out.js'
 import { own, serviceVerdicts, Shop, verdicts } from './shop.js'
 
 const shop = await Shop.open('port=1-65535', 'label=skep.backup', 'label=traefik')
@@ -10,7 +10,7 @@ const aboutBound = /^it (has \d+ \w+, but may have \d+|is \S+, but must be from)
 
 for (const { kind, path, bound, specWith } of specFields) {
   test(`${path} has a bound`, () => {
-    assert.ok(bound !== undefined, 'state its bound in test/lib/spec-bounds.ts')
+    assert.ok(bound !== undefined, 'state its bound in test/lib/api/spec-bounds.ts')
     const judge = (size: number) => shop.judge(kind, specWith(size))
     const [inside, outside] =
       bound === 'never'

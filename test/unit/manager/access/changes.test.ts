@@ -4,8 +4,8 @@ import { checkChanges } from '../../../../src/manager/access/changes.js'
 import { confinedLabel } from '../../../../src/model/access.js'
 import type { ServiceMode } from '../../../../src/model/spec/index.js'
 import type { Tx } from '../../../../src/store/store.js'
-import { aTask, newObject } from '../../../lib/builders.js'
-import { shopService } from '../../../lib/ways-out.js'
+import { aTask, newObject } from '../../../lib/fakes/builders.js'
+import { shopService } from '../../../lib/attacks/ways-out.js'
 import { foreign, own, refusedFor, Shop } from './shop.js'
 
 const denied = { code: 'PermissionDenied' }

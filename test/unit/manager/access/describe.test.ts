@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { describeWrite } from '../../../../src/manager/access/describe.js'
-import { aService, newObject } from '../../../lib/builders.js'
-import { shopService } from '../../../lib/ways-out.js'
+import { aService, newObject } from '../../../lib/fakes/builders.js'
+import { shopService } from '../../../lib/attacks/ways-out.js'
 import { Shop } from './shop.js'
 
 test('the backup of a stack or of its service is in the audit log of that stack', async () => {

@@ -4,8 +4,8 @@ import { stoppingWarnings } from '../../../../src/manager/problems/services.js'
 import type { Service, Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { aTask, newObject } from '../../../lib/builders.js'
-import { shopService, type Parts } from '../../../lib/ways-out.js'
+import { aTask, newObject } from '../../../lib/fakes/builders.js'
+import { shopService, type Parts } from '../../../lib/attacks/ways-out.js'
 import { own, refusedFor, Shop } from './shop.js'
 
 const times = <T>(length: number, one: (at: number) => T) => Array.from({ length }, (_, at) => one(at))

@@ -7,9 +7,9 @@ import { SwarmError } from '../../../../src/model/errors.js'
 import type { User } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stack.js'
-import { aNetwork, newObject } from '../../../lib/builders.js'
-import { newImportedRoot, newServerPem } from '../../../lib/certificates.js'
-import { shopService, type Parts } from '../../../lib/ways-out.js'
+import { aNetwork, newObject } from '../../../lib/fakes/builders.js'
+import { newImportedRoot, newServerPem } from '../../../lib/fakes/certificates.js'
+import { shopService, type Parts } from '../../../lib/attacks/ways-out.js'
 import { Fixture } from '../control/fixture.js'
 
 export const own = { [stackLabel]: 'shop' }

@@ -5,7 +5,7 @@ import type { Network } from '../../../../src/model/objects.js'
 import type { NetworkSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aNetwork, aService, aTask } from '../../../lib/builders.js'
+import { aNetwork, aService, aTask } from '../../../lib/fakes/builders.js'
 
 const small = { subnet: '10.0.1.0/29', gateway: '10.0.1.1' }
 

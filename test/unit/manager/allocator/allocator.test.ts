@@ -10,11 +10,11 @@ import { TaskState } from '../../../../src/model/task-state.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import type { Store, Tx } from '../../../../src/store/store.js'
-import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
-import { written } from '../../../lib/log-fields.js'
-import { memoryStore } from '../../../lib/memory-log.js'
-import { manualLoop } from '../../../lib/manual-loop.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { written } from '../../../lib/fakes/log-fields.js'
+import { memoryStore } from '../../../lib/fakes/memory-log.js'
+import { manualLoop } from '../../../lib/fakes/manual-loop.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const created = { state: TaskState.New, timestampMs: 0, message: 'created' } as const
 

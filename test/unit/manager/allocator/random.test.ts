@@ -6,9 +6,9 @@ import type { PortConfig, ServiceSpec, WithName } from '../../../../src/model/sp
 import { TaskState } from '../../../../src/model/task-state.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import type { Tx, View } from '../../../../src/store/store.js'
-import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
-import { memoryStore } from '../../../lib/memory-log.js'
-import { seededRandom, settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { memoryStore } from '../../../lib/fakes/memory-log.js'
+import { seededRandom, settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { seeds } from '../../../sim/seeds.js'
 
 const created = { state: TaskState.New, timestampMs: 0, message: 'created' } as const

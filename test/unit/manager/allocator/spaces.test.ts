@@ -10,7 +10,7 @@ import { WaitingList } from '../../../../src/manager/allocator/waiting-list.js'
 import { formatIp, formatIpSubnet, parseIp, parseIpSubnet, type IpAddress } from '../../../../src/model/ip.js'
 import { vxlanIdsOption } from '../../../../src/model/objects.js'
 import type { IPAMConfig, NetworkSpec, PortConfig } from '../../../../src/model/spec/index.js'
-import { aNetwork } from '../../../lib/builders.js'
+import { aNetwork } from '../../../lib/fakes/builders.js'
 
 const subnet = (text: string) => parseIpSubnet(text) ?? assert.fail(text)
 const address = (text: string) => parseIp(text) ?? assert.fail(text)

@@ -3,9 +3,9 @@ import { test } from 'node:test'
 import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { Attachments } from '../../../../src/manager/control/attachments.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
-import { aNetwork, aNode, newObject } from '../../../lib/builders.js'
-import { memoryStore } from '../../../lib/memory-log.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNetwork, aNode, newObject } from '../../../lib/fakes/builders.js'
+import { memoryStore } from '../../../lib/fakes/memory-log.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { assertFails, assertRpcFails } from './fixture.js'
 
 async function cluster() {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { aTask, newObject } from '../../../lib/builders.js'
+import { aTask, newObject } from '../../../lib/fakes/builders.js'
 import { aSpec, Fixture } from './fixture.js'
 
 const daily = { 'skep.cron': '0 3 * * *' }

@@ -7,7 +7,7 @@ import type { Cluster, Network, Node, Service } from '../../../../src/model/obje
 import type { ServiceSpec, WithName } from '../../../../src/model/spec/index.js'
 import { defaultSwarmSpec } from '../../../../src/model/cluster-defaults.js'
 import { Store, type Tx } from '../../../../src/store/store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 /** A store that commits every write immediately, with a `Control` on top. */
 export class Fixture {

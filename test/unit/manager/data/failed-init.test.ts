@@ -6,9 +6,9 @@ import { failedInitProblems } from '../../../../src/manager/problems/data.js'
 import type { MountStamp, Stamp, TaskStatus } from '../../../../src/model/objects.js'
 import { stackLabel } from '../../../../src/model/stack.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { aService, aTask, newObject } from '../../../lib/builders.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aService, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const volume = { type: 'volume', source: 'data' } as const
 const stamp = { id: 'folder', atMs: 1 }

@@ -21,9 +21,9 @@ import {
   isUnrecorded,
 } from '../../../../src/manager/data/mounts.js'
 import { abandonMove, activeMoveOf, completeMove, holdVolumes } from '../../../../src/manager/data/moves.js'
-import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const data = { type: 'volume', source: 'data' } as const
 const spec = { ContainerSpec: { Mounts: ['data', 'logs'].map((Source) => ({ Type: 'volume', Source })) } }

@@ -5,9 +5,9 @@ import type { Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import type { Store } from '../../../../src/store/store.js'
 import type { AssignmentChange } from '../../../../src/wire/index.js'
-import { aNetwork, aTask, newObject } from '../../../lib/builders.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNetwork, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const at = (state: TaskState) => ({ state, timestampMs: 0, message: '' })
 const assigned = at(TaskState.Assigned)

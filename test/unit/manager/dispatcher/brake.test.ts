@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brakeWarnings } from '../../../../src/model/brake.js'
-import { aNode, newObject } from '../../../lib/builders.js'
+import { aNode, newObject } from '../../../lib/fakes/builders.js'
 import { Fixture, type FakeAgent } from './fixture.js'
 import { checkLabels } from '../../../../src/model/labels/index.js'
 

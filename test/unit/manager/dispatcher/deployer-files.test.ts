@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createCsr, generateKey } from '../../../../src/ca/index.js'
 import { deployerFilesOf } from '../../../../src/manager/dispatcher/deployer-files.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { Fixture } from '../control/fixture.js'
 
 test("a stack's volumes stay suspect after its deployer and its last grant are removed", async () => {

@@ -6,11 +6,11 @@ import type { NodeDescription } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import type { Store } from '../../../../src/store/store.js'
 import { encodeMessage, type AgentMessage, type ManagerMessage } from '../../../../src/wire/index.js'
-import { aNode, aTask, newObject } from '../../../lib/builders.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { MemoryLink, type MemoryConnection } from '../../../lib/memory-connection.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNode, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { MemoryLink, type MemoryConnection } from '../../../lib/fakes/memory-connection.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 /** The agent's end of a connection, driven by hand. */
 export class FakeAgent {

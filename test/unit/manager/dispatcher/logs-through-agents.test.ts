@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Agent } from '../../../../src/worker/agent/index.js'
-import { FakeExecutor, type Behaviour } from '../../../lib/fake-executor.js'
-import { MemoryLink } from '../../../lib/memory-connection.js'
-import { MemoryTaskStorage } from '../../../lib/memory-task-storage.js'
+import { FakeExecutor, type Behaviour } from '../../../lib/fakes/fake-executor.js'
+import { MemoryLink } from '../../../lib/fakes/memory-connection.js'
+import { MemoryTaskStorage } from '../../../lib/fakes/memory-task-storage.js'
 import { Fixture } from './fixture.js'
 
 /** Starts two real agents, each with one task of the service `web` that has the given log. */

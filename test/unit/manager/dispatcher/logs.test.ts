@@ -5,8 +5,8 @@ import { LogSubscription } from '../../../../src/manager/dispatcher/logs/log-sub
 import type { LogOptions, LogSelector, LogStarts } from '../../../../src/model/logs.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { encodeLogFrame, logMessageBytes, type ManagerMessage } from '../../../../src/wire/index.js'
-import { aTask, newObject } from '../../../lib/builders.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aTask, newObject } from '../../../lib/fakes/builders.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { Fixture, type FakeAgent } from './fixture.js'
 
 const once: LogOptions = { follow: false, stdout: true, stderr: true }

@@ -3,9 +3,9 @@ import { test } from 'node:test'
 import { neededImages } from '../../../../src/manager/dispatcher/needed-images.js'
 import { imageKey } from '../../../../src/model/image-reference.js'
 import { keepRevision } from '../../../../src/manager/policy/revisions.js'
-import { aService, newObject } from '../../../lib/builders.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aService, newObject } from '../../../lib/fakes/builders.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const specOf = (Image: string) => ({ Name: 'web', TaskTemplate: { ContainerSpec: { Image } } })
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { affectsSession, SessionFacts } from '../../../../src/manager/dispatcher/session-facts.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aNode } from '../../../lib/builders.js'
+import { aNode } from '../../../lib/fakes/builders.js'
 
 function factsOf(nodes: number) {
   const tables = emptyTables()

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { StoreWriter } from '../../../../src/manager/dispatcher/store-writer.js'
 import type { Tx } from '../../../../src/store/store.js'
-import { aNode, newObject } from '../../../lib/builders.js'
-import { memoryStore } from '../../../lib/memory-log.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNode, newObject } from '../../../lib/fakes/builders.js'
+import { memoryStore } from '../../../lib/fakes/memory-log.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 function start() {
   const env = new SimulatedEnv()

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { reportedStatus } from '../../../../src/manager/dispatcher/task-status.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { decodeAgentMessage } from '../../../../src/wire/codec.js'
-import { aTask } from '../../../lib/builders.js'
+import { aTask } from '../../../lib/fakes/builders.js'
 
 const applied = { atMs: 5, by: 'manager' }
 const running = { state: TaskState.Running, timestampMs: 1, message: 'started' }

@@ -8,9 +8,9 @@ import { Sealer } from '../../../../src/env/db/index.js'
 import { EventLog, eventSchema, type EventQuery } from '../../../../src/manager/events/event-log.js'
 import { loadObjects, ObjectPersistence, objectSchema } from '../../../../src/store/persistence.js'
 import type { Store } from '../../../../src/store/store.js'
-import { aService, aTask, newObject } from '../../../lib/builders.js'
-import { memoryStore, type MemoryLog } from '../../../lib/memory-log.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aService, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { memoryStore, type MemoryLog } from '../../../lib/fakes/memory-log.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const everything: EventQuery = { since: undefined, until: undefined, tasks: true }
 

@@ -4,9 +4,9 @@ import { recoveryMs } from '../../../../src/env/error-boundary.js'
 import { LoopRunner, type Loop } from '../../../../src/manager/loop/loop.js'
 import { loopProblem, loopProblems } from '../../../../src/manager/problems/loop-errors.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aCluster, aNode, aService, newObject } from '../../../lib/builders.js'
-import { memoryStore } from '../../../lib/memory-log.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aCluster, aNode, aService, newObject } from '../../../lib/fakes/builders.js'
+import { memoryStore } from '../../../lib/fakes/memory-log.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 function crash(): never {
   throw new Error('a bug')

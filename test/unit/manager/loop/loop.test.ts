@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLog } from '../../../../src/env/log.js'
 import { LoopRunner, type Loop } from '../../../../src/manager/loop/loop.js'
-import { aNode, aService, newObject } from '../../../lib/builders.js'
-import { written } from '../../../lib/log-fields.js'
-import { memoryStore } from '../../../lib/memory-log.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNode, aService, newObject } from '../../../lib/fakes/builders.js'
+import { written } from '../../../lib/fakes/log-fields.js'
+import { memoryStore } from '../../../lib/fakes/memory-log.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 /** Sets up a loop that records the calls it receives. */
 function setUp(

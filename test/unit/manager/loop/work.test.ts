@@ -5,8 +5,8 @@ import { WorkQueue } from '../../../../src/env/work-queue.js'
 import { writeSteps } from '../../../../src/manager/orchestrator/steps.js'
 import { maxEntryBytes, type Tx } from '../../../../src/store/store.js'
 import { Work } from '../../../../src/manager/loop/work.js'
-import { memoryStore } from '../../../lib/memory-log.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { memoryStore } from '../../../lib/fakes/memory-log.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 function aQueue(keys: readonly string[], env = new SimulatedEnv(), sink = new Set<KeyFailure>()) {
   const queue = new WorkQueue(env, () => undefined, undefined, { sink, isExpected: () => false })

@@ -4,8 +4,8 @@ import { ManagerMembers } from '../../../../src/manager/members/manager-members.
 import { latestClusterVersion } from '../../../../src/model/cluster-version.js'
 import type { Role } from '../../../../src/model/objects.js'
 import { decodeMemberContext } from '../../../../src/raft/index.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeRaft } from '../fake-raft.js'
 
 async function newMembers(roles: Readonly<Record<string, Role>>) {

@@ -10,9 +10,9 @@ import {
 import { nodesWithOtherRoles, presentRole } from '../../../../src/manager/members/present-role.js'
 import { defaultSwarmSpec } from '../../../../src/model/cluster-defaults.js'
 import type { Node } from '../../../../src/model/objects.js'
-import { aNode, newObject } from '../../../lib/builders.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNode, newObject } from '../../../lib/fakes/builders.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { newNode } from '../../ca/helpers.js'
 
 const env = new SimulatedEnv()

@@ -6,9 +6,9 @@ import { resign } from '../../../../src/manager/members/resign.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { roleLoop } from '../../../../src/manager/members/role-manager.js'
 import { clusterError, SwarmError } from '../../../../src/model/errors.js'
-import { aNode, newObject } from '../../../lib/builders.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNode, newObject } from '../../../lib/fakes/builders.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeRaft } from '../fake-raft.js'
 
 /** Starts the leader of three managers. `active` is whether the other two have responded to it yet. */

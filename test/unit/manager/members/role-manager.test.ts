@@ -4,8 +4,8 @@ import { ManagerMembers } from '../../../../src/manager/members/manager-members.
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { roleLoop } from '../../../../src/manager/members/role-manager.js'
 import type { Role } from '../../../../src/model/objects.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeRaft } from '../fake-raft.js'
 
 /** Starts a role manager on `n1`, for nodes with the given current and desired roles. */

@@ -10,8 +10,8 @@ import { isInTheWay } from '../../../../src/manager/orchestrator/in-the-way.js'
 import { fitsInsteadOf, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'
-import { csiVolume } from '../../../lib/fake-csi-plugin.js'
-import { timed } from '../../../lib/builders.js'
+import { csiVolume } from '../../../lib/fakes/fake-csi-plugin.js'
+import { timed } from '../../../lib/fakes/builders.js'
 import { aNode, aService, aTask } from './builders.js'
 
 /** Updates a start-first service with one replica on one node, using the real allocator and scheduler. */

@@ -7,7 +7,7 @@ import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
 import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { recordImages, setPresence } from '../../../../src/manager/policy/local-images.js'
-import { aNode, newObject } from '../../../lib/builders.js'
+import { aNode, newObject } from '../../../lib/fakes/builders.js'
 import { Harness } from '../../../sim/orchestrator/harness.js'
 
 const platform = { Architecture: 'amd64', OS: 'linux' }

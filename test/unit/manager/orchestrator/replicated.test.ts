@@ -6,7 +6,7 @@ import { TaskState } from '../../../../src/model/task-state.js'
 import { newTask } from '../../../../src/manager/orchestrator/task.js'
 import { planReplicated } from '../../../../src/manager/orchestrator/replicated/plan.js'
 import { groupBySlot } from '../../../../src/manager/orchestrator/slot.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { Harness, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 import { aService, aTask, inOrder } from './builders.js'
 

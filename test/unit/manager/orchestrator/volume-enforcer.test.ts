@@ -8,10 +8,10 @@ import {
   volumeEnforcer,
 } from '../../../../src/manager/orchestrator/enforcer/volume-enforcer.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
-import { aTask, newObject } from '../../../lib/builders.js'
-import { memoryStore } from '../../../lib/memory-log.js'
-import { manualLoop } from '../../../lib/manual-loop.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aTask, newObject } from '../../../lib/fakes/builders.js'
+import { memoryStore } from '../../../lib/fakes/memory-log.js'
+import { manualLoop } from '../../../lib/fakes/manual-loop.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
 const status = (nodeId: string, state: 'pending-publish' | 'published') => ({

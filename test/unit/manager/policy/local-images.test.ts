@@ -8,9 +8,9 @@ import {
   recordImages,
   setPresence,
 } from '../../../../src/manager/policy/local-images.js'
-import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const digest = 'sha256:new'
 const platform = { Architecture: 'x86_64', OS: 'linux' }

@@ -6,9 +6,9 @@ import {
   removeRevisions,
   revisionsOf,
 } from '../../../../src/manager/policy/revisions.js'
-import { aService, newObject } from '../../../lib/builders.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aService, newObject } from '../../../lib/fakes/builders.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 test('a service keeps its last ten specs, each with the time at which it was set', async () => {
   const env = new SimulatedEnv(1, { startMs: 1000 })

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Service } from '../../../../src/model/objects.js'
 import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aService, timed } from '../../../lib/builders.js'
+import { aService, timed } from '../../../lib/fakes/builders.js'
 
 const service = (Name: string, Labels?: Readonly<Record<string, string>>) =>
   aService({ id: `id of ${Name}`, spec: { Name, ...(Labels !== undefined && { Labels }) } })

@@ -4,8 +4,8 @@ import type { Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { explainTask } from '../../../../src/manager/scheduler/explain-task.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aNetwork, aNode, aService, aTask, timed } from '../../../lib/builders.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNetwork, aNode, aService, aTask, timed } from '../../../lib/fakes/builders.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const GiB = 2 ** 30
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }

@@ -2,9 +2,9 @@ import type { Node, Service, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { LoopRunner, type LoopFactory } from '../../../../src/manager/loop/loop.js'
 import type { Store } from '../../../../src/store/store.js'
-import { aTask, newObject } from '../../../lib/builders.js'
-import { memoryStore } from '../../../lib/memory-log.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aTask, newObject } from '../../../lib/fakes/builders.js'
+import { memoryStore } from '../../../lib/fakes/memory-log.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 interface Objects {
   readonly nodes: readonly Node[]

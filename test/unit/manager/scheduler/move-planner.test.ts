@@ -7,8 +7,8 @@ import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js
 import { MovePlanner, obstacleOf, previewRebalance } from '../../../../src/manager/scheduler/index.js'
 import { NodeSet } from '../../../../src/manager/scheduler/node-set.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aNode, aService, timed } from '../../../lib/builders.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNode, aService, timed } from '../../../lib/fakes/builders.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { runningTask } from './fixture.js'
 
 const nowMs = 100_000

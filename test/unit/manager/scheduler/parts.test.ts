@@ -7,7 +7,7 @@ import { Heap } from '../../../../src/manager/scheduler/heap.js'
 import { byteText, cpuText } from '../../../../src/model/units.js'
 import { reservedOn } from '../../../../src/manager/scheduler/index.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { seededRandom } from '../../../lib/simulated-env.js'
+import { seededRandom } from '../../../lib/fakes/simulated-env.js'
 import { runningTask } from './fixture.js'
 
 test('a heap pops the least element first, even between pushes', () => {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { latestClusterVersion } from '../../../../src/model/cluster-version.js'
-import { inventFeature } from '../../../lib/invented-feature.js'
+import { inventFeature } from '../../../lib/fakes/invented-feature.js'
 import type { Node, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js'
 import { Planner, type Decision } from '../../../../src/manager/scheduler/planner.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aCluster, aNetwork, aNode, aService, aTask, timed } from '../../../lib/builders.js'
+import { aCluster, aNetwork, aNode, aService, aTask, timed } from '../../../lib/fakes/builders.js'
 
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
 const id = (prefix: string, at: number) => `${prefix}${String(at).padStart(5, '0')}`

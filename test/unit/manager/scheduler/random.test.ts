@@ -10,8 +10,8 @@ import type { NodeInfo } from '../../../../src/manager/scheduler/node-info.js'
 import { Planner, type Decision } from '../../../../src/manager/scheduler/planner.js'
 import { requirementsOf } from '../../../../src/manager/scheduler/requirements.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aNetwork, aNode, aTask, timed } from '../../../lib/builders.js'
-import { seededRandom } from '../../../lib/simulated-env.js'
+import { aNetwork, aNode, aTask, timed } from '../../../lib/fakes/builders.js'
+import { seededRandom } from '../../../lib/fakes/simulated-env.js'
 import { seeds } from '../../../sim/seeds.js'
 
 const tables = emptyTables()

@@ -4,7 +4,7 @@ import type { Service } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { rebalancerLoop } from '../../../../src/manager/scheduler/index.js'
 import type { Store } from '../../../../src/store/store.js'
-import { aNode, aService, newObject } from '../../../lib/builders.js'
+import { aNode, aService, newObject } from '../../../lib/fakes/builders.js'
 import { runningTask, startLoop } from './fixture.js'
 
 const minuteMs = 60_000

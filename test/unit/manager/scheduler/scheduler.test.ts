@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Node, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { schedulerLoop } from '../../../../src/manager/scheduler/scheduler.js'
-import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
+import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { startLoop } from './fixture.js'
 
 const service = aService({ id: 's' })

@@ -5,7 +5,7 @@ import { TaskState } from '../../../../src/model/task-state.js'
 import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js'
 import { Planner, type Decision } from '../../../../src/manager/scheduler/planner.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aNode, aService, aTask, timed } from '../../../lib/builders.js'
+import { aNode, aService, aTask, timed } from '../../../lib/fakes/builders.js'
 
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
 const id = (prefix: string, at: number) => `${prefix}${String(at).padStart(3, '0')}`

@@ -6,7 +6,7 @@ import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js
 import { Planner } from '../../../../src/manager/scheduler/planner.js'
 import { VolumeSet } from '../../../../src/manager/scheduler/volume-set.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aNode as aPlainNode, aTask, timed } from '../../../lib/builders.js'
+import { aNode as aPlainNode, aTask, timed } from '../../../lib/fakes/builders.js'
 
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
 const made = { capacityBytes: 0, volumeContext: {}, volumeId: 'x', accessibleTopology: [] }

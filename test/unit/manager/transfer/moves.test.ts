@@ -16,10 +16,10 @@ import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
 import { DrainPlanner } from '../../../../src/routes/drain-plan.js'
 import { hostFiles, simulatedFiles } from '../../../../src/worker/transfer/volumes/volume-files.js'
-import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
+import { aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { eventually } from '../../../lib/eventually.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FolderNode } from '../../worker/transfer/folder-node.js'
 
 /** Nodes a, b and c. Slot db.1 has its volume `data` on a. The mover runs only during `until`. */

@@ -17,7 +17,7 @@ import { linksOption, macOption, namespacePath } from '../../../../src/worker/da
 import type { ContainerInspect } from '../../../../src/client/responses.js'
 import type { HostConfig } from '../../../../src/worker/engine/types.js'
 import { taskIdLabel } from '../../../../src/worker/executor/container-config.js'
-import { aTask } from '../../../lib/builders.js'
+import { aTask } from '../../../lib/fakes/builders.js'
 
 const none = { IPAMConfig: null, Aliases: null, Links: null, MacAddress: '', GwPriority: 0, DriverOpts: null }
 const web = { network: 'web', networkId: 'net1', settings: none }

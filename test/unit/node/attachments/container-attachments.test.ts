@@ -31,12 +31,12 @@ import {
 import { namespacePath } from '../../../../src/worker/dataplane/attach/index.js'
 import { taskIdLabel } from '../../../../src/worker/executor/container-config.js'
 import { buildNetwork } from '../../../../src/node/attachments/build-network.js'
-import { aNetwork, aTask } from '../../../lib/builders.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNetwork, aTask } from '../../../lib/fakes/builders.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeEngine } from '../../routes/fake-backend.js'
-import { FakeExecutor } from '../../../lib/fake-executor.js'
+import { FakeExecutor } from '../../../lib/fakes/fake-executor.js'
 import { logged } from '../logged.js'
-import { managersReplying } from '../../../lib/calls.js'
+import { managersReplying } from '../../../lib/fakes/calls.js'
 
 const attachment = (
   id: string,

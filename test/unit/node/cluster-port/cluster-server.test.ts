@@ -41,14 +41,14 @@ import { formatHostPort, type HostPort } from '../../../../src/node/cluster-port
 import { encodeMemberContext } from '../../../../src/raft/index.js'
 import { askForRoot } from '../../../../src/node/membership/certificates.js'
 import { ManagerClient } from '../../../../src/node/membership/manager-client.js'
-import { Attacker, closed } from '../../../lib/attacker.js'
+import { Attacker, closed } from '../../../lib/attacks/attacker.js'
 import { eventually } from '../../../lib/eventually.js'
 import { findProgram } from '../../../lib/needs.js'
 import { aManager, newNode, newRoot, temporaryFolder } from '../../ca/helpers.js'
-import { realEnv as env } from '../../../lib/real-env.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { realEnv as env } from '../../../lib/cluster/real-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { CallClient, handle, type CallContext, type Origin } from '../../../../src/wire/rpc/index.js'
-import { callBytes, callPreface, looseCall } from '../../../lib/calls.js'
+import { callBytes, callPreface, looseCall } from '../../../lib/fakes/calls.js'
 
 // OpenSSL compares dates with the machine's clock.
 const root = newRoot(env)

@@ -7,7 +7,7 @@ import {
   ConnectionCounter,
   connectionLimits,
 } from '../../../../src/node/cluster-port/connection-limits.js'
-import { realEnv } from '../../../lib/real-env.js'
+import { realEnv } from '../../../lib/cluster/real-env.js'
 
 test('repeated connections from one address and port do not leak anonymous connection slots', async () => {
   const counter = new ConnectionCounter({ all: 100, anonymous: 2, perNode: 1 })

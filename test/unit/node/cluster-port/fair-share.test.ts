@@ -5,8 +5,8 @@ import { sessionCost, witnessCost } from '../../../../src/node/cluster-port/cost
 import { FairShares } from '../../../../src/node/cluster-port/fair-share.js'
 import { asksForLogs, encodeLogFrame, encodeMessage } from '../../../../src/wire/index.js'
 import { eventually } from '../../../lib/eventually.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { webSocketPair } from '../../../lib/web-socket-pair.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
+import { webSocketPair } from '../../../lib/fakes/web-socket-pair.js'
 
 test('a node that floods its manager is throttled, and loses no messages', async (t) => {
   const env = new SimulatedEnv()

@@ -5,9 +5,9 @@ import { SwarmError } from '../../../../src/model/errors.js'
 import { Tunnels } from '../../../../src/node/manager/tunnels.js'
 import type { TunnelRequest } from '../../../../src/wire/calls/manager-calls.js'
 import { CallServer, handle } from '../../../../src/wire/rpc/index.js'
-import { looseCall, managerSender } from '../../../lib/calls.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { looseCall, managerSender } from '../../../lib/fakes/calls.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const worker = { nodeId: 'n2', role: 'worker', clusterId: 'c' } as const
 const echo = looseCall('echo')

@@ -16,8 +16,8 @@ import {
   type RenewerOptions,
 } from '../../../../src/node/membership/certificate-renewer.js'
 import { sleep } from '../../../../src/env/env.js'
-import { newImportedRoot } from '../../../lib/certificates.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { newImportedRoot } from '../../../lib/fakes/certificates.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { newNode, newRoot } from '../../ca/helpers.js'
 
 const minuteMs = 60_000

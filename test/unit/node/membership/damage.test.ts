@@ -11,9 +11,9 @@ import { databaseFailure, taskDatabaseFailure } from '../../../../src/node/membe
 import { DatabaseError, Sealer } from '../../../../src/env/db/index.js'
 import { openManagerDatabase } from '../../../../src/node/replica/manager-database.js'
 import { SwarmError } from '../../../../src/model/errors.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { newLocalNode } from '../fixture.js'
-import { realEnv } from '../../../lib/real-env.js'
+import { realEnv } from '../../../lib/cluster/real-env.js'
 import { SqliteLog } from '../../../../src/raft/index.js'
 
 const env = new SimulatedEnv(7)

@@ -22,9 +22,9 @@ import { clusterError } from '../../../../src/model/errors.js'
 import type { SwarmSpec } from '../../../../src/model/spec/index.js'
 import { Membership } from '../../../../src/node/membership/membership.js'
 import type { Store } from '../../../../src/store/store.js'
-import { instantStore } from '../../../lib/instant-store.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { realEnv } from '../../../lib/real-env.js'
+import { instantStore } from '../../../lib/fakes/instant-store.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
+import { realEnv } from '../../../lib/cluster/real-env.js'
 
 const hourMs = 60 * 60 * 1000
 const dayMs = 24 * hourMs

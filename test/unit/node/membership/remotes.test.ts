@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Remotes, type WeightedManager } from '../../../../src/node/membership/remotes.js'
 import { formatHostPort } from '../../../../src/node/cluster-port/addresses.js'
 import { SwarmError } from '../../../../src/model/errors.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const three: readonly WeightedManager[] = [
   { nodeId: 'a', addr: '10.0.0.1:2377', weight: 10 },

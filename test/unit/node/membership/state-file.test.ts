@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { SwarmDirectory } from '../../../../src/node/membership/state-file.js'
-import { realEnv } from '../../../lib/real-env.js'
+import { realEnv } from '../../../lib/cluster/real-env.js'
 
 const state = { listenAddr: '0.0.0.0:2377', advertiseAddr: '10.0.0.1:2377', dataPathAddr: '', localAddr: '' }
 

@@ -9,9 +9,9 @@ import { DatabaseThread } from '../../../../src/env/db/database-thread.js'
 import { blobColumn, reseal, Sealer, type SealedColumn } from '../../../../src/env/db/index.js'
 import { DataKeyRotation, dataSealer } from '../../../../src/node/replica/data-key-rotation.js'
 import { eventually } from '../../../lib/eventually.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { newNode, newRoot } from '../../ca/helpers.js'
-import { realEnv } from '../../../lib/real-env.js'
+import { realEnv } from '../../../lib/cluster/real-env.js'
 import { logged } from '../logged.js'
 
 const env = new SimulatedEnv(5)

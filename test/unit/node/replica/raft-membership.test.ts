@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clusterError } from '../../../../src/model/errors.js'
 import { joinRaft, leaveRaft } from '../../../../src/node/replica/raft-membership.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { managersReplying } from '../../../lib/calls.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
+import { managersReplying } from '../../../lib/fakes/calls.js'
 
 const ready = () => Promise.resolve()
 const passing = () => Promise.reject(clusterError('Unavailable', 'the leader changes'))

@@ -14,9 +14,9 @@ import { bootstrapCluster } from '../../../../src/node/setup/bootstrap.js'
 import { planInit } from '../../../../src/node/setup/init-request.js'
 import { SwarmDirectory } from '../../../../src/node/membership/state-file.js'
 import type { CAConfig } from '../../../../src/model/spec/index.js'
-import { newImportedRoot } from '../../../lib/certificates.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { realEnv } from '../../../lib/real-env.js'
+import { newImportedRoot } from '../../../lib/fakes/certificates.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
+import { realEnv } from '../../../lib/cluster/real-env.js'
 
 const env = new SimulatedEnv(9)
 const nowMs = env.nowMs()

@@ -6,8 +6,8 @@ import { sleep } from '../../../../src/env/env.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { epoch } from '../../../../src/model/data-format.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { FakeExecutor } from '../../../lib/fake-executor.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { FakeExecutor } from '../../../lib/fakes/fake-executor.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { assignment, Fixture, secret, withSecret } from './fixture.js'
 
 const running = `t ${TaskState.Running}`

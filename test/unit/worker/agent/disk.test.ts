@@ -6,7 +6,7 @@ import { TaskState } from '../../../../src/model/task-state.js'
 import { DiskKeeper } from '../../../../src/worker/agent/disk/keeper.js'
 import type { LocalTask } from '../../../../src/worker/agent/disk/plan.js'
 import type { EngineDisk, PulledImage } from '../../../../src/worker/executor/engine-disk.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const GiB = 2 ** 30
 

@@ -15,7 +15,7 @@ import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { errorText } from '../../../../src/model/errors.js'
 import { engineCalls } from '../../../../src/wire/calls/engine-call.js'
-import { calleeServing } from '../../../lib/calls.js'
+import { calleeServing } from '../../../lib/fakes/calls.js'
 
 const env = systemEnv(silentLog)
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EngineWatch } from '../../../../src/worker/agent/engine-watch.js'
-import { FakeExecutor } from '../../../lib/fake-executor.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { FakeExecutor } from '../../../lib/fakes/fake-executor.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { Fixture } from './fixture.js'
 
 /** Returns a node whose engine can be made unavailable. */

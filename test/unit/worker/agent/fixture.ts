@@ -8,12 +8,12 @@ import {
   type AssignmentChange,
   type ManagerMessage,
 } from '../../../../src/wire/index.js'
-import { aTask } from '../../../lib/builders.js'
-import { FakeExecutor } from '../../../lib/fake-executor.js'
-import { MemoryLink, type MemoryConnection } from '../../../lib/memory-connection.js'
-import { MemoryTaskStorage } from '../../../lib/memory-task-storage.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aTask } from '../../../lib/fakes/builders.js'
+import { FakeExecutor } from '../../../lib/fakes/fake-executor.js'
+import { MemoryLink, type MemoryConnection } from '../../../lib/fakes/memory-connection.js'
+import { MemoryTaskStorage } from '../../../lib/fakes/memory-task-storage.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 /** The manager's end of one connection, controlled by the test. By default it acknowledges heartbeats and reports. */
 export class FakeManager {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readFrom, readTail, type ReadLog } from '../../../../src/worker/agent/log-position.js'
 import type { LogOptions } from '../../../../src/model/logs.js'
-import { FakeLog } from '../../../lib/fake-log.js'
+import { FakeLog } from '../../../lib/fakes/fake-log.js'
 
 const { signal } = new AbortController()
 const both: LogOptions = { follow: false, stdout: true, stderr: true }

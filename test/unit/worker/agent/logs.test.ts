@@ -8,7 +8,7 @@ import {
   logMessageBytes,
   maxLogMessageBytes,
 } from '../../../../src/wire/index.js'
-import { FakeLog } from '../../../lib/fake-log.js'
+import { FakeLog } from '../../../lib/fakes/fake-log.js'
 import { assignment, Fixture, type FakeManager } from './fixture.js'
 
 const windowBytes = 256 * 1024

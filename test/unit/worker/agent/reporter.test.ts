@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import { Reporter } from '../../../../src/worker/agent/reporter.js'
 import { TaskState, taskStateName } from '../../../../src/model/task-state.js'
 import { encodeMessage, type AgentMessage } from '../../../../src/wire/index.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
 

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { SessionClient } from '../../../../src/worker/agent/session-client.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import type { Connection } from '../../../../src/wire/index.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { assignment, FakeManager, Fixture } from './fixture.js'
 
 test('the agent switches to another manager if its own goes silent', async () => {

@@ -6,9 +6,9 @@ import { test } from 'node:test'
 import { TaskDatabase } from '../../../../src/worker/agent/task-database.js'
 import type { AssignedTask } from '../../../../src/worker/executor/interface.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { aTask } from '../../../lib/builders.js'
-import { csiVolume } from '../../../lib/fake-csi-plugin.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aTask } from '../../../lib/fakes/builders.js'
+import { csiVolume } from '../../../lib/fakes/fake-csi-plugin.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const status = { state: TaskState.Assigned, timestampMs: 1, message: 'assigned' }
 const clusterVolumes = { attached: [{ ...csiVolume, secrets: { token: 'hush-hush' }, publishContext: {} }] }

@@ -6,10 +6,10 @@ import { TaskError, type AssignedTask, type Controller } from '../../../../src/w
 import { noSuchImage, notHealthyYet } from '../../../../src/worker/executor/task-errors.js'
 import type { PortFault, TaskStatus } from '../../../../src/model/objects.js'
 import { TaskState, taskStateName } from '../../../../src/model/task-state.js'
-import { aTask } from '../../../lib/builders.js'
-import { FakeExecutor, type Behaviour, type FakeContainer } from '../../../lib/fake-executor.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aTask } from '../../../lib/fakes/builders.js'
+import { FakeExecutor, type Behaviour, type FakeContainer } from '../../../lib/fakes/fake-executor.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const dependencies = {
   secret: () => undefined,

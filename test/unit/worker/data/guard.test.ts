@@ -6,10 +6,10 @@ import { DataGuard, type Inspector } from '../../../../src/worker/data/guard.js'
 import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
 import type { AssignedTask } from '../../../../src/worker/executor/interface.js'
 import type { InspectedData } from '../../../../src/worker/data/inspector.js'
-import { aNetwork, aTask } from '../../../lib/builders.js'
-import { FakeExecutor, type Behaviour } from '../../../lib/fake-executor.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aNetwork, aTask } from '../../../lib/fakes/builders.js'
+import { FakeExecutor, type Behaviour } from '../../../lib/fakes/fake-executor.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const node = { id: 'n1', hostname: 'h', platform: { Architecture: 'x86_64', OS: 'linux' } }
 const recorded = { id: 'a', atMs: 100 }

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test'
 import { fileSystemOf, isMountPoint, mountAliases } from '../../../../src/env/mount-table.js'
 import { keepsLocalData, parseVolumeName } from '../../../../src/model/local-volumes.js'
 import { DataInspector, inspectPath } from '../../../../src/worker/data/inspector.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeEngine } from '../../routes/fake-backend.js'
 
 /** An inspector on a fake engine. It uses /var/tmp, because the default temporary folder may be a tmpfs. */

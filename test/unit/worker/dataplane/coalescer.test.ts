@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Coalescer } from '../../../../src/worker/dataplane/coalescer.js'
-import { settle } from '../../../lib/simulated-env.js'
+import { settle } from '../../../lib/fakes/simulated-env.js'
 
 test('calls during a run share the next one', async () => {
   const ends: (() => void)[] = []

@@ -11,7 +11,7 @@ import { DriftWatch } from '../../../../src/worker/dataplane/watch/drift-watch.j
 import { LegacyIptables } from '../../../../src/worker/dataplane/watch/legacy-iptables.js'
 import { Sysctls } from '../../../../src/worker/dataplane/watch/sysctls.js'
 import { TableWatch } from '../../../../src/worker/dataplane/watch/table-watch.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeNetlink, linkMessage, messageOf, type Received } from './fake-netlink.js'
 import { fakeRoot } from './fake-root.js'
 import { ScriptedKernel } from './scripted-kernel.js'

@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { openForwarding } from '../../../../src/worker/dataplane/ports/sockets.js'
 import { eventually } from '../../../lib/eventually.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const host = '127.0.0.1'
 

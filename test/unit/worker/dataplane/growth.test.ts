@@ -14,7 +14,7 @@ import type {
   DataPathNode,
   DataPathService,
 } from '../../../../src/model/data-path.js'
-import { dualStackGateway } from '../../../lib/gateway.js'
+import { dualStackGateway } from '../../../lib/network/gateway.js'
 import { aDevice, ScriptedKernel } from './scripted-kernel.js'
 
 /**

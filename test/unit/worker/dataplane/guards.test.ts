@@ -4,8 +4,8 @@ import { planMesh, type MeshInput } from '../../../../src/worker/dataplane/plan/
 import { allEntries } from '../../../../src/worker/dataplane/plan/desired.js'
 import { collide } from '../../../../src/worker/dataplane/plan/published.js'
 import { vxlanSenderRules } from '../../../../src/worker/dataplane/plan/vxlan-senders.js'
-import { dualStackGateway, ipv4Gateway } from '../../../lib/gateway.js'
-import { endpoint, networkTable, networkTables, service } from '../../../lib/network-tables.js'
+import { dualStackGateway, ipv4Gateway } from '../../../lib/network/gateway.js'
+import { endpoint, networkTable, networkTables, service } from '../../../lib/fakes/network-tables.js'
 
 const underlay = { address: '192.0.2.1', mtu: 1500 }
 const nodes = new Map(

@@ -15,8 +15,8 @@ import {
   type HeldAddresses,
 } from '../../../../src/worker/dataplane/plan/published.js'
 import { sampleRules } from '../../../../src/worker/dataplane/plan/sample-rules.js'
-import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../../../lib/gateway.js'
-import { endpoint, networkTable, networkTables, service } from '../../../lib/network-tables.js'
+import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../../../lib/network/gateway.js'
+import { endpoint, networkTable, networkTables, service } from '../../../lib/fakes/network-tables.js'
 
 const prefix6 = 'fd73:6b65:7000'
 const node = (index: number, rest: Partial<DataPathNode> = {}): readonly [string, DataPathNode] =>

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { hostListeners } from '../../../../src/worker/dataplane/ports/host-listeners.js'
 import { KeptPorts } from '../../../../src/worker/dataplane/ports/kept-ports.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const ssh = { protocol: 'tcp', port: 22, at: [], isHostMode: false, to: { host: '', port: 22 } } as const
 const line = (local: string, program = 'sshd') =>

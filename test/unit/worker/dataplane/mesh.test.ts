@@ -12,7 +12,7 @@ import type {
   DataPathNode,
   DataPathService,
 } from '../../../../src/model/data-path.js'
-import { dualStackGateway, ipv4Gateway } from '../../../lib/gateway.js'
+import { dualStackGateway, ipv4Gateway } from '../../../lib/network/gateway.js'
 
 const ingress: DataPathNetwork = {
   id: 'ingress',

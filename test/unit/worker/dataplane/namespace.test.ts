@@ -11,7 +11,7 @@ import {
 } from '../../../../src/worker/dataplane/plan/desired.js'
 import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { silentLog } from '../../../../src/env/log.js'
-import { written } from '../../../lib/log-fields.js'
+import { written } from '../../../lib/fakes/log-fields.js'
 import { fakeRoot } from './fake-root.js'
 import { aBridge, aDevice, alreadyExists, ScriptedKernel } from './scripted-kernel.js'
 import { conntrackLine } from './scripted-programs.js'

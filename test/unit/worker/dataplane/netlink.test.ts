@@ -14,7 +14,7 @@ import {
   encodeMessage,
 } from '../../../../src/worker/dataplane/netlink/messages.js'
 import { NetlinkSocket } from '../../../../src/worker/dataplane/netlink/socket.js'
-import { settle } from '../../../lib/simulated-env.js'
+import { settle } from '../../../lib/fakes/simulated-env.js'
 import { errorMessage, FakeNetlink, linkMessage, messageOf } from './fake-netlink.js'
 import { fakeRoot, openFiles } from './fake-root.js'
 

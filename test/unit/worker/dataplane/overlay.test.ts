@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { planOverlay } from '../../../../src/worker/dataplane/plan/overlay.js'
 import type { OverlayInput } from '../../../../src/worker/dataplane/plan/overlay-input.js'
 import type { DataPathEndpoint, DataPathNode } from '../../../../src/model/data-path.js'
-import { dualStackNetwork, service } from '../../../lib/network-tables.js'
+import { dualStackNetwork, service } from '../../../lib/fakes/network-tables.js'
 
 const byId = <T extends { readonly id: string }>(...items: readonly T[]) =>
   new Map(items.map((item) => [item.id, item]))

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { Paced } from '../../../../src/worker/dataplane/watch/paced.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 test('work that keeps requesting itself slows down to the rate limit, but does not stop', async () => {
   const env = new SimulatedEnv()

@@ -13,7 +13,7 @@ import type { HostPortClaim } from '../../../../src/worker/dataplane/plan/publis
 import { PortHolder } from '../../../../src/worker/dataplane/ports/holder.js'
 import { Ipv6Proxy } from '../../../../src/worker/dataplane/ports/ipv6-proxy.js'
 import type { Forwarding } from '../../../../src/worker/dataplane/ports/sockets.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { shareBuiltinMocks } from './builtin-mocks.js'
 
 const info = (address: string): NetworkInterfaceInfo => ({

@@ -4,7 +4,7 @@ import type { Measurements } from '../../../../src/worker/doctor/checks/check.js
 import { checks } from '../../../../src/worker/doctor/checks/index.js'
 import type { Facts, ManagerLink, Quorum } from '../../../../src/worker/doctor/facts.js'
 import { Doctor, type Gauges } from '../../../../src/worker/doctor/doctor.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const gigabyte = 2 ** 30
 const disk = {

@@ -6,8 +6,8 @@ import { generateKey, privateKeyPem, publicKeyDer } from '../../../../src/ca/ind
 import { managerLink } from '../../../../src/worker/doctor/measure/managers.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
-import { signCertificate } from '../../../lib/certificates.js'
-import { realEnv } from '../../../lib/real-env.js'
+import { signCertificate } from '../../../lib/fakes/certificates.js'
+import { realEnv } from '../../../lib/cluster/real-env.js'
 
 const env = systemEnv(silentLog)
 

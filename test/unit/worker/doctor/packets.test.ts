@@ -7,8 +7,8 @@ import { legacyRule } from '../../../../src/worker/doctor/packets/rules.js'
 import type { PacketEnd } from '../../../../src/worker/doctor/packets/tracer.js'
 import { verdictOf } from '../../../../src/worker/doctor/packets/verdicts.js'
 import { FaultWatch } from '../../../../src/worker/doctor/packets/watch.js'
-import { endpoint, networkTable, networkTables } from '../../../lib/network-tables.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { endpoint, networkTable, networkTables } from '../../../lib/fakes/network-tables.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const left: PacketEnd = {
   hook: 'postrouting',

@@ -11,7 +11,7 @@ import {
   pinPath,
   unpinnedPath,
 } from '../../../../src/worker/engine/host-paths.js'
-import { settle } from '../../../lib/simulated-env.js'
+import { settle } from '../../../lib/fakes/simulated-env.js'
 import { plantLinks } from '../transfer/planted-links.js'
 
 test("a link in a deployer's folder must stay in that folder, under any of its names", async (t) => {

@@ -16,7 +16,7 @@ import { after, afterEach, describe, it } from 'node:test'
 import { DockerEngine } from '../../../../src/worker/engine/index.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
-import { EngineServer } from '../../../lib/engine-server.js'
+import { EngineServer } from '../../../lib/engines/engine-server.js'
 import { eventually } from '../../../lib/eventually.js'
 
 type Listener = Parameters<Server['on']>[1]

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { SimWorld } from '../../../../src/worker/engine/index.js'
 import { SimJournal } from '../../../../src/worker/engine/sim/journal.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 describe('journal of a simulated engine', () => {
   let folder = ''

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { EngineRequest } from '../../../../src/client/transport.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 /** Engine requests of the stock CLI, other than swarm requests. `c` is a container, and `i` an image. */
 const simulated = [

@@ -5,7 +5,7 @@ import { simLogs } from '../../../../src/worker/engine/sim/logs.js'
 import type { SimContainer } from '../../../../src/worker/engine/sim/container.js'
 import type { ContainerCreateBody } from '../../../../src/worker/engine/types.js'
 import type { LogOptions } from '../../../../src/model/logs.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const never = new AbortController().signal
 

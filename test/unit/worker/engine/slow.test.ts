@@ -9,7 +9,7 @@ import { EngineApi } from '../../../../src/worker/engine/api.js'
 import { unknownEngine } from '../../../../src/worker/engine/docker/facts.js'
 import { DockerEngine, openEngine } from '../../../../src/worker/engine/index.js'
 import { eventually } from '../../../lib/eventually.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 /** A fake engine that delays `GET /info` until the test releases it. */
 class SlowEngine {

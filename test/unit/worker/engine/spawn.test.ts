@@ -3,8 +3,8 @@ import { describe, test } from 'node:test'
 import type { EngineCommand } from '../../../../src/worker/engine/spawn/command.js'
 import { parseLine } from '../../../../src/worker/engine/spawn/engine-log.js'
 import { EngineSupervisor, type EngineHost } from '../../../../src/worker/engine/spawn/supervisor.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const command: EngineCommand = {
   binary: '/usr/bin/dockerd',

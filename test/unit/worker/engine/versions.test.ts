@@ -10,8 +10,8 @@ import { DockerEngine } from '../../../../src/worker/engine/index.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { SwarmError } from '../../../../src/model/errors.js'
-import { EngineServer } from '../../../lib/engine-server.js'
-import { request } from '../../../lib/http-client.js'
+import { EngineServer } from '../../../lib/engines/engine-server.js'
+import { request } from '../../../lib/clients/http-client.js'
 
 interface Versions {
   readonly min: string

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ContainerInspect } from '../../../../src/client/responses.js'
 import { ContainerWatch } from '../../../../src/worker/executor/dockerd/container-watch.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const minuteMs = 60_000
 const running: ContainerInspect = {

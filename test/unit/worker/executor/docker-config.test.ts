@@ -8,7 +8,7 @@ import { systemEnv } from '../../../../src/env/system.js'
 import { registryAuthHeader } from '../../../../src/worker/executor/registry/credentials.js'
 import { DockerConfigCredentials } from '../../../../src/worker/executor/registry/docker-config.js'
 import { eventually } from '../../../lib/eventually.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 describe('the logins of Docker’s CLI', () => {
   const dir = mkdtempSync(join(tmpdir(), 'skep-logins-'))

@@ -4,8 +4,8 @@ import type { ContainerInspect } from '../../../../src/client/responses.js'
 import { sleep } from '../../../../src/env/env.js'
 import { second } from '../../../../src/model/duration.js'
 import { passesEarly } from '../../../../src/worker/executor/dockerd/early-check.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 /** Plays the first ten minutes of a container. */
 async function start(

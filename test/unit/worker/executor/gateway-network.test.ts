@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { once } from 'node:events'
 import { test } from 'node:test'
 import { listensHere } from '../../../../src/worker/executor/dockerd/gateway-network.js'
-import { DaemonProcess } from '../../../lib/daemon-process.js'
+import { DaemonProcess } from '../../../lib/cluster/daemon-process.js'
 import { eventually } from '../../../lib/eventually.js'
 import { needs } from '../../../lib/needs.js'
 

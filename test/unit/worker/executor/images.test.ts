@@ -11,7 +11,7 @@ import { Images, type ImagesOptions } from '../../../../src/worker/executor/dock
 import { TaskError } from '../../../../src/worker/executor/index.js'
 import { registryAuthHeader } from '../../../../src/worker/executor/registry/credentials.js'
 import { aTask } from '../../../contract/executor-suite.js'
-import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeEngine } from '../../routes/fake-backend.js'
 
 const never = new AbortController().signal

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { KernelMeter } from '../../../../src/worker/executor/dockerd/kernel-meter.js'
-import { aTask } from '../../../lib/builders.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aTask } from '../../../lib/fakes/builders.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const [first, second] = ['a'.repeat(64), 'b'.repeat(64)]
 

@@ -10,7 +10,7 @@ import { DockerEngine } from '../../../../src/worker/engine/index.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { DockerExecutor } from '../../../../src/worker/executor/index.js'
-import { MemoryDataPath } from '../../../lib/memory-data-path.js'
+import { MemoryDataPath } from '../../../lib/fakes/memory-data-path.js'
 
 async function latePodman(t: TestContext) {
   const dir = mkdtempSync(join(tmpdir(), 'skep-late-'))

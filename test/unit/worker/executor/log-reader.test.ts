@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { readLog } from '../../../../src/worker/executor/dockerd/log-reader.js'
-import { seededRandom } from '../../../lib/simulated-env.js'
+import { seededRandom } from '../../../lib/fakes/simulated-env.js'
 
 const time = (fraction: number) => `2026-01-02T03:04:05.${String(fraction).padStart(9, '0')}Z`
 const atNs = (fraction: number) => BigInt(Date.UTC(2026, 0, 2, 3, 4, 5)) * 1_000_000n + BigInt(fraction)

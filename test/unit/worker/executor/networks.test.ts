@@ -18,10 +18,10 @@ import { TaskNamespaces } from '../../../../src/worker/executor/dockerd/task-nam
 import { TaskError } from '../../../../src/worker/executor/index.js'
 import { nodeLocalNetwork } from '../../../../src/worker/executor/task-networks.js'
 import { aTask, attached } from '../../../contract/executor-suite.js'
-import { EngineServer } from '../../../lib/engine-server.js'
+import { EngineServer } from '../../../lib/engines/engine-server.js'
 import { eventually } from '../../../lib/eventually.js'
-import { dualStackNetwork } from '../../../lib/network-tables.js'
-import { MemoryDataPath } from '../../../lib/memory-data-path.js'
+import { dualStackNetwork } from '../../../lib/fakes/network-tables.js'
+import { MemoryDataPath } from '../../../lib/fakes/memory-data-path.js'
 import { fakeRoot } from '../dataplane/fake-root.js'
 
 const never = new AbortController().signal

@@ -6,8 +6,8 @@ import {
   stopAfterRequests,
   type ProxyConnections,
 } from '../../../../src/worker/executor/dockerd/open-requests.js'
-import { runFor } from '../../../lib/run-for.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { runFor } from '../../../lib/fakes/run-for.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { task } from './builders.js'
 
 interface Client {

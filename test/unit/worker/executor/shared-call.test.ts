@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { SharedCall } from '../../../../src/worker/executor/dockerd/shared-call.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const never = new AbortController().signal
 

@@ -24,7 +24,7 @@ import {
   withMountPoints,
   type ShippedEntry,
 } from '../../../../src/model/shipped-files.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 function temporaryFolder(t: TestContext): string {
   const folder = mkdtempSync(join(tmpdir(), 'skep-shipped-'))

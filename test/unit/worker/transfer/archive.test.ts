@@ -32,7 +32,7 @@ import {
 } from '../../../../src/worker/transfer/archive/process.js'
 import { createSpecialFile } from '../../../../src/worker/transfer/archive/syscalls.js'
 import { unpack } from '../../../../src/worker/transfer/archive/unpack.js'
-import { describeTree, fillTree } from '../../../lib/file-tree.js'
+import { describeTree, fillTree } from '../../../lib/hosts/file-tree.js'
 
 const { S_IFDIR, S_IFREG, S_IFLNK, S_IFIFO } = constants
 let folder: string

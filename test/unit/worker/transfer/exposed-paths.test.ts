@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { test } from 'node:test'
 import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
 import { resolveHostPath } from '../../../../src/worker/transfer/volumes/exposed-paths.js'
-import { realEnv } from '../../../lib/real-env.js'
+import { realEnv } from '../../../lib/cluster/real-env.js'
 import { FolderNode } from './folder-node.js'
 import { plantLinks } from './planted-links.js'
 

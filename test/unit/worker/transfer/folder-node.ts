@@ -8,7 +8,7 @@ import { handle, type Callee, type Handler } from '../../../../src/wire/rpc/inde
 import { rehearseCall } from '../../../../src/wire/calls/rehearse-call.js'
 import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
 import { NodeVolumes } from '../../../../src/worker/transfer/volumes/node-volumes.js'
-import { calleeServing } from '../../../lib/calls.js'
+import { calleeServing } from '../../../lib/fakes/calls.js'
 import { FakeEngine } from '../../routes/fake-backend.js'
 
 /** Runs a node's real handlers for volume moves, on a fake engine whose volumes are plain folders. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newObject } from '../../../../lib/builders.js'
-import { buildIndex, completeTables } from '../../../../lib/told-tables.js'
+import { newObject } from '../../../../lib/fakes/builders.js'
+import { buildIndex, completeTables } from '../../../../lib/fakes/told-tables.js'
 import { Fixture } from '../fixture.js'
 import { balanced, carrier, overlay, runs } from './objects.js'
 

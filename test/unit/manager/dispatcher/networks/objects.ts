@@ -2,7 +2,7 @@ import type { Network, Node, Service, Task } from '../../../../../src/model/obje
 import { vxlanIdsOption } from '../../../../../src/model/objects.js'
 import type { NetworkSpec } from '../../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../../src/model/task-state.js'
-import { aNetwork, aNode, aService, aTask } from '../../../../lib/builders.js'
+import { aNetwork, aNode, aService, aTask } from '../../../../lib/fakes/builders.js'
 
 /** Builds an allocated overlay network. `number` makes its addresses unique. */
 

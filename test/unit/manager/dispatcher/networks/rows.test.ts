@@ -10,7 +10,7 @@ import { predefinedNetworkLabel, type Node, type Task } from '../../../../../src
 import { proxyNetwork } from '../../../../../src/model/sites.js'
 import { TaskState } from '../../../../../src/model/task-state.js'
 import { proxyNetworkRules } from '../../../../../src/worker/dataplane/plan/proxy-network.js'
-import { aNetwork, aNode } from '../../../../lib/builders.js'
+import { aNetwork, aNode } from '../../../../lib/fakes/builders.js'
 import { balanced, carrier, overlay, runs } from './objects.js'
 
 test('an overlay network has a row once it has its addresses', () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { awaitTable } from '../../../../../src/worker/dataplane/dns/await-table.js'
-import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
-import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { endpoint, networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
+import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 
 test('a container waits for its table, an announced task also for its row, and neither forever', async () => {
   const env = new SimulatedEnv()

@@ -8,8 +8,8 @@ import { changesNothing, diffDns, DnsState } from '../../../../../src/worker/dat
 import { DnsConfigFile } from '../../../../../src/worker/dataplane/dns/config-file.js'
 import { emptyDnsConfig, planDns, type DnsConfig } from '../../../../../src/worker/dataplane/dns/config.js'
 import { DnsSupervisor } from '../../../../../src/worker/dataplane/dns/supervisor.js'
-import { endpoint, networkTable, networkTables, service } from '../../../../lib/network-tables.js'
-import { seededRandom, SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { endpoint, networkTable, networkTables, service } from '../../../../lib/fakes/network-tables.js'
+import { seededRandom, SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 
 /** Returns the DNS configuration of a host with these containers, spread round robin over the networks. */
 function hostWith(numbers: readonly number[], networkCount: number, version = ''): DnsConfig {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { upstreamsOf } from '../../../../../src/worker/dataplane/dns/monitor/monitor.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../../../../../src/worker/dataplane/local-endpoint.js'
 import { emptyDnsConfig, planDns, type DnsInput } from '../../../../../src/worker/dataplane/dns/config.js'
-import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
+import { endpoint, networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
 
 const local = (sandbox: string, networkId: string, rest: Partial<LocalEndpoint> = {}): LocalEndpoint => ({
   id: `${sandbox}.${networkId}`,

@@ -8,7 +8,7 @@ import {
   readQuery,
   recordsResponse,
 } from '../../../../../src/worker/dataplane/dns/server/messages.js'
-import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 
 function message(name: string, type: RecordType = 'A', udpPayloadSize?: number): Buffer {
   const opt = { name: '.', extendedRcode: 0, ednsVersion: 0, flags: 0, flag_do: false, options: [] }

@@ -27,7 +27,7 @@ import {
 } from '../../../../../src/worker/dataplane/netlink/messages.js'
 import { NetlinkSocket } from '../../../../../src/worker/dataplane/netlink/socket.js'
 import { eventually } from '../../../../lib/eventually.js'
-import { settle, SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { settle, SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 import { shareBuiltinMocks } from '../builtin-mocks.js'
 
 /**

@@ -4,8 +4,8 @@ import { zoneOf } from '../../../../../src/worker/dataplane/dns/config.js'
 import type { DnsQuery } from '../../../../../src/worker/dataplane/dns/server/messages.js'
 import { resolve, type DnsClient } from '../../../../../src/worker/dataplane/dns/server/resolve.js'
 import type { NetworkTable } from '../../../../../src/model/data-path.js'
-import { endpoint, networkTable, service } from '../../../../lib/network-tables.js'
-import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { endpoint, networkTable, service } from '../../../../lib/fakes/network-tables.js'
+import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 
 const env = new SimulatedEnv()
 const ask = (

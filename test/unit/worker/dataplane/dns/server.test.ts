@@ -15,8 +15,8 @@ import { codeOf, rcode, readQuery } from '../../../../../src/worker/dataplane/dn
 import { DnsServer, serveUdp } from '../../../../../src/worker/dataplane/dns/server/server.js'
 import { readFrames } from '../../../../../src/worker/dataplane/dns/server/tcp-frames.js'
 import { eventually } from '../../../../lib/eventually.js'
-import { endpoint, networkTable, service } from '../../../../lib/network-tables.js'
-import { settle, SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { endpoint, networkTable, service } from '../../../../lib/fakes/network-tables.js'
+import { settle, SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 
 const question = (name: string) => ({
   type: 'query' as const,

@@ -15,8 +15,8 @@ import { HostResolvers } from '../../../../../src/worker/dataplane/dns/monitor/h
 import type { MonitorRequest } from '../../../../../src/worker/dataplane/dns/protocol.js'
 import { DnsSupervisor } from '../../../../../src/worker/dataplane/dns/supervisor.js'
 import { eventually } from '../../../../lib/eventually.js'
-import { networkTable, networkTables } from '../../../../lib/network-tables.js'
-import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
+import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 import { shareBuiltinMocks } from '../builtin-mocks.js'
 
 const table = networkTable({ id: 'net' })

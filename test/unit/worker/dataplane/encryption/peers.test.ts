@@ -7,7 +7,7 @@ import {
   type DeviceState,
 } from '../../../../../src/worker/dataplane/encryption/peers.js'
 import type { DataPathNode } from '../../../../../src/model/data-path.js'
-import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
+import { endpoint, networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
 
 const node = (index: number, rest: Partial<DataPathNode> = {}): DataPathNode => ({
   id: `node-${index}`,

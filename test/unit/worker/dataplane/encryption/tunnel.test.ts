@@ -8,8 +8,8 @@ import { Tunnel, type TunnelInput } from '../../../../../src/worker/dataplane/en
 import { emptyNamespace } from '../../../../../src/worker/dataplane/plan/desired.js'
 import type { NetworkTables } from '../../../../../src/model/data-path.js'
 import { peerChanges } from '../../../../../src/worker/dataplane/encryption/wireguard.js'
-import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
-import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { endpoint, networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
+import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 import { ScriptedKernel } from '../scripted-kernel.js'
 
 const hourMs = 3_600_000

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { NetlinkSocket } from '../../../../../src/worker/dataplane/netlink/socket.js'
 import { probeHost, ProbeResponder } from '../../../../../src/worker/dataplane/peers/host-probe.js'
 import { TransactionCounter } from '../../../../../src/worker/dataplane/watch/nft-events.js'
-import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 import { FakeNetlink } from '../fake-netlink.js'
 import { ScriptedPrograms } from '../scripted-programs.js'
 

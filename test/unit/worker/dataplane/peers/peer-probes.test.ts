@@ -7,8 +7,8 @@ import { PeerProbes, type Probe } from '../../../../../src/worker/dataplane/peer
 import type { NetworkTables } from '../../../../../src/model/data-path.js'
 import { libc, SystemCallError } from '../../../../../src/env/libc.js'
 import { probePeer } from '../../../../../src/worker/dataplane/peers/probe.js'
-import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
-import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { endpoint, networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
+import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 
 /** Returns tables with nodes 1 to `count`. This node is the first, and each of the others runs a container. */
 function tablesOf(count: number): NetworkTables {

@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { mkdirSync } from 'node:fs'
+import { test } from 'node:test'
+import { readStamp, writeStamp } from '../../../src/worker/data/stamp-attribute.js'
+import { hostFiles } from '../../../src/worker/transfer/volumes/volume-files.js'
+import { needs } from '../../lib/needs.js'
+import { strictDisk } from './strict-disk.js'
+
+const skip = needs('netns')
+
+test('a moved copy is whole once it counts as verified', { skip }, async (t) => {
+  const disk = await strictDisk(t)
+  disk.write('source/table', 'rows')
+  await hostFiles.stage(hostFiles.pack(disk.path('source'), t.signal), disk.root, t.signal)
+  await disk.losePower()
+  assert.deepEqual([await hostFiles.stateOf(disk.root), disk.read('copy/table')], ['verified', 'rows'])
+})
+
+test('each step of an installation and of its undoing stays done', { skip }, async (t) => {
+  const disk = await strictDisk(t)
+  const [staging, volume] = [disk.path('staging'), disk.path('volumes/db/_data')]
+  const stateAfterLoss = (...folders: string[]) =>
+    disk.losePower(...folders).then(() => hostFiles.stateOf(staging))
+  disk.write('staging/restored/table', 'rows')
+  await disk.flush()
+  await hostFiles.adopt(staging, () => Promise.resolve('restored'), false)
+  assert.equal(await stateAfterLoss(), 'verified')
+  mkdirSync(volume, { recursive: true })
+  await hostFiles.install(staging, volume)
+  assert.equal(await stateAfterLoss('staging', 'volumes', 'volumes/db'), 'installed')
+  assert.equal(disk.read('volumes/db/_data/table'), 'rows')
+  await hostFiles.uninstall(staging, volume)
+  assert.equal(await stateAfterLoss(), 'verified')
+  await hostFiles.invalidate(staging)
+  assert.equal(await stateAfterLoss(), 'incomplete')
+})
+
+test('a stamp stays', { skip }, async (t) => {
+  const disk = await strictDisk(t)
+  await writeStamp(disk.root, { id: 'a', atMs: 1 })
+  await disk.losePower()
+  assert.deepEqual(await readStamp(disk.root), { id: 'a', atMs: 1 })
+})

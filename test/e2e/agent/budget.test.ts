@@ -1,0 +1,161 @@
+import assert from 'node:assert/strict'
+import { after, before, suite, test, type TestContext } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
+import { groupBy } from '../../../src/env/group-by.js'
+import { eventually } from '../../lib/eventually.js'
+import type { Host } from '../../lib/hosts/host.js'
+import { Hosts } from '../../lib/hosts/hosts.js'
+import { needs } from '../../lib/needs.js'
+import { ProcessAccounting } from '../../lib/hosts/process-accounting.js'
+import { Skepd } from '../../lib/cluster/skepd.js'
+import type { TrafficClient } from '../../lib/network/traffic.js'
+
+/** The programs and engine calls that Skep's processes have run, by name. */
+interface Work {
+  readonly programs: readonly string[]
+  readonly engineCalls: readonly string[]
+}
+
+interface ServiceResponse {
+  readonly Endpoint: { readonly VirtualIPs: readonly { readonly Addr: string }[] }
+}
+
+type Budget = Readonly<Record<keyof Work, number>>
+
+/**
+ * Budgets for a task in an overlay network that already has a task on the node. A start runs 3 programs and makes 10
+ * engine calls, and a stop 4 and 5. The margin covers work that ends late. Lower these numbers when you can. Counts that
+ * depend on timing here, such as those of 30 tasks at once, have unit tests: `bench/README.md` lists them.
+ */
+const budgets = {
+  start: { programs: 4, engineCalls: 11 },
+  stop: { programs: 5, engineCalls: 6 },
+  // An idle node runs programs only if the data plane's full comparison falls within the minute.
+  idleMinute: { programs: 20, engineCalls: 28 },
+} satisfies Record<string, Budget>
+
+/** Periodic work adds to some rounds, so the test uses the cheapest round. */
+const rounds = 3
+/** Periodic engine calls. They are not counted, because on a slow machine they occur in every round. */
+const periodicCall = /^GET \/(_ping|info|version|plugins)$/
+
+suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounting') }, () => {
+  let hosts: Hosts
+  let host: Host
+  let accounting: ProcessAccounting
+  let skepd: Skepd
+  let client: TrafficClient
+  const starts: Work[] = []
+  const stops: Work[] = []
+
+  before(async () => {
+    hosts = await Hosts.create([{ engine: 'docker', args: ['--debug'] }])
+    host = hosts.host(1)
+    await host.startEngine()
+    accounting = await ProcessAccounting.start(host)
+    skepd = await Skepd.start({ engine: `unix://${host.socketPath}`, wrap: accounting.wrap })
+    await call('POST', '/swarm/init', { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: host.address })
+    await call('POST', '/networks/create', { Name: 'app', Driver: 'overlay' })
+    await run('first')
+    client = await host.clientIn((await host.docker.ok('ps --quiet')).trim())
+    assert.ok(accounting.ended().includes('nft'), 'the kernel counts the programs of skepd')
+    for (let round = 0; round < rounds; round++) {
+      starts.push(await workOf(() => start('next')))
+      stops.push(await workOf(() => stop('next')))
+    }
+  })
+
+  after(async () => {
+    await client.stop()
+    await skepd.kill()
+    await skepd.stop()
+    await hosts.stop()
+  })
+
+  test('for the start of a task stays within its budget', (t) => {
+    assertWithin(t, budgets.start, cheapest(starts))
+  })
+
+  test('for the stop of a task stays within its budget', (t) => {
+    assertWithin(t, budgets.stop, cheapest(stops))
+  })
+
+  test('in an idle minute stays within its budget', async (t) => {
+    assertWithin(t, budgets.idleMinute, await workOf(() => setTimeout(60_000)))
+  })
+
+  async function call(method: string, path: string, body?: object): Promise<string> {
+    const { status, text } = await skepd.request(method, path, { body })
+    assert.ok(status < 300, text)
+    return text
+  }
+
+  /** @returns the service's virtual IP, once the managers know that the task runs. */
+  async function run(Name: string): Promise<string> {
+    const ContainerSpec = { Image: 'whoami:latest', StopSignal: 'SIGKILL' }
+    await call('POST', '/services/create', {
+      Name,
+      TaskTemplate: { ContainerSpec, Networks: [{ Target: 'app' }] },
+    })
+    const filters = encodeURIComponent(JSON.stringify({ service: [Name] }))
+    await eventually(`${Name} to run`, async () =>
+      (await call('GET', `/tasks?filters=${filters}`)).includes('"State":"running"'),
+    )
+    const { Endpoint } = JSON.parse(await call('GET', `/services/${Name}`)) as ServiceResponse
+    return Endpoint.VirtualIPs[0]?.Addr.split('/')[0] ?? ''
+  }
+
+  /** Starts a task, and waits until its virtual IP works. Otherwise, the last kernel change would count for the stop. */
+  async function start(name: string): Promise<void> {
+    const address = await run(name)
+    await eventually(`${name} to respond`, () => client.ask(address, 80))
+  }
+
+  /** Stops a task, and waits until its container is removed. */
+  async function stop(name: string): Promise<void> {
+    const removals = () => engineCalls().filter((made) => made === 'DELETE /containers/ID').length
+    const earlier = removals()
+    await call('DELETE', `/services/${name}`)
+    await eventually(`the removal of ${name}`, () => removals() > earlier)
+  }
+
+  /** Reads the engine calls from dockerd's log, whose format changed in version 28. */
+  function engineCalls(): readonly string[] {
+    const lines = host
+      .log()
+      .matchAll(/(?:Calling|handling) ([A-Z]+) (?:request.*request-url="?)?(\/[^\s?"]*)/g)
+    return Array.from(lines, ([, method, path = '']) => {
+      const general = path.replace(/^\/v[\d.]+/, '').replace(/^(\/containers)\/(?!create|json)[^/]+/, '$1/ID')
+      return `${method} ${general}`
+    })
+  }
+
+  async function workOf(action: () => Promise<void>): Promise<Work> {
+    const [programs, calls] = [accounting.ended().length, engineCalls().length]
+    await action()
+    return { programs: accounting.ended().slice(programs), engineCalls: engineCalls().slice(calls) }
+  }
+})
+
+function cheapest(works: readonly Work[]): Work {
+  const shortest = (lists: readonly (readonly string[])[]) =>
+    lists.reduce((a, b) => (b.length < a.length ? b : a))
+  return {
+    programs: shortest(works.map(({ programs }) => programs)),
+    engineCalls: shortest(
+      works.map(({ engineCalls }) => engineCalls.filter((call) => !periodicCall.test(call))),
+    ),
+  }
+}
+
+function assertWithin(t: TestContext, budget: Budget, work: Work): void {
+  for (const kind of ['programs', 'engineCalls'] as const) {
+    const counts = Array.from(
+      groupBy(work[kind], (name) => name),
+      ([name, all]) => `${all.length} × ${name}`,
+    )
+    const text = `${work[kind].length} ${kind}, and the budget is ${budget[kind]}: ${counts.join(', ')}`
+    assert.ok(work[kind].length <= budget[kind], text)
+    t.diagnostic(text)
+  }
+}

@@ -1,0 +1,126 @@
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync } from 'node:fs'
+import { basename } from 'node:path'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { TestCluster } from '../../../lib/cluster/cluster.js'
+import { eventually } from '../../../lib/eventually.js'
+import { Hosts } from '../../../lib/hosts/hosts.js'
+import { needs } from '../../../lib/needs.js'
+import { censusOf, type Census } from './census.js'
+import { Probes } from './probes.js'
+import { processTree, unlessGone } from './processes.js'
+import { playRound, roundKinds } from './round.js'
+
+/** A leak adds at least one reference for each round. Less can come from calls in flight. */
+const roundsPerPeriod = 3 * roundKinds
+/**
+ * A leak grows in each period. A warm-up, or the start of a new leader's loops, adds its objects only once. Among
+ * thousands of fields, some rise twice in a row by chance.
+ */
+const periods = 3
+/** Longer than a manager keeps an idle connection to the leader. */
+const restMs = 20_000
+/** How long `idleDataLoop` keeps the timer of a removed volume. A fast machine plays all rounds in that time. */
+const lingerMs = 300_000
+/** The owners that such a timer adds to: its queue, and the closures of `addAfter` and `Env.after`. */
+const timerOwners = /^(WorkQueue\.#timers|variable (this|key|fn|begin|timer)) in skepd-/
+
+/** The lists that grow on purpose. Each comment names the limit. */
+const bounded = [
+  'RaftLog.#entries', // `SnapshotInterval`
+  'EventLog.#kept', // `keptEvents`
+  'ChangeFeed.#removals', // `keptRemovals`
+  'ChangeLog.#entries', // `keptEntries`
+  'NodeSet.journal', // `limit` in `NodeSet`
+  'UsageHistory.#services', // `maxFormerServices`
+  'Allocation.#formerVirtualIps', // `maxRememberedServices`
+  'SortedRows.#list', // a cache of `#rows`, which do count
+  'BootFile.#state', // the last saved copy of other fields, which do count
+  'variable ofObjects', // `memoize` keeps a result only as long as its key lives
+  'KernelMeter.#folders', // the containers of the whole machine, as of the last search
+  // Tables of the store:
+  'Object.audit', // `auditLimits`
+  'Object.removedServices', // `maxRemovedServices`
+  'Object.localVolumes', // `maxUnusedRecords`, which `sim/orchestrator/local-data` reaches
+]
+
+/** Counts the references in each heap, and the processes, file descriptors and files of each node. */
+async function takeCensus(cluster: TestCluster, probes: Probes, moment: string): Promise<Census> {
+  const all = new Map<string, number>()
+  for (const { name, skepd } of cluster.nodes) {
+    const filesIn = (folder: string, recursive = false) =>
+      unlessGone(() => readdirSync(folder, { recursive, encoding: 'utf8' })) ?? []
+    const tree = processTree(skepd.pid)
+    all.set(`processes of ${name}`, tree.length)
+    all.set(`file descriptors of ${name}`, tree.flatMap((pid) => filesIn(`/proc/${pid}/fd`)).length)
+    all.set(`files of ${name}`, filesIn(skepd.dataRoot, true).length)
+  }
+  for (const file of await probes.snapshots(moment))
+    for (const [owner, count] of censusOf(readFileSync(file, 'utf8'), bounded))
+      all.set(`${owner} in ${basename(file, '.heapsnapshot')}`, count)
+  return all
+}
+
+test('nothing grows while stacks come and go', { skip: needs('cli', 'engine', 'nftables') }, async (t) => {
+  const probes = await Probes.listen()
+  const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
+  let started: TestCluster | undefined
+  t.after(async () => {
+    await started?.stop()
+    await hosts.stop()
+    probes.close()
+  })
+  await hosts.startEngines()
+  const cluster = (started = await TestCluster.start(2, [], {
+    engines: ['auto', 'auto'],
+    sites: hosts.all.map((host) => ({
+      address: host.address,
+      wrap: (_node, ...args) => host.wrap(probes.node, ...args),
+    })),
+  }))
+  // Use a long heartbeat, because a heap snapshot pauses a node for seconds.
+  await cluster.init(1, ['--dispatcher-heartbeat 1m'])
+  await cluster.join(2, 'manager')
+
+  let round = 0
+  async function censusAfter(rounds: number): Promise<Census> {
+    for (; round < rounds; round += roundKinds) {
+      const batch = Array.from({ length: roundKinds }, (_, at) => round + at)
+      await Promise.all(batch.map((number) => playRound(cluster, number)))
+      for (const number of batch) probes.leak(`stack${number}`)
+    }
+    for (const { docker } of hosts.all)
+      await eventually('the containers to go', async () => (await docker.ok('ps -aq')) === '')
+    await sleep(restMs)
+    t.diagnostic(
+      `${rounds} rounds after ${Math.round(process.uptime())} s: ${(await cluster.list()).join(', ')}`,
+    )
+    return takeCensus(cluster, probes, `round-${rounds}`)
+  }
+  const censuses: Census[] = []
+  for (let period = 0; period <= periods; period++)
+    censuses.push(await censusAfter(roundKinds + period * roundsPerPeriod))
+
+  const countsOf = (what: string) => censuses.map((census) => census.get(what) ?? 0)
+  const describe = (what: string) => `${what}: ${countsOf(what).join(', ')}`
+  const growing = [...(censuses[0]?.keys() ?? [])].filter((what) => {
+    const counts = countsOf(what)
+    return counts.slice(1).every((count, at) => count - (counts[at] ?? 0) >= roundsPerPeriod)
+  })
+  const planted = growing.filter((what) => what.includes('plantedLeak'))
+  const inDaemons = planted.filter((what) => what.includes(' in skepd-'))
+  assert.equal(inDaemons.length, cluster.nodes.length, `the census misses a planted leak: ${planted.join()}`)
+
+  const suspects = growing.filter((what) => !planted.includes(what))
+  assert.deepEqual(suspects.filter((what) => !timerOwners.test(what)).map(describe), [])
+  if (suspects.length === 0) return
+  // Whatever only waited for a timer returns to its first count.
+  await sleep(lingerMs - restMs)
+  const idle = await takeCensus(cluster, probes, 'idle')
+  censuses.push(idle)
+  for (const what of suspects) t.diagnostic(describe(what))
+  const remains = (what: string) => (idle.get(what) ?? 0) - (censuses[0]?.get(what) ?? 0) >= roundsPerPeriod
+  assert.ok(inDaemons.every(remains), 'the last census misses a planted leak')
+  assert.deepEqual(suspects.filter(remains).map(describe), [])
+})

@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict'
+import { createCipheriv, createHash, randomBytes } from 'node:crypto'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import { BackupLab } from './backup-lab.js'
+import { eventually } from '../../lib/eventually.js'
+import { growthMb } from '../../lib/hosts/memory.js'
+import { needs } from '../../lib/needs.js'
+
+interface MasterKey {
+  readonly encrypt: string
+  readonly mac: { readonly k: string; readonly r: string }
+}
+
+/** Encrypts a file of a repository with AES-CTR and Poly1305-AES. Behaviour: restic's doc/design.rst. */
+function encrypt({ encrypt: key, mac }: MasterKey, plain: string): Buffer {
+  const bytesOf = (base64: string) => Buffer.from(base64, 'base64')
+  const numberOf = (bytes: Buffer) => BigInt(`0x${Buffer.from(bytes).reverse().toString('hex')}`)
+  const nonce = randomBytes(16)
+  const data = createCipheriv('aes-256-ctr', bytesOf(key), nonce).update(
+    plain.padEnd(Math.ceil(plain.length / 16) * 16),
+  )
+  const [r, prime] = [numberOf(bytesOf(mac.r)) & 0x0ffffffc_0ffffffc_0ffffffc_0fffffffn, 2n ** 130n - 5n]
+  let sum = 0n
+  for (let at = 0; at < data.length; at += 16)
+    sum =
+      ((sum + data.readBigUInt64LE(at) + (data.readBigUInt64LE(at + 8) << 64n) + (1n << 128n)) * r) % prime
+  sum += numberOf(createCipheriv('aes-128-ecb', bytesOf(mac.k), null).update(nonce))
+  const tag = BigUint64Array.of(sum, sum >> 64n)
+  return Buffer.concat([nonce, data, Buffer.from(tag.buffer)])
+}
+
+suite('a hostile repository', { skip: needs('cli', 'engine', 'nftables', 'conda') }, () => {
+  const lab = new BackupLab()
+  const target = join(lab.folder, 'target')
+  const repository = join(target, 'services/hog')
+
+  before(async () => {
+    await lab.boot([{ engine: 'docker' }])
+    await lab.cluster.init(1)
+    mkdirSync(target)
+    await lab.run(`skep backup target ${target} --key-file backup.key`)
+    for (const name of ['hog', 'shop']) {
+      const flags = `-l skep.backup=@yearly -l skep.backup.mode=live --mount src=${name},dst=/v`
+      await lab.run(`docker service create -d --no-resolve-image --name ${name} ${flags} busybox sleep 9999`)
+      await eventually('the record', () => lab.state(`${name}.1`))
+    }
+    await lab.run('skep backup now')
+  })
+  after(() => lab.stop())
+
+  test('76 MB of tags in a snapshot take little from the manager, and nothing from another service', async (t) => {
+    const key = JSON.parse(await lab.restic('services/hog', `-r ${repository} cat masterkey`)) as MasterKey
+    const plain = {
+      time: '2026-01-01T00:00:00Z',
+      tree: '0'.repeat(64),
+      hostname: 'skep',
+      paths: ['/volumes/hog'],
+    }
+    for (const [count, tag, refusal] of [
+      [760, 'x'.repeat(100_000), /services\/hog has a snapshot that is too large/],
+      [19e6, 'x', /services\/hog was killed, probably for its use of memory/],
+    ] as const) {
+      const tags = `"tags":["replica=hog.1"${`,"${tag}"`.repeat(count)}]`
+      const file = encrypt(key, `{${tags},${JSON.stringify(plain).slice(1)}`)
+      const path = join(repository, 'snapshots', createHash('sha256').update(file).digest('hex'))
+      writeFileSync(path, file)
+      const [megabytes = NaN] = await growthMb([lab.cluster.node(1).skepd.pid], async () =>
+        assert.match(await lab.run('skep backup ls hog', 1), refusal),
+      )
+      t.diagnostic(`${count} tags: skepd grew by ${megabytes} MB`)
+      assert.ok(megabytes < 50)
+      await lab.run('skep backup now shop && skep backup ls shop')
+      rmSync(path)
+    }
+    await lab.run('skep backup ls hog')
+  })
+
+  test('a cache that outgrows the free room is deleted, and no other', async () => {
+    const host = lab.hosts.host(1)
+    const cache = (await host.docker.ok('volume inspect -f {{.Mountpoint}} skep-backup-cache')).trim()
+    const fill = `mount -t tmpfs -o size=20m tmpfs "$1"; cd "$1"; mkdir services-hog services-shop
+      head -c 15M /dev/zero >services-hog/big; touch services-shop/small`
+    await host.exec('sh', '-ec', fill, 'sh', cache)
+    // The command fails if restic has started by then.
+    await lab.laptop.run('skep backup ls hog')
+    await lab.run('skep backup ls hog && skep backup ls shop')
+    assert.match(await host.exec('find', cache, '-name', 'big', '-o', '-name', 'small'), /^\S+\/small\s*$/)
+  })
+})

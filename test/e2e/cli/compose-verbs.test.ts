@@ -1,0 +1,239 @@
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { TestCluster } from '../../lib/cluster/cluster.js'
+import { skep } from '../../lib/clients/skep-cli.js'
+
+// `whole-life` has real containers.
+
+const composeFile = `
+name: shop
+services:
+  web:
+    image: web:\${TAG:-1}
+    labels: { skep.sim.pull: '\${PULL:-0s}' }
+    ports: ['\${PUBLIC:-8080}:80', '\${PRIVATE:-127.0.0.1:8081}:81']
+    deploy: &quick { update_config: { monitor: 100ms } }
+  db: { image: db:1, labels: { skep.sim.stop: 500ms }, volumes: [data:/data], deploy: *quick }
+volumes: { data: }
+`
+
+test("Compose's verbs", async (t) => {
+  const cluster = await TestCluster.start(1)
+  t.after(() => cluster.stop())
+  const node = cluster.node(1)
+  const post = (path: string, body: object) => node.skepd.request('POST', path, { body })
+  await post('/swarm/init', { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' })
+  const COMPOSE_FILE = join(node.skepd.dir, 'compose.yaml')
+  writeFileSync(COMPOSE_FILE, composeFile)
+  async function run(line: string, expected = 0, variables = {}) {
+    const { code, stdout, stderr } = await skep(node, line.split(' '), { COMPOSE_FILE, ...variables })
+    assert.equal(code, expected, `${line}: ${stdout}${stderr}`)
+    return stdout + stderr
+  }
+  const ps = async (names = '') =>
+    (await run(`ps${names}`))
+      .replaceAll(/ +(\S+Z *)?/g, ' ')
+      .trim()
+      .split(/ ?\n/)
+      .slice(1)
+  const volumes = async () =>
+    (await node.skepd.request('GET', '/volumes')).text.match(/(?<="Name":")\w+/g)?.sort()
+  const otherStack = { 'com.docker.stack.namespace': 'db' }
+  await post('/services/create', {
+    Name: 'db_main',
+    Labels: otherStack,
+    TaskTemplate: { ContainerSpec: { Image: 'db:1' } },
+  })
+  await post('/volumes/create', { Name: 'data' })
+  await run('deploy', 0, { TAG: '2' })
+
+  await t.test('a port that loses an address gets new tasks, so that its clients are cut off', async () => {
+    const plan = (ports: object, code = 10) => run('deploy --dry-run', code, { TAG: '2', ...ports })
+    assert.match(await plan({ PUBLIC: '127.0.0.1:8080' }), /shop_web restarts/)
+    assert.match(await plan({ PRIVATE: '127.0.0.2:8081' }), /shop_web restarts/)
+    assert.doesNotMatch(await plan({ PRIVATE: '8081' }), /restarts/)
+    await plan({}, 0)
+  })
+
+  await t.test(
+    'a start brings back the deployed release and its replicas, also after a failed one',
+    async () => {
+      await run('deploy', 2, { TAG: '3', PULL: 'fail' })
+      await run('scale web=5 web=2', 4)
+      await run('stop')
+      assert.deepEqual(await ps(' db'), ['shop_db db:1 - stopped -'])
+      assert.match(await run('cp db:/a .', 1), /no running/)
+      assert.match((await node.skepd.request('GET', '/skep/v1/status')).text, / · 2 stopped · /)
+      assert.match(await run('start', 4), /--rollback 1/)
+      assert.deepEqual(await ps(), [
+        'shop_db.1 db:1 node-1 running',
+        'shop_web.1 web:2 node-1 running 8080:80, 127.0.0.1:8081:81',
+        'shop_web.2 web:2 node-1 running 8080:80, 127.0.0.1:8081:81',
+      ])
+    },
+  )
+
+  await t.test('the volume of an inactive profile is deleted only with the name of its stack', async () => {
+    const other = { COMPOSE_FILE: join(node.skepd.dir, 'profiles.yaml') }
+    writeFileSync(other.COMPOSE_FILE, composeFile.replace('db: {', 'db: { profiles: [db],'))
+    assert.match(await run('down -v -y', 1, other), /volume shop_data belongs to no active service/)
+    assert.match(await run('down -v --dry-run shop', 0, other), /^- +volume +shop_data/m)
+    writeFileSync(other.COMPOSE_FILE, composeFile.replace('ports:', 'profiles: [web]\n    ports:'))
+    assert.match(await run('down -v --dry-run', 0, other), /^- +volume +shop_data/m)
+  })
+
+  await t.test(
+    'a second file of the project ends only its own services, and deletes no other data',
+    async () => {
+      const other = { COMPOSE_FILE: join(node.skepd.dir, 'tools.yaml') }
+      writeFileSync(other.COMPOSE_FILE, 'name: shop\nservices: { tool: { image: tool } }')
+      await run('deploy -d', 0, other)
+      assert.match(await run('stop', 0, other), /^shop_tool +stopped/m)
+      await run('down -v -y', 1, other)
+      assert.match(await run('down -y', 0, other), /Removed service shop_tool[^]*skipping .*shop_db/)
+      await run('stop', 0, other)
+      assert.deepEqual(await ps(' db'), ['shop_db.1 db:1 node-1 running'])
+      writeFileSync(other.COMPOSE_FILE, composeFile.replace('volumes: [data:/data],', ''))
+      assert.match(await run('down -v -y', 1, other), /volume shop_data belongs to no active service/)
+      writeFileSync(other.COMPOSE_FILE, composeFile.replace(':-1', ':?'))
+      assert.match(await run('down -v -y', 1, other), /does not load/)
+    },
+  )
+
+  await t.test('a stop does not take included services for orphans if a variable is missing', async () => {
+    const other = { COMPOSE_FILE: join(node.skepd.dir, 'including.yaml') }
+    writeFileSync(other.COMPOSE_FILE, 'name: shop\ninclude: [included.yaml]')
+    writeFileSync(join(node.skepd.dir, 'included.yaml'), composeFile.replace(':-1', ':?'))
+    assert.match(await run('stop', 1, other), /does not load.*'skep stop shop'/)
+    assert.doesNotMatch(await run('down --dry-run', 0, { ...other, TAG: '2' }), /skipping/)
+    writeFileSync(other.COMPOSE_FILE, composeFile.replace(':-1', ':?'))
+    assert.match(await run('down --dry-run', 0, other), /^- +network/m)
+  })
+
+  await t.test(
+    'nothing is removed without consent, while it is in use, or by a name with two meanings',
+    async () => {
+      assert.match(await run('down -v', 1), /^- +volume +shop_data on node-1[^]*add --yes/m)
+      assert.match(await run('volume rm shop_data -y', 1), /in use by shop_db: run 'skep down shop_db' first/)
+      assert.match(await run('down db -y'), /Removed service shop_db/)
+      assert.doesNotMatch((await node.skepd.request('GET', '/containers/json?all=1')).text, /shop_db/)
+      assert.match(await run('down db -y', 1), /service db of project shop is not deployed/)
+      assert.match(await run('volume rm data -y', 1), /can mean volume shop_data or data/)
+      assert.match(await run('volume rm shop_data', 1), /^shop_data +node-1[^]*add --yes/m)
+      assert.equal((await node.skepd.request('DELETE', '/skep/v1/volumes/shop_data?node=')).status, 400)
+      assert.deepEqual(await volumes(), ['data', 'shop_data'])
+    },
+  )
+
+  await t.test('a service without replicas does not pretend to start', async () => {
+    await run('scale -d db_main=0')
+    for (const verb of ['start', 'restart'])
+      assert.match(await run(`${verb} db_main`, 1), /run 'skep scale db_main=1'/)
+    await run('scale -d db_main=1')
+  })
+
+  await t.test('a volume that was listed as staying is not deleted with a second stack', async () => {
+    await post('/services/create', {
+      Name: 'report_main',
+      Labels: { 'com.docker.stack.namespace': 'report' },
+      Mode: { Replicated: { Replicas: 0 } },
+      TaskTemplate: {
+        ContainerSpec: { Image: 'db:1', Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/in' }] },
+      },
+    })
+    assert.match(await run('down report shop -v -y'), /stays: it is shared[^]*Removed stack shop/)
+    assert.deepEqual(await volumes(), ['data', 'shop_data'])
+    await run('deploy')
+  })
+
+  await t.test('an empty name means nothing, and a copy keeps to its node', async () => {
+    assert.match(await run('down -y ', 1), /no such stack/)
+    assert.match(await run('cp --node node-1 --index 9 web:/a .', 1), /no running replica 9 on node-1/)
+  })
+
+  await t.test('volumes stay, until a later command deletes them', async () => {
+    assert.match(await run('down -y'), /^= +volume +shop_data on node-1/m)
+    assert.deepEqual(await volumes(), ['data', 'shop_data'])
+    await run('down shop -v -y')
+    assert.deepEqual(await volumes(), ['data'])
+    assert.equal(await run('down -v'), 'Stack shop has nothing to remove.\n')
+    assert.deepEqual(await ps(' db_main'), ['db_main.1 db:1 node-1 running'])
+  })
+
+  await t.test(
+    "the project's names never reach another stack or volume, even if its files have faults",
+    async () => {
+      assert.match(await run('volume rm data -y', 1), /means volume shop_data in this folder, and no node/)
+      assert.match(await run('cp dump.sql db:/tmp', 1), /service db of project shop is not deployed/)
+      const other = { COMPOSE_FILE: join(node.skepd.dir, 'other.yaml') }
+      for (const [text, refusal] of [
+        ['include: [compose.yaml]', /is not deployed/],
+        [composeFile.replace(':-1', ':?'), /is not deployed/],
+        [`${composeFile}oops: [`, /other\.yaml:\d+/],
+      ] as const) {
+        writeFileSync(other.COMPOSE_FILE, text)
+        assert.match(await run('down db -y', 1, other), refusal)
+      }
+      await run('down db_main --dry-run', 0, other)
+      assert.match(await run('down db -y', 1, { COMPOSE_ENV_FILES: 'missing.env' }), /missing\.env/)
+      assert.deepEqual(await volumes(), ['data'])
+    },
+  )
+
+  await t.test('anonymous volumes go with their project', async () => {
+    const other = { COMPOSE_FILE: join(node.skepd.dir, 'anonymous.yaml'), COMPOSE_PROJECT_NAME: 'anonymous' }
+    writeFileSync(
+      other.COMPOSE_FILE,
+      'services: { a.b: { image: a, volumes: [/d], deploy: { mode: global, update_config: { monitor: 100ms } } } }',
+    )
+    await run('deploy', 0, other)
+    assert.match(await run('down -v -y', 0, other), /^- +volume +anonymous_a-b_d-/m)
+  })
+
+  await t.test('a run says how to deploy its service', async () => {
+    assert.match(await run('run web true', 1), /not deployed: first run 'skep deploy --detach'/)
+  })
+
+  await t.test('a restart names the edited files that its services do not get', async () => {
+    const other = { COMPOSE_FILE: join(node.skepd.dir, 'files.yaml') }
+    const edit = (text: string) => {
+      for (const name of ['a.conf', 'b.conf']) writeFileSync(join(node.skepd.dir, name), text)
+    }
+    writeFileSync(
+      other.COMPOSE_FILE,
+      `name: files
+services: { a: { image: a, volumes: ['./a.conf:/a:ro'] }, b: { image: b, configs: [b] } }
+configs: { b: { file: b.conf } }`,
+    )
+    edit('old')
+    await run('deploy -d', 0, other)
+    edit('new')
+    assert.deepEqual((await run('restart -d a', 4, other)).match(/\S+(?= differs)/g), ['./a.conf'])
+    await run('deploy -d', 0, other)
+    assert.doesNotMatch(await run('restart -d', 0, other), /!/)
+    edit('old')
+    assert.deepEqual((await run('start -d', 0, other)).match(/\S+(?= differs)/g), ['b.conf', './a.conf'])
+  })
+
+  await t.test('a restart waits for the dependents that restart too', async () => {
+    const other = { COMPOSE_FILE: join(node.skepd.dir, 'linked.yaml'), COMPOSE_PROJECT_NAME: 'linked' }
+    const link = 'depends_on: { db: { condition: service_started, restart: true } }'
+    writeFileSync(other.COMPOSE_FILE, composeFile.replace(/ports:.*/, link))
+    await run('deploy', 0, other)
+    assert.match(await run('restart db', 0, other), /^linked_web +converged/m)
+    const { text } = await node.skepd.request('POST', '/skep/v1/services/linked_db/restart?wait=true')
+    assert.match(text, /"serviceName":"linked_web"[^}]*"state":"converged"/)
+  })
+
+  await t.test('a verb names the variable that replaces --env-file', async () => {
+    assert.match(await run('logs --env-file /dev/null', 1), /COMPOSE_ENV_FILES=FILE skep logs/)
+  })
+
+  await t.test('a rollback refuses a name that means both a stack and a service', async () => {
+    await run('deploy db --detach')
+    assert.match(await run('history db --rollback 1', 1), /can mean stack db or service shop_db/)
+    await run('history db', 0, { COMPOSE_PROJECT_NAME: 'db' })
+  })
+})

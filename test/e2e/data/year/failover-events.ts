@@ -1,0 +1,52 @@
+// The events of a service with `skep.failover`. It has that label only meanwhile, because other events must lose nothing.
+import { acknowledgeFailovers } from '../../backups/backup-lab.js'
+import type { Scene } from './events.js'
+
+export const failoverEvents = {
+  failover: (scene) =>
+    withFailover(scene, async (kept) => {
+      const { lab, service, home, pick } = scene
+      service.ledger.expectFailover(kept)
+      home.isUp = false
+      const fault = pick(['power', 'in', 'out', 'SIGKILL', 'SIGSTOP'] as const)
+      lab.note(`fault: ${fault}`)
+      if (fault === 'power') await home.cutPower()
+      else home.host.cut(fault === 'in' || fault === 'out' ? fault : 'both')
+      if (fault === 'SIGKILL' || fault === 'SIGSTOP') home.skepd.signal(fault)
+      await lab.until(`${service.name} to fail over`, () => lab.homeOf(service) !== home)
+      for (let entries = 0; entries < 3; entries++) await lab.untilWrites(service)
+      await lab.ok(acknowledgeFailovers)
+      if (fault === 'power') await home.boot()
+      else home.host.heal()
+      if (fault === 'SIGKILL') await home.skepd.restart()
+      if (fault === 'SIGSTOP') home.skepd.signal('SIGCONT')
+      home.isUp = true
+    }),
+
+  /** The node stops its task, and is back before the failover. */
+  'expired-lease': (scene) =>
+    withFailover(scene, async () => {
+      const { lab, service, home, pick } = scene
+      // Without the other two, the swarm has no quorum.
+      const away = pick([[home], lab.servers.filter((server) => server !== home)])
+      for (const { host } of away) host.cut('both')
+      await lab.untilStopped(service)
+      for (const { host } of away) host.heal()
+      await lab.untilWrites(service)
+    }),
+} satisfies Record<string, (scene: Scene) => Promise<void>>
+
+/** @param play gets the number of an entry that the last backup must have. */
+async function withFailover({ lab, service }: Scene, play: (kept: number) => Promise<void>): Promise<void> {
+  await lab.labelForBackups(service, 'pause')
+  await lab.ok(`docker service update --detach --label-add skep.failover=1m ${service.name}`)
+  const kept = service.ledger.last?.n ?? 0
+  await lab.ok(`skep backup now ${service.name}`)
+  await lab.until(
+    'the lease',
+    async () => !(await lab.run('skep status')).stdout.includes('could not fail over'),
+  )
+  await play(kept)
+  for (const server of lab.servers) await lab.untilNodeIs('ready', server)
+  await lab.ok(`docker service update --detach --label-rm skep.failover ${service.name}`)
+}

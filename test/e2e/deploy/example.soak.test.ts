@@ -1,0 +1,164 @@
+import assert from 'node:assert/strict'
+import { resolve } from 'node:path'
+import { after, before, describe, test } from 'node:test'
+import { importAppImage } from '../../lib/images/app-images.js'
+import type { TestCluster } from '../../lib/cluster/cluster.js'
+import { eventually } from '../../lib/eventually.js'
+import { Hosts } from '../../lib/hosts/hosts.js'
+import { Laptop, managersOn } from '../../lib/hosts/laptop.js'
+import { needs } from '../../lib/needs.js'
+import { assertShows, commandsOf } from '../../lib/clients/page-commands.js'
+
+const visit = 'wget -qO- -T 20 -t 1 http://10.201.0.2:8080/'
+
+describe(
+  'the example of docs/deploy.md, from a laptop and without a registry',
+  { skip: needs('cli', 'current-docker', 'nftables', 'apt') },
+  () => {
+    let hosts: Hosts
+    let cluster: TestCluster
+    let laptop: Laptop
+
+    /** Runs a command of the page, and compares its output. */
+    async function follow(part: string, index = 0): Promise<void> {
+      const command = commandsOf('docs/deploy.md', part)[index]
+      assert.ok(command)
+      const output = await laptop.ok(command.text)
+      assertShows(command, output, (text) =>
+        text.replace(/visitor \d+/, 'visitor N').replace(/\.[0-9a-f]{8}\b/g, ''),
+      )
+    }
+
+    /** Requests the page continuously while `action` runs, and fails unless every request succeeds. */
+    async function underLoad(action: () => Promise<unknown>): Promise<void> {
+      const load = laptop.ok(
+        `n=0; until [ $((n += 1)) -gt 11 ] && [ -e /run/stop ]; do ${visit} || echo failed $?; sleep 0.1; done; rm /run/stop`,
+      )
+      try {
+        await action()
+      } finally {
+        await laptop.ok('touch /run/stop')
+      }
+      const responses = (await load).trim().split('\n')
+      assert.ok(responses.length > 10)
+      assert.deepEqual(
+        responses.filter((line) => !/^\w+, visitor \d+$/.test(line)),
+        [],
+      )
+    }
+
+    before(async () => {
+      hosts = await Hosts.create([{ engine: 'docker-current' }, { engine: 'docker' }, { engine: 'docker' }])
+      await hosts.startEngines()
+      for (const { socketPath, docker } of hosts.all) {
+        await importAppImage(socketPath, 'postgres')
+        await importAppImage(socketPath, 'nginx')
+        await docker.ok('tag postgres postgres:15')
+      }
+      cluster = await managersOn(hosts)
+      // The database must not be on the node that will be lost.
+      await hosts.host(3).docker.ok('volume create hello_data')
+      laptop = new Laptop(hosts.outside)
+      await laptop.ok(`cp -r ${resolve('examples/hello')}/. .`)
+    })
+
+    after(async () => {
+      await cluster.stop()
+      await hosts.stop()
+    })
+
+    test('one command deploys a working page', async () => {
+      await follow('skep deploy hello')
+      await follow(':8080/')
+    })
+
+    test('an unchanged project changes nothing', async () => {
+      assert.doesNotMatch(await laptop.ok('skep deploy hello --dry-run'), /^[+~-]/m)
+    })
+
+    test('a plan shows an edit, but neither it nor a failed build changes anything', async () => {
+      const state = () =>
+        laptop.ok('docker images -q hello-app; docker service inspect -f {{.Version.Index}} hello_app')
+      const unchanged = await state()
+      await follow('sed -i')
+      const plan = await laptop.run('skep deploy hello --dry-run')
+      assert.equal(plan.code, 10, plan.stderr)
+      assert.match(plan.stdout, /^~ +service +hello_app /m)
+      const failed = await laptop.run("echo 'RUN false' >>app/Dockerfile; skep deploy hello")
+      await laptop.ok("sed -i '$d' app/Dockerfile")
+      assert.equal(failed.code, 1)
+      assert.match(failed.stderr, /compose\.yaml:\d+: services\.app\.build: docker build failed/)
+      assert.equal(await state(), unchanged)
+    })
+
+    test('the edit is deployed without a failed request', async () => {
+      await underLoad(() => follow('skep deploy hello', 1))
+      await follow(':8080/', 1)
+    })
+
+    test('a rollback brings the old code back', async () => {
+      await underLoad(() => follow('skep history hello'))
+      assert.match(await laptop.ok(visit), /^Hello/)
+    })
+
+    /** Waits until the status has one problem, and runs its advice. The stack must then be as before. */
+    async function followAdvice(cause: RegExp): Promise<void> {
+      const { code, stdout } = await eventually('one problem', async () => {
+        const status = await laptop.run('skep status')
+        assert.equal(status.stdout.match(/--acknowledge/g)?.length, 1, status.stdout)
+        assert.match(status.stdout, cause)
+        return status
+      })
+      assert.equal(code, 1)
+      // The last command only acknowledges the problem.
+      const [rollback = '', ...reads] = stdout.match(/^ +(skep|docker) .*/gm)?.slice(0, -1) ?? []
+      assert.match(rollback, /history .*--rollback \d+/, stdout)
+      for (const command of reads) await laptop.ok(command)
+      await underLoad(() => laptop.ok(rollback))
+      await laptop.ok('skep status')
+      assert.match(await laptop.ok(visit), /^Hello/)
+    }
+
+    /** Deploys an edit of one file, which must fail, and takes the edit back. */
+    async function deployMistake(file: string, edit: string): Promise<void> {
+      const { code, stdout, stderr } = await laptop.run(`sed -i.good '${edit}' ${file} && skep deploy hello`)
+      await laptop.ok(`mv ${file}.good ${file}`)
+      assert.equal(code, 2, stdout + stderr)
+    }
+
+    const untilOldPage = () =>
+      eventually('the old page', async () => (await laptop.run(visit)).stdout.startsWith('Hello'))
+
+    test('after a failed migration and a reboot of all hosts, the old page answers', async () => {
+      await underLoad(() => deployMistake('migrate.sql', 's/create/craete/'))
+      await Promise.all(hosts.all.map((host) => host.reboot()))
+      await Promise.all(hosts.all.map((host) => host.startEngine()))
+      await Promise.all(hosts.all.map(({ number }) => cluster.node(number).skepd.restart('SIGKILL')))
+      await untilOldPage()
+      await followAdvice(/has failed: .*hello_migrate/)
+    })
+
+    for (const [mistake, edit] of Object.entries({
+      'a crashing release with another port': 's/8080:80.*/8080:3000\\x27]\\n    entrypoint: ["false"]/',
+      'a mistyped user': 's/image: nginx/&\\n    user: ngnix/',
+    }))
+      test(`${mistake} costs no request`, async () => {
+        await laptop.ok('sed -i s/Welcome/Hello/ app/page.sh')
+        await underLoad(() => deployMistake('compose.yaml', edit))
+        await laptop.ok('sed -i s/Hello/Welcome/ app/page.sh')
+        await followAdvice(/has failed: .*hello_proxy/)
+      })
+
+    test('a rollback works after the building node is lost', async () => {
+      await laptop.ok('skep deploy hello')
+      assert.match(await laptop.ok(visit), /^Welcome/)
+      await hosts.host(1).losePower()
+      laptop.manager = hosts.host(2).address
+      await eventually('the node to be down', async () =>
+        (await cluster.list(2)).some((line) => line.startsWith('node-1 down')),
+      )
+      await laptop.ok('skep history hello --rollback 1')
+      assert.match(await laptop.ok(visit), /^Hello/)
+    })
+  },
+)

@@ -1,0 +1,135 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, describe, test } from 'node:test'
+import { DockerCli } from '../../lib/clients/docker-cli.js'
+import { Dockerd } from '../../lib/engines/dockerd.js'
+import { eventually } from '../../lib/eventually.js'
+import { needs } from '../../lib/needs.js'
+import { skep } from '../../lib/clients/skep-cli.js'
+import { Skepd } from '../../lib/cluster/skepd.js'
+
+interface Release {
+  readonly tag: string
+  readonly site: string
+  /** The command of the `worker` service. */
+  readonly worker: string
+}
+
+/**
+ * `web` needs a healthy `db`, which takes a second. All services listen on a port, because updates wait longer for
+ * those that do not.
+ */
+const composeFile = ({ tag, site, worker }: Release) => `services:
+  web:
+    image: busybox:${tag}
+    command: sh -c 'cat /site; echo; httpd -f'
+    init: true
+    configs: [site]
+    depends_on:
+      db: { condition: service_healthy }
+    deploy: { replicas: 2, update_config: { parallelism: 2, monitor: 500ms } }
+  worker:
+    image: busybox:1
+    command: ${worker}
+    init: true
+    depends_on: [db]
+    deploy:
+      restart_policy: { delay: 0s }
+      update_config: { failure_action: rollback, monitor: 1s }
+      rollback_config: { monitor: 500ms }
+  db:
+    image: busybox:1
+    command: sh -c 'sleep 1; touch /ready; httpd -f'
+    init: true
+    healthcheck: { test: [CMD, test, -e, /ready], interval: 300ms, start_period: 20s, start_interval: 300ms }
+configs:
+  site: { content: ${site} }
+`
+
+describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
+  const folder = mkdtempSync(join(tmpdir(), 'skep-shop-'))
+  const file = join(folder, 'compose.yaml')
+  let dockerd: Dockerd
+  let skepd: Skepd
+  let docker: DockerCli
+
+  before(async () => {
+    dockerd = await Dockerd.start()
+    await dockerd.importBusybox('busybox:1', 'busybox:2')
+    skepd = await Skepd.start({ engine: dockerd.host, wrap: (...command) => dockerd.inside(...command) })
+    docker = new DockerCli(skepd.host)
+    await docker.ok('swarm init --advertise-addr 127.0.0.1 --listen-addr 127.0.0.1:0')
+  })
+  after(async () => {
+    docker?.dispose()
+    await skepd?.stop()
+    await dockerd?.stop()
+    rmSync(folder, { recursive: true })
+  })
+
+  const first: Release = { tag: '1', site: 'hello', worker: 'httpd -f' }
+  const deploy = (release: Release) => {
+    writeFileSync(file, composeFile(release))
+    return skep({ skepd }, ['deploy', 'shop', '-c', file])
+  }
+  const tasks = (stack: string) => docker.ok(`stack ps --no-trunc --format {{.ID}} ${stack}`)
+
+  test('the website waits until the database is healthy, and reports that meanwhile', async () => {
+    const deployed = deploy(first)
+    const line = 'service ps --no-trunc --format {{.CurrentState}}:{{.Error}} shop_web'
+    await eventually('the reason', async () => {
+      const { stdout } = await docker.run(line.split(' '))
+      return /^Pending .*:"?waits for shop_db to be healthy"?$/m.test(stdout)
+    })
+    const { code, stdout, stderr } = await deployed
+    assert.equal(code, 0, stderr)
+    assert.ok(stdout.search(/^shop_db .* 1 of 1$/m) < stdout.search(/^shop_web +converged/m), stdout)
+  })
+
+  test('a new image and a new config reach the containers', async () => {
+    const { code, stdout, stderr } = await deploy({ ...first, tag: '2', site: 'welcome' })
+    assert.equal(code, 0, stderr)
+    assert.match(
+      stdout,
+      /^~ +service +shop_web +config shop_site has changed\n +Image: busybox:1 -> busybox:2$/m,
+    )
+    assert.match(await docker.ok('service logs --raw shop_web'), /welcome/)
+  })
+
+  test('a broken release is rolled back, and the last log lines of its container are shown', async () => {
+    const worker = `sh -c 'echo no such table; exit 3'`
+    const { code, stdout, stderr } = await deploy({ tag: '2', site: 'welcome', worker })
+    assert.equal(code, 2, stdout)
+    assert.match(stdout, /^shop_worker +rolled-back +1 of 1/m)
+    assert.match(
+      stderr,
+      /^! shop_worker: .* rolled back\nshop_worker: task \w+ failed: task: non-zero exit \(3\)\n {2}no such table\nTo go back, run 'skep history shop --rollback 2'\n$/,
+    )
+  })
+
+  test('a rollback takes the whole stack back to an earlier deployment', async () => {
+    const history = await skep({ skepd }, ['history', 'shop'])
+    assert.match(history.stdout, /^4 \(now\) .*\n3 .*\n2 .*\n.*\n1 /m)
+    const { code, stdout, stderr } = await skep({ skepd }, ['history', 'shop', '--rollback', '1'])
+    assert.equal(code, 0, `${stdout}\n${stderr}`)
+    assert.match(stdout, /^= +service +shop_worker$/m)
+    const images = await docker.ok('service ps --filter desired-state=running --format {{.Image}} shop_web')
+    assert.equal(images, 'busybox:1\nbusybox:1\n')
+  })
+
+  test('a stack of docker stack deploy is taken over without new tasks', async () => {
+    writeFileSync(
+      file,
+      `version: '3.8'\nservices:\n  web: { image: 'busybox:1', command: httpd -f, init: true }\n`,
+    )
+    await docker.ok(`stack deploy --detach=true --resolve-image=never -c ${file} old`)
+    await eventually('a task', async () => (await tasks('old')) !== '')
+    const before = await tasks('old')
+    const { code, stdout, stderr } = await skep({ skepd }, ['deploy', 'old', '-c', file])
+    assert.equal(code, 0, stderr)
+    assert.match(stdout, /^~ +service +old_web +Labels\[skep.container-name\]: \+ old-web-1$/m)
+    assert.equal(await tasks('old'), before)
+  })
+})

@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { eventually } from '../../lib/eventually.js'
+import { assertShows } from '../../lib/clients/page-commands.js'
+import { importImages, prepareLaterHost, skip, TutorialLab } from './tutorial-lab.js'
+
+test(
+  'the tutorial leads from one empty server to a site with HTTPS and a backup on three',
+  { skip },
+  async (t) => {
+    const lab = await TutorialLab.create()
+    t.after(() => lab.stop())
+
+    await lab.describingFailure(async () => {
+      // `e2e/docs/tutorial-drill` runs the last command.
+      const commands = lab.commands.slice(0, -1)
+      assert.ok(commands.length <= 9)
+      const logins = async () =>
+        (await lab.host(1).run('journalctl --output cat')).match(/^Accepted publickey/gm)?.length ?? 0
+      for (const command of commands.filter(({ text }) => text !== 'npm ci')) {
+        const isAdd = command.text.startsWith('skep host add')
+        const isFirst = command.text === lab.commandOf('skep host add')
+        const before = await logins()
+        const [output] = await Promise.all([
+          lab.run(command.text, { answer: isAdd ? 'y' : undefined }),
+          ...(isFirst ? lab.hosts.slice(1).map(prepareLaterHost) : []),
+        ])
+        if (command.output !== undefined) assertShows(command, output)
+        // The user's new groups need a second login.
+        if (isFirst) assert.equal(await logins(), 2)
+        else assert.ok((await logins()) <= before + 1, command.text)
+        if (isFirst) await importImages(lab.host(1))
+      }
+
+      const audit = await lab.run('skep audit --user admin')
+      assert.match(audit, /login=admin .* update node host-1 [^]* build image hello[^]* deploy stack hello /)
+      assert.doesNotMatch(audit, /POST \//)
+      assert.equal(await lab.run('docker context show'), 'default\n')
+      assert.equal(
+        (await lab.run('docker --context skep node ls')).match(/Ready +Active +(Leader|Reachable)/g)?.length,
+        3,
+      )
+      assert.match(await lab.run('skep backup ls hello_data'), /^TIME.*\n\S+ +[\d.]+ MiB /)
+      await eventually('the database to run again', () => lab.run('skep status'))
+      const visit = (number: number) =>
+        lab.run(
+          `curl -fsS --cacert ${lab.pebble.rootFile} --connect-to ::10.201.0.${number}: https://hello.test`,
+        )
+      // `skep deploy` has visited the site, too.
+      const [, first] = /^Hello, visitor (\d+)\n$/.exec(await visit(1)) ?? assert.fail('this is not the page')
+      assert.equal(await visit(2), `Hello, visitor ${Number(first) + 1}\n`)
+      assert.equal(await visit(3), `Hello, visitor ${Number(first) + 2}\n`)
+    })
+  },
+)

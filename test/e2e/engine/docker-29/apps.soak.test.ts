@@ -1,0 +1,10 @@
+import { describeApps } from '../../apps/suite.js'
+import { withDocker29 } from './suites.js'
+
+await withDocker29('iptables', () =>
+  describeApps('applications on Docker 29', 'short', {
+    orchestrator: 'skep',
+    engines: ['docker-current', 'docker-current', 'docker-current'],
+    managers: 1,
+  }),
+)

@@ -1,0 +1,293 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { Agent, request } from 'node:http'
+import type { Socket } from 'node:net'
+import { basename, join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { setTimeout as wait } from 'node:timers/promises'
+import { connect } from 'node:tls'
+import { WebSocket } from 'ws'
+import { proxySpec } from '../../../src/features/https/cli/proxy-service.js'
+import type { ListedSite } from '../../../src/cli/status/site-table.js'
+import type { ContainerSpec, ServiceSpec } from '../../../src/model/spec/index.js'
+import { connectInside } from '../../../src/features/https/worker/proxy-link.js'
+import { importAppImage } from '../../lib/images/app-images.js'
+import { cachedFile } from '../../lib/runner/cache.js'
+import type { CliResult } from '../../lib/clients/docker-cli.js'
+import { eventually } from '../../lib/eventually.js'
+import type { Host } from '../../lib/hosts/host.js'
+import { ImageRoot, type ImageConfig } from '../../lib/images/image.js'
+import type { Need } from '../../lib/needs.js'
+import { condaProgram, goProgram } from '../../lib/images/packages.js'
+import { Pebble } from '../../lib/servers/pebble.js'
+import { usesShippedImages } from '../../lib/images/shipped-images.js'
+import { NetworkBed } from '../network/network-bed.js'
+
+export const siteNeeds: readonly Need[] = [
+  'cli',
+  'current-docker',
+  'podman',
+  'nftables',
+  'conda',
+  'go',
+  'dnsmasq',
+]
+/** The address of the machine outside the swarm. */
+export const clientAddress = '10.201.0.254'
+
+/** Three hosts with the image `site` (site.go), a certificate authority, and clients outside. */
+export class SiteBed {
+  readonly swarm: NetworkBed
+  readonly pebble: Pebble
+  readonly hosts: readonly Host[]
+  /** The manager that gets the commands. */
+  via: Host
+  #traefikImported: Promise<unknown> | undefined
+
+  private constructor(swarm: NetworkBed, pebble: Pebble) {
+    this.swarm = swarm
+    this.pebble = pebble
+    this.hosts = swarm.hosts.all
+    this.via = swarm.hosts.host(1)
+  }
+
+  /** @param role the role of hosts 2 and 3. */
+  static async create(
+    role: 'worker' | 'manager',
+    lifetimeSeconds = 90 * 24 * 3600,
+    { secondHasDisk = false } = {},
+  ): Promise<SiteBed> {
+    const pebble = new Pebble(lifetimeSeconds)
+    process.env['NODE_EXTRA_CA_CERTS'] = pebble.serverRootFile
+    const archive = siteImage()
+    const bed = new SiteBed(await NetworkBed.create(role, { secondHasDisk }), pebble)
+    const images = bed.hosts.map(({ docker }) => docker.ok(`load -i ${archive}`))
+    await Promise.all([...images, pebble.start(bed.swarm.hosts)]).catch(async (error: unknown) => {
+      await bed.stop()
+      throw error
+    })
+    return bed
+  }
+
+  get addresses(): readonly string[] {
+    return this.hosts.map(({ address }) => address)
+  }
+
+  docker(line: string, input?: string): Promise<string> {
+    return this.swarm.at(this.via).ok(line, input)
+  }
+
+  skep(...args: readonly string[]): Promise<CliResult> {
+    return this.swarm.skep(this.via, ...args)
+  }
+
+  /** Runs `skep http on` with Pebble and an image of Traefik. Importing its 266 MB first takes half a minute. */
+  async turnOn(...options: readonly string[]): Promise<CliResult> {
+    this.#traefikImported ??= Promise.all(this.hosts.map((one) => importAppImage(one.socketPath, 'traefik')))
+    await this.#traefikImported
+    return this.#httpOn(
+      ...(usesShippedImages ? [] : ['--image', 'traefik']),
+      '--read-timeout',
+      '5m',
+      ...options,
+    )
+  }
+
+  /** Like `turnOn`, but saves the import: `skep http on` finds a proxy that mounts the program. */
+  async turnOnWithMount(): Promise<CliResult> {
+    if (usesShippedImages) return this.turnOn()
+    await this.createProxy()
+    return this.#httpOn()
+  }
+
+  #httpOn(...options: readonly string[]): Promise<CliResult> {
+    return this.skep('http', 'on', '--email', 'ops@example.org', '--acme', this.pebble.directory, ...options)
+  }
+
+  /** Creates a service like that of `skep http on`, which mounts Traefik into the image `site`. */
+  async createProxy(service: ServiceSpec = {}, container: ContainerSpec = {}): Promise<void> {
+    const { TaskTemplate, UpdateConfig, ...spec } = proxySpec({ image: 'site' })
+    const Mounts = [
+      { Type: 'bind', Source: condaProgram('traefik', '3.7'), Target: '/bin/traefik' },
+      ...(container.Mounts ?? []),
+    ]
+    const ContainerSpec = { ...TaskTemplate?.ContainerSpec, Command: ['traefik'], ...container, Mounts }
+    const body = {
+      ...spec,
+      TaskTemplate: { ...TaskTemplate, ...service.TaskTemplate, ContainerSpec },
+      UpdateConfig: { ...UpdateConfig, Monitor: 1e8 },
+    }
+    const reply = await this.swarm
+      .skepd(this.via)
+      .request('POST', '/services/create', { body: { ...body, ...service, TaskTemplate: body.TaskTemplate } })
+    assert.equal(reply.status, 201, reply.text)
+  }
+
+  /** Deploys a Compose file with the service `web`. Each `version` replaces its tasks. */
+  deploy(stack: string, routes: string, { replicas = 2, version = 1 } = {}): Promise<CliResult> {
+    const deploy = {
+      replicas,
+      update_config: { monitor: '500ms', parallelism: 1 },
+      labels: { 'skep.http': routes },
+    }
+    return this.deployCompose(stack, {
+      services: { web: { image: 'site', environment: { NAME: stack, VERSION: String(version) }, deploy } },
+    })
+  }
+
+  deployCompose(stack: string, compose: object): Promise<CliResult> {
+    const file = join(this.via.dir, `${stack}.yaml`)
+    writeFileSync(file, JSON.stringify(compose))
+    return this.skep('deploy', '-c', file, stack)
+  }
+
+  async sites(): Promise<readonly ListedSite[]> {
+    return JSON.parse(succeeded(await this.skep('http', '--format', 'json', 'ls'))) as ListedSite[]
+  }
+
+  /** Returns the hosts on which a service has a container now. */
+  async hostsOf(service: string): Promise<readonly Host[]> {
+    const found = await Promise.all(
+      this.hosts.map(({ docker }) =>
+        docker.ok(`ps -q --filter label=com.docker.swarm.service.name=${service}`),
+      ),
+    )
+    return this.hosts.filter((_, at) => found[at]?.trim())
+  }
+
+  /** Runs `curl` outside the swarm. It enters through `host`, and trusts only Pebble's root. */
+  curl(host: Host, ...args: readonly string[]): Promise<string> {
+    const flags = [
+      '-sS',
+      '--noproxy',
+      '*',
+      '--cacert',
+      this.pebble.rootFile,
+      '--connect-to',
+      `::${host.address}:`,
+    ]
+    return this.swarm.hosts.outside.exec('curl', ...flags, ...args)
+  }
+
+  /** Waits until the page comes through every host several times in a row, and so from every proxy. */
+  async serves(url: string, hosts = this.hosts): Promise<void> {
+    await eventually(`${url} through each host`, async () => {
+      for (const host of hosts)
+        await this.curl(host, '-f', '--fail-early', '-H', 'Connection: close', '--http1.1', url, url, url)
+      return true
+    })
+  }
+
+  /** Opens a TCP connection from outside the swarm. */
+  dial(host: Host, port: number): Socket {
+    return connectInside(`/proc/${this.swarm.hosts.outside.initPid}/ns/net`, host.address, port)
+  }
+
+  /** Opens a TLS connection from outside the swarm. */
+  connect(host: Host, servername: string, { port = 443, protocol = 'http/1.1' } = {}) {
+    const ca = readFileSync(this.pebble.rootFile)
+    return connect({ socket: this.dial(host, port), servername, ca, ALPNProtocols: [protocol] })
+  }
+
+  /** Opens a WebSocket. @returns a function that checks that it still echoes, and one that closes it. */
+  async openEcho(host: Host, name: string) {
+    const socket = new WebSocket(`wss://${name}/echo`, { createConnection: () => this.connect(host, name) })
+    await once(socket, 'open')
+    const closed = once(socket, 'close').then(() => ['closed'])
+    const check = async () => {
+      socket.send('hello')
+      assert.equal(
+        String(await Promise.race([once(socket, 'message').then(([data]) => [data]), closed])),
+        'hello',
+      )
+    }
+    return { check, close: () => socket.terminate() }
+  }
+
+  /**
+   * Sends POSTs through each host without retries, on one kept connection and on new ones. With `plainPort`, it uses
+   * that port without TLS.
+   * @returns a function that ends the load. The times of its failures are those of `performance.now`.
+   */
+  post(name: string, { hosts = this.hosts, timeoutMs = 60_000, plainPort = 0 } = {}) {
+    const report = { sent: 0, failures: [] as { atMs: number; endMs: number; text: string }[] }
+    const over = new AbortController()
+    const clients = hosts.flatMap((host) =>
+      [true, false].map(async (keepAlive) => {
+        const agent = Object.assign(new Agent({ keepAlive }), {
+          createConnection: () => (plainPort === 0 ? this.connect(host, name) : this.dial(host, plainPort)),
+        })
+        while (!over.signal.aborted) {
+          const atMs = performance.now()
+          report.sent++
+          await postOnce(agent, name, timeoutMs).catch((error: unknown) => {
+            report.failures.push({ atMs, endMs: performance.now(), text: `${host.name}: ${String(error)}` })
+          })
+          await wait(keepAlive ? 10 : 200)
+        }
+        agent.destroy()
+      }),
+    )
+    return async () => {
+      over.abort()
+      await Promise.all(clients)
+      return report
+    }
+  }
+
+  /** The last lines of all programs, for the report of a failure. */
+  async logs(): Promise<string> {
+    const tail = (log: string) => log.split('\n').slice(-40).join('\n')
+    const proxies = await this.swarm.at(this.via).run(['service', 'logs', '--tail', '20', 'skep-http'])
+    const daemons = this.hosts.map((host) => `== ${host.name}\n${tail(this.swarm.skepd(host).log())}`)
+    return [
+      ...daemons,
+      '== Pebble',
+      tail(this.pebble.log()),
+      '== Traefik',
+      proxies.stdout,
+      proxies.stderr,
+    ].join('\n')
+  }
+
+  async stop(): Promise<void> {
+    await this.swarm.stop()
+    this.pebble.remove()
+  }
+}
+
+/** Returns the path of an image with a Go program. It has the same ID on all engines, so that no node must copy it. */
+export function siteImage(
+  name = 'site',
+  config: ImageConfig = {},
+  source = 'test/e2e/https/site.go',
+): string {
+  const program = goProgram(basename(source, '.go'), join(process.cwd(), source))
+  return cachedFile(`${name}.tar`, [program, JSON.stringify(config)], (scratch) => {
+    const root = new ImageRoot()
+    root.add(program, '/bin/site')
+    // Traefik needs this loader.
+    root.add('/lib64/ld-linux-x86-64.so.2')
+    return root.save(`${name}:latest`, { Cmd: ['site'], ...config }, scratch)
+  })
+}
+
+function postOnce(agent: Agent, host: string, timeoutMs: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    request({ agent, host, method: 'POST', signal: AbortSignal.timeout(timeoutMs) }, (response) => {
+      text(response).then(
+        (body) => (body.endsWith(' / 5\n') ? resolve() : reject(new Error(`${response.statusCode} ${body}`))),
+        reject,
+      )
+    })
+      .on('error', reject)
+      .end('order')
+  })
+}
+
+/** @returns the output of a command, which must have succeeded. */
+export function succeeded({ code, stdout, stderr }: CliResult): string {
+  assert.equal(code, 0, stdout + stderr)
+  return stdout
+}

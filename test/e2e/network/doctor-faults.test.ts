@@ -1,0 +1,234 @@
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import type { Examination } from '../../../src/routes/schema/types.js'
+import { hostChecks } from '../../../src/worker/doctor/checks/host.js'
+import { TestCluster } from '../../lib/cluster/cluster.js'
+import { eventually } from '../../lib/eventually.js'
+import type { Host } from '../../lib/hosts/host.js'
+import { Hosts } from '../../lib/hosts/hosts.js'
+import { needs } from '../../lib/needs.js'
+import { assertShows, commandsOf } from '../../lib/clients/page-commands.js'
+import { skep } from '../../lib/clients/skep-cli.js'
+import type { Facts } from '../../../src/worker/doctor/facts.js'
+
+type Finding = Examination['nodes'][number]['findings'][number]
+
+/** Each test injects a fault. `skep doctor` must report it, and the fix that it suggests must work. */
+suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nftables') }, () => {
+  let hosts: Hosts
+  let cluster: TestCluster
+
+  before(async () => {
+    hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
+    await hosts.startEngines()
+    cluster = await TestCluster.start(2, [], {
+      sites: hosts.all,
+      engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
+      port: 2377,
+      detectAddresses: true,
+    })
+    await cluster.init()
+    await cluster.join(2, 'worker')
+    const { docker } = cluster.node(1)
+    await docker.ok('network create -d overlay app')
+    await docker.ok('service create -q --name web --mode global --network app -p 8080:80 whoami')
+  })
+  after(async () => {
+    await cluster?.stop()
+    await hosts?.stop()
+  })
+
+  /** Returns a host's findings, except those about the disk, which other tests keep busy. */
+  const faultsOf = async ({ number }: Host): Promise<readonly Finding[]> => {
+    const { nodes } = (
+      await cluster.node(number).skepd.request('GET', '/skep/v1/doctor')
+    ).json() as Examination
+    const findings = nodes.flatMap(({ findings }) => findings)
+    return findings.filter(
+      ({ check, result }) => ['warn', 'fail'].includes(result) && !check.startsWith('disk'),
+    )
+  }
+  const isHealthy = (host: Host) =>
+    eventually(`${host.name} to be healthy`, async () => {
+      assert.deepEqual(await faultsOf(host), [])
+      return true
+    })
+  const finds = (host: Host, check: string, measured: RegExp) =>
+    eventually(`${host.name} to find: ${check}`, async () => {
+      const faults = await faultsOf(host)
+      const found = faults.find((fault) => fault.check === check)
+      assert.ok(found, JSON.stringify(faults))
+      assert.match(found.measured, measured)
+      return found
+    })
+  /** Runs the commands that a finding suggests. */
+  const fix = async ({ fix }: Finding, host: Host) => {
+    const commands = [...fix.matchAll(/`([^`]+)`/g)].map(([, command = '']) => command)
+    assert.ok(commands.length > 0, fix)
+    await host.exec('sh', '-euc', commands.join('\n'))
+  }
+
+  test('healthy hosts have no warning', async () => {
+    for (const host of hosts.all) await isHealthy(host)
+    const { stdout } = await skep(cluster.node(1), ['doctor', '--all'])
+    assert.doesNotMatch(stdout, /^ {2}(warn|fail) {2}(?!disk)/m)
+    assert.match(stdout, /^node-2: \d+ checks ok/m)
+  })
+
+  test('a manager’s port is closed', async () => {
+    const [manager, worker] = [hosts.host(1), hosts.host(2)]
+    manager.run('iptables -A INPUT -p tcp --dport 2377 -j DROP')
+    const [example] = commandsOf('docs/troubleshooting.md', 'skep doctor')
+    // The counts depend on how busy the disk is.
+    const varying = /\d+(?= checks ok| fail)|, \d+ (skip|warn)|\S+ at unix:\S+/g
+    const [fault] = await Promise.all([
+      finds(worker, 'managers', /^manager 10\.201\.0\.1:2377 .* ETIMEDOUT$/),
+      eventually('the output in docs/troubleshooting.md', async () => {
+        const { stdout } = await skep(cluster.node(2), example.text.split(' ').slice(1))
+        assertShows(example, stdout, (text) => text.replace(varying, ''))
+        return true
+      }),
+    ])
+    await fix(fault, manager)
+    await isHealthy(worker)
+  })
+
+  test('the data path’s port is closed', async () => {
+    const [one, two] = [hosts.host(1), hosts.host(2)]
+    two.run('iptables -A INPUT -p udp --dport 4789 -j DROP')
+    const [, named] = await Promise.all([
+      finds(one, 'to nodes', /to 10\.201\.0\.2.* get no answer: UDP .* leaves through eth0$/),
+      finds(two, 'to nodes', /the rule "-p udp -m udp --dport 4789 -j DROP" of chain INPUT /),
+    ])
+    await fix(named, two)
+    await isHealthy(one)
+  })
+
+  test('a firewall rule for the container’s port leaves the published port open', async (t) => {
+    const host = hosts.host(1)
+    const reject = (match: string) => {
+      const rule = `DOCKER-USER -i eth0 -p tcp ${match} -j REJECT`
+      host.run(`iptables -I ${rule}`)
+      t.after(() => host.run(`iptables -D ${rule}`))
+    }
+    const ask = () => hosts.outside.ask(host.address, 8080)
+    reject('--dport 80')
+    await eventually('an answer', ask)
+    const warning = /--dport 80 .* does not close the published port 8080\/tcp/
+    const found = await finds(host, 'firewall', warning)
+    await eventually('the warning', async () =>
+      warning.test((await skep(cluster.node(1), ['status'])).stdout),
+    )
+    reject(/"(.+?)"/.exec(found.fix)?.[1] ?? assert.fail(found.fix))
+    assert.equal(await ask(), undefined)
+    await isHealthy(host)
+  })
+
+  test('a deployment does not skip a program’s port in a published range, and is refused', async (t) => {
+    const server = await hosts.host(2).serve(8700)
+    t.after(() => server.signal('SIGKILL'))
+    const file = join(hosts.host(1).dir, 'range.yaml')
+    writeFileSync(file, 'services: { web: { image: whoami, ports: ["8700-8701:80"] } }')
+    const { code, stderr } = await skep(cluster.node(1), ['deploy', 'range', '-c', file])
+    assert.equal(code, 1, stderr)
+    assert.match(stderr, /8700.*node-2|node-2.*8700/)
+  })
+
+  test('large packets are lost between hosts', async () => {
+    const rule = 'chain way { type filter hook forward priority 0; meta length > 1420 drop; }'
+    hosts.outside.run('nft -f -', `table bridge narrow {\n${rule}\n}\n`)
+    const lost = /^packets of 1500 bytes to 10\.201\.0\.1:2377 are lost, those of 1400 arrive$/
+    const fault = await finds(hosts.host(2), 'path MTU', lost)
+    for (const host of hosts.all) await fix(fault, host)
+    await isHealthy(hosts.host(2))
+    hosts.outside.run('nft delete table bridge narrow')
+    for (const host of hosts.all) host.run('ip link set dev eth0 mtu 1500')
+  })
+
+  test('a program of the data path is missing', async () => {
+    const host = hosts.host(2)
+    const path = (await host.exec('sh', '-c', 'command -v conntrack')).trim()
+    host.run(`mount --bind /dev/null ${path}`)
+    const { fix: way } = await finds(host, 'kernel and programs', /^programs of conntrack are missing/)
+    assert.match(way, /`apt-get install -y conntrack && systemctl restart skepd`/)
+    host.run(`umount ${path}`)
+    await isHealthy(host)
+  })
+
+  test('a network of the swarm has the addresses of a network of the host', async () => {
+    const host = hosts.host(2)
+    host.run('ip route add 10.99.1.0/24 via 10.201.0.254')
+    const { docker } = cluster.node(1)
+    const start = async () => {
+      const where = '--constraint node.hostname==node-2 --stop-grace-period 0s --network clash'
+      await docker.ok(`service create -q -d --name clashes ${where} whoami`)
+      await eventually('the service to run', async () =>
+        (await docker.ok('service ls --filter name=clashes --format {{.Replicas}}')).startsWith('1/1'),
+      )
+    }
+    await docker.ok('network create -d overlay --subnet 10.99.0.0/16 clash')
+    await start()
+    const clash = /^network clash \(10\.99\.0\.0\/16\) overlaps with 10\.99\.1\.0\/24 on eth0, /
+    const { fix: way } = await finds(host, 'subnets', clash)
+    await docker.ok('service rm clashes')
+    await eventually(
+      'the network to go',
+      async () => (await docker.run(['network', 'rm', 'clash'])).code === 0,
+    )
+    const [, command = ''] = /'docker ([^']+)'/.exec(way) ?? []
+    await docker.ok(command.replace('SUBNET', '10.98.0.0/16'))
+    await start()
+    await isHealthy(host)
+  })
+
+  test('containers of another swarm remain on the host', async () => {
+    const host = hosts.host(2)
+    const label = 'com.docker.swarm.node.id=formerly'
+    await host.docker.ok(`create --label ${label} -v /data busybox true`)
+    const volumes = await host.docker.ok('volume ls -q')
+    await fix(await finds(host, 'leftovers', /^1 container of node formerly /), host)
+    assert.equal(await host.docker.ok('volume ls -q'), volumes)
+    await isHealthy(host)
+  })
+
+  test('the advice for a full disk deletes no container, volume or tagged image', async () => {
+    const host = hosts.host(2)
+    await host.docker.ok('run --name stopped -v /data busybox touch /data/file /file')
+    await host.docker.ok('commit stopped unused')
+    const inventory = () =>
+      Promise.all(['ps -aq', 'volume ls -q', 'images -q unused'].map((line) => host.docker.ok(line)))
+    const before = await inventory()
+    const space = Promise.resolve<Facts['space']>([
+      { path: '/', freeBytes: 0, totalBytes: 1e9, freeInodes: 0, totalInodes: 0 },
+    ])
+    const findings = await hostChecks.find(({ name }) => name === 'disk space')?.examine({ space })
+    await fix(findings?.[0] ?? assert.fail('no finding'), host)
+    assert.deepEqual(await inventory(), before)
+  })
+
+  test('the engine itself is in swarm mode', async () => {
+    const host = hosts.host(2)
+    await host.docker.ok('swarm init --advertise-addr 127.0.0.1 --listen-addr 127.0.0.1:2399')
+    await fix(await finds(host, 'engine swarm mode', /^the engine itself is in a swarm, /), host)
+    await isHealthy(host)
+  })
+
+  test('a program uses the port that a promoted node needs', async () => {
+    const host = hosts.host(2)
+    const holder = await host.serve(2377)
+    await fix(await finds(host, 'cluster port', /^perl \(process \d+\) uses TCP port 2377/), host)
+    await holder.exit()
+    await isHealthy(host)
+  })
+
+  test('the engine does not respond', async () => {
+    const host = hosts.host(2)
+    await host.killEngine()
+    const { fix: way } = await finds(host, 'engine', /^Docker .* does not answer: /)
+    assert.match(way, /`systemctl start docker`/)
+    await host.startEngine()
+    await isHealthy(host)
+  })
+})

@@ -1,0 +1,100 @@
+import type { Hosts } from '../../../lib/hosts/hosts.js'
+import { dropAbove, shell, type ProfileName } from './profiles.js'
+
+/** A way to break the network of the first host, in the terms of its firewall. */
+export interface Fault {
+  readonly cause: (hosts: Hosts) => Promise<unknown> | void
+  /** A probe of the suite that fails until the cure. */
+  readonly probe: string
+  /** The check of `skep doctor` that must fail, and what it must say. */
+  readonly check: string
+  readonly measured: RegExp
+  /** The program that the cure must use. The cure of an MTU runs on all hosts. */
+  readonly cure: string
+}
+
+const run = (line: string) => (hosts: Hosts) => shell(hosts.host(1), line)
+const wayOut = { probe: 'task → internet', check: 'to the outside' }
+const betweenNodes = { probe: 'task → task on the other host', check: 'to nodes' }
+const narrowPath = { probe: 'task → task on the other host, large', check: 'to nodes', cure: 'ip' }
+
+export const faults: Readonly<Record<ProfileName, Fault>> = {
+  plain: {
+    ...wayOut,
+    cause: run('iptables -I DOCKER-USER -s 172.16.0.0/12 -j DROP'),
+    measured:
+      /the rule "-s 172\.16\.0\.0\/12 -j DROP" of chain DOCKER-USER .*\(in docker_gwbridge, out eth0\)$/,
+    cure: 'iptables',
+  },
+  ufw: {
+    ...betweenNodes,
+    cause: run('ufw delete allow proto udp to any port 4789,7946'),
+    measured: /the policy of chain INPUT .* drops UDP from 10\.201\.0\.2 to port 4789 /,
+    cure: 'ufw',
+  },
+  'ufw-docker': {
+    ...wayOut,
+    cause: run('ufw route prepend deny out on eth0'),
+    measured: /the rule "-o eth0 -j DROP" of chain ufw-user-forward /,
+    cure: 'ufw',
+  },
+  firewalld: {
+    ...betweenNodes,
+    cause: run('firewall-cmd --permanent --remove-port 4789/udp && firewall-cmd --reload'),
+    measured: /the rule "reject .*" of chain filter_IN\w+ \(nft, table inet firewalld\) drops UDP /,
+    cure: 'firewall-cmd',
+  },
+  nftables: {
+    ...wayOut,
+    cause: run('nft flush chain inet filter forward'),
+    measured: /the policy of chain forward \(nft, table inet filter\)/,
+    cure: 'nft',
+  },
+  'docker-user': {
+    ...wayOut,
+    cause: run('iptables -D DOCKER-USER 1'),
+    measured: /the rule "-i eth0 -j DROP" of chain DOCKER-USER .* drops the answer /,
+    cure: 'iptables',
+  },
+  'iptables-legacy': {
+    ...wayOut,
+    cause: run('iptables -I DOCKER-USER -o eth0 -j REJECT'),
+    measured: /the rule "-o eth0 -j REJECT .*" of chain DOCKER-USER \(iptables-legacy, /,
+    cure: 'iptables-legacy',
+  },
+  'ipv6-off': {
+    ...betweenNodes,
+    cause: run('iptables -A OUTPUT -p udp -j REJECT'),
+    measured: /of chain OUTPUT .* drops UDP from 10\.201\.0\.1 to port 4789 /,
+    cure: 'iptables',
+  },
+  'no-ipv6-route': {
+    ...wayOut,
+    cause: run(
+      `nft 'add table ip wall; add chain ip wall out { type filter hook postrouting priority 0; ip saddr 172.16.0.0/12 drop; }'`,
+    ),
+    measured: /the rule "ip saddr 172\.16\.0\.0\/12 drop" of chain out \(nft, table ip wall\)/,
+    cure: 'nft',
+  },
+  'wireguard-1280': {
+    ...betweenNodes,
+    cause: run('iptables -A INPUT -i wg0 -p udp -j DROP'),
+    measured: /the rule "-i wg0 -p udp -j DROP" of chain INPUT /,
+    cure: 'iptables',
+  },
+  'wireguard-1420': {
+    ...narrowPath,
+    cause: (hosts) => dropAbove(1400, hosts),
+    measured: /^packets of 1370 bytes .* but those of 12\d\d bytes do: .* leaves through wg0$/,
+  },
+  'mtu-1400': {
+    ...narrowPath,
+    cause: (hosts) => dropAbove(1360, hosts),
+    measured: /^packets of 1350 bytes .* but those of 1310 bytes do/,
+  },
+  'black-hole': {
+    ...narrowPath,
+    cause: () => undefined,
+    measured: /^packets of 1450 bytes .* but those of 1350 bytes do: .* leaves through eth0$/,
+  },
+}

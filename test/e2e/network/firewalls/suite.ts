@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict'
+import { after, before, suite, test } from 'node:test'
+import type { Examination } from '../../../../src/routes/schema/types.js'
+import { eventually } from '../../../lib/eventually.js'
+import { HostsBed } from './bed.js'
+import { faults } from './faults.js'
+import { profiles, shell, type ProfileName } from './profiles.js'
+import { chosenProfiles, recorded, skip } from './recording.js'
+
+/** The results that differ from Docker's on purpose, on some hosts. `docs/differences.md` lists them. */
+const deliberate = (name: ProfileName) => ({
+  'task → host port of its host': `seen as 172.${name === 'mtu-1400' ? 30 : 18}.0.x`,
+  'task → mesh port of its host': 'answered',
+  ...Object.fromEntries(meshOverIpv6(name).map((probe) => [probe, 'answered'])),
+})
+
+/** The routing mesh answers over IPv6 where the firewall opens the port, or where it lets a port in host mode answer. */
+function meshOverIpv6(name: ProfileName): readonly string[] {
+  const docker = recorded(name)
+  const opensPort80 = ['ufw', 'ufw-docker', 'firewalld', 'nftables'].includes(name)
+  const isOpen = (probe: string) =>
+    (opensPort80 && / 80:81(, large)?$/.test(probe)) ||
+    docker[probe.replace(/mesh port [\d:]+/, 'host port 9081:81')]?.startsWith('seen as')
+  return Object.keys(docker).filter((probe) => probe.includes('IPv6 → mesh') && isOpen(probe))
+}
+
+/** `skep status` is slow to notice a fault, so only one profile for each kind of fault waits for it. */
+const withStatus: readonly ProfileName[] = ['plain', 'ufw', 'mtu-1400']
+
+/** Compares Skep with Docker's swarm on each kind of host, and then breaks its network. */
+export function describeHosts(names: readonly ProfileName[]): void {
+  chosenProfiles(names).forEach(describeProfile)
+}
+
+function describeProfile(name: ProfileName): void {
+  suite(`hosts: ${name}`, { skip }, () => {
+    let bed: HostsBed
+    before(async () => (bed = await HostsBed.create('skep', profiles[name])))
+    after(() => bed?.stop())
+
+    const probesOfDoctor = async () => {
+      const { stdout } = await bed.skep(bed.hosts.host(1), 'doctor', '--format', 'json')
+      const findings = (JSON.parse(stdout) as Examination).nodes.flatMap((node) => node.findings)
+      return findings.filter(({ check }) => check.startsWith('to '))
+    }
+
+    test('packets fare as in Docker’s swarm', async () => {
+      assert.deepEqual(await bed.measure(), { ...recorded(name), ...deliberate(name) })
+    })
+
+    test('`skep doctor` tries every way, and finds no fault', { skip: name === 'black-hole' }, async () => {
+      const others = (await probesOfDoctor()).filter(({ result }) => result !== 'ok')
+      assert.deepEqual(others, [])
+    })
+
+    test('`skep doctor` names a fault, and its cure works', async (t) => {
+      const { cause, probe, check, measured, cure } = faults[name]
+      const host = bed.hosts.host(1)
+      const status = () => bed.skep(host, 'status')
+      await cause(bed.hosts)
+      assert.equal(await bed.answers(probe), false)
+
+      const findings = await probesOfDoctor()
+      const found = findings.find((one) => one.check === check && one.result === 'fail')
+      assert.ok(found, JSON.stringify(findings))
+      t.diagnostic(`${found.measured}. ${found.fix}`)
+      assert.match(found.measured, measured)
+      if (withStatus.includes(name)) {
+        const broken =
+          /^! the network (of node node-1|between node-1 and node-2) is broken: (on node-1, )?packets /m
+        await eventually('the status to fail', async () => broken.test((await status()).stdout))
+      }
+
+      const commandOf = ({ fix }: { fix: string }) => /`([^`]+)`/.exec(fix)?.[1] ?? ''
+      assert.equal(commandOf(found).split(' ')[0], cure)
+      // A narrow path fails several checks.
+      const failed = findings.filter(({ result }) => result === 'fail').map(commandOf)
+      const commands = new Set(failed.filter((command) => command.startsWith(`${cure} `)))
+      for (const each of cure === 'ip' ? bed.hosts.all : [host]) await shell(each, ...commands)
+      await eventually('the cure to work', () => bed.answers(probe))
+      assert.deepEqual(
+        (await probesOfDoctor()).filter(({ result }) => result === 'fail'),
+        [],
+      )
+      if (withStatus.includes(name))
+        await eventually('the status to succeed', async () => {
+          const { code, stdout } = await status()
+          assert.equal(code, 0, stdout)
+          return true
+        })
+    })
+  })
+}

@@ -1,0 +1,26 @@
+// Serves the two sockets of the migration service, without a host behind them: `node migration-process.js FOLDER`.
+// Reads FOLDER/credentials.json, listens on FOLDER/migration.sock, and prints its TCP port.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { parsePrivateKey } from '../../../src/ca/index.js'
+import { serveControlSocket } from '../../../src/migrate/control-socket.js'
+import { migrationServer } from '../../../src/migrate/port.js'
+import { realEnv } from './real-env.js'
+
+const folder = process.argv[2] ?? ''
+const texts = JSON.parse(readFileSync(join(folder, 'credentials.json'), 'utf8')) as Record<
+  'key' | 'certificatePem' | 'rootPem',
+  string
+>
+const refuse = () => Promise.reject(new Error('there is no host'))
+
+await serveControlSocket(join(folder, 'migration.sock'), {
+  status: () => Promise.resolve({ isLocked: false }),
+  unlock: refuse,
+  coordinator: { check: refuse, start: refuse },
+})
+const server = migrationServer(realEnv, { ...texts, key: parsePrivateKey(texts.key) }, () => ({
+  inventory: refuse,
+  step: () => Promise.resolve([]),
+}))
+console.log(String((await server.listen({ host: '127.0.0.1', port: 0 })).port))

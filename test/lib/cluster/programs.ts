@@ -1,0 +1,5 @@
+import { fileURLToPath } from 'node:url'
+
+/** The programs as users get them, built beside these compiled tests. */
+export const skepdPath = fileURLToPath(new URL('../../../bin/skepd.js', import.meta.url))
+export const skepPath = fileURLToPath(new URL('../../../bin/skep.js', import.meta.url))

@@ -1,0 +1,28 @@
+// The data that the first release of each cluster version wrote. `e2e/cluster/freeze` records it.
+import { readdirSync } from 'node:fs'
+
+const folder = 'test/unit/schema'
+
+/**
+ * The path of an archive with `swarm.json`, `schema.txt`, `swarm.backup`, and the data root of each node in a folder
+ * with its name. Its keys and secrets belong to a swarm that existed only in a test.
+ */
+export const recordingOf = (clusterVersion: number): string => `${folder}/version-${clusterVersion}.tar.gz`
+
+/** The cluster versions that have a recording, and therefore must not change. */
+export const frozenVersions = (): readonly number[] =>
+  readdirSync(folder).flatMap((name) => /^version-(\d+)\.tar\.gz$/.exec(name)?.slice(1).map(Number) ?? [])
+
+/** The content of `swarm.json`. */
+export interface RecordedSwarm {
+  /** When the daemons were killed. */
+  readonly atMs: number
+  readonly unlockKey: string
+  readonly workerToken: string
+  /** The manager, then the worker. */
+  readonly nodes: readonly {
+    readonly name: string
+    readonly address: string
+    readonly containers: readonly { readonly Name: string; readonly Labels: Record<string, string> }[]
+  }[]
+}

@@ -1,0 +1,70 @@
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
+import { cachedFile, toolCaches } from '../runner/cache.js'
+import { unpackDebian } from '../images/debian-packages.js'
+import { networkTools } from '../network/network-tools.js'
+import { online } from '../runner/sandbox.js'
+
+/**
+ * Returns the `/usr` of a current Docker engine (from Debian sid), and unpacks it on first use. Its programs work when
+ * it is mounted over the `/usr` of a Debian machine.
+ * @throws if the packages cannot be fetched.
+ */
+export function currentDockerUsr(): string {
+  const folder = unpackDebian('docker', {
+    suite: 'sid',
+    packages: ['docker.io', 'iptables', 'procps'],
+    alone: ['golang-github-docker-docker-dev'],
+  })
+  return join(folder, 'usr')
+}
+
+/** Returns the path of the current Docker's API description. */
+export function currentDockerDescription(): string {
+  return join(currentDockerUsr(), 'share/gocode/src/github.com/docker/docker/api/swagger.yaml')
+}
+
+export const dockerUsesNftables = (): boolean => process.env['SKEP_TEST_DOCKER_29'] === 'nftables'
+
+/** Returns a folder with `sbin/dockerd` and `sbin/docker-proxy` of Docker 29.6. The first call compiles them. */
+function docker29(): string {
+  const programs = ['dockerd', 'docker-proxy'].map(
+    (name) => `github.com/moby/moby/v2/cmd/${name}@v2.0.0-beta.18`,
+  )
+  return cachedFile('docker-29', programs, (scratch) => {
+    const folder = join(scratch, 'usr')
+    const env = { ...process.env, ...toolCaches(), CGO_ENABLED: '0', GOBIN: join(folder, 'sbin') }
+    const tags = 'no_libnftables,exclude_graphdriver_btrfs'
+    execFileSync(...online('go', 'install', '-tags', tags, ...programs), { env, stdio: 'pipe' })
+    return folder
+  })
+}
+
+/**
+ * Makes Docker 29 the current Docker of this process. Call it before any host starts: the first call compiles for
+ * minutes, and blocks the process, so a wait that has already begun would time out.
+ */
+export function useDocker29(backend: string): void {
+  docker29()
+  process.env['SKEP_TEST_DOCKER_29'] = backend
+}
+
+/**
+ * Returns the command line that starts a current dockerd instead of the installed one. It works in any namespaces. If
+ * `SKEP_TEST_DOCKER_29` names a firewall backend, it starts Docker 29 with that backend.
+ */
+export function currentDockerd(args: readonly string[]): [command: string, ...args: string[]] {
+  // Keep mount propagation, so that named network namespaces are visible both inside and outside.
+  const enter = 'unshare --mount --propagation unchanged env PATH=/usr/sbin:/usr/bin:/sbin:/bin sh -c'
+  const [command = '', ...words] = enter.split(' ')
+  const backend = process.env['SKEP_TEST_DOCKER_29']
+  if (backend === undefined)
+    return [command, ...words, 'mount --bind "$0" /usr && exec dockerd "$@"', currentDockerUsr(), ...args]
+  const layers = [docker29(), currentDockerUsr(), join(networkTools('sid'), 'usr')].join(':')
+  // With nftables, dockerd leaves it to the user to turn forwarding on.
+  const forward = dockerUsesNftables()
+    ? 'sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 && '
+    : ''
+  const script = `${forward}mount -t overlay -o "lowerdir=$0" overlay /usr && exec dockerd "$@"`
+  return [command, ...words, script, layers, '--firewall-backend', backend, ...args]
+}

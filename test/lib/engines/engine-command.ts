@@ -1,0 +1,73 @@
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { currentDockerd } from './current-docker.js'
+import { cgroupParent } from './dockerd.js'
+import { findProgram } from '../needs.js'
+
+/** `docker` and `podman` are the installed engines. `docker-current` comes from Debian sid. */
+export type EngineKind = 'docker' | 'docker-current' | 'podman'
+
+export interface EngineCommand {
+  readonly line: readonly [command: string, ...args: string[]]
+  readonly env: NodeJS.ProcessEnv
+}
+
+/**
+ * Returns the command for an engine that listens on `dir/engine.sock`, and keeps its persistent data in `dir`. Its
+ * runtime files stay in `/run`.
+ */
+export function engineCommand(kind: EngineKind, dir: string, args: readonly string[] = []): EngineCommand {
+  const socket = `unix://${join(dir, 'engine.sock')}`
+  if (kind === 'podman') {
+    const configuration = join(dir, 'containers.conf')
+    writeFileSync(configuration, '[containers]\nlog_driver = "k8s-file"\n[engine]\nlock_type = "file"\n')
+    const flags = {
+      root: join(dir, 'root'),
+      runroot: '/run/containers',
+      tmpdir: '/run/libpod',
+      'network-config-dir': join(dir, 'networks'),
+      volumepath: join(dir, 'volumes'),
+      'storage-driver': 'overlay',
+      'cgroup-manager': 'cgroupfs',
+      'events-backend': 'file',
+      runtime: 'runc',
+    }
+    for (const folder of ['root', 'networks', 'volumes']) mkdirSync(join(dir, folder), { recursive: true })
+    const program = findProgram('podman') ?? 'podman'
+    return {
+      // After a kill for memory, conmon creates the file `oom` in its working directory.
+      line: [
+        'env',
+        '-C',
+        dir,
+        program,
+        ...asArgs(flags),
+        ...args,
+        'system',
+        'service',
+        '--time',
+        '0',
+        socket,
+      ],
+      // For each `info`, Podman asks dpkg for the packages of its helpers. Without a database, dpkg responds at once.
+      env: { CONTAINERS_CONF: configuration, DPKG_ADMINDIR: join(dir, 'no-packages') },
+    }
+  }
+  const flags = {
+    host: socket,
+    'data-root': join(dir, 'data'),
+    'exec-root': '/run/docker',
+    pidfile: '/run/docker.pid',
+    'cgroup-parent': cgroupParent(dir),
+  }
+  const dockerd = [...asArgs(flags), ...args]
+  const isCurrent = kind === 'docker-current'
+  return {
+    line: isCurrent ? currentDockerd(dockerd) : [findProgram('dockerd') ?? 'dockerd', ...dockerd],
+    env: {},
+  }
+}
+
+function asArgs(flags: Readonly<Record<string, string>>): string[] {
+  return Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value])
+}

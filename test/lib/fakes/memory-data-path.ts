@@ -1,0 +1,69 @@
+import type { LocalEndpoint } from '../../../src/worker/dataplane/local-endpoint.js'
+import { gatewayOf, type Gateway, type GatewaySettings } from '../../../src/worker/dataplane/gateway.js'
+import type { DataPath } from '../../../src/worker/dataplane/interface.js'
+import type { DataPathNetwork } from '../../../src/model/data-path.js'
+
+/** A fake data path that only stores its tables, and does not touch the kernel. */
+export class MemoryDataPath implements DataPath {
+  readonly harms = []
+  readonly publishedPorts = []
+  readonly description = { addr: '' }
+  readonly failures = []
+  readonly repaired = 0
+  readonly open = new Map<string, DataPathNetwork>()
+  readonly attached = new Map<string, LocalEndpoint>()
+  gateway: Gateway | undefined
+
+  async setGateway(settings: GatewaySettings): Promise<void> {
+    await this.openGateway(settings)
+  }
+  async openGateway(settings: GatewaySettings): Promise<Gateway> {
+    return (this.gateway = gatewayOf(settings))
+  }
+  async closeGateway(): Promise<GatewaySettings | undefined> {
+    const { gateway } = this
+    this.gateway = undefined
+    return gateway?.settings
+  }
+  mtu(): number {
+    return 1450
+  }
+  async openNetwork(network: DataPathNetwork): Promise<void> {
+    this.open.set(network.id, network)
+  }
+  async closeNetwork(id: string): Promise<void> {
+    this.open.delete(id)
+  }
+  async attach(endpoint: LocalEndpoint): Promise<void> {
+    this.attached.set(endpoint.id, endpoint)
+  }
+  async detach(id: string, deleteDevice?: () => Promise<void>): Promise<void> {
+    await deleteDevice?.()
+    this.attached.delete(id)
+  }
+  endpoints(): readonly LocalEndpoint[] {
+    return [...this.attached.values()]
+  }
+  servesSite(): boolean {
+    return false
+  }
+
+  isLost(): boolean {
+    return false
+  }
+  networks(): readonly DataPathNetwork[] {
+    return [...this.open.values()]
+  }
+  async announce(): Promise<void> {}
+  withdraw(): void {}
+  async setTables(): Promise<void> {}
+  async setSilentPeers(): Promise<void> {}
+  async reconcile(): Promise<readonly never[]> {
+    return []
+  }
+  async diff(): Promise<readonly never[]> {
+    return []
+  }
+  async close(): Promise<void> {}
+  async remove(): Promise<void> {}
+}

@@ -1,0 +1,64 @@
+import { existsSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { eventually } from '../eventually.js'
+
+/** Unpauses the containers below `parent`. With version 1, a frozen process does not even die of SIGKILL. */
+export function thawCgroups(parent: string): void {
+  const tree = join('/sys/fs/cgroup/freezer', parent)
+  for (const name of existsSync(tree) ? readdirSync(tree) : []) {
+    try {
+      writeFileSync(join(tree, name, 'freezer.state'), 'THAWED', { flag: 'r+' })
+    } catch (error) {
+      // The name is a file's, or the engine has just removed the container.
+      if (!['ENOTDIR', 'ENOENT', 'ENODEV'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+    }
+  }
+}
+
+/**
+ * Removes the cgroups below `parent`, which outlive their processes. Version 1 has a tree per controller, and version 2
+ * has one.
+ */
+export async function removeCgroups(parent: string): Promise<void> {
+  const root = '/sys/fs/cgroup'
+  const trees = readdirSync(root, { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .map((entry) => join(root, entry.name, parent))
+  for (const tree of [join(root, parent), ...trees].filter((path) => existsSync(path))) {
+    // A cgroup is busy until the kernel has cleaned up the namespace's last process.
+    await eventually(`the cgroup ${tree} to be free`, () => {
+      const folders = readdirSync(tree, { recursive: true, withFileTypes: true })
+        .filter((entry) => entry.isDirectory())
+        .map((entry) => join(entry.parentPath, entry.name))
+      for (const folder of folders.sort().reverse()) rmdirSync(folder)
+      rmdirSync(tree)
+      return true
+    })
+  }
+}
+
+const isVersion2 = () => existsSync('/sys/fs/cgroup/cgroup.procs')
+const fileOf = (cgroup: string, name: string) =>
+  join('/sys/fs/cgroup', isVersion2() ? '' : name.replace(/\..*/, ''), cgroup, name)
+const limitFileOf = (cgroup: string) => fileOf(cgroup, isVersion2() ? 'memory.max' : 'memory.limit_in_bytes')
+
+/** Limits a cgroup to one core, and to this much memory without swap. Call it before its first container starts. */
+export function limitCgroup(cgroup: string, bytes: number): void {
+  writeFileSync(fileOf(cgroup, 'cpuset.cpus'), '0')
+  // A real host has its core to itself. This is twenty times the default weight.
+  writeFileSync(fileOf(cgroup, isVersion2() ? 'cpu.weight' : 'cpu.shares'), isVersion2() ? '2000' : '20480')
+  writeFileSync(limitFileOf(cgroup), String(bytes))
+  writeFileSync(fileOf(cgroup, isVersion2() ? 'memory.swap.max' : 'memory.swappiness'), '0')
+}
+
+/** Returns a cgroup's memory in bytes. The kernel cannot free `data`. `mapped` files are mostly the programs' code. */
+export function memoryOfCgroup(cgroup: string): Record<'limit' | 'data' | 'mapped', number> {
+  const stat = readFileSync(fileOf(cgroup, 'memory.stat'), 'utf8')
+  const field = (inVersion1: string, inVersion2: string) =>
+    Number(new RegExp(`^${isVersion2() ? inVersion2 : inVersion1} (\\d+)`, 'm').exec(stat)?.[1])
+  return {
+    limit: Number(readFileSync(limitFileOf(cgroup), 'utf8')),
+    data: field('total_rss', 'anon') + field('total_shmem', 'shmem'),
+    mapped: field('total_mapped_file', 'file_mapped'),
+  }
+}

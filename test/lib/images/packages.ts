@@ -1,0 +1,50 @@
+// Programs from Debian, conda-forge and Go's modules, without installing them on the machine.
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { cachedFile, toolCaches } from '../runner/cache.js'
+import { online } from '../runner/sandbox.js'
+
+/**
+ * Unpacks packages of the machine's distribution, and the dependencies that the machine lacks. Needs `apt`.
+ * @returns the folder in `scratch` that stands for `/`.
+ */
+export function unpackDebs(packages: readonly string[], scratch: string): string {
+  const [archives, root] = [join(scratch, 'archives'), join(scratch, 'root')]
+  mkdirSync(join(archives, 'partial'), { recursive: true })
+  const settings = [`Dir::Cache::archives=${archives}`, 'Debug::NoLocking=true', 'APT::Sandbox::User=root']
+  const flags = ['-qq', '--download-only', '--reinstall', '--no-install-recommends']
+  const options = settings.flatMap((one) => ['-o', one])
+  execFileSync(...online('apt-get', 'install', ...flags, ...options, ...packages))
+  for (const file of readdirSync(archives).filter((name) => name.endsWith('.deb'))) {
+    execFileSync('dpkg-deb', ['--extract', join(archives, file), root])
+  }
+  return root
+}
+
+/**
+ * The path of a self-contained program from the conda-forge package `name`. Needs `conda`.
+ * @param version a prefix, such as `2.40`.
+ */
+export function condaProgram(name: string, version: string, program = name): string {
+  return cachedFile(name, [version], (scratch) => {
+    const prefix = join(scratch, 'prefix')
+    const flags = ['--quiet', '--yes', '--no-deps', '--override-channels', '--channel', 'conda-forge']
+    const folders = ['--root-prefix', scratch, '--prefix', prefix]
+    execFileSync(...online('micromamba', 'create', ...flags, ...folders, `${name}=${version}`))
+    return join(prefix, 'bin', program)
+  })
+}
+
+/**
+ * The path of a static program that Go builds. Needs `go`.
+ * @param source a package with its version, such as `example.org/tool@v1.0.0`, or the path of one file.
+ */
+export function goProgram(name: string, source: string): string {
+  const isFile = source.endsWith('.go')
+  return cachedFile(name, [isFile ? readFileSync(source, 'utf8') : source], (scratch) => {
+    const env = { ...process.env, ...toolCaches(), CGO_ENABLED: '0', GOBIN: scratch }
+    execFileSync(...online('go', 'install', source), { cwd: scratch, env })
+    return join(scratch, name)
+  })
+}

@@ -1,0 +1,60 @@
+import type { DataPath } from '../../../src/worker/dataplane/interface.js'
+import type { GatewaySettings } from '../../../src/worker/dataplane/gateway.js'
+import type { LocalEndpoint } from '../../../src/worker/dataplane/local-endpoint.js'
+import { openDataPath } from '../../../src/worker/dataplane/open.js'
+import type { Env } from '../../../src/env/env.js'
+import { systemEnv } from '../../../src/env/system.js'
+import type { Logger } from '../../../src/env/log.js'
+import type { DataPathNetwork, NetworkTables } from '../../../src/model/data-path.js'
+import { serveCalls } from '../hosts/call-process.js'
+import { written } from '../fakes/log-fields.js'
+
+/** The data path of one host, for `CallProcess`. Its only argument is the folder of its state. */
+
+const write = (fields: object, message: string) => {
+  if (process.env['SKEP_TEST_LOG'] !== undefined)
+    process.stderr.write(`${message} ${JSON.stringify(written(fields))}\n`)
+}
+const log: Logger = { debug: write, info: write, warn: write, error: write, child: () => log }
+
+const system = systemEnv(log)
+let clockAheadMs = 0
+/** Timers never fire, because the periodic kernel comparison would repair damage before the test sees it. */
+const env: Env = { ...system, nowMs: () => system.nowMs() + clockAheadMs, after: () => () => undefined }
+
+let opened: DataPath | undefined
+
+function dataplane(): DataPath {
+  if (opened === undefined) throw new Error('the data path is not open')
+  return opened
+}
+
+const calls = {
+  /** Opens the data path. Returns the reason if this host cannot run overlay networks. */
+  async open(): Promise<string | undefined> {
+    opened = await openDataPath({ env, stateDir: process.argv[2] ?? '', addr: '' })
+    return opened.description.problem
+  },
+  description: () => dataplane().description,
+  /** Reads the wall clock. `advanceClock` does not affect the monotonic clock. */
+  now: () => env.nowMs(),
+  advanceClock(ms: number): void {
+    clockAheadMs += ms
+  },
+  setTables: (tables: NetworkTables) => dataplane().setTables(tables),
+  setSilentPeers: (ids: ReadonlySet<string>) => dataplane().setSilentPeers(ids),
+  openNetwork: (network: DataPathNetwork) => dataplane().openNetwork(network),
+  openGateway: (settings: GatewaySettings) => dataplane().openGateway(settings),
+  closeNetwork: (id: string) => dataplane().closeNetwork(id),
+  attach: (endpoint: LocalEndpoint) => dataplane().attach(endpoint),
+  detach: (id: string) => dataplane().detach(id),
+  reconcile: () => dataplane().reconcile(),
+  endpoints: () => dataplane().endpoints(),
+  diff: (id?: string) => dataplane().diff(id),
+  close: () => dataplane().close(),
+  remove: () => dataplane().remove(),
+}
+
+export type DataPathCalls = typeof calls
+
+serveCalls(calls)

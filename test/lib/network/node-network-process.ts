@@ -1,0 +1,21 @@
+import type { LocalEndpoint } from '../../../src/worker/dataplane/local-endpoint.js'
+import { NodeNetwork } from '../../../src/worker/dataplane/node-network.js'
+import { silentLog } from '../../../src/env/log.js'
+import { systemEnv } from '../../../src/env/system.js'
+import type { DataPathNetwork, NetworkTables } from '../../../src/model/data-path.js'
+import { serveCalls } from '../hosts/call-process.js'
+
+/** The network of one host as its daemon runs it, for `CallProcess`. Its only argument is the folder of its state. */
+
+const opened = NodeNetwork.open(systemEnv(silentLog), process.argv[2] ?? '')
+
+const calls = {
+  remove: async () => (await opened).remove(),
+  setTables: async (tables: NetworkTables) => (await opened).setTables(tables),
+  openNetwork: async (network: DataPathNetwork) => (await opened).dataPath.openNetwork(network),
+  attach: async (endpoint: LocalEndpoint) => (await opened).dataPath.attach(endpoint),
+}
+
+export type NodeNetworkCalls = typeof calls
+
+serveCalls(calls)
