@@ -53,8 +53,10 @@ export function idleDataLoop(inspect: InspectData): LoopFactory {
     for (const copy of view.localVolumes.unsorted()) schedule(copy)
     return {
       name: 'idle data',
-      onChange({ table, after }) {
-        if (table === 'localVolumes' && after !== undefined) schedule(after)
+      onChange({ table, id, after }) {
+        if (table !== 'localVolumes') return
+        if (after === undefined) copies.forget(id)
+        else schedule(after)
       },
       tick() {
         for (const id of copies.take()) copies.run(id, () => checkCopy(id))

@@ -21,10 +21,6 @@ const roundsPerPeriod = 3 * roundKinds
 const periods = 3
 /** Longer than a manager keeps an idle connection to the leader. */
 const restMs = 20_000
-/** How long `idleDataLoop` keeps the timer of a removed volume. A fast machine plays all rounds in that time. */
-const lingerMs = 300_000
-/** The owners that such a timer adds to: its queue, and the closures of `addAfter` and `Env.after`. */
-const timerOwners = /^(WorkQueue\.#timers|variable (this|key|fn|begin|timer)) in skepd-/
 
 /** The lists that grow on purpose. Each comment names the limit. */
 const bounded = [
@@ -112,15 +108,5 @@ test('nothing grows while stacks come and go', { skip: needs('cli', 'engine', 'n
   const inDaemons = planted.filter((what) => what.includes(' in skepd-'))
   assert.equal(inDaemons.length, cluster.nodes.length, `the census misses a planted leak: ${planted.join()}`)
 
-  const suspects = growing.filter((what) => !planted.includes(what))
-  assert.deepEqual(suspects.filter((what) => !timerOwners.test(what)).map(describe), [])
-  if (suspects.length === 0) return
-  // Whatever only waited for a timer returns to its first count.
-  await sleep(lingerMs - restMs)
-  const idle = await takeCensus(cluster, probes, 'idle')
-  censuses.push(idle)
-  for (const what of suspects) t.diagnostic(describe(what))
-  const remains = (what: string) => (idle.get(what) ?? 0) - (censuses[0]?.get(what) ?? 0) >= roundsPerPeriod
-  assert.ok(inDaemons.every(remains), 'the last census misses a planted leak')
-  assert.deepEqual(suspects.filter(remains).map(describe), [])
+  assert.deepEqual(growing.filter((what) => !planted.includes(what)).map(describe), [])
 })
