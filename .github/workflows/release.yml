@@ -8,6 +8,9 @@ permissions:
   contents: read
 
 jobs:
+  gate:
+    uses: ./.github/workflows/tests.yml
+
   build:
     strategy:
       matrix:
@@ -18,9 +21,6 @@ jobs:
     container: buildpack-deps:bookworm
     steps:
       - uses: actions/checkout@v4
-        with:
-          # The ledger names earlier commits.
-          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: '24'
@@ -40,19 +40,19 @@ jobs:
       fail-fast: false
       matrix:
         test:
-          - https
-          - https-faults
-          - real-sites
-          - site-guards
-          - canary
-          - backups
-          - backup-cases
-          - backup-faults
-          - backup-limits
-          - backup-rebuild
-          - backup-restores
-          - backup-routine
-          - backup-targets
+          - https/https
+          - https/faults
+          - https/real-sites
+          - https/site-guards
+          - https/canary
+          - backups/backups
+          - backups/cases
+          - backups/faults
+          - backups/limits
+          - backups/rebuild
+          - backups/restores
+          - backups/routine
+          - backups/targets
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
@@ -73,7 +73,7 @@ jobs:
       - run: node scripts/test.mjs --soak e2e/${{ matrix.test }}.soak
 
   draft:
-    needs: [build, shipped-images]
+    needs: [gate, build, shipped-images]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
@@ -81,7 +81,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:

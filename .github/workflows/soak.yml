@@ -34,50 +34,17 @@ jobs:
         with:
           path: ${{ env.SKEP_TEST_CACHE }}
           key: soak-${{ steps.week.outputs.week }}
-      - run: npm run soak -- --minutes 300
-        timeout-minutes: 315
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: npm run soak
+        timeout-minutes: 330
+      # A maintainer can download these results for a release.
       - if: ${{ !cancelled() }}
         uses: actions/upload-artifact@v4
         with:
-          name: ledger
-          path: |
-            test/lib/soak/ledger.tsv
-            docs/tested.md
-      - if: ${{ !cancelled() }}
-        uses: actions/upload-artifact@v4
-        with:
-          name: logs
+          name: soak
           path: build/soak
       - if: ${{ !cancelled() && steps.cache.outcome == 'success' && steps.cache.outputs.cache-hit != 'true' }}
         uses: actions/cache/save@v4
         with:
           path: ${{ env.SKEP_TEST_CACHE }}
           key: ${{ steps.cache.outputs.cache-primary-key }}
-
-  # This is a separate job, so that the programs that the tests download cannot write to the repository.
-  record:
-    needs: soak
-    # The ledger records failures, too.
-    if: ${{ !cancelled() }}
-    runs-on: ubuntu-24.04
-    timeout-minutes: 10
-    permissions:
-      contents: write
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          ref: ${{ github.sha }}
-          fetch-depth: 0
-      - uses: actions/download-artifact@v4
-        with:
-          name: ledger
-          path: ${{ runner.temp }}/ledger
-      - name: Commit the ledger
-        run: |
-          for file in test/lib/soak/ledger.tsv docs/tested.md; do cp "$RUNNER_TEMP/ledger/$file" "$file"; done
-          if git diff --quiet; then exit 0; fi
-          git config user.name 'github-actions[bot]'
-          git config user.email '41898282+github-actions[bot]@users.noreply.github.com'
-          git commit --all --message 'test: record the nightly run of the long tests'
-          git pull --rebase origin "$GITHUB_REF"
-          git push origin "HEAD:$GITHUB_REF"

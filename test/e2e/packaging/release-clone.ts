@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { copySource } from '../../lib/hosts/copy-source.js'
-import { formatLedger, ledgerPath, type Row } from '../../lib/soak/ledger.js'
+import { appendRow, ledgerPath, type Row } from '../../lib/soak/ledger.js'
 
-const longTest = 'long.soak.test.ts'
+const longTest = 'e2e/backups/long.soak.test.ts'
 
-/** A temporary repository for a release of version 1.2.3. It has one long test. */
+/** A temporary repository for a release of version 1.2.3. It has one long test, for backups. */
 export class ReleaseClone {
   readonly folder = mkdtempSync(join(tmpdir(), 'skep-release-'))
   readonly #env = {
@@ -21,7 +21,7 @@ export class ReleaseClone {
     copySource(this.folder, [...paths, ':!*.test.ts'])
     symlinkSync(resolve('node_modules'), join(this.folder, 'node_modules'))
     this.sh(`git init --quiet; git config user.name Tester; git config user.email tester@example.org
-      echo node_modules >>.gitignore; mkdir -p build/bin; : >test/${longTest}
+      echo node_modules >>.gitignore; mkdir -p build/bin test/e2e/backups; : >test/${longTest}
       sed -i 's/^  "version": .*/  "version": "1.2.3",/' package.json
       printf '# Changelog\\n\\n## 1.2.3 (2027-01-08)\\n\\nNews.\\n\\n## 1.2.2 (2027-01-01)\\n\\nHistory.\\n' >CHANGELOG.md`)
     this.standIn('gh', `printf '%s\\n' "$@" >build/gh-arguments`)
@@ -42,14 +42,10 @@ export class ReleaseClone {
     this.sh('git add --all; git commit --quiet --allow-empty --message change; git tag --force v1.2.3')
   }
 
-  /** Commits all changes, and then a ledger in which the long test has just passed on them. */
-  record(change: Partial<Row> = {}): void {
-    this.commit()
+  /** Records that the long test has just run on HEAD. */
+  record(result: Row['result']): void {
     const commit = this.sh('git rev-parse --short=8 HEAD').trim()
-    const date = `${new Date().toISOString().slice(0, 16)}Z`
-    const row: Row = { file: longTest, date, commit, seed: 7, seconds: 60, result: 'passed', ...change }
-    writeFileSync(join(this.folder, ledgerPath), formatLedger(new Map([[longTest, row]]), [longTest]))
-    this.commit()
+    appendRow({ file: longTest, commit, seed: 7, seconds: 60, result }, join(this.folder, ledgerPath))
   }
 
   release(...args: string[]): { readonly code: number | null; readonly output: string } {

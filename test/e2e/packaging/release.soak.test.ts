@@ -42,7 +42,7 @@ suite('a release', { skip: needs('debian', 'rpm', 'gpg') }, () => {
   before(() => {
     clone = new ReleaseClone(['.'])
     provideNode(clone)
-    clone.record()
+    clone.commit()
     copyPrograms(clone.folder)
   })
   after(() => clone?.remove())

@@ -22,10 +22,10 @@ suite('the release script', () => {
   let clone: ReleaseClone
   before(() => {
     clone = new ReleaseClone(['.gitignore', 'package*.json', '*.mjs', 'test/lib/*.ts'])
-    clone.record()
+    clone.commit()
     clone.sh('git branch ready')
   })
-  beforeEach(() => clone.sh('git reset --hard ready; git tag --force v1.2.3'))
+  beforeEach(() => clone.sh('git reset --hard ready; git tag --force v1.2.3; rm -rf build/soak'))
   after(() => clone?.remove())
 
   function assertRefuses(reason: RegExp, tag = 'v1.2.3'): void {
@@ -50,33 +50,42 @@ suite('the release script', () => {
     assertRefuses(/the first section of CHANGELOG\.md must be "1\.2\.3 \(YYYY-MM-DD\)"/)
   })
 
-  test('refuses a red row', () => {
-    clone.record({ result: 'failed' })
-    assertRefuses(/^long\.soak\.test\.ts failed on \w+ with seed 7$/m)
-  })
-
-  test('refuses an old row', () => {
-    clone.record({ date: '2020-01-01T00:00Z' })
-    assertRefuses(/^long\.soak\.test\.ts last ran \d+ days ago$/m)
-  })
-
-  test('refuses a row of other code, and a missing row', () => {
-    clone.sh('mkdir src; echo "export {}" >src/new.ts; : >test/new.soak.test.ts')
+  /** Commits a change, and returns what the script says of the long tests. */
+  function checkAfter(script: string): string {
+    clone.sh(script)
     clone.commit()
-    assertRefuses(/^long\.soak\.test\.ts last ran on other code .*\nnew\.soak\.test\.ts has never run$/m)
+    const { code, output } = clone.release('v1.2.3')
+    assert.equal(code, output.startsWith('All ') ? 0 : 1, output)
+    return output
+  }
+  const change = (folder: string) => `mkdir -p ${folder}; echo "export {}" >${folder}/new.ts`
+
+  test('refuses a long test that has not run, has failed, or has run on another branch', () => {
+    assert.match(checkAfter(':'), /long\.soak\.test\.ts has not run yet$/m)
+    clone.record('failed')
+    assert.match(checkAfter(':'), /long\.soak\.test\.ts failed with seed 7$/m)
+    clone.record('passed')
+    assert.match(checkAfter('git reset --hard ready'), /not an ancestor of HEAD$/m)
   })
 
-  test('refuses a row from before a change of the bundler, or of a helper of the tests', () => {
-    for (const path of ['scripts/bundle.mjs', 'test/lib/runner/tiers.ts']) {
-      clone.sh(`git reset --hard ready; echo // >>${path}`)
-      clone.commit()
-      assertRefuses(/^long\.soak\.test\.ts last ran on other code/m)
-    }
+  test('asks only for the long tests of the areas that have changed', () => {
+    clone.record('passed')
+    const newVersion = `sed -i '3s/"version": ".*"/"version": "1.2.3"/' package-lock.json`
+    assert.match(checkAfter(`${change('src/raft')}; ${newVersion}`), /^All 1 long tests have passed/)
+    assert.match(
+      checkAfter(change('src/features/backups')),
+      /ran before src\/features\/backups\/new\.ts changed$/m,
+    )
+    clone.record('passed')
+    assert.match(
+      checkAfter('sed -i s/sha512-A/sha512-B/ package-lock.json'),
+      /before package-lock\.json changed$/m,
+    )
   })
 
-  test('accepts a green ledger, but creates no draft without the packages of all architectures', () => {
+  test('creates no draft without the packages of all architectures', () => {
     const { code, output } = clone.release('--draft', 'v1.2.3')
-    assert.match(output, /^All 1 long tests have passed[^]*lacks skep_1\.2\.3_amd64\.deb, .*arm64\.tar\.gz$/m)
+    assert.match(output, /lacks skep_1\.2\.3_amd64\.deb, .*arm64\.tar\.gz$/m)
     assert.equal(code, 1)
     assert.equal(clone.sh('ls build'), 'bin\n')
   })

@@ -1,70 +1,45 @@
-// The ledger says when each long test last ran, and how it ended.
-import assert from 'node:assert/strict'
+// The ledger is a local file with the results of the long tests. It lets a run resume, and tells what a release needs.
+import { appendFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { concerns } from './areas.js'
 
-export const ledgerPath = 'test/lib/soak/ledger.tsv'
+/** One line of JSON for each run of a file. */
+export const ledgerPath = 'build/soak/ledger.jsonl'
 
-/** The latest run of one file. */
 export interface Row {
   /** Relative to `test`. */
   readonly file: string
-  /** When it ended, in UTC: `2026-12-30T11:05Z`. */
-  readonly date: string
-  /** Abbreviated. It ends in `-dirty` if the working tree had changes. */
-  readonly commit: string
+  /** Missing if the working tree had changes. */
+  readonly commit?: string | undefined
   readonly seed: number
   readonly seconds: number
   readonly result: 'passed' | 'failed'
 }
 
-/** The rows, by their file. */
-export type Ledger = ReadonlyMap<string, Row>
-
-/** A release refuses an older row. */
-const maxAgeDays = 14
-
-const columns = ['file', 'date', 'commit', 'seed', 'seconds', 'result'] as const
-const rowPattern =
-  /^(\S+)\t(\d{4}-\d\d-\d\dT\d\d:\d\dZ)\t([\da-f]+(?:-dirty)?)\t(\d+)\t(\d+)\t(passed|failed)$/
-
-/** @throws if a line is not a row or a file has several, as after a merge conflict. */
-export function parseLedger(text: string): Ledger {
-  const rows = text
-    .trimEnd()
-    .split('\n')
-    .slice(1)
-    .map((line): Row => {
-      const [, file = '', date = '', commit = '', seed, seconds, result] = rowPattern.exec(line) ?? []
-      assert.ok(result === 'passed' || result === 'failed', `${ledgerPath} has a malformed line: ${line}`)
-      assert.ok(Date.parse(date) > 0, `${ledgerPath} has a malformed date: ${line}`)
-      return { file, date, commit, seed: Number(seed), seconds: Number(seconds), result }
-    })
-  const ledger = new Map(rows.map((row) => [row.file, row]))
-  const hidden = rows.find((row) => ledger.get(row.file) !== row)
-  assert.ok(hidden === undefined, `${ledgerPath} has several rows for ${hidden?.file}: keep the newest`)
-  return ledger
+/** Returns the latest row of each file. */
+export function readLedger(): ReadonlyMap<string, Row> {
+  const lines = existsSync(ledgerPath) ? readFileSync(ledgerPath, 'utf8').split('\n').filter(Boolean) : []
+  return new Map(lines.map((line) => JSON.parse(line) as Row).map((row) => [row.file, row]))
 }
 
-/** Returns the ledger's text, without the rows of files that no longer exist. */
-export function formatLedger(ledger: Ledger, files: readonly string[]): string {
-  const rows = files.toSorted().flatMap((file) => ledger.get(file) ?? [])
-  const lines = [columns, ...rows.map((row) => columns.map((column) => row[column]))]
-  return lines.map((cells) => `${cells.join('\t')}\n`).join('')
+export function appendRow(row: Row, path = ledgerPath): void {
+  mkdirSync(dirname(path), { recursive: true })
+  appendFileSync(path, `${JSON.stringify(row)}\n`)
 }
 
 /**
- * Returns the reason why a file's row does not allow a release, or undefined if it does.
- * @param isCurrent whether the row's commit has the code that is to be released.
+ * Returns the reason why a file must run, or undefined if its last result still counts.
+ * @param changesSince the paths that have changed since a commit, or undefined if it is not an ancestor of HEAD.
  */
-export function objectionTo(
+export function reasonToRun(
   row: Row | undefined,
-  nowMs: number,
-  isCurrent: (row: Row) => boolean,
+  changesSince: (commit: string) => readonly string[] | undefined,
 ): string | undefined {
-  if (row === undefined) return 'has never run'
-  if (row.result === 'failed') return `failed on ${row.commit} with seed ${row.seed}`
-  const days = Math.floor((nowMs - Date.parse(row.date)) / 86_400_000)
-  // Clocks differ, so a row may be up to a day ahead.
-  if (days < -1) return `has a date in the future (${row.date})`
-  if (days > maxAgeDays) return `last ran ${days} days ago`
-  return isCurrent(row) ? undefined : `last ran on other code (${row.commit})`
+  if (row === undefined) return 'has not run yet'
+  if (row.result === 'failed') return `failed with seed ${row.seed}`
+  if (row.commit === undefined) return 'ran with uncommitted changes'
+  const changes = changesSince(row.commit)
+  if (changes === undefined) return `ran on ${row.commit}, which is not an ancestor of HEAD`
+  const change = changes.find((path) => concerns(path, row.file))
+  return change === undefined ? undefined : `ran before ${change} changed`
 }

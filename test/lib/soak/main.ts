@@ -1,76 +1,82 @@
-// The rotation: `npm run soak -- [--minutes N] [--jobs N] [--seed N] [PATH-PART...]` runs the long tests, and records
-// each in the ledger. `--minutes 0` only updates docs/tested.md.
-// With `--check`, it runs nothing, and fails unless the ledger allows a release of HEAD.
+// `npm run soak -- [--jobs N] [--seed N] [--check] [PATH-PART...]` runs the long tests that have no result that still
+// counts, so it resumes an interrupted run. With `--seed`, it runs them all. With `--check`, it only lists them.
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
-import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
+import { closeSync, mkdirSync, openSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { sandboxObstacle } from '../runner/sandbox.js'
 import { readTestFiles, selectTests } from '../runner/tiers.js'
-import { formatLedger, ledgerPath, objectionTo, parseLedger, type Row } from './ledger.js'
-import { failedSeed, inTurn, jobsOnTwoCores, passLimitSeconds, passSeconds, rotate } from './rotation.js'
-import { pagePath, withDates } from './tested-page.js'
+import { appendRow, readLedger, reasonToRun, type Row } from './ledger.js'
+
+/** A file that takes longer fails. */
+const limitMinutes = 15
+/** Most tests wait for much of their time. */
+const jobsPerCore = 1.5
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: {
-    minutes: { type: 'string' },
-    jobs: { type: 'string' },
-    seed: { type: 'string' },
-    check: { type: 'boolean' },
-  },
+  options: { jobs: { type: 'string' }, seed: { type: 'string' }, check: { type: 'boolean' } },
 })
+const jobs = positiveNumber('jobs') ?? Math.floor(availableParallelism() * jobsPerCore)
+const chosenSeed = positiveNumber('seed')
 
 const tests = readTestFiles()
-const longTests = (parts: readonly string[] = []) => selectTests(tests, 'soak', parts).map(({ path }) => path)
-const files = { all: tests.map(({ path }) => path), long: longTests() }
-const readLedger = () => parseLedger(readFileSync(ledgerPath, 'utf8'))
-const logOf = (file: string) => join('build/soak', file.replace(/\.test\.ts$/, '.log'))
-const git = (...args: string[]) => execFileSync('git', args, { encoding: 'utf8' }).trim()
+const misspelt = positionals.find((part) => selectTests(tests, 'soak', [part]).length === 0)
+if (misspelt !== undefined) fail(`no long test matches: ${misspelt}`)
+const files = selectTests(tests, 'soak', positionals).map(({ path }) => path)
+const ledger = readLedger()
+const changesByCommit = new Map<string, readonly string[] | undefined>()
+const reasonFor = (file: string) =>
+  reasonToRun(ledger.get(file), (commit) => {
+    if (!changesByCommit.has(commit)) changesByCommit.set(commit, changesSince(commit))
+    return changesByCommit.get(commit)
+  })
+const due = files.filter((file) => chosenSeed !== undefined || reasonFor(file) !== undefined)
 
-process.exitCode = (values.check === true ? allowsRelease() : await soak()) ? 0 : 1
+if (due.length === 0)
+  console.log(`All ${files.length} long tests have passed, and their areas have not changed since.`)
+else if (values.check === true)
+  fail(
+    [...due.map((file) => `${file} ${reasonFor(file)}`), 'To run these long tests: npm run soak'].join('\n'),
+  )
+else await soak()
 
-async function soak(): Promise<boolean> {
-  const limitSeconds = (wholeNumber('minutes') ?? Infinity) * 60
-  const jobs = wholeNumber('jobs') ?? Math.floor((availableParallelism() * jobsOnTwoCores) / 2)
-  const seed = wholeNumber('seed')
-  const chosen = longTests(positionals)
-  if (jobs === 0) fail('--jobs must be at least 1')
-  if (chosen.length === 0) fail(`no long test matches: ${positionals.join(' ')}`)
-  save()
-  if (limitSeconds === 0) return true
+async function soak(): Promise<void> {
   const obstacle = sandboxObstacle()
   if (obstacle !== undefined) fail(`long tests run as root in their own namespaces, but ${obstacle}`)
+  console.log(`Running ${due.length} of ${files.length} files, ${jobs} at a time.`)
   // Otherwise, the first files would all build the same things at once.
   execFileSync(process.execPath, ['scripts/test.mjs', '--soak', '--build-only'], { stdio: 'inherit' })
 
   const counts = { passed: 0, failed: 0 }
-  const ledger = readLedger()
-  const left = await rotate({
-    files: inTurn(chosen, ledger),
-    ledger,
-    jobs,
-    secondsLeft: () => limitSeconds - process.uptime(),
-    play: (file, seconds) => play(file, seed ?? failedSeed(ledger.get(file)) ?? randomInt(1, 1e9), seconds),
-    record(row) {
+  // The longest files start first, so that the run does not end with one of them alone.
+  const secondsOf = (file: string) => ledger.get(file)?.seconds ?? 0
+  const waiting = due.toSorted((a, b) => secondsOf(b) - secondsOf(a)).values()
+  const work = async () => {
+    for (const file of waiting) {
+      const last = ledger.get(file)
+      // Another seed could miss the fault.
+      const row = await play(file, chosenSeed ?? (last?.result === 'failed' ? last.seed : randomInt(1, 1e9)))
+      appendRow(row)
       counts[row.result]++
-      console.log(`${row.result}  ${row.file}  ${row.seconds} s`)
+      console.log(`${row.result}  ${file}  ${row.seconds} s`)
       if (row.result === 'failed')
-        console.log(`  Read ${logOf(row.file)}. To repeat it: npm run soak -- --seed ${row.seed} ${row.file}`)
-      save(row)
-    },
-  })
-  if (left.length > 0) console.log(`${left.length} files did not fit the time, and keep their rows.`)
-  console.log(`${counts.passed} passed, ${counts.failed} failed, ${left.length} skipped`)
-  return counts.failed === 0
+        console.log(`  Read ${logOf(file)}. To repeat it: npm run soak -- --seed ${row.seed} ${file}`)
+    }
+  }
+  await Promise.all(Array.from({ length: jobs }, work))
+  console.log(`${counts.passed} passed, ${counts.failed} failed, ${files.length - due.length} skipped`)
+  if (counts.failed > 0) process.exitCode = 1
 }
 
-async function play(file: string, seed: number, limitSeconds: number) {
-  const head = git('rev-parse', '--short=8', 'HEAD')
-  const wasChanged = differsFrom(head)
+async function play(file: string, seed: number): Promise<Row> {
+  const head = git('rev-parse', '--short=8', 'HEAD').join()
+  // The start of another file compiles changes into the programs that this one runs, so the end counts too.
+  const isOnHead = () => changesSince(head)?.length === 0
+  const startedOnHead = isOnHead()
   mkdirSync(dirname(logOf(file)), { recursive: true })
   const log = openSync(logOf(file), 'w')
   const startMs = performance.now()
@@ -82,67 +88,39 @@ async function play(file: string, seed: number, limitSeconds: number) {
     SKEP_SIM_FIRST_SEED: String(seed),
   }
   const line = ['--pdeathsig', 'TERM', process.execPath, 'scripts/test.mjs', '--soak', `test/${file}`]
-  const child = spawn('setpriv', line, {
-    env,
-    stdio: ['ignore', log, log],
-    timeout: Math.ceil(limitSeconds * 1000),
-  })
+  const child = spawn('setpriv', line, { env, stdio: ['ignore', log, log], timeout: limitMinutes * 60_000 })
   const [code] = await once(child, 'exit')
-  if (child.killed)
-    writeFileSync(log, `\nThe rotation ended this file after ${Math.round(limitSeconds)} s.\n`)
+  if (child.killed) writeFileSync(log, `\nThis file did not end within ${limitMinutes} minutes.\n`)
   closeSync(log)
-  const date = `${new Date().toISOString().slice(0, 16)}Z`
   const seconds = Math.round((performance.now() - startMs) / 1000)
-  // The start of another file compiles changes into the programs that this one runs.
-  const commit = wasChanged || differsFrom(head) ? `${head}-dirty` : head
-  const result = code === 0 ? 'passed' : 'failed'
-  return { file, date, commit, seed, seconds, result, timedOut: child.killed } as const
+  const commit = startedOnHead && isOnHead() ? head : undefined
+  return { file, commit, seed, seconds, result: code === 0 ? 'passed' : 'failed' }
 }
 
-/** Whether the working tree differs from a commit, except in what the rotation writes. */
-function differsFrom(commit: string): boolean {
-  const changed = git('diff', '--name-only', commit, '--', '.', `:!${ledgerPath}`, `:!${pagePath}`)
-  return changed !== '' || git('ls-files', '--others', '--exclude-standard') !== ''
+/** Returns the paths in which the working tree differs from a commit, or undefined if that is no ancestor of HEAD. */
+function changesSince(commit: string): readonly string[] | undefined {
+  if (spawnSync('git', ['merge-base', '--is-ancestor', commit, 'HEAD']).status !== 0) return undefined
+  // `npm version` changes the lock file too, but a new npm package also changes its checksum.
+  const hasSamePackages = () =>
+    git('diff', '--unified=0', '-I^ *"version":', commit, '--', 'package-lock.json').length === 0
+  return [
+    ...git('diff', '--name-only', '--no-renames', commit, '--'),
+    ...git('ls-files', '--others', '--exclude-standard'),
+  ].filter((path) => path !== 'package-lock.json' || !hasSamePackages())
 }
 
-/** Writes the ledger and the dates of the page. Each row is saved at once, so an interrupted rotation loses none. */
-function save(row?: Row): void {
-  const ledger = new Map(readLedger())
-  if (row !== undefined) ledger.set(row.file, row)
-  writeFileSync(ledgerPath, formatLedger(ledger, files.long))
-  writeFileSync(pagePath, withDates(readFileSync(pagePath, 'utf8'), ledger, files))
+/** Returns the lines of the output. */
+function git(...args: string[]): readonly string[] {
+  return execFileSync('git', args, { encoding: 'utf8', maxBuffer: Infinity }).split('\n').filter(Boolean)
 }
 
-function allowsRelease(): boolean {
-  const ledger = readLedger()
-  const objections = files.long.flatMap((file) => {
-    const objection = objectionTo(ledger.get(file), Date.now(), ranOnThisCode)
-    return objection === undefined ? [] : [`${file} ${objection}`]
-  })
-  for (const objection of objections) console.error(objection)
-  if (objections.length > 0)
-    fail('the ledger does not allow a release: run "npm run soak", and commit the ledger')
-  const hours = (passSeconds(ledger) / 3600).toFixed(1)
-  if (passSeconds(ledger) > passLimitSeconds)
-    fail(`a complete pass takes ${hours} hours: shorten the long tests`)
-  console.log(`All ${files.long.length} long tests have passed on this code.`)
-  return true
+function logOf(file: string): string {
+  return join('build/soak', file.replace(/\.test\.ts$/, '.log'))
 }
 
-/** Whether HEAD has the same product, test file and test helpers as the commit of the row. The version number may differ. */
-function ranOnThisCode({ commit, file }: Row): boolean {
-  const isSame = (...paths: string[]) => {
-    const diff = ['diff', '--unified=0', '--ignore-matching-lines=^ *"version":', commit, 'HEAD', '--']
-    const { status, stdout } = spawnSync('git', [...diff, ...paths], { encoding: 'utf8' })
-    return status === 0 && stdout === ''
-  }
-  const ships = ['src', 'dashboard', 'bin', 'packaging', 'scripts', 'package.json', 'package-lock.json']
-  return isSame(`test/${file}`) && isSame(...ships, 'test', ':!*.test.ts', ':!test/lib/soak', ':!*.md')
-}
-
-function wholeNumber(flag: 'minutes' | 'jobs' | 'seed'): number | undefined {
+function positiveNumber(flag: 'jobs' | 'seed'): number | undefined {
   const text = values[flag]
-  if (text !== undefined && !/^(0|[1-9]\d{0,8})$/.test(text)) fail(`--${flag} must be a whole number`)
+  if (text !== undefined && !/^[1-9]\d{0,8}$/.test(text)) fail(`--${flag} must be a whole number above 0`)
   return text === undefined ? undefined : Number(text)
 }
 
