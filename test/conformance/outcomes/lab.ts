@@ -18,6 +18,7 @@ import type { Round } from './round.js'
 
 export const folder = resolve('test/conformance/outcomes')
 export const program = readFileSync(join(folder, 'program.sh'), 'utf8')
+export const shellPath = join(folder, 'shell.sh')
 
 const images = { server: ['EXPOSE 80'], store: ['EXPOSE 80', 'VOLUME /data'], tool: [] }
 
@@ -151,7 +152,7 @@ export class Lab {
       ...(this.tool === 'compose' && { COMPOSE: condaProgram('docker-compose', '2.40') }),
     }
     const settings = Object.entries(variables).map(([name, value]) => `${name}=${value}`)
-    return [...settings, 'sh', '-c', `. "$0"; ${line}`, join(folder, 'shell.sh')]
+    return [...settings, 'sh', '-c', `. "$0"; ${line}`, shellPath]
   }
 
   async #pushImages(): Promise<void> {

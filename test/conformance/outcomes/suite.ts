@@ -5,13 +5,13 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { needs } from '../../lib/needs.js'
 import { compare, type Outcome } from './compare.js'
-import { program } from './lab.js'
+import { program, shellPath } from './lab.js'
 import { isAccepted } from './listed.js'
 import { play } from './play.js'
 import type { Round } from './round.js'
 
 interface Recording {
-  /** A hash of the round and the program. */
+  /** A hash of the round and the scripts that play it. */
   readonly hash: string
   readonly outcomes: readonly Outcome[]
 }
@@ -41,7 +41,7 @@ async function playAndLog(round: Round, expected?: readonly Outcome[]): Promise<
 async function outcomesOfRival(round: Round, { folder, mayRecord }: Recordings): Promise<readonly Outcome[]> {
   const path = join(folder, `${round.rival}-${round.seed}.json`)
   const hash = createHash('sha256')
-    .update(JSON.stringify([round, program]))
+    .update(JSON.stringify([round, program, readFileSync(shellPath, 'utf8')]))
     .digest('hex')
   const recording = existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as Recording) : undefined
   if (recording?.hash === hash) return recording.outcomes
