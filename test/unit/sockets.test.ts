@@ -3,8 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 
-/** For each call that creates a server or a UDP socket, grouped by file: its rows in docs/contributing/sockets.md. */
-const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
+/** For each call that creates a server or a UDP socket, grouped by file: the names of its fuzzers. */
+const fuzzersByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/routes/app.ts': [['API over a unix socket', 'API over TCP']],
   'src/migrate/control-socket.ts': [['migration socket']],
   'src/cli/ui/command.ts': [['`skep ui`']],
@@ -58,19 +58,17 @@ test('every call that creates a server is listed', () => {
         .match(makesServer)
         ?.map(() => `src/${file}`) ?? [],
   )
-  const known = Object.entries(rowsByCall).flatMap(([file, calls]) => calls.map(() => file))
+  const known = Object.entries(fuzzersByCall).flatMap(([file, calls]) => calls.map(() => file))
   assert.deepEqual(found.sort(), known.sort())
 })
 
-test('each socket has a row in docs/contributing/sockets.md, and each row has a fuzzer', () => {
-  const rows = (read('docs/contributing/sockets.md').match(/(?<=^\| ).+?(?= \|)/gm) ?? []).slice(1)
-  const withoutRow = Object.values(rowsByCall)
-    .flat(2)
-    .filter((name) => !rows.includes(name))
-  assert.deepEqual(withoutRow, [])
-  const fuzzed = readdirSync('test/e2e/attacks').flatMap(
+test('a fuzzer attacks each socket', () => {
+  const fuzzed: readonly string[] = readdirSync('test/e2e/attacks').flatMap(
     (file) => read(join('test/e2e/attacks', file)).match(/(?<=await fuzz\(t, ')[^']+/g) ?? [],
   )
-  // The proxy is Traefik's code. `e2e/https/https` attacks its limits.
-  assert.deepEqual([...fuzzed, 'HTTPS proxy'].sort(), rows.sort())
+  const wanted = Object.values(fuzzersByCall).flat(2)
+  assert.deepEqual(
+    wanted.filter((name) => !fuzzed.includes(name)),
+    [],
+  )
 })

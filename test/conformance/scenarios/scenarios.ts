@@ -20,7 +20,7 @@ const slowly = ['--update-delay', '20s', '--update-monitor', '20s']
 
 export const scenarios: readonly Scenario[] = [
   {
-    name: '2.1 create, scale up and down',
+    name: 'create, scale up and down',
     run: async (a) => {
       await a.create(['--replicas', '2'], forever)
       await a.service('scale', [`${a.name}=4`])
@@ -29,14 +29,14 @@ export const scenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '6.6 update one by one',
+    name: 'update one by one',
     run: async (a) => {
       await a.create(['--replicas', '3'], forever)
       await a.update(['--env-add', 'A=1'])
     },
   },
   {
-    name: '6.16 update that pauses',
+    name: 'update that pauses',
     run: async (a) => {
       await a.create(['--replicas', '3', ...once], forever)
       await a.update([...slowly, '--args', 'false'])
@@ -44,14 +44,14 @@ export const scenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '6.18 update that rolls back',
+    name: 'update that rolls back',
     run: async (a) => {
       await a.create(['--replicas', '2', ...once, '--update-failure-action', 'rollback'], forever)
       await a.update([...slowly, '--args', 'false'])
     },
   },
   {
-    name: '6.17 update that continues',
+    name: 'update that continues',
     run: async (a) => {
       await a.create(['--replicas', '2', ...once, '--update-failure-action', 'continue'], forever)
       await a.update(['--args', 'false'])
@@ -59,7 +59,7 @@ export const scenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '6.20 rollback by hand, twice',
+    name: 'rollback by hand, twice',
     run: async (a) => {
       await a.create([], forever)
       await a.update(['--env-add', 'A=1'])
@@ -68,21 +68,21 @@ export const scenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '2.14 start-first with a health check',
+    name: 'start-first with a health check',
     run: async (a) => {
       await a.create(['--update-order', 'start-first', ...check('cat /tmp/ok')], healthy)
       await a.update(['--force'])
     },
   },
   {
-    name: '2.14 unhealthy after an update',
+    name: 'unhealthy after an update',
     run: async (a) => {
       await a.create([...once, ...check('true')], forever)
       await a.update([...slowly, '--health-cmd', 'false'])
     },
   },
   {
-    name: '7.2 attempts that are used up',
+    name: 'attempts that are used up',
     run: async (a) => {
       const policy = [
         '--restart-condition',
@@ -97,7 +97,7 @@ export const scenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '7.5 a container that somebody kills',
+    name: 'a container that somebody kills',
     run: async (a) => {
       await a.create(['--restart-delay', '100ms'], forever)
       await a.killContainer()
@@ -105,21 +105,21 @@ export const scenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '7.1 a task that completes',
+    name: 'a task that completes',
     run: async (a) => {
       await a.create(['--detach', '--restart-condition', 'on-failure'], ['busybox:latest', 'true'])
       await a.settled(({ complete }) => complete === 1)
     },
   },
   {
-    name: '2.6 an image that is not there',
+    name: 'an image that is not there',
     run: async (a) => {
       await a.create(['--detach', ...once], ['nosuch:image'])
       await a.settled(({ rejected }) => rejected === 1)
     },
   },
   {
-    name: '9.6 constraints that no node meets',
+    name: 'constraints that no node meets',
     run: async (a) => {
       await a.create(['--detach', '--constraint', 'node.labels.zone==moon'], forever)
       await a.settled(({ pending }) => pending === 1)
@@ -127,7 +127,7 @@ export const scenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '5.2 a replicated job',
+    name: 'a replicated job',
     run: async (a) => {
       await a.create(
         ['--mode', 'replicated-job', '--replicas', '3', '--max-concurrent', '2'],
@@ -136,7 +136,7 @@ export const scenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '5.1 a global job, run again',
+    name: 'a global job, run again',
     run: async (a) => {
       await a.create(['--mode', 'global-job'], ['busybox:latest', 'true'])
       await a.update(['--force', '--detach'])
@@ -144,14 +144,14 @@ export const scenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '5.5 a job that fails once and for all',
+    name: 'a job that fails once and for all',
     run: async (a) => {
       await a.create(['--detach', '--mode', 'replicated-job', ...once], fails)
       await a.settled(({ failed }) => failed === 1)
     },
   },
   {
-    name: '4.1 a global service',
+    name: 'a global service',
     run: async (a) => {
       await a.create(['--mode', 'global'], forever)
       await a.update(['--force'])
@@ -162,7 +162,7 @@ export const scenarios: readonly Scenario[] = [
 /** Scenarios that affect the whole node, and so must run one at a time. */
 export const nodeScenarios: readonly Scenario[] = [
   {
-    name: '3.8 drain and back',
+    name: 'drain and back',
     run: async (a) => {
       await a.create(['--replicas', '2', '--update-parallelism', '0'], forever)
       await a.node('drain')
@@ -172,7 +172,7 @@ export const nodeScenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '3.8 drain of a service that is updated one by one',
+    name: 'drain of a service that is updated one by one',
     run: async (a) => {
       await a.node('active')
       await a.create(['--replicas', '2'], forever)
@@ -181,7 +181,7 @@ export const nodeScenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '3.10 drain of a service that is never restarted',
+    name: 'drain of a service that is never restarted',
     run: async (a) => {
       await a.node('active')
       await a.create(once, forever)
@@ -190,7 +190,7 @@ export const nodeScenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '4.1, 4.3 a global service on a drained node',
+    name: 'a global service on a drained node',
     run: async (a) => {
       await a.node('active')
       await a.create(['--mode', 'global'], forever)
@@ -201,7 +201,7 @@ export const nodeScenarios: readonly Scenario[] = [
     },
   },
   {
-    name: '9.2 pause and back',
+    name: 'pause and back',
     run: async (a) => {
       await a.create([], forever)
       await a.node('pause')

@@ -194,7 +194,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     await member.ok('stack rm blog')
   })
 
-  test('6.27 whatever refuses a new task, it refuses while the old container runs', async () => {
+  test('whatever refuses a new task, it refuses while the old container runs', async () => {
     const bind = (name: string) => {
       mkdirSync(join(dir, name))
       return `type=bind,src=${join(dir, name)},dst=/${name}`

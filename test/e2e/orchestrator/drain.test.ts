@@ -72,7 +72,7 @@ void main()
 `
 
 test(
-  '3.8 a drained node loses no request of a service with two replicas',
+  'a drained node loses no request of a service with two replicas',
   { skip: needs('cli', 'engine') },
   async (t) => {
     const engines = await Promise.all([Dockerd.start(), Dockerd.start()])

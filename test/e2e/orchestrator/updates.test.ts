@@ -49,7 +49,7 @@ describe('updates with the stock CLI', { skip: needs('cli'), concurrency: 4 }, (
       ),
     )
 
-  test('6.16 a failing update that pauses', async () => {
+  test('a failing update that pauses', async () => {
     await create('pauses', '--replicas', '3', ...quick, ...forever)
     const { code, stdout, stderr } = await failing('pauses', 'pause')
     assert.equal(code, 1)
@@ -70,7 +70,7 @@ describe('updates with the stock CLI', { skip: needs('cli'), concurrency: 4 }, (
     ])
   })
 
-  test('6.18 a failing update that rolls back', async () => {
+  test('a failing update that rolls back', async () => {
     // The CLI watches tasks for the update's monitor period, and only then checks whether the rollback is complete.
     await create('returns', '--replicas', '2', ...quick, '--rollback-monitor', '100ms', ...forever)
     const { code, stdout, stderr } = await failing('returns', 'rollback')
@@ -90,7 +90,7 @@ describe('updates with the stock CLI', { skip: needs('cli'), concurrency: 4 }, (
     assert.deepEqual(service?.Spec.TaskTemplate.ContainerSpec.Args, ['sleep', '100000'])
   })
 
-  test('6.17 a failing update that continues', async () => {
+  test('a failing update that continues', async () => {
     await create('goes-on', '--replicas', '2', ...quick, ...forever)
     const { code, stderr } = await failing('goes-on', 'continue')
     assert.equal(code, 0, stderr)
@@ -99,7 +99,7 @@ describe('updates with the stock CLI', { skip: needs('cli'), concurrency: 4 }, (
     assert.equal(states.filter((state) => / Failed /.test(state)).length, 2, states.join('\n'))
   })
 
-  test('6.27 an image that cannot be pulled fails the update, and the old container runs on', async () => {
+  test('an image that cannot be pulled fails the update, and the old container runs on', async () => {
     await create('typo', ...quick, '--rollback-monitor', '100ms', ...forever)
     const containers = () => docker.ok('ps --quiet --filter name=typo.')
     const before = await containers()

@@ -34,7 +34,7 @@ test('without a label, a named volume waits for its node, and a bind mount moves
   }
 })
 
-test('6.27 a database runs during a slow pull, and its successor expects the data as the old task left it', async () => {
+test('a database runs during a slow pull, and its successor expects the data as the old task left it', async () => {
   for (const options of [{}, path, { task: { Resources: { Reservations: { MemoryBytes: 5 * 2 ** 30 } } } }]) {
     const { world, db, home } = await database(options)
     const [old] = world.running(db)

@@ -15,15 +15,15 @@ async function playAll(kind: Share['kind'], count: number): Promise<void> {
 
 const from = `from seed ${firstSeed}`
 
-test(`2.4 ${seeds} random histories converge to their specs, and no desired state goes back, ${from}`, async () => {
+test(`${seeds} random histories converge to their specs, and no desired state goes back, ${from}`, async () => {
   await playAll('histories', seeds)
 })
 
-test(`2.7 random histories with the real allocator and scheduler converge to their specs, ${from}`, async () => {
+test(`random histories with the real allocator and scheduler converge to their specs, ${from}`, async () => {
   await playAll('real loops', Math.ceil(seeds / 10))
 })
 
-test(`3.8 random updates and drains keep as many replicas running as their settings require, ${from}`, async () => {
+test(`random updates and drains keep as many replicas running as their settings require, ${from}`, async () => {
   await playAll('updates', Math.ceil(seeds / 4))
 })
 

@@ -87,7 +87,7 @@ async function world(nodes: number, replicas: number, spec: Partial<ServiceSpec>
   return { w, id }
 }
 
-test('14.5 tasks move to a new node one by one, and the service never has fewer than its desired replicas', async () => {
+test('tasks move to a new node one by one, and the service never has fewer than its desired replicas', async () => {
   const { w, id } = await world(3, 12)
   await w.addNodes(1)
   await w.run(25_000)
@@ -107,7 +107,7 @@ test('14.5 tasks move to a new node one by one, and the service never has fewer 
   await w.stop()
 })
 
-test('14.6 no task moves without the label, or if the label of the service is off', async () => {
+test('no task moves without the label, or if the label of the service is off', async () => {
   for (const labels of [{}, { 'skep.rebalance': 'off' }]) {
     const { w, id } = await world(2, 6, { Labels: labels })
     if ('skep.rebalance' in labels) {
@@ -120,7 +120,7 @@ test('14.6 no task moves without the label, or if the label of the service is of
   }
 })
 
-test('14.6 services without the label follow the default of the swarm', async () => {
+test('services without the label follow the default of the swarm', async () => {
   const { w, id } = await world(2, 6, { Labels: {} })
   await w.defaults(auto)
   await w.addNodes(1)
@@ -128,7 +128,7 @@ test('14.6 services without the label follow the default of the swarm', async ()
   await w.stop()
 })
 
-test('14.7 a requested rebalancing starts at once and ends when nothing is left to move', async () => {
+test('a requested rebalancing starts at once and ends when nothing is left to move', async () => {
   const { w, id } = await world(2, 6, { Labels: {} })
   await w.addNodes(1)
   await w.request(id)
@@ -137,7 +137,7 @@ test('14.7 a requested rebalancing starts at once and ends when nothing is left 
   await w.stop()
 })
 
-test('14.5 single replicas of many services move to the node that came back', async () => {
+test('single replicas of many services move to the node that came back', async () => {
   const w = new World()
   await w.cluster()
   const [first = ''] = await w.addNodes(1)
@@ -153,7 +153,7 @@ test('14.5 single replicas of many services move to the node that came back', as
   await w.stop()
 })
 
-test('14.5 zones are evened out first, then nodes', async () => {
+test('zones are evened out first, then nodes', async () => {
   const Preferences = [{ Spread: { SpreadDescriptor: 'node.labels.zone' } }]
   const spec = { TaskTemplate: { ContainerSpec: { Image: 'app:1' }, Placement: { Preferences } } }
   const w = new World()
@@ -168,7 +168,7 @@ test('14.5 zones are evened out first, then nodes', async () => {
   await w.stop()
 })
 
-test('14.8 constraints, data on the node and packing keep tasks where they are', async () => {
+test('constraints, data on the node and packing keep tasks where they are', async () => {
   const mount = (fields: Mount) => ({ ContainerSpec: { Image: 'app:1', Mounts: [fields] } })
   const specs: Partial<ServiceSpec>[] = [
     {
@@ -194,7 +194,7 @@ test('14.8 constraints, data on the node and packing keep tasks where they are',
   }
 })
 
-test('14.9 a move ends if its new task does not start; the old task stays, and the service backs off', async () => {
+test('a move ends if its new task does not start; the old task stays, and the service backs off', async () => {
   const { w, id } = await world(2, 4)
   const [dead = ''] = await w.addNodes(1)
   w.silent.add(dead)
@@ -212,7 +212,7 @@ test('14.9 a move ends if its new task does not start; the old task stays, and t
   await w.stop()
 })
 
-test('14.9 a move ends at once if its new task fails', async () => {
+test('a move ends at once if its new task fails', async () => {
   const { w, id } = await world(2, 4)
   w.behaviours.set('app:1', { refuses: 'failed' })
   await w.addNodes(1)
@@ -227,7 +227,7 @@ test('14.9 a move ends at once if its new task fails', async () => {
   await w.stop()
 })
 
-test('14.9 an update replaces a move that is in progress', async () => {
+test('an update replaces a move that is in progress', async () => {
   const { w, id } = await world(2, 4)
   const [dead = ''] = await w.addNodes(1)
   w.silent.add(dead)
@@ -241,7 +241,7 @@ test('14.9 an update replaces a move that is in progress', async () => {
   await w.stop()
 })
 
-test('14.9 a new leader continues the move', async () => {
+test('a new leader continues the move', async () => {
   const { w, id } = await world(2, 6)
   await w.addNodes(1)
   await w.until('the move to begin', () => w.moved.length === 1)
@@ -255,7 +255,7 @@ test('14.9 a new leader continues the move', async () => {
 })
 
 for (const seed of seeds(5, 300)) {
-  test(`14.5 random histories end evenly spread, and stay so (seed ${seed})`, async () => {
+  test(`random histories end evenly spread, and stay so (seed ${seed})`, async () => {
     const w = new World(seed)
     await w.cluster()
     const below = (bound: number) => w.env.randomInt(bound)

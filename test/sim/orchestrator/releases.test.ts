@@ -23,7 +23,7 @@ function fault(spoil: (tx: Tx, id: string) => void): LoopFactory {
   }
 }
 
-test(`6.28 bad releases harm no other slot in ${seeds} random histories, from seed ${firstSeed}`, () =>
+test(`bad releases harm no other slot in ${seeds} random histories, from seed ${firstSeed}`, () =>
   play(firstSeed))
 
 test('the simulation notices if the good release is forgotten', async () => {

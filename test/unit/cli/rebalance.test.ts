@@ -14,7 +14,7 @@ const move = {
   reason: 'a runs 3 tasks of the service, b runs 1',
 }
 
-test('14.7 the list has the moves and the services that do not move, with the reasons', () => {
+test('the list has the moves and the services that do not move, with the reasons', () => {
   const obstacles = [
     { serviceId: 'g', serviceName: 'agent', text: 'runs on every node', temporary: false },
     { serviceId: 'd', serviceName: 'db', text: 'has 1 of 2 replicas running', temporary: true },

@@ -58,30 +58,29 @@ const failing = [
   'nobody.knows==x',
   'nobody.knows!=x',
 ]
-for (const expression of holding)
-  test(`11.1 holds: ${expression}`, () => assert.equal(matches(expression), true))
+for (const expression of holding) test(`holds: ${expression}`, () => assert.equal(matches(expression), true))
 for (const expression of failing)
-  test(`11.1 does not hold: ${expression}`, () => assert.equal(matches(expression), false))
+  test(`does not hold: ${expression}`, () => assert.equal(matches(expression), false))
 
-test('11.1 all constraints must hold, and an empty list always holds', () => {
+test('all constraints must hold, and an empty list always holds', () => {
   assert.equal(matches('node.role==manager', 'node.hostname==box'), true)
   assert.equal(matches('node.role==manager', 'node.hostname==other'), false)
   assert.equal(matches(), true)
 })
 
-test('11.2 a node that has not reported yet has empty values', () => {
+test('a node that has not reported yet has empty values', () => {
   const { description: _, ...silent } = node
   assert.equal(nodeMatches(['node.hostname!=x', 'engine.labels.a!=b'].map(parseConstraint), silent), true)
   assert.equal(nodeMatches(['node.hostname==x'].map(parseConstraint), silent), false)
 })
 
-test('11.3 an expression is split once, and its sides are trimmed', () => {
+test('an expression is split once, and its sides are trimmed', () => {
   assert.deepEqual(['  node.id  !=  a b '].map(parseConstraint), [
     { key: 'node.id', operator: '!=', value: 'a b' },
   ])
 })
 
-test('11.3 malformed expressions are refused', () => {
+test('malformed expressions are refused', () => {
   const cases = {
     foo: 'constraint expected one operator from ==, !=',
     'node.id=x': 'constraint expected one operator from ==, !=',

@@ -46,7 +46,7 @@ test('only a label that acts on containers replaces tasks', () => {
   assert.equal(labelsReplaceTasks({ 'skep.shm-size': '1g' }, { 'skep.shm-size': '2g' }), true)
 })
 
-test('14.3 placement labels: syntax and swarm defaults', () => {
+test('placement labels: syntax and swarm defaults', () => {
   checkLabels('service', {
     'skep.affinity': 'cache, prefer tier=data,com.example.x=*',
     'skep.anti-affinity': 'prefer web',

@@ -23,7 +23,7 @@ const recorded = JSON.parse(readFileSync('test/unit/model/go-templates/recorded.
   Record<string, string>
 >
 
-test('11.4 templates are expanded and refused as in Go', () => {
+test('templates are expanded and refused as in Go', () => {
   const outcomeOf = (source: string) => {
     try {
       return expand(source)
@@ -119,7 +119,7 @@ test('a plain placeholder only inserts one value', () => {
     assert.ok(!hasOnlyPlaceholders(source), source)
 })
 
-test('11.4 only some fields of a container are templates', () => {
+test('only some fields of a container are templates', () => {
   const t = '{{.Task.Slot}}'
   const spec = expandContainerSpec(
     {
@@ -174,7 +174,7 @@ test('errors name the position of the template', () => {
   }
 })
 
-test("11.5 templates in secrets and configs can read the task's other secrets and configs", () => {
+test("templates in secrets and configs can read the task's other secrets and configs", () => {
   assert.equal(
     expand('{{secret "key"}} {{config "app.conf"}} {{env "HOME"}}{{env "no"}}'),
     's3cret a=1 /root',

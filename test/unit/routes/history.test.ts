@@ -34,7 +34,7 @@ async function historyOf({ app }: TestApp): Promise<History> {
   return response.json<History>()
 }
 
-test('6.25 the history lists the newest spec first, each with its changes from the previous one', async () => {
+test('the history lists the newest spec first, each with its changes from the previous one', async () => {
   const context = await updatedService()
   const { serviceName, revisions } = await historyOf(context)
   assert.equal(serviceName, 'web')
@@ -55,7 +55,7 @@ test('6.25 the history lists the newest spec first, each with its changes from t
   await context.app.close()
 })
 
-test('6.25 a rollback selects a revision by its number', async () => {
+test('a rollback selects a revision by its number', async () => {
   const context = await updatedService()
   const rollback = async (query: string) => {
     const response = await context.app.inject({

@@ -349,7 +349,7 @@ describe('nodes', () => {
 })
 
 describe('secrets and configs', () => {
-  test('13.7 the data of a secret is never returned, and the data of a config always is', async (t) => {
+  test('the data of a secret is never returned, and the data of a config always is', async (t) => {
     const { app } = await appWith(t)
     for (const kind of ['secrets', 'configs']) {
       const payload = '{"Name":"Some","Labels":{"x":"1"},"Data":"YQ=="}'
@@ -367,7 +367,7 @@ describe('secrets and configs', () => {
     }
   })
 
-  test('13.9 an object must match one of the IDs and names, and all of the labels', async (t) => {
+  test('an object must match one of the IDs and names, and all of the labels', async (t) => {
     const tested = await appWith(t)
     const ids: string[] = []
     for (const [Name, Labels] of [

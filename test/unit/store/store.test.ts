@@ -29,7 +29,7 @@ function follower(log: {
   return store
 }
 
-test('1.2 writes are visible when their transaction resolves, with index and time, and not before', async () => {
+test('writes are visible when their transaction resolves, with index and time, and not before', async () => {
   const { env, store, log } = open()
   log.held = true
   env.advance(1000)
@@ -43,7 +43,7 @@ test('1.2 writes are visible when their transaction resolves, with index and tim
   assert.equal(store.appliedIndex, 1)
 })
 
-test('1.2 an update changes the given fields, removes those given as undefined, and shares the others', async () => {
+test('an update changes the given fields, removes those given as undefined, and shares the others', async () => {
   const { env, store, log } = open()
   await store.update((tx) => tx.create('services', service('s', { specVersion: 3, previousSpecVersion: 2 })))
   const before = store.view.services.get('s')
@@ -224,7 +224,7 @@ test('an entry may have 1.5 MiB, and a larger one is refused', async () => {
   assert.equal(await store.update((tx) => tx.services.size), 2)
 })
 
-test('1.6 names are unique whatever their case, also among writes in flight, and free after a removal', async () => {
+test('names are unique whatever their case, also among writes in flight, and free after a removal', async () => {
   const { store, log } = open()
   const named = (id: string, Name: string) => service(id, { spec: { Name } })
   log.held = true
@@ -255,7 +255,7 @@ test('1.6 names are unique whatever their case, also among writes in flight, and
   )
 })
 
-test('1.6 nodes may have the same name', async () => {
+test('nodes may have the same name', async () => {
   const { store } = open()
   const description = { Hostname: 'twin' }
   await store.update((tx) => {
@@ -370,7 +370,7 @@ test('leader and follower have the same state, whatever is written', async () =>
   assert.equal(head, stateHash(store.view), 'head and committed objects')
 })
 
-test('1.5 watchers get each entry in the same turn, with the objects before and after', async () => {
+test('watchers get each entry in the same turn, with the objects before and after', async () => {
   const { store, log } = open()
   const heard: Commit[] = []
   const unwatch = store.watch((commit) => {
@@ -461,7 +461,7 @@ test('an entry that is inconsistent with the state stops the process', () => {
   assert.throws(() => store.apply(2, new Uint8Array()), /already applied/)
 })
 
-test('1.5 a restore replaces everything, and watchers get the difference', async () => {
+test('a restore replaces everything, and watchers get the difference', async () => {
   const source = open()
   await source.store.update((tx) => {
     for (const id of ['same', 'changed', 'new']) tx.create('services', service(id))

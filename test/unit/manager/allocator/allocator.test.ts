@@ -77,7 +77,7 @@ const vips = (service: Service | undefined) =>
 const addresses = (store: Store, id: string) =>
   store.view.tasks.get(id)?.networks.map((network) => `${network.networkId} ${network.addresses.join()}`)
 
-test('10.1 in a new cluster, ingress gets the first subnet and predefined networks get none', async () => {
+test('in a new cluster, ingress gets the first subnet and predefined networks get none', async () => {
   const { store, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'a-earlier-id')
@@ -93,7 +93,7 @@ test('10.1 in a new cluster, ingress gets the first subnet and predefined networ
   assert.deepEqual(networks.get('host')?.driverState, { name: 'host', options: {} })
 })
 
-test('10.2 a service gets VIPs and a port, and its tasks get addresses and aliases and become PENDING', async () => {
+test('a service gets VIPs and a port, and its tasks get addresses and aliases and become PENDING', async () => {
   const { env, store, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'ingress', { Ingress: true })
@@ -269,7 +269,7 @@ test('a task gets nothing until the allocator has processed a change of its serv
   assert.equal(store.view.tasks.get('t')?.endpoint?.ports[0]?.PublishedPort, 80)
 })
 
-test('10.2 a plain service gets an empty endpoint, its tasks no networks', async () => {
+test('a plain service gets an empty endpoint, its tasks no networks', async () => {
   const { store, write } = cluster()
   await write((tx) => {
     createService(tx, 's', {})
@@ -290,7 +290,7 @@ test('a service on the host network gets neither an address nor a VIP', async ()
   assert.deepEqual(store.view.tasks.get('t')?.networks, [{ networkId: 'host', addresses: [], aliases: [] }])
 })
 
-test('10.6 an update keeps VIPs of networks that stay and frees the others; dnsrr has none', async () => {
+test('an update keeps VIPs of networks that stay and frees the others; dnsrr has none', async () => {
   const { store, write } = cluster()
   const update = (spec: ServiceSpec) =>
     write((tx) => tx.update('services', 's', { spec: { Name: 's', TaskTemplate: {}, ...spec } }))
@@ -319,7 +319,7 @@ test('a change that does not affect the endpoint writes nothing', async () => {
   assert.equal(log.entries.length, entries + 1)
 })
 
-test('10.3 tasks in a full network report an error, and continue when addresses are freed', async () => {
+test('tasks in a full network report an error, and continue when addresses are freed', async () => {
   const { store, warnings, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'tiny', { IPAM: { Config: [{ Subnet: '10.5.0.0/29' }] } })
@@ -410,7 +410,7 @@ test('tasks continue without a network that their service leaves or that is remo
   assert.deepEqual(addresses(store, 'v'), [])
 })
 
-test('10.3 tasks of a network that cannot be allocated report why, and run once the conflicting network is gone', async () => {
+test('tasks of a network that cannot be allocated report why, and run once the conflicting network is gone', async () => {
   const { store, restart, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'a', { IPAM: { Config: [{ Subnet: '10.7.0.0/16' }] } })
@@ -428,7 +428,7 @@ test('10.3 tasks of a network that cannot be allocated report why, and run once 
   assert.deepEqual(addresses(store, 't'), ['b 10.7.1.3/24'])
 })
 
-test('10.9 tasks whose port is taken by another service report it, and continue when it is free', async () => {
+test('tasks whose port is taken by another service report it, and continue when it is free', async () => {
   const { env, store, write } = cluster()
   // Advances the clock before each write, because the allocator's ticks are rate-limited.
   const writeLater = async (fn: (tx: Tx) => unknown) => {
@@ -457,7 +457,7 @@ test('10.9 tasks whose port is taken by another service report it, and continue 
   assert.equal(store.view.services.get('s3')?.endpoint?.ports[0]?.PublishedPort, 30000)
 })
 
-test('10.7 each node has its own index, and a freed index is reused late', async () => {
+test('each node has its own index, and a freed index is reused late', async () => {
   const { store, restart, write } = cluster()
   const indexes = () => store.view.nodes.list().map(({ id, index }) => `${id} ${index}`)
   await write((tx) => {
@@ -640,7 +640,7 @@ test('a node without a free index gets the index of the next removed node', asyn
   assert.equal(index('late'), 65535)
 })
 
-test('10.1 a new leader keeps everything that is allocated', async () => {
+test('a new leader keeps everything that is allocated', async () => {
   const { store, restart, write } = cluster()
   await write((tx) => {
     tx.create('nodes', newObject(aNode({ id: 'n1' })))
@@ -845,7 +845,7 @@ test('after a refused write, the address of an uncommitted task is not reused', 
   ])
 })
 
-test('10.9 tasks that must not run, or whose service is gone, get nothing', async () => {
+test('tasks that must not run, or whose service is gone, get nothing', async () => {
   const { store, write } = cluster()
   await write((tx) => {
     createService(tx, 's', {})

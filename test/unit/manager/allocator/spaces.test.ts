@@ -16,7 +16,7 @@ const subnet = (text: string) => parseIpSubnet(text) ?? assert.fail(text)
 const address = (text: string) => parseIp(text) ?? assert.fail(text)
 const format = (one: IpAddress | undefined) => one && formatIp(one)
 
-test('10.5 addresses are allocated in order, freed ones last, and never the first or last of a subnet', () => {
+test('addresses are allocated in order, freed ones last, and never the first or last of a subnet', () => {
   const pool = new AddressPool(subnet('10.0.0.0/29'))
   const taken = Array.from({ length: 4 }, () => pool.next())
   assert.deepEqual(taken.map(format), ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4'])
@@ -49,7 +49,7 @@ test('numbers are allocated in order, and continue after the highest one after a
   assert.equal(space.take(9), false)
 })
 
-test('10.5 after a restart, addresses continue after the last one, within the range', () => {
+test('after a restart, addresses continue after the last one, within the range', () => {
   const pool = new AddressPool(subnet('10.0.0.0/24'), subnet('10.0.0.4/30'))
   for (const text of ['10.0.0.5', '10.0.0.7', '10.0.0.200', '10.1.0.6', 'fd00::1'])
     pool.restore(address(text))
@@ -102,7 +102,7 @@ test('a pool with a range uses only addresses of the range', () => {
   ])
 })
 
-test('10.5 after a restart, addresses continue after the highest one', () => {
+test('after a restart, addresses continue after the highest one', () => {
   const pool = new AddressPool(subnet('10.0.0.0/29'))
   pool.restore(address('10.0.0.1'))
   pool.restore(address('10.0.0.4'))
@@ -118,7 +118,7 @@ test('10.5 after a restart, addresses continue after the highest one', () => {
   ])
 })
 
-test('10.4 a new subnet fills the lowest gap between those in use, then the next pool', () => {
+test('a new subnet fills the lowest gap between those in use, then the next pool', () => {
   const space = new SubnetSpace()
   const pools = [subnet('10.0.0.0/22'), subnet('10.9.0.0/23')]
   const next = () => {
@@ -161,7 +161,7 @@ const defaults = defaultPoolsOf(undefined)
 const withIpam = (id: string, ...Config: IPAMConfig[]) =>
   aNetwork({ id, spec: { Name: id, Driver: 'overlay', IPAM: { Config } } })
 
-test('10.4 networks get subnets, gateways and VXLAN ids in order, and reuse those of removed networks', () => {
+test('networks get subnets, gateways and VXLAN ids in order, and reuse those of removed networks', () => {
   const spaces = new NetworkSpaces()
   const first = spaces.allocate(aNetwork({ id: 'ingress' }), defaults)
   assert.deepEqual(first, {
@@ -176,7 +176,7 @@ test('10.4 networks get subnets, gateways and VXLAN ids in order, and reuse thos
   assert.deepEqual(third.driverState?.options, { encrypted: '', [vxlanIdsOption]: '8388610' })
 })
 
-test('10.4 a user can choose subnet, range, gateway, auxiliary addresses and VXLAN ids of a network', () => {
+test('a user can choose subnet, range, gateway, auxiliary addresses and VXLAN ids of a network', () => {
   const spaces = new NetworkSpaces()
   const config = { Subnet: '172.30.0.0/16', IPRange: '172.30.5.0/29', Gateway: '172.30.5.1' }
   const auxiliary = { ...config, AuxiliaryAddresses: { router: '172.30.5.2' } }
@@ -197,7 +197,7 @@ test('10.4 a user can choose subnet, range, gateway, auxiliary addresses and VXL
   assert.deepEqual(spaces.nextAddresses('n'), ['172.30.5.3/16'])
 })
 
-test('10.4 an overlapping network is refused and takes nothing; ranges of one subnet can coexist', () => {
+test('an overlapping network is refused and takes nothing; ranges of one subnet can coexist', () => {
   const spaces = new NetworkSpaces()
   spaces.allocate(withIpam('a', { Subnet: '10.0.1.0/24' }), defaults)
   assert.throws(
@@ -379,7 +379,7 @@ const numbers = (outcome: PortsOutcome) =>
     ? outcome.ports.map(({ PublishedPort }) => PublishedPort)
     : outcome
 
-test('10.8 dynamic ports are allocated in order per protocol, and kept while the number of ports is unchanged', () => {
+test('dynamic ports are allocated in order per protocol, and kept while the number of ports is unchanged', () => {
   const space = new PortSpace()
   const first = space.assign('s', [ingress(80), ingress(443), ingress(53, 0, 'udp')], [])
   assert.deepEqual(numbers(first), [30000, 30001, 30000])
@@ -392,7 +392,7 @@ test('10.8 dynamic ports are allocated in order per protocol, and kept while the
   assert.deepEqual(numbers(space.assign('s', [ingress(443)], current)), [30003])
 })
 
-test('10.8 a port is published once in the cluster, and can be published again when it is free', () => {
+test('a port is published once in the cluster, and can be published again when it is free', () => {
   const space = new PortSpace()
   assert.deepEqual(numbers(space.assign('s', [ingress(80, 8080), ingress(81, 8081)], [])), [8080, 8081])
   assert.deepEqual(space.assign('t', [ingress(1), ingress(80, 8081)], []), { takenBy: 's', port: 8081 })
@@ -403,7 +403,7 @@ test('10.8 a port is published once in the cluster, and can be published again w
   assert.deepEqual(numbers(space.assign('v', [ingress(80, 8080)], [])), [8080])
 })
 
-test('10.8 dynamic ports skip those in use, and host-mode ports are unchanged', () => {
+test('dynamic ports skip those in use, and host-mode ports are unchanged', () => {
   const space = new PortSpace()
   space.restore('s', [ingress(80, 30000)])
   assert.deepEqual(numbers(space.assign('t', [ingress(80)], [])), [30001])

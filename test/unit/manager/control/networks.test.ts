@@ -160,7 +160,7 @@ test('a network is stored with the defaults of Docker', async () => {
   })
 })
 
-test('13.6 a network in use cannot be removed', async () => {
+test('a network in use cannot be removed', async () => {
   const f = new Fixture()
   const { id } = await f.control.createNetwork({ spec: { Name: 'back' } })
   const service = await f.addService(aSpec({}, {}, { Networks: [{ Target: 'back' }] }))
@@ -186,7 +186,7 @@ test('13.6 a network in use cannot be removed', async () => {
   await assertFails(remove(), 'NotFound', 'network back not found')
 })
 
-test('13.6 ingress can be removed only if no service needs it, and predefined networks cannot be removed', async () => {
+test('ingress can be removed only if no service needs it, and predefined networks cannot be removed', async () => {
   const f = new Fixture()
   await f.addIngress()
   const service = await f.addService(aSpec({ EndpointSpec: { Ports: [{ TargetPort: 80 }] } }))

@@ -35,7 +35,7 @@ test('an update replaces the spec; role and availability ignore case', async () 
   assert.deepEqual(f.get('nodes', 'n1').spec, { Labels: {}, Role: 'worker', Availability: 'drain' })
 })
 
-test("1.3 status writes by the managers do not make a user's update stale", async () => {
+test("status writes by the managers do not make a user's update stale", async () => {
   const f = new Fixture()
   const read = await f.addNode('n1')
   const managersWrite = (state: 'ready' | 'down') =>
@@ -61,7 +61,7 @@ test("1.3 status writes by the managers do not make a user's update stale", asyn
   await update(f.get('nodes', 'n1').version, 'pause')
 })
 
-test('13.4 a demotion is refused if Raft would lose its quorum', async () => {
+test('a demotion is refused if Raft would lose its quorum', async () => {
   const members = new Set(['m1', 'm2'])
   let canRemove = false
   const f = new Fixture({
@@ -155,7 +155,7 @@ test('a witness can be removed when it is down and the quorum does not need it',
   await assertFails(remove(false), 'NotFound', 'node w1 not found')
 })
 
-test('13.5 a manager cannot be removed, nor a worker that is up without force', async () => {
+test('a manager cannot be removed, nor a worker that is up without force', async () => {
   const f = new Fixture()
   await f.addNode('m1', manager)
   await f.addNode('w1')
@@ -175,7 +175,7 @@ test('13.5 a manager cannot be removed, nor a worker that is up without force', 
   await assertFails(f.control.removeNode({ id: 'w1', force: true }), 'NotFound', 'node w1 not found')
 })
 
-test('7.11 removing a node orphans its tasks and blacklists its certificate', async () => {
+test('removing a node orphans its tasks and blacklists its certificate', async () => {
   const f = new Fixture()
   await f.addCluster({ blacklistedCertificates: { old: f.env.nowMs() - 1, kept: f.env.nowMs() + 1 } })
   await f.addNode('w1', { status: { state: 'down', message: '', addr: '' } })

@@ -284,7 +284,7 @@ async function newFixture(): Promise<Fixture> {
 }
 
 for (const { spec, code = 'InvalidArgument', text } of engineCases) {
-  test(`12.2 create is refused: ${text.slice(0, 80)}`, async () => {
+  test(`create is refused: ${text.slice(0, 80)}`, async () => {
     const { control, store } = await newFixture()
     await assertFails(control.createService({ spec }), code, text)
     assert.equal(store.view.services.size, 0)
@@ -292,14 +292,14 @@ for (const { spec, code = 'InvalidArgument', text } of engineCases) {
 }
 
 for (const { spec, code = 'InvalidArgument', text } of clusterCases) {
-  test(`12.3 create is refused by the cluster: ${text.slice(0, 80)}`, async () => {
+  test(`create is refused by the cluster: ${text.slice(0, 80)}`, async () => {
     const { control, store } = await newFixture()
     await assertRpcFails(control.createService({ spec }), code, text)
     assert.equal(store.view.services.size, 0)
   })
 }
 
-test('1.6 a name is taken whatever its case', async () => {
+test('a name is taken whatever its case', async () => {
   const fixture = new Fixture()
   await fixture.addService(aSpec())
   await assertRpcFails(
@@ -321,7 +321,7 @@ test('a service cannot join the ingress network explicitly', async () => {
   }
 })
 
-test('12.3 two services cannot publish the same port, unless both use host mode', async () => {
+test('two services cannot publish the same port, unless both use host mode', async () => {
   const fixture = new Fixture()
   await fixture.addIngress()
   const publish = (Name: string, number: number, more: object = {}) =>

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { localNetworksIn } from '../../../../src/manager/control/services/resolve-networks.js'
 import { Fixture, aSpec } from './fixture.js'
 
-test('12.1 a minimal service is stored as Docker shows it', async () => {
+test('a minimal service is stored as Docker shows it', async () => {
   const fixture = new Fixture()
   const service = await fixture.addService({
     Name: 'demo',
@@ -19,7 +19,7 @@ test('12.1 a minimal service is stored as Docker shows it', async () => {
   assert.equal(service.createdAtMs, fixture.env.nowMs())
 })
 
-test('12.1 missing fields get defaults, and empty ones are kept', async () => {
+test('missing fields get defaults, and empty ones are kept', async () => {
   const fixture = new Fixture()
   await fixture.addIngress()
   const { spec } = await fixture.addService(
@@ -58,7 +58,7 @@ test('12.1 missing fields get defaults, and empty ones are kept', async () => {
   })
 })
 
-test('12.1 modes get default numbers of replicas and completions', async () => {
+test('modes get default numbers of replicas and completions', async () => {
   const fixture = new Fixture()
   const modeOf = async (Name: string, Mode: object) =>
     (await fixture.addService(aSpec({ Name, Mode }))).spec.Mode
@@ -73,7 +73,7 @@ test('12.1 modes get default numbers of replicas and completions', async () => {
   assert.deepEqual(await modeOf('e', { Global: {} }), { Global: {} })
 })
 
-test('5.1 a job starts at iteration 0', async () => {
+test('a job starts at iteration 0', async () => {
   const fixture = new Fixture()
   const { jobStatus } = await fixture.addService(aSpec({ Mode: { GlobalJob: {} } }))
   assert.deepEqual(jobStatus, { iteration: 0, lastExecutionMs: fixture.env.nowMs() })
@@ -90,7 +90,7 @@ test('a service without a name gets a unique one', async () => {
   assert.equal(names.size, 50)
 })
 
-test('12.5 networks by name or prefix become IDs', async () => {
+test('networks by name or prefix become IDs', async () => {
   const fixture = new Fixture()
   const { id } = await fixture.control.createNetwork({ spec: { Name: 'back' } })
   const { spec } = await fixture.addService(aSpec({}, {}, { Networks: [{ Target: 'back', Aliases: ['x'] }] }))
@@ -154,7 +154,7 @@ test('port 65535 can be published', async () => {
   assert.deepEqual(spec.EndpointSpec?.Ports, [port])
 })
 
-test('12.3 values exactly at the limits are accepted', async () => {
+test('values exactly at the limits are accepted', async () => {
   const fixture = new Fixture()
   const ms = 1e6
   const amounts = { NanoCPUs: 1e6, MemoryBytes: 4 * 1024 * 1024 }

@@ -4,7 +4,7 @@ import { Fixture, aSpec, assertFails, assertRpcFails } from './fixture.js'
 
 const v2 = aSpec({}, { Image: 'busybox:2' })
 
-test('1.7 an update replaces the spec and keeps the one before', async () => {
+test('an update replaces the spec and keeps the one before', async () => {
   const fixture = new Fixture()
   const before = await fixture.addService(aSpec({ Labels: { a: '1' } }), 'auth1')
   await fixture.write((tx) =>
@@ -23,7 +23,7 @@ test('1.7 an update replaces the spec and keeps the one before', async () => {
   assert.ok(after.version > version)
 })
 
-test('6.20 each rollback swaps the current spec and the one before', async () => {
+test('each rollback swaps the current spec and the one before', async () => {
   const fixture = new Fixture()
   const { id } = await fixture.addService(aSpec())
   await fixture.update(fixture.service(id), v2)
@@ -43,7 +43,7 @@ test('6.20 each rollback swaps the current spec and the one before', async () =>
   assert.deepEqual(fixture.service(id).spec, updated.spec)
 })
 
-test('6.20 an unfinished update that is sent again can still be rolled back', async () => {
+test('an unfinished update that is sent again can still be rolled back', async () => {
   for (const ForceUpdate of [0, 1]) {
     const fixture = new Fixture()
     const before = await fixture.addService(aSpec(), 'auth1')
@@ -61,7 +61,7 @@ test('6.20 an unfinished update that is sent again can still be rolled back', as
   }
 })
 
-test('6.20 a rollback without a previous spec is refused', async () => {
+test('a rollback without a previous spec is refused', async () => {
   const fixture = new Fixture()
   const service = await fixture.addService(aSpec())
   await assertRpcFails(
@@ -76,7 +76,7 @@ test('6.20 a rollback without a previous spec is refused', async () => {
   )
 })
 
-test('13.8 a rollback to a spec whose secret is gone is refused', async () => {
+test('a rollback to a spec whose secret is gone is refused', async () => {
   const fixture = new Fixture()
   const { id: secretId } = await fixture.control.createSecret({ spec: { Name: 's', Data: 'YQ==' } })
   const withSecret = aSpec({}, { Secrets: [{ SecretID: secretId, SecretName: 's', File: { Name: 's' } }] })
@@ -90,7 +90,7 @@ test('13.8 a rollback to a spec whose secret is gone is refused', async () => {
   )
 })
 
-test('13.8 a rollback needs the networks of its spec', async () => {
+test('a rollback needs the networks of its spec', async () => {
   const fixture = new Fixture()
   const { id } = await fixture.control.createNetwork({ spec: { Name: 'old', Driver: 'overlay' } })
   const service = await fixture.addService(aSpec({}, {}, { Networks: [{ Target: 'old' }] }))
@@ -112,7 +112,7 @@ test('13.8 a rollback needs the networks of its spec', async () => {
     })
 })
 
-test('12.6 an update keeps the credentials of the spec that registryAuthFrom selects', async () => {
+test('an update keeps the credentials of the spec that registryAuthFrom selects', async () => {
   const fixture = new Fixture()
   const service = await fixture.addService(aSpec(), 'first')
   const auth = () => fixture.service(service.id).registryAuth
@@ -124,7 +124,7 @@ test('12.6 an update keeps the credentials of the spec that registryAuthFrom sel
   assert.equal(auth(), 'first')
 })
 
-test('1.3 a stale version is reported after all other errors', async () => {
+test('a stale version is reported after all other errors', async () => {
   const fixture = new Fixture()
   const service = await fixture.addService(aSpec())
   const stale = { version: service.version + 100 }
@@ -147,7 +147,7 @@ test('1.3 a stale version is reported after all other errors', async () => {
   assert.deepEqual(fixture.service(service.id), service)
 })
 
-test("12.4 checks run in Docker's order: format, existing objects, then rules", async () => {
+test("checks run in Docker's order: format, existing objects, then rules", async () => {
   const fixture = new Fixture()
   const call = (spec: object) =>
     fixture.control.updateService({
@@ -176,7 +176,7 @@ test("a service can keep its own ports, but cannot take another service's", asyn
   )
 })
 
-test("13.2 the deprecated Networks field can change only together with the task template's networks", async () => {
+test("the deprecated Networks field can change only together with the task template's networks", async () => {
   const fixture = new Fixture()
   const { id: a } = await fixture.control.createNetwork({ spec: { Name: 'a' } })
   await fixture.control.createNetwork({ spec: { Name: 'b' } })
@@ -190,7 +190,7 @@ test("13.2 the deprecated Networks field can change only together with the task 
   assert.deepEqual(fixture.service(service.id).spec.TaskTemplate?.Networks, [{ Target: a }])
 })
 
-test('5.1 each update of a job is a new iteration', async () => {
+test('each update of a job is a new iteration', async () => {
   const fixture = new Fixture()
   const job = aSpec({ Mode: { ReplicatedJob: {} } })
   const service = await fixture.addService(job)
@@ -202,14 +202,14 @@ test('5.1 each update of a job is a new iteration', async () => {
   })
 })
 
-test('1.3 only the first of two updates from one version succeeds', async () => {
+test('only the first of two updates from one version succeeds', async () => {
   const fixture = new Fixture()
   const service = await fixture.addService(aSpec())
   const results = await Promise.allSettled([fixture.update(service, v2), fixture.update(service, v2)])
   assert.deepEqual(results.map(({ status }) => status).sort(), ['fulfilled', 'rejected'])
 })
 
-test('13.3 a service is removed by name, prefix or ID', async () => {
+test('a service is removed by name, prefix or ID', async () => {
   const fixture = new Fixture()
   const { id } = await fixture.addService(aSpec())
   await assertFails(fixture.control.removeService({ id: 'WEB' }), 'NotFound', 'service WEB not found')

@@ -4,7 +4,7 @@ import { assertFails, assertRpcFails, Fixture } from './fixture.js'
 
 const block = { AccessMode: { BlockVolume: {} } }
 
-test('13.10 an invalid volume is refused', async () => {
+test('an invalid volume is refused', async () => {
   const f = new Fixture()
   const refused = (ClusterVolumeSpec: object, description: string, Name = 'v') =>
     assertRpcFails(
@@ -36,7 +36,7 @@ test('13.10 an invalid volume is refused', async () => {
   )
 })
 
-test('13.10 missing fields get defaults', async () => {
+test('missing fields get defaults', async () => {
   const f = new Fixture()
   const { id } = await f.control.createVolume({
     options: {
@@ -56,7 +56,7 @@ test('13.10 missing fields get defaults', async () => {
   })
 })
 
-test('13.11 only the availability can change, and only from the current version', async () => {
+test('only the availability can change, and only from the current version', async () => {
   const f = new Fixture()
   const { id } = await f.control.createVolume({
     options: { Name: 'v', Driver: 'csi', ClusterVolumeSpec: block },
@@ -76,7 +76,7 @@ test('13.11 only the availability can change, and only from the current version'
   assert.equal(f.get('volumes', id).spec.Availability, 'drain')
 })
 
-test('13.11 a volume is removed when no node uses it; a created one waits for its plugin', async () => {
+test('a volume is removed when no node uses it; a created one waits for its plugin', async () => {
   const f = new Fixture()
   const make = async (Name: string) =>
     (await f.control.createVolume({ options: { Name, Driver: 'csi', ClusterVolumeSpec: block } })).id

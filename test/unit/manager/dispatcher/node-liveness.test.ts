@@ -17,7 +17,7 @@ test('a session makes its node READY, with address and description', async () =>
   await cluster.dispatcher.stop()
 })
 
-test('2.10 a node whose connection died is DISCONNECTED at once, and DOWN after three periods', async () => {
+test('a node whose connection died is DISCONNECTED at once, and DOWN after three periods', async () => {
   const cluster = await Fixture.start()
   const agent = await cluster.open()
   agent.link.cut()
@@ -68,7 +68,7 @@ test('a node that changes its manager within 3 s stays READY, and nothing is wri
   await cluster.dispatcher.stop()
 })
 
-test('2.10 a silent node is DOWN after three periods; its session ends', async () => {
+test('a silent node is DOWN after three periods; its session ends', async () => {
   const cluster = await Fixture.start()
   const agent = await cluster.open()
   await cluster.run(14_000)
@@ -79,7 +79,7 @@ test('2.10 a silent node is DOWN after three periods; its session ends', async (
   await cluster.dispatcher.stop()
 })
 
-test('2.10 with many nodes, heartbeats are rarer and the timeout is longer', async () => {
+test('with many nodes, heartbeats are rarer and the timeout is longer', async () => {
   const cluster = await Fixture.start()
   const agent = await cluster.open()
   agent.say({ type: 'heartbeat' })
@@ -98,7 +98,7 @@ test('2.10 with many nodes, heartbeats are rarer and the timeout is longer', asy
   await cluster.dispatcher.stop()
 })
 
-test('2.10 a node that sends heartbeats stays READY, and heartbeats are not written', async () => {
+test('a node that sends heartbeats stays READY, and heartbeats are not written', async () => {
   const cluster = await Fixture.start()
   const agent = await cluster.open()
   const { appliedIndex } = cluster.store
@@ -117,7 +117,7 @@ test('2.10 a node that sends heartbeats stays READY, and heartbeats are not writ
   await cluster.dispatcher.stop()
 })
 
-test('2.11 a new leader gives all nodes time to connect', async () => {
+test('a new leader gives all nodes time to connect', async () => {
   const cluster = await Fixture.start()
   await cluster.open('n1')
   await cluster.open('n2')
@@ -134,7 +134,7 @@ test('2.11 a new leader gives all nodes time to connect', async () => {
   await cluster.dispatcher.stop()
 })
 
-test('2.12 tasks of a node that was down for 24 h are ORPHANED, even if the leader changed', async () => {
+test('tasks of a node that was down for 24 h are ORPHANED, even if the leader changed', async () => {
   const cluster = await Fixture.start()
   const agent = await cluster.open()
   await cluster.addTask('runs')
@@ -154,7 +154,7 @@ test('2.12 tasks of a node that was down for 24 h are ORPHANED, even if the lead
   await cluster.dispatcher.stop()
 })
 
-test('2.12 the 24 h do not depend on the wall clock', async () => {
+test('the 24 h do not depend on the wall clock', async () => {
   for (const stepMs of [-48 * hourMs, 48 * hourMs]) {
     const cluster = await Fixture.start()
     const agent = await cluster.open()
@@ -171,7 +171,7 @@ test('2.12 the 24 h do not depend on the wall clock', async () => {
   }
 })
 
-test('2.12 a node that returns in time keeps its tasks', async () => {
+test('a node that returns in time keeps its tasks', async () => {
   const cluster = await Fixture.start()
   const agent = await cluster.open()
   await cluster.addTask('t')

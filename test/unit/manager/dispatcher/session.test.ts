@@ -188,7 +188,7 @@ test('a status that is too large for the log is refused, so that the node does n
   await cluster.dispatcher.stop()
 })
 
-test('2.2 task states never regress, duplicates are not written, and unknown tasks are skipped', async () => {
+test('task states never regress, duplicates are not written, and unknown tasks are skipped', async () => {
   const cluster = await Fixture.start()
   await cluster.addTask('t')
   const agent = await cluster.open()
@@ -232,7 +232,7 @@ test("the manager that accepts the report measures a task's start time, once", a
   await cluster.dispatcher.stop()
 })
 
-test("2.3 a status for another node's task is refused, and the rest of the report is accepted", async () => {
+test("a status for another node's task is refused, and the rest of the report is accepted", async () => {
   const cluster = await Fixture.start()
   await cluster.addTask('own')
   await cluster.addTask('foreign', 'n2')

@@ -9,7 +9,7 @@ const applied = { atMs: 5, by: 'manager' }
 const running = { state: TaskState.Running, timestampMs: 1, message: 'started' }
 const stopped = { state: TaskState.Shutdown, timestampMs: 2, message: 'shutdown' }
 
-test('8.9 the reason why the cluster stopped a task survives the reports of its node', () => {
+test('the reason why the cluster stopped a task survives the reports of its node', () => {
   const reason = 'assigned node no longer meets constraints'
   const task = aTask({ id: 't', status: { ...running, err: reason }, requested: { stopReason: reason } })
   assert.deepEqual(reportedStatus(task, stopped, applied), {

@@ -21,7 +21,7 @@ const steps: Readonly<Record<string, (h: Harness) => void | Promise<void>>> = {
 }
 
 for (const [what, step] of Object.entries(steps)) {
-  test(`7.12 a restart comes after its delay when ${what}`, async () => {
+  test(`a restart comes after its delay when ${what}`, async () => {
     const h = new Harness()
     await h.addNodes(1)
     const TaskTemplate = { ContainerSpec: { Image: 'app:1' }, RestartPolicy: { Delay: 10 * second } }
@@ -39,7 +39,7 @@ for (const [what, step] of Object.entries(steps)) {
     await h.stop()
   })
 
-  test(`7.12 an update continues after its delay, and ends after its monitor period, when ${what}`, async () => {
+  test(`an update continues after its delay, and ends after its monitor period, when ${what}`, async () => {
     const h = new Harness()
     await h.addNodes(1)
     const UpdateConfig = { Parallelism: 1, Delay: 10 * second, Monitor: 5 * second }
@@ -60,7 +60,7 @@ for (const [what, step] of Object.entries(steps)) {
     await h.stop()
   })
 
-  test(`7.12 a failed update is rolled back when ${what}`, async () => {
+  test(`a failed update is rolled back when ${what}`, async () => {
     const h = new Harness()
     await h.addNodes(1)
     h.behaviours.set('app:2', { refuses: 'failed' })

@@ -19,13 +19,13 @@ function isDirtyAfter(change: ServiceSpec, from: ServiceSpec = {}): boolean {
   return isTaskDirty(after, task, aNode())
 }
 
-test("6.1 a task with its service's spec version is kept, even if the specs differ", () => {
+test("a task with its service's spec version is kept, even if the specs differ", () => {
   const service = aService({}, { specVersion: 3 })
   const task = aTask(service, { spec: { ContainerSpec: { Image: 'other' } } })
   assert.equal(isTaskDirty(service, task, aNode()), false)
 })
 
-test('6.2 a new placement replaces a task only if its node does not satisfy it', () => {
+test('a new placement replaces a task only if its node does not satisfy it', () => {
   const placed = (Constraints: string[]) => ({ TaskTemplate: { ...template, Placement: { Constraints } } })
   assert.equal(isDirtyAfter(placed(['node.id==node1'])), false)
   assert.equal(isDirtyAfter(placed(['node.id==node2'])), true)
@@ -33,13 +33,13 @@ test('6.2 a new placement replaces a task only if its node does not satisfy it',
   assert.equal(isDirtyAfter({ TaskTemplate: { ...template, Placement } }), false)
 })
 
-test('6.2 a task without a node is replaced after any change of the placement', () => {
+test('a task without a node is replaced after any change of the placement', () => {
   const before = aService({ TaskTemplate: template })
   const after = aService({ TaskTemplate: { ...template, Placement: {} } }, { specVersion: 7 })
   assert.equal(isTaskDirty(after, aTask(before), undefined), true)
 })
 
-test('6.3 any other change of the task spec replaces a task', () => {
+test('any other change of the task spec replaces a task', () => {
   const changes: TaskSpec[] = [
     { ContainerSpec: { Image: 'app:2', Env: ['A=1'] } },
     { ContainerSpec: { Image: 'app:1', Env: ['A=2'] } },
@@ -55,7 +55,7 @@ test('6.3 any other change of the task spec replaces a task', () => {
   }
 })
 
-test('6.3 a change of replicas, labels or update settings replaces no task', () => {
+test('a change of replicas, labels or update settings replaces no task', () => {
   const change: ServiceSpec = {
     Labels: { a: 'b' },
     Mode: { Replicated: { Replicas: 9 } },
@@ -65,7 +65,7 @@ test('6.3 a change of replicas, labels or update settings replaces no task', () 
   assert.equal(isDirtyAfter(change), false)
 })
 
-test('6.3 changed labels replace a task only if they set options of its container', () => {
+test('changed labels replace a task only if they set options of its container', () => {
   const isDirty = (from: Record<string, string>, to: Record<string, string>) => {
     const before = aService({ Labels: from })
     const serviceAnnotations = { name: 'web', labels: from }
@@ -86,12 +86,12 @@ test('6.3 changed labels replace a task only if they set options of its containe
   )
 })
 
-test('6.3 missing fields, null and empty lists are equal', () => {
+test('missing fields, null and empty lists are equal', () => {
   const sent = JSON.parse('{"Image":"app:1","Env":["A=1"],"Args":[],"Mounts":null}') as object
   assert.equal(isDirtyAfter({ TaskTemplate: { ...template, ContainerSpec: sent } }), false)
 })
 
-test('6.4 new credentials replace a task only if its image may be missing', () => {
+test('new credentials replace a task only if its image may be missing', () => {
   const service = aService({ TaskTemplate: template }, { specVersion: 7, registryAuth: 'new' })
   const of = (state: TaskState, desiredState: TaskState = TaskState.Running) =>
     isTaskDirty(service, aTask(service, { specVersion: 0, state, desiredState }), aNode())
@@ -104,7 +104,7 @@ test('6.4 new credentials replace a task only if its image may be missing', () =
   assert.equal(isTaskDirty(service, aTask(service, preparing), aNode()), false, 'the same credentials')
 })
 
-test('6.5 a change of ports or endpoint mode replaces a task', () => {
+test('a change of ports or endpoint mode replaces a task', () => {
   const ports = (...Ports: number[]): EndpointSpec => ({
     Ports: Ports.map((TargetPort) => ({ TargetPort, PublishedPort: 0 })),
   })
@@ -119,7 +119,7 @@ test('6.5 a change of ports or endpoint mode replaces a task', () => {
   assert.equal(isDirtyAfter({ EndpointSpec: full }, { EndpointSpec: ports(80) }), false)
 })
 
-test('6.5 new ports replace a task even if its node satisfies the new placement', () => {
+test('new ports replace a task even if its node satisfies the new placement', () => {
   const TaskTemplate = { ...template, Placement: { Constraints: ['node.id==node1'] } }
   const EndpointSpec = { Ports: [{ TargetPort: 80 }] }
   assert.equal(isDirtyAfter({ TaskTemplate, EndpointSpec }), true)
@@ -131,7 +131,7 @@ test("a final slash in a mount's target replaces no task", () => {
   assert.equal(isDirtyAfter(spec('/data'), spec('data')), true)
 })
 
-test('6.3 the order of a list counts only where it has an effect', () => {
+test('the order of a list counts only where it has an effect', () => {
   const isDirtyIfReversed = (field: string, items: readonly unknown[]) => {
     const spec = (list: typeof items) => ({ TaskTemplate: { ContainerSpec: { [field]: list } } })
     assert.ok(isDirtyAfter(spec(items.slice(1)), spec(items)), field)

@@ -26,7 +26,7 @@ async function drainable(replicas: number, UpdateConfig: UpdateConfig, more: Ser
   return { h, id, a, b, on }
 }
 
-test('3.8 a stop-first drain respects the update parallelism', async () => {
+test('a stop-first drain respects the update parallelism', async () => {
   const { h, id, a, b, on } = await drainable(4, { Parallelism: 1 })
   await h.setAvailability(a, 'drain')
   await h.watch(
@@ -40,7 +40,7 @@ test('3.8 a stop-first drain respects the update parallelism', async () => {
   await h.stop()
 })
 
-test('3.8 a drain follows a start-first update order, so no replica is ever missing', async () => {
+test('a drain follows a start-first update order, so no replica is ever missing', async () => {
   const { h, id, a, b, on } = await drainable(4, { Parallelism: 2, Order: 'start-first' })
   await h.setAvailability(a, 'drain')
   let most = 0
@@ -58,7 +58,7 @@ test('3.8 a drain follows a start-first update order, so no replica is ever miss
   await h.stop()
 })
 
-test('3.8 with parallelism 0 all tasks leave at once, as in Docker', async () => {
+test('with parallelism 0 all tasks leave at once, as in Docker', async () => {
   const { h, id, a } = await drainable(4, { Parallelism: 0 })
   await h.setAvailability(a, 'drain')
   await h.run(200)
@@ -66,7 +66,7 @@ test('3.8 with parallelism 0 all tasks leave at once, as in Docker', async () =>
   await h.stop()
 })
 
-test('3.8 a task that waits to be moved reports that until the drain is cancelled', async () => {
+test('a task that waits to be moved reports that until the drain is cancelled', async () => {
   const { h, id, a, on } = await drainable(3, { Parallelism: 1, Order: 'start-first' })
   await h.setAvailability(a, 'drain')
   await h.run(100)
@@ -90,7 +90,7 @@ for (const [obstacle, spec] of Object.entries<ServiceSpec>({
     EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] },
   },
 })) {
-  test(`3.8 a drain empties its node although ${obstacle} leaves no other, and the status says so`, async () => {
+  test(`a drain empties its node although ${obstacle} leaves no other, and the status says so`, async () => {
     for (const Order of ['stop-first', 'start-first']) {
       const h = new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false })
       await h.addNodes(3)
@@ -112,7 +112,7 @@ for (const [obstacle, spec] of Object.entries<ServiceSpec>({
   })
 }
 
-test('3.8 a drain empties its node if successors fail, and they start when the fault ends', async () => {
+test('a drain empties its node if successors fail, and they start when the fault ends', async () => {
   for (const Order of ['stop-first', 'start-first']) {
     for (const refuses of ['rejected', 'failed'] as const) {
       const { h, id, a, b, on } = await drainable(3, { Parallelism: 1, Order })
@@ -126,7 +126,7 @@ test('3.8 a drain empties its node if successors fail, and they start when the f
   }
 })
 
-test('3.8 a drain keeps its pace while tasks move, and waits a minute for a pull that hangs', async () => {
+test('a drain keeps its pace while tasks move, and waits a minute for a pull that hangs', async () => {
   const { h, id, a, b, on } = await drainable(5, { Parallelism: 1 })
   h.behaviours.set('app:1', { pullMs: 30_000 })
   await h.setAvailability(a, 'drain')
@@ -143,7 +143,7 @@ test('3.8 a drain keeps its pace while tasks move, and waits a minute for a pull
   await h.stop()
 })
 
-test('3.10 a task with the restart condition none does not run again after it has lost its node', async () => {
+test('a task with the restart condition none does not run again after it has lost its node', async () => {
   const TaskTemplate = {
     ...placed({ Constraints: ['node.labels.off!=1'] }).TaskTemplate,
     RestartPolicy: { Condition: 'none' },
@@ -172,7 +172,7 @@ test('3.10 a task with the restart condition none does not run again after it ha
   }
 })
 
-test('3.8 a drain of the only node stops all its tasks at once', async () => {
+test('a drain of the only node stops all its tasks at once', async () => {
   const h = new Harness()
   const [a = ''] = await h.addNodes(1)
   const id = await h.createService(replicated('web', 3))
@@ -183,7 +183,7 @@ test('3.8 a drain of the only node stops all its tasks at once', async () => {
   await h.stop()
 })
 
-test('3.8 a drain does not wait for a node that goes down', async () => {
+test('a drain does not wait for a node that goes down', async () => {
   const { h, id, a, b, on } = await drainable(4, { Parallelism: 1, Order: 'start-first' })
   h.behaviours.set('app:1', { startMs: 20_000 })
   await h.setAvailability(a, 'drain')
@@ -196,7 +196,7 @@ test('3.8 a drain does not wait for a node that goes down', async () => {
   await h.stop()
 })
 
-test('3.8 tasks that do not run yet leave at once', async () => {
+test('tasks that do not run yet leave at once', async () => {
   const { h, id, a, b } = await drainable(0, { Parallelism: 1 })
   h.behaviours.set('app:1', { startMs: 60_000 })
   await h.setAvailability(b, 'pause')
@@ -211,7 +211,7 @@ test('3.8 tasks that do not run yet leave at once', async () => {
   await h.stop()
 })
 
-test('3.8 a drain and an update together move no more slots at once than the settings allow', async () => {
+test('a drain and an update together move no more slots at once than the settings allow', async () => {
   const { h, id, a, b, on } = await drainable(6, { Parallelism: 2, Monitor: 500 * ms })
   h.behaviours.set('app:2', { startMs: 1000, stopMs: 200 })
   await h.updateService(id, withImage('app:2'))
@@ -225,7 +225,7 @@ test('3.8 a drain and an update together move no more slots at once than the set
   await h.stop()
 })
 
-test('3.8 a paused update does not keep tasks from leaving', async () => {
+test('a paused update does not keep tasks from leaving', async () => {
   const { h, id, a, b, on } = await drainable(3, { Parallelism: 1, Monitor: 500 * ms })
   h.behaviours.set('bad:1', { refuses: 'failed' })
   await h.updateService(id, withImage('bad:1', { UpdateConfig: { Parallelism: 1, Order: 'start-first' } }))
@@ -241,7 +241,7 @@ test('3.8 a paused update does not keep tasks from leaving', async () => {
   await h.stop()
 })
 
-test('3.8 a drain continues if the update is paused meanwhile', async () => {
+test('a drain continues if the update is paused meanwhile', async () => {
   const { h, id, a, on } = await drainable(3, { Parallelism: 1, Order: 'start-first' })
   h.behaviours.set('app:1', { startMs: 5000 })
   await h.setAvailability(a, 'drain')
@@ -255,7 +255,7 @@ test('3.8 a drain continues if the update is paused meanwhile', async () => {
   await h.stop()
 })
 
-test('3.8 a new leader continues a drain, with no more slots at once than before', async () => {
+test('a new leader continues a drain, with no more slots at once than before', async () => {
   for (const Order of ['stop-first', 'start-first']) {
     const { h, id, a, b, on } = await drainable(5, { Parallelism: 1, Order })
     await h.setAvailability(a, 'drain')
@@ -272,7 +272,7 @@ test('3.8 a new leader continues a drain, with no more slots at once than before
   }
 })
 
-test('3.8, 7.7 a moved task keeps its restart history, and does not count as an update failure', async () => {
+test('a moved task keeps its restart history, and does not count as an update failure', async () => {
   const RestartPolicy = { MaxAttempts: 2, Delay: 100 * ms }
   const TaskTemplate = { ContainerSpec: { Image: 'app:1' }, RestartPolicy }
   const { h, id, a, b, on } = await drainable(1, { Order: 'start-first' }, { TaskTemplate })
@@ -285,7 +285,7 @@ test('3.8, 7.7 a moved task keeps its restart history, and does not count as an 
   await h.stop()
 })
 
-test('4.3 a global service stops its task on a drained node at once', async () => {
+test('a global service stops its task on a drained node at once', async () => {
   const h = new Harness()
   const [a = ''] = await h.addNodes(2)
   const spec = replicated('agent', 0, { Mode: { Global: {} }, UpdateConfig: { Delay: 60 * second } })
@@ -300,7 +300,7 @@ test('4.3 a global service stops its task on a drained node at once', async () =
   await h.stop()
 })
 
-test('3.8 a drain ends even if an update fails meanwhile', async () => {
+test('a drain ends even if an update fails meanwhile', async () => {
   for (const rolledBack of [false, true]) {
     const config = { Order: 'start-first', FailureAction: 'continue', Parallelism: 1, Monitor: 500 * ms }
     const { h, id, a, on } = await drainable(2, config, { RollbackConfig: config })

@@ -18,7 +18,7 @@ function reserving(memory: number): TaskSpec {
   return { Resources: { Reservations: { MemoryBytes: memory * GiB } } }
 }
 
-test('8.7 a task is evicted if its node meets neither its own constraints nor the newer ones of its service', () => {
+test('a task is evicted if its node meets neither its own constraints nor the newer ones of its service', () => {
   const inZone = (zone: string) => ({ Placement: { Constraints: [`node.labels.zone==${zone}`] } })
   const service = aService({ TaskTemplate: inZone('new') })
   const task = aTask(service, { spec: inZone('old') })
@@ -27,7 +27,7 @@ test('8.7 a task is evicted if its node meets neither its own constraints nor th
   assert.deepEqual(['new', 'old', 'other'].map(victimsIn), [[], [], [task.id]])
 })
 
-test('8.7 a task that stayed after a change of constraints is updated once its node no longer meets them', async () => {
+test('a task that stayed after a change of constraints is updated once its node no longer meets them', async () => {
   const h = new Harness()
   const [a = ''] = await h.addNodes(1, { Labels: { zone: 'a' } })
   const id = await h.createService(replicated('web', 1))
@@ -40,7 +40,7 @@ test('8.7 a task that stayed after a change of constraints is updated once its n
   await h.stop()
 })
 
-test('8.7 constraints are enforced only on active nodes, and only for tasks that must run', () => {
+test('constraints are enforced only on active nodes, and only for tasks that must run', () => {
   const service = aService({ TaskTemplate: { Placement: { Constraints: ['node.id==other'] } } })
   const task = aTask(service)
   for (const Availability of ['pause', 'drain']) {
@@ -67,7 +67,7 @@ test('8.7 constraints are enforced only on active nodes, and only for tasks that
   )
 })
 
-test('8.8 a node that became too small keeps running tasks first, then the older ones', () => {
+test('a node that became too small keeps running tasks first, then the older ones', () => {
   const service = aService({ TaskTemplate: reserving(2) })
   const preparing = aTask(service, { state: TaskState.Preparing, createdAtMs: 1 })
   const newer = aTask(service, { createdAtMs: 3 })
@@ -79,7 +79,7 @@ test('8.8 a node that became too small keeps running tasks first, then the older
   assert.deepEqual(victims(3), [preparing.id, newer.id])
 })
 
-test('8.8 reserved CPUs count like reserved memory, and a node without a description keeps its tasks', () => {
+test('reserved CPUs count like reserved memory, and a node without a description keeps its tasks', () => {
   const service = aService({ TaskTemplate: { Resources: { Reservations: { NanoCPUs: 2 } } } })
   const tasks = [aTask(service, { createdAtMs: 1 }), aTask(service, { createdAtMs: 1 })]
   assert.deepEqual(planEnforcement(nodeWith({ NanoCPUs: 4 }), tasks, none), [])
@@ -87,13 +87,13 @@ test('8.8 reserved CPUs count like reserved memory, and a node without a descrip
   assert.deepEqual(planEnforcement(aNode(), tasks, none), [])
 })
 
-test('8.8 a smaller task may stay where a larger one does not fit', () => {
+test('a smaller task may stay where a larger one does not fit', () => {
   const large = aTask(aService({ TaskTemplate: reserving(3) }), { createdAtMs: 1 })
   const small = aTask(aService({ TaskTemplate: reserving(1) }), { createdAtMs: 2 })
   assert.deepEqual(planEnforcement(nodeWith({ MemoryBytes: 2 * GiB }), [large, small], none), [large.id])
 })
 
-test('8.8 assigned generic resources must still be there, and each belongs to one task', () => {
+test('assigned generic resources must still be there, and each belongs to one task', () => {
   const gpu = (Value: string) => ({ NamedResourceSpec: { Kind: 'gpu', Value } })
   const ssd = (Value: number) => ({ DiscreteResourceSpec: { Kind: 'ssd', Value } })
   const with_ = (createdAtMs: number, ...genericResources: object[]) =>
@@ -107,7 +107,7 @@ test('8.8 assigned generic resources must still be there, and each belongs to on
   ])
 })
 
-test('8.9 an evicted task is stopped, and its slot is filled once it has stopped', async () => {
+test('an evicted task is stopped, and its slot is filled once it has stopped', async () => {
   const h = new Harness()
   const [a = '', b = ''] = await h.addNodes(2, { Labels: { zone: 'a' } })
   const TaskTemplate = {

@@ -22,7 +22,7 @@ async function deployed(template: TaskSpec = {}, more: ServiceSpec = {}) {
   return { h, id, nodes, on }
 }
 
-test('4.1 every node gets one task, with its node, slot 0 and desired state RUNNING from the start', async () => {
+test('every node gets one task, with its node, slot 0 and desired state RUNNING from the start', async () => {
   const { h, id, nodes, on } = await deployed()
   assert.deepEqual(on(), nodes)
   for (const task of h.tasks(id)) assert.deepEqual([task.slot, task.desiredState], [0, Running])
@@ -32,7 +32,7 @@ test('4.1 every node gets one task, with its node, slot 0 and desired state RUNN
   await h.stop()
 })
 
-test('4.1 a disconnected node gets its task when it is back', async () => {
+test('a disconnected node gets its task when it is back', async () => {
   const h = new Harness()
   const [away = '', other] = await h.addNodes(2)
   await h.setNodeState(away, 'disconnected')
@@ -52,7 +52,7 @@ test('4.1 a disconnected node gets its task when it is back', async () => {
   await h.stop()
 })
 
-test('4.2 constraints select the nodes, also after nodes change', async () => {
+test('constraints select the nodes, also after nodes change', async () => {
   const { h, nodes, on } = await deployed({ Placement: { Constraints: ['node.labels.zone==a'] } })
   assert.deepEqual(on(), [])
   const label = (id: string, zone: string) =>
@@ -66,7 +66,7 @@ test('4.2 constraints select the nodes, also after nodes change', async () => {
   await h.stop()
 })
 
-test('4.2 new constraints remove the tasks from nodes that fail them', async () => {
+test('new constraints remove the tasks from nodes that fail them', async () => {
   const { h, id, nodes, on } = await deployed()
   await h.updateService(id, (spec) => ({
     ...spec,
@@ -78,7 +78,7 @@ test('4.2 new constraints remove the tasks from nodes that fail them', async () 
   await h.stop()
 })
 
-test('4.3 a drained or down node loses its task, which is not replaced', async () => {
+test('a drained or down node loses its task, which is not replaced', async () => {
   const { h, id, nodes, on } = await deployed()
   await h.setAvailability(nodes[0] ?? '', 'drain')
   h.silent.add(nodes[1] ?? '')
@@ -92,7 +92,7 @@ test('4.3 a drained or down node loses its task, which is not replaced', async (
   await h.stop()
 })
 
-test('4.9 a node that is active again gets its task, unless the restart condition is none', async () => {
+test('a node that is active again gets its task, unless the restart condition is none', async () => {
   for (const Condition of ['on-failure', 'none']) {
     const { h, nodes, on } = await deployed({ RestartPolicy: { Condition } })
     await h.setAvailability(nodes[0] ?? '', 'drain')
@@ -104,7 +104,7 @@ test('4.9 a node that is active again gets its task, unless the restart conditio
   }
 })
 
-test('4.9 a node that is active again gets no task if its last one had completed', async () => {
+test('a node that is active again gets no task if its last one had completed', async () => {
   const { h, id, nodes, on } = await deployed({ RestartPolicy: { Condition: 'none' } })
   const done = h.running(id).find(({ nodeId }) => nodeId === nodes[0])
   await h.report(done?.id ?? '', Complete)
@@ -116,7 +116,7 @@ test('4.9 a node that is active again gets no task if its last one had completed
   await h.stop()
 })
 
-test('4.4 a paused node keeps its task unchanged, and gets no new one', async () => {
+test('a paused node keeps its task unchanged, and gets no new one', async () => {
   const { h, id, nodes, on } = await deployed()
   await h.setAvailability(nodes[0] ?? '', 'pause')
   await h.updateService(id, withImage('app:2'))
@@ -136,7 +136,7 @@ test('4.4 a paused node keeps its task unchanged, and gets no new one', async ()
   await h.stop()
 })
 
-test('4.4 a task that ends on a paused node is not replaced', async () => {
+test('a task that ends on a paused node is not replaced', async () => {
   const { h, id, nodes, on } = await deployed()
   await h.setAvailability(nodes[0] ?? '', 'pause')
   await h.report(h.running(id).find(({ nodeId }) => nodeId === nodes[0])?.id ?? '', Failed)
@@ -146,7 +146,7 @@ test('4.4 a task that ends on a paused node is not replaced', async () => {
   await h.stop()
 })
 
-test('4.5 a task that ends is replaced on the same node', async () => {
+test('a task that ends is replaced on the same node', async () => {
   const { h, id, nodes, on } = await deployed()
   await h.report(h.running(id).find(({ nodeId }) => nodeId === nodes[0])?.id ?? '', Failed)
   await h.run(1000)
@@ -155,7 +155,7 @@ test('4.5 a task that ends is replaced on the same node', async () => {
   await h.stop()
 })
 
-test('4.6 tasks of a removed node are removed', async () => {
+test('tasks of a removed node are removed', async () => {
   const { h, id, nodes } = await deployed()
   h.silent.add(nodes[0] ?? '')
   await h.setNodeState(nodes[0] ?? '', 'down')
@@ -171,14 +171,14 @@ test('4.6 tasks of a removed node are removed', async () => {
   await h.stop()
 })
 
-test('4.7 the tasks of a removed service are stopped, then deleted', async () => {
+test('the tasks of a removed service are stopped, then deleted', async () => {
   const { h, id } = await deployed()
   await h.removeService(id)
   await h.until('no tasks', () => h.tasks(id).length === 0)
   await h.stop()
 })
 
-test('4.8 an update goes node by node, and a change of a node does not speed it up', async () => {
+test('an update goes node by node, and a change of a node does not speed it up', async () => {
   const { h, id, nodes } = await deployed({}, { UpdateConfig: { Parallelism: 1, Delay: 60_000 * ms } })
   await h.updateService(id, withImage('app:2'))
   const updated = () => h.running(id).filter((task) => task.spec.ContainerSpec?.Image === 'app:2').length
@@ -191,7 +191,7 @@ test('4.8 an update goes node by node, and a change of a node does not speed it 
   await h.stop()
 })
 
-test('4.8 a new task waits until the old one has stopped', async () => {
+test('a new task waits until the old one has stopped', async () => {
   const { h, id, nodes } = await deployed()
   h.behaviours.set('app:1', { stopMs: 5000 })
   await h.setAvailability(nodes[0] ?? '', 'drain')

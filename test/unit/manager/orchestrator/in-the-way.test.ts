@@ -42,7 +42,7 @@ function isInTheWayOn(old: Task, desired: Task, node: Node, tasks: readonly Task
 
 const fallback = 'update in progress: stop-first on slot 1, where the old task is in the way'
 
-test('6.13 a start-first update stops the old task first if it holds the port', async () => {
+test('a start-first update stops the old task first if it holds the port', async () => {
   const port = { TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }
   assert.deepEqual(await updated({}, { EndpointSpec: { Ports: [port] } }), {
     images: ['app:2'],
@@ -50,28 +50,28 @@ test('6.13 a start-first update stops the old task first if it holds the port', 
   })
 })
 
-test('6.13 a start-first update stops the old task first if the node may have only one replica', async () => {
+test('a start-first update stops the old task first if the node may have only one replica', async () => {
   assert.deepEqual(await updated({ Placement: { MaxReplicas: 1 } }), {
     images: ['app:2'],
     message: fallback,
   })
 })
 
-test('6.13 a start-first update stops the old task first if it holds the memory', async () => {
+test('a start-first update stops the old task first if it holds the memory', async () => {
   assert.deepEqual(await updated({ Resources: { Reservations: { MemoryBytes: 60 } } }), {
     images: ['app:2'],
     message: fallback,
   })
 })
 
-test('6.13 a start-first update starts first if there is room for both tasks', async () => {
+test('a start-first update starts first if there is room for both tasks', async () => {
   assert.deepEqual(await updated({ Resources: { Reservations: { MemoryBytes: 50 } } }), {
     images: ['app:2'],
     message: 'update in progress',
   })
 })
 
-test('6.13 a start-first update does not stop the old task if that would not help', async () => {
+test('a start-first update does not stop the old task if that would not help', async () => {
   const VolumeOptions = { DriverConfig: { Name: 'missing' } }
   const mounting = (mount: Mount) => ({
     TaskTemplate: { ContainerSpec: { Image: 'app:2', Mounts: [mount] } },
@@ -120,7 +120,7 @@ test('an old task is not in the way if the new one must run beside a task on ano
   assert.equal(isFree(aTask(service, { nodeId: 'node2', state: TaskState.Failed })), true)
 })
 
-test('6.13 an old task is stopped early only for a new one that found no node', () => {
+test('an old task is stopped early only for a new one that found no node', () => {
   const Ports = [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }]
   const endpoint = { spec: { Ports }, ports: Ports, virtualIPs: [] }
   const service = aService({ EndpointSpec: { Ports } })
@@ -132,7 +132,7 @@ test('6.13 an old task is stopped early only for a new one that found no node', 
   assert.equal(isInTheWayOn(old, pending, aNode(), [old, pending]), false)
 })
 
-test('6.13 an old task is not in the way if its node would refuse the new one anyway', () => {
+test('an old task is not in the way if its node would refuse the new one anyway', () => {
   const service = aService()
   const isFree = (node: Partial<Node>, template: TaskSpec = {}, old = aTask(service)) => {
     const pending = aTask(service, { spec: template, state: TaskState.Pending })
@@ -148,7 +148,7 @@ test('6.13 an old task is not in the way if its node would refuse the new one an
   assert.equal(isFree({}, {}, aTask(service, { state: TaskState.Failed })), false)
 })
 
-test('6.13 an old task is not in the way if other tasks hold what the new one needs', () => {
+test('an old task is not in the way if other tasks hold what the new one needs', () => {
   const service = aService()
   const gpu = (Value: string) => ({ NamedResourceSpec: { Kind: 'gpu', Value } })
   const ssd = (Value: number) => ({ DiscreteResourceSpec: { Kind: 'ssd', Value } })
@@ -177,7 +177,7 @@ test('6.13 an old task is not in the way if other tasks hold what the new one ne
   assert.equal(isFree(alone, { desiredState: TaskState.Shutdown }), true)
 })
 
-test('6.13 two tasks conflict only over the same host port and protocol', () => {
+test('two tasks conflict only over the same host port and protocol', () => {
   const port = { TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }
   const withPort = (more: object) => ({ spec: {}, ports: [{ ...port, ...more }], virtualIPs: [] })
   const service = aService()

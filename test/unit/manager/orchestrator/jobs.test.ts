@@ -32,7 +32,7 @@ async function started(Mode: ServiceMode, RestartPolicy: RestartPolicy = {}, end
   return { h, id, nodes, inState, active }
 }
 
-test('5.2 a job runs at most MaxConcurrent tasks at a time, until enough have completed', async () => {
+test('a job runs at most MaxConcurrent tasks at a time, until enough have completed', async () => {
   const mode = { ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 7 } }
   const { h, id, inState, active } = await started(mode)
   assert.deepEqual(
@@ -63,7 +63,7 @@ test('5.2 a job runs at most MaxConcurrent tasks at a time, until enough have co
   await h.stop()
 })
 
-test('5.3 a job without TotalCompletions runs MaxConcurrent tasks, or one', async () => {
+test('a job without TotalCompletions runs MaxConcurrent tasks, or one', async () => {
   for (const [job, expected] of [
     [{}, 1],
     [{ MaxConcurrent: 3 }, 3],
@@ -75,7 +75,7 @@ test('5.3 a job without TotalCompletions runs MaxConcurrent tasks, or one', asyn
   }
 })
 
-test('5.4 a task that fails is tried again in its slot, and one that completes is not', async () => {
+test('a task that fails is tried again in its slot, and one that completes is not', async () => {
   const { h, id, inState } = await started({ ReplicatedJob: {} }, { Condition: 'any' })
   await h.report(inState(Running)[0]?.id ?? '', Failed)
   await h.run(20_000)
@@ -87,7 +87,7 @@ test('5.4 a task that fails is tried again in its slot, and one that completes i
   await h.stop()
 })
 
-test('5.5 a slot stays failed after the last attempt', async () => {
+test('a slot stays failed after the last attempt', async () => {
   const mode = { ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 2 } }
   const { h, id, inState } = await started(mode, { MaxAttempts: 1 })
   h.behaviours.set('job:1', { refuses: 'failed' })
@@ -101,7 +101,7 @@ test('5.5 a slot stays failed after the last attempt', async () => {
   await h.stop()
 })
 
-test('5.5 a failed task is stopped in the same step as it is replaced, so that no attempt is forgotten', () => {
+test('a failed task is stopped in the same step as it is replaced, so that no attempt is forgotten', () => {
   const TaskTemplate = { RestartPolicy: { MaxAttempts: 1, Delay: 100 * ms } }
   const service = aService({ Mode: { ReplicatedJob: {} }, TaskTemplate }, { jobStatus: firstRun })
   const failed = aTask(service, { slot: 0, state: Failed, desiredState: Complete, jobIteration: 0 })
@@ -118,7 +118,7 @@ test('5.5 a failed task is stopped in the same step as it is replaced, so that n
   assert.deepEqual([over.shutdownTaskIds, over.create], [[], []], 'its slot is given up')
 })
 
-test('5.6 a task on a drained or lost node is moved', async () => {
+test('a task on a drained or lost node is moved', async () => {
   const { h, id, inState, active } = await started(
     { ReplicatedJob: { MaxConcurrent: 2 } },
     { Condition: 'on-failure' },
@@ -148,7 +148,7 @@ test('an interrupted one-off task is not repeated', async () => {
   await h.stop()
 })
 
-test('5.1 every update runs the job again and stops the tasks of the last run', async () => {
+test('every update runs the job again and stops the tasks of the last run', async () => {
   const mode = { ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 2 } }
   const { h, id, inState } = await started(mode)
   h.behaviours.set('job:1', { endsAfterMs: 50_000, endState: Complete })
@@ -165,7 +165,7 @@ test('5.1 every update runs the job again and stops the tasks of the last run', 
   await h.stop()
 })
 
-test('5.7 every node runs a global job once, also nodes that join later', async () => {
+test('every node runs a global job once, also nodes that join later', async () => {
   const { h, id, nodes, inState } = await started({ GlobalJob: {} })
   await h.run(5000)
   const [added = ''] = await h.addNodes(1)
@@ -181,7 +181,7 @@ test('5.7 every node runs a global job once, also nodes that join later', async 
   await h.stop()
 })
 
-test('5.7 drained, paused and unready nodes are left out, until they are back', async () => {
+test('drained, paused and unready nodes are left out, until they are back', async () => {
   const { h, id, nodes, inState } = await started({ GlobalJob: {} }, {}, 30_000)
   await h.setAvailability(nodes[0] ?? '', 'drain')
   await h.run(2000)
@@ -198,7 +198,7 @@ test('5.7 drained, paused and unready nodes are left out, until they are back', 
   await h.stop()
 })
 
-test('5.5 attempts are limited on each node', async () => {
+test('attempts are limited on each node', async () => {
   const { h, id, nodes, inState } = await started({ GlobalJob: {} }, { MaxAttempts: 1 }, 30_000)
   h.behaviours.set('job:1', { refuses: 'failed' })
   await h.report(inState(Running).find(({ nodeId }) => nodeId === nodes[0])?.id ?? '', Failed)
@@ -208,7 +208,7 @@ test('5.5 attempts are limited on each node', async () => {
   await h.stop()
 })
 
-test('5.8 the history limit deletes old iterations', async () => {
+test('the history limit deletes old iterations', async () => {
   for (const mode of [{ ReplicatedJob: { MaxConcurrent: 2 } }, { GlobalJob: {} }]) {
     const { h, id, inState } = await started(mode)
     for (let run = 0; run < 8; run++) {
@@ -224,14 +224,14 @@ test('5.8 the history limit deletes old iterations', async () => {
   }
 })
 
-test('5.9 a removed job leaves no task behind', async () => {
+test('a removed job leaves no task behind', async () => {
   const { h, id } = await started({ ReplicatedJob: { MaxConcurrent: 2 } }, {}, 100_000)
   await h.removeService(id)
   await h.until('no tasks', () => h.tasks(id).length === 0)
   await h.stop()
 })
 
-test('5.10 a new leader continues a job', async () => {
+test('a new leader continues a job', async () => {
   const mode = { ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 6 } }
   const { h, id, inState } = await started(mode)
   for (let change = 0; change < 4; change++) {

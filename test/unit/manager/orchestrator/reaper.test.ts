@@ -31,7 +31,7 @@ function removed(count: number, limit: number, policy: RestartPolicy = {}): numb
   return removeTaskIds.length
 }
 
-test('8.1 tasks to be removed are deleted once they have ended, or if they can never begin', () => {
+test('tasks to be removed are deleted once they have ended, or if they can never begin', () => {
   const removable = (state: TaskState, desiredState: TaskState = Remove) =>
     isRemovable(aTask(service, { state, desiredState }))
   assert.deepEqual(
@@ -41,29 +41,29 @@ test('8.1 tasks to be removed are deleted once they have ended, or if they can n
   assert.equal(removable(Failed, Shutdown), false)
 })
 
-test('8.2 attachments are deleted with their node', () => {
+test('attachments are deleted with their node', () => {
   const { serviceId: _, ...attachment } = aTask(service, { state: Orphaned })
   assert.equal(isRemovable(attachment), true)
   assert.equal(isRemovable(aTask(service, { state: Orphaned })), false)
 })
 
-test('8.3 the history limit counts the live task', () => {
+test('the history limit counts the live task', () => {
   assert.equal(removed(4, 5), 0)
   assert.equal(removed(6, 5), 2)
   assert.equal(removed(3, 1), 3)
   assert.equal(removed(3, 0), 3)
 })
 
-test('8.3 a negative history limit keeps everything', () => {
+test('a negative history limit keeps everything', () => {
   assert.equal(removed(50, -1), 0)
 })
 
-test('8.4 the history limit is max attempts + 1 if attempts are limited', () => {
+test('the history limit is max attempts + 1 if attempts are limited', () => {
   assert.equal(removed(9, 5, { MaxAttempts: 2 }), 7)
   assert.equal(removed(9, 5, { MaxAttempts: 8 }), 1)
 })
 
-test('8.5 tasks that run or stop are kept until they have ended', () => {
+test('tasks that run or stop are kept until they have ended', () => {
   const stopping = aTask(service, { state: Running, desiredState: Shutdown })
   const plan = planHistory(service, [aTask(service), stopping], 1)
   assert.deepEqual(plan, { removeTaskIds: [], waits: true })
@@ -76,17 +76,17 @@ test("a deployer's restart attempts do not raise the history limit", () => {
   assert.equal(planHistory({ ...rest, spec: confined(spec) }, tasks, 5).removeTaskIds.length, 3)
 })
 
-test('8.6 a task that ended before its delayed start is kept until it is replaced', () => {
+test('a task that ended before its delayed start is kept until it is replaced', () => {
   const ended = aTask(service, { state: Rejected, desiredState: Ready })
   assert.deepEqual(planHistory(service, [aTask(service), ended], 1).removeTaskIds, [])
 })
 
-test('8.5 a task that was stopped before it had a node is deleted like others', () => {
+test('a task that was stopped before it had a node is deleted like others', () => {
   const never = aTask(service, { state: Pending, desiredState: Shutdown })
   assert.deepEqual(planHistory(service, [aTask(service), never], 1).removeTaskIds, [never.id])
 })
 
-test('8.6 the last task of a slot is kept if it must not be restarted', () => {
+test('the last task of a slot is kept if it must not be restarted', () => {
   const [first, last] = [1, 2].map((createdAtMs) =>
     aTask(service, { state: Complete, desiredState: Shutdown, createdAtMs, atMs: createdAtMs }),
   )
@@ -109,7 +109,7 @@ async function crashing(limit: number | undefined) {
   return { h, id }
 }
 
-test('8.3 five tasks are kept per slot, including the live one', async () => {
+test('five tasks are kept per slot, including the live one', async () => {
   const { h, id } = await crashing(undefined)
   assert.equal(h.tasks(id).length, 10)
   await h.stop()
@@ -127,13 +127,13 @@ test('the first task of a crash loop is one of the five, and the latest failure 
   }
 })
 
-test('8.3 the cluster can set another limit', async () => {
+test('the cluster can set another limit', async () => {
   const { h, id } = await crashing(2)
   assert.equal(h.tasks(id).length, 4)
   await h.stop()
 })
 
-test('8.3 a lower limit applies to existing tasks, also under a new leader', async () => {
+test('a lower limit applies to existing tasks, also under a new leader', async () => {
   const { h, id } = await crashing(5)
   const done = h.store.update((tx) => {
     tx.update('clusters', 'cluster', {

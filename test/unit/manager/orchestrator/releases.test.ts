@@ -63,7 +63,7 @@ const withData = {
 
 for (const Order of ['stop-first', 'start-first']) {
   for (const image of ['waits', 'missing', 'unplaceable', 'no-user', 'exits', 'hangs']) {
-    test(`6.28 the good release heals, moves and scales: ${image}, ${Order}`, async (t) => {
+    test(`the good release heals, moves and scales: ${image}, ${Order}`, async (t) => {
       const s = await start(t, 2, { UpdateConfig: { Parallelism: 1, Order } })
       const lost = Order === 'stop-first' && ['exits', 'hangs'].includes(image) ? 1 : 0
       await s.release(image)
@@ -84,7 +84,7 @@ for (const Order of ['stop-first', 'start-first']) {
   }
 }
 
-test('6.20 after two bad releases, a retry and a scale, a rollback returns to the good release', async (t) => {
+test('after two bad releases, a retry and a scale, a rollback returns to the good release', async (t) => {
   const s = await start(t, 2)
   await s.release('hangs')
   await s.release('exits')
@@ -111,7 +111,7 @@ test('replicas that come with a release start with it', async (t) => {
   assert.deepEqual(s.h.tasks(s.id).map(imageOf).sort(), ['app:1', 'app:2', 'app:2', 'app:2'])
 })
 
-test('6.29 a slot returns after a task that could not start, but not once a newer one had its data', async (t) => {
+test('a slot returns after a task that could not start, but not once a newer one had its data', async (t) => {
   const s = await start(t, 1, withData)
   await s.release('no-user')
   const { view, clock } = s.h.store
@@ -127,7 +127,7 @@ test('6.29 a slot returns after a task that could not start, but not once a newe
   assert.deepEqual(s.serving(), old(1))
 })
 
-test('6.26 an update completes without a replica that waits for its data', async (t) => {
+test('an update completes without a replica that waits for its data', async (t) => {
   const s = await start(t, 3, withData)
   const { nodeId = '' } = s.h.running(s.id)[0] ?? {}
   await s.act(s.h.setNodeState(nodeId, 'down'))
@@ -137,7 +137,7 @@ test('6.26 an update completes without a replica that waits for its data', async
   assert.deepEqual(s.serving(), ['app:2', 'app:2', 'app:2'])
 })
 
-test('6.7 a prepared task waits while another slot is down, and that slot goes first', async (t) => {
+test('a prepared task waits while another slot is down, and that slot goes first', async (t) => {
   const s = await start(t, 2)
   s.h.behaviours.set('app:2', { pullMs: 3000 })
   s.h.behaviours.set('app:1', { refuses: 'failed' })
@@ -191,7 +191,7 @@ for (const [what, mount, report, label, survivors] of [
   ['a read-only NFS volume', { ...nfs, ReadOnly: true }, {}, 'skep.data', 1],
   ['its own NFS volume', { ...nfs, Source: 'data-{{.Task.Slot}}' }, {}, 'skep.data', 1],
 ] as const)
-  test(`6.29 a replica with ${what} restarts the ${survivors ? 'good' : 'newer'} release on another node`, async (t) => {
+  test(`a replica with ${what} restarts the ${survivors ? 'good' : 'newer'} release on another node`, async (t) => {
     const TaskTemplate = {
       ContainerSpec: { Image: 'app:1', Mounts: [{ ...mount, Target: '/data' }] },
       Placement: { MaxReplicas: 1 },
@@ -213,7 +213,7 @@ test('a failed start-first release leaves the replicas on an NFS volume running'
   assert.deepEqual([s.state(), s.serving()], ['paused', old(2)])
 })
 
-test('6.29 a replica does not restart the good release on a volume that it shares with a newer task', async (t) => {
+test('a replica does not restart the good release on a volume that it shares with a newer task', async (t) => {
   const Mounts = [{ Type: 'volume', Source: 'data', Target: '/data' }]
   const Labels = { 'skep.volume-copies': 'one' }
   const shared = await start(t, 2, { Labels, TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts } } })
@@ -252,7 +252,7 @@ for (const [Image, outcome] of [
     assert.equal(s.serving().length, 2)
   })
 
-test('13.8 a failed update does not roll back to a network that was removed', async (t) => {
+test('a failed update does not roll back to a network that was removed', async (t) => {
   const UpdateConfig = { Parallelism: 1, FailureAction: 'rollback', Monitor: 30 * second } as const
   const { h, id, ...s } = await start(t, 1, { UpdateConfig })
   const control = createControl(h.env, h.store)
@@ -271,7 +271,7 @@ test('13.8 a failed update does not roll back to a network that was removed', as
   assert.deepEqual([s.state(), s.serving()], ['paused', old(1)])
 })
 
-test('6.16 scaling continues a paused update once its fault has passed', async (t) => {
+test('scaling continues a paused update once its fault has passed', async (t) => {
   const s = await start(t, 2)
   await s.release('exits')
   s.h.behaviours.delete('exits')
@@ -312,7 +312,7 @@ test('a repair must outlast the crash, but not the monitor period', async (t) =>
   assert.deepEqual(s.serving(), ['app:2', 'app:2'])
 })
 
-test('6.20 a rollback returns to a release that was replaced during its monitor period', async (t) => {
+test('a rollback returns to a release that was replaced during its monitor period', async (t) => {
   const s = await start(t, 2, slowMonitor)
   await s.release('app:2')
   await s.release('exits')

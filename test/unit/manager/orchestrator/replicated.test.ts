@@ -23,7 +23,7 @@ function keptSlots(replicas: number, tasks: readonly Task[]): readonly number[] 
   return planReplicated(scaled(replicas), groupBySlot(tasks), anywhere).slots.map(({ slot }) => slot)
 }
 
-test('3.1 a new service gets one task per slot, from 1, with its own spec object', async () => {
+test('a new service gets one task per slot, from 1, with its own spec object', async () => {
   const h = new Harness()
   await h.addNodes(3)
   const id = await h.createService(replicated('web', 5))
@@ -35,11 +35,11 @@ test('3.1 a new service gets one task per slot, from 1, with its own spec object
   await h.stop()
 })
 
-test('3.2 without a mode a service has one replica', () => {
+test('without a mode a service has one replica', () => {
   assert.deepEqual(planReplicated(aService(), groupBySlot([]), anywhere).createSlots, [1])
 })
 
-test('1.4 more tasks than a transaction holds are created without a gap', async () => {
+test('more tasks than a transaction holds are created without a gap', async () => {
   const h = new Harness({ agents: false })
   const id = await h.createService(replicated('web', 1234))
   await h.until('all tasks', () => h.tasks(id).length === 1234)
@@ -52,7 +52,7 @@ test('1.4 more tasks than a transaction holds are created without a gap', async 
   await h.stop()
 })
 
-test('3.7 the tasks of a removed service are stopped, then deleted', async () => {
+test('the tasks of a removed service are stopped, then deleted', async () => {
   const h = new Harness()
   await h.addNodes(2)
   h.behaviours.set('app:1', { stopMs: 8000 })
@@ -67,7 +67,7 @@ test('3.7 the tasks of a removed service are stopped, then deleted', async () =>
   await h.stop()
 })
 
-test('3.3 a slot counts as filled if its task has ended and must not be restarted', () => {
+test('a slot counts as filled if its task has ended and must not be restarted', () => {
   const service = aService({
     Mode: { Replicated: { Replicas: 2 } },
     TaskTemplate: { RestartPolicy: { Condition: 'none' } },
@@ -76,7 +76,7 @@ test('3.3 a slot counts as filled if its task has ended and must not be restarte
   assert.deepEqual(planReplicated(service, groupBySlot([done]), anywhere).createSlots, [2])
 })
 
-test('3.3 during a rollback, a slot with an ended task of the failed spec is filled again', () => {
+test('during a rollback, a slot with an ended task of the failed spec is filled again', () => {
   const spec = {
     Mode: { Replicated: { Replicas: 1 } },
     TaskTemplate: { RestartPolicy: { Condition: 'none' } },
@@ -88,7 +88,7 @@ test('3.3 during a rollback, a slot with an ended task of the failed spec is fil
   assert.deepEqual(planReplicated(service, groupBySlot([current]), anywhere).createSlots, [])
 })
 
-test('3.4 scale up takes the lowest free slots and keeps the history of those it fills again', () => {
+test('scale up takes the lowest free slots and keeps the history of those it fills again', () => {
   const service = scaled(3)
   const history = aTask(service, { slot: 1, state: Failed, desiredState: Shutdown })
   const dead = aTask(service, { slot: 9, state: Failed, desiredState: Shutdown })
@@ -97,7 +97,7 @@ test('3.4 scale up takes the lowest free slots and keeps the history of those it
   assert.deepEqual(plan.removeTaskIds, [dead.id])
 })
 
-test('3.4 scale up does not wait for an update', async () => {
+test('scale up does not wait for an update', async () => {
   const h = new Harness()
   await h.addNodes(2)
   const id = await h.createService(replicated('web', 1))
@@ -110,7 +110,7 @@ test('3.4 scale up does not wait for an update', async () => {
   await h.stop()
 })
 
-test('3.5 scale down keeps running tasks spread over nodes', () => {
+test('scale down keeps running tasks spread over nodes', () => {
   const service = scaled(0)
   const tasks = [
     aTask(service, { slot: 1, nodeId: 'a' }),
@@ -124,7 +124,7 @@ test('3.5 scale down keeps running tasks spread over nodes', () => {
   assert.deepEqual(keptSlots(1, tasks), [1])
 })
 
-test('3.5 scale down removes tasks that do not run first', () => {
+test('scale down removes tasks that do not run first', () => {
   const service = scaled(0)
   const tasks = [
     aTask(service, { slot: 1, nodeId: 'a', state: Preparing }),
@@ -134,7 +134,7 @@ test('3.5 scale down removes tasks that do not run first', () => {
   assert.deepEqual(keptSlots(2, tasks), [2, 3])
 })
 
-test('3.5 unassigned slots and slots in the middle of an update go first', () => {
+test('unassigned slots and slots in the middle of an update go first', () => {
   const service = scaled(0)
   const { nodeId: _, ...unassigned } = aTask(service, { slot: 1, state: TaskState.Pending })
   const tasks = [
@@ -147,7 +147,7 @@ test('3.5 unassigned slots and slots in the middle of an update go first', () =>
   assert.deepEqual(keptSlots(2, tasks), [3, 4])
 })
 
-test('3.6 a removed slot loses its history, but no task that still runs is deleted', async () => {
+test('a removed slot loses its history, but no task that still runs is deleted', async () => {
   const h = new Harness()
   await h.addNodes(1)
   h.behaviours.set('app:1', { stopMs: 5000 })
@@ -162,7 +162,7 @@ test('3.6 a removed slot loses its history, but no task that still runs is delet
   await h.stop()
 })
 
-test('3.6 a slot that is filled again waits for the task that is still stopping there', async () => {
+test('a slot that is filled again waits for the task that is still stopping there', async () => {
   const h = new Harness()
   await h.addNodes(1)
   h.behaviours.set('app:1', { stopMs: 5000 })
@@ -180,7 +180,7 @@ test('3.6 a slot that is filled again waits for the task that is still stopping 
   await h.stop()
 })
 
-test('2.13 tasks move from drained and lost nodes, but not from paused and unknown ones', async () => {
+test('tasks move from drained and lost nodes, but not from paused and unknown ones', async () => {
   const h = new Harness()
   const [a = '', b = '', c = '', d = ''] = await h.addNodes(4)
   const id = await h.createService(replicated('web', 8))
@@ -205,7 +205,7 @@ test('2.13 tasks move from drained and lost nodes, but not from paused and unkno
   await h.stop()
 })
 
-test('3.9 a new leader continues restart delays', async () => {
+test('a new leader continues restart delays', async () => {
   const h = new Harness()
   await h.addNodes(1)
   const spec = { ContainerSpec: { Image: 'app:1' }, RestartPolicy: { Delay: 20 * second } }
@@ -221,7 +221,7 @@ test('3.9 a new leader continues restart delays', async () => {
   await h.stop()
 })
 
-test('3.9 tasks whose service is gone are stopped before they are deleted', async () => {
+test('tasks whose service is gone are stopped before they are deleted', async () => {
   const h = new Harness({ loops: [] })
   const [nodeId = ''] = await h.addNodes(1)
   const id = await h.createService(replicated('web', 1))
@@ -237,7 +237,7 @@ test('3.9 tasks whose service is gone are stopped before they are deleted', asyn
   await h.stop()
 })
 
-test('1.4 log entries stay small even if the service has large labels', async () => {
+test('log entries stay small even if the service has large labels', async () => {
   const h = new Harness({ agents: false })
   const Labels = { big: 'x'.repeat(100_000) }
   const id = await h.createService(replicated('web', 40, { Labels, UpdateConfig: { Parallelism: 0 } }))
@@ -249,7 +249,7 @@ test('1.4 log entries stay small even if the service has large labels', async ()
   await h.stop()
 })
 
-test('2.9 a new task has the endpoint of its service, and its log driver or that of the cluster', () => {
+test('a new task has the endpoint of its service, and its log driver or that of the cluster', () => {
   const env = new SimulatedEnv(1)
   const cluster = { spec: { TaskDefaults: { LogDriver: { Name: 'syslog' } } } }
   const made = (LogDriver?: { readonly Name: string }) => {

@@ -23,7 +23,7 @@ async function running(RestartPolicy: RestartPolicy, replicas = 1) {
   return { h, id, nodes, fail: () => h.report(h.running(id)[0]?.id ?? '', Failed) }
 }
 
-test('7.1 the restart condition is checked against how the task ended', () => {
+test('the restart condition is checked against how the task ended', () => {
   const restarts = (Condition: string) =>
     [Complete, Failed, Rejected, Shutdown, Orphaned].filter((state) =>
       shouldRestart(aTask(withPolicy({ Condition }), { state })),
@@ -34,12 +34,12 @@ test('7.1 the restart condition is checked against how the task ended', () => {
   assert.deepEqual(restarts(''), restarts('any'))
 })
 
-test('7.1 a completed job is not run again', () => {
+test('a completed job is not run again', () => {
   const task = aTask(withPolicy({ Condition: 'any' }), { state: Complete, jobIteration: 0 })
   assert.equal(shouldRestart(task), false)
 })
 
-test('7.3 only attempts within the window count', () => {
+test('only attempts within the window count', () => {
   const service = withPolicy({ MaxAttempts: 2, Window: 10 * second })
   const after = (...timesMs: number[]) =>
     shouldRestart(
@@ -54,7 +54,7 @@ test('7.3 only attempts within the window count', () => {
   assert.equal(after(95_000, 100_000), true)
 })
 
-test('7.2 attempts are counted for each spec version', () => {
+test('attempts are counted for each spec version', () => {
   const service = withPolicy({ MaxAttempts: 2 })
   const restart = { attempts: 2, quickFailures: 2 }
   const old = aTask(service, { state: Failed, restart, specVersion: 3 })
@@ -62,7 +62,7 @@ test('7.2 attempts are counted for each spec version', () => {
   assert.equal(nextRestart({ ...service, specVersion: 3 }, old, 0, 0, false).restart.attempts, 3)
 })
 
-test('7.9 the delay stays the same, however often and in whatever way tasks end', () => {
+test('the delay stays the same, however often and in whatever way tasks end', () => {
   const service = withPolicy({ Delay: 5 * second })
   const delay = (quickFailures: number, ranMs: number, state: TaskState = Failed) => {
     const task = aTask(service, { state, restart: { attempts: 9, quickFailures } })
@@ -81,7 +81,7 @@ test('a young task that a power failure ends does not count as a crash', () => {
   assert.equal(nextRestart(service, lost, 100, 0, false).restart.quickFailures, 0)
 })
 
-test('7.5 the successor is placed and prepared during the delay, and starts after it', async () => {
+test('the successor is placed and prepared during the delay, and starts after it', async () => {
   const { h, id, fail } = await running({ Delay: 3 * second })
   await fail()
   await h.run(2900)
@@ -93,7 +93,7 @@ test('7.5 the successor is placed and prepared during the delay, and starts afte
   await h.stop()
 })
 
-test('7.5 the default delay is 5 s', async () => {
+test('the default delay is 5 s', async () => {
   const { h, id, fail } = await running({})
   await fail()
   await h.run(4900)
@@ -103,7 +103,7 @@ test('7.5 the default delay is 5 s', async () => {
   await h.stop()
 })
 
-test('7.2 max attempts n give n+1 tasks', async () => {
+test('max attempts n give n+1 tasks', async () => {
   const { h, id } = await running({ Delay: 100 * ms, MaxAttempts: 2 })
   h.behaviours.set('app:1', { endsAfterMs: 50 })
   await h.report(h.running(id)[0]?.id ?? '', Failed)
@@ -187,7 +187,7 @@ test('a service survives more reboots than it has attempts', async () => {
   await h.stop()
 })
 
-test('7.4 a new leader continues to count attempts', async () => {
+test('a new leader continues to count attempts', async () => {
   const { h, id, fail } = await running({ Delay: 100 * ms, MaxAttempts: 2 })
   for (let attempt = 0; attempt < 3; attempt++) {
     await fail()
@@ -199,7 +199,7 @@ test('7.4 a new leader continues to count attempts', async () => {
   await h.stop()
 })
 
-test('7.2 a new spec starts the count again', async () => {
+test('a new spec starts the count again', async () => {
   const { h, id, fail } = await running({ Delay: 100 * ms, MaxAttempts: 1 })
   await fail()
   await h.run(2000)
@@ -215,7 +215,7 @@ test('7.2 a new spec starts the count again', async () => {
   await h.stop()
 })
 
-test('7.1 a completed task is not replaced if the condition is on-failure', async () => {
+test('a completed task is not replaced if the condition is on-failure', async () => {
   const { h, id } = await running({ Condition: 'on-failure', Delay: 0 })
   await h.report(h.running(id)[0]?.id ?? '', Complete)
   await h.run(30_000)
@@ -223,7 +223,7 @@ test('7.1 a completed task is not replaced if the condition is on-failure', asyn
   await h.stop()
 })
 
-test('7.8 a task that fails before its delayed start is replaced only after the delay', async () => {
+test('a task that fails before its delayed start is replaced only after the delay', async () => {
   const { h, id, fail } = await running({ Delay: 10 * second })
   h.behaviours.set('app:1', { refuses: 'rejected' })
   await fail()
@@ -240,7 +240,7 @@ test('7.8 a task that fails before its delayed start is replaced only after the 
   await h.stop()
 })
 
-test('7.7 a drained task is replaced without delay once it has stopped', async () => {
+test('a drained task is replaced without delay once it has stopped', async () => {
   const { h, id, nodes } = await running({ Delay: 50 * second })
   h.behaviours.set('app:1', { stopMs: 5000 })
   const node = h.running(id)[0]?.nodeId ?? ''
@@ -254,7 +254,7 @@ test('7.7 a drained task is replaced without delay once it has stopped', async (
   await h.stop()
 })
 
-test('7.7 a task on a node that is down is replaced at once', async () => {
+test('a task on a node that is down is replaced at once', async () => {
   const { h, id } = await running({ Delay: 50 * second })
   const node = h.running(id)[0]?.nodeId ?? ''
   h.silent.add(node)
@@ -264,7 +264,7 @@ test('7.7 a task on a node that is down is replaced at once', async () => {
   await h.stop()
 })
 
-test('7.7 a lost or drained task is replaced, and does not count as an attempt', async () => {
+test('a lost or drained task is replaced, and does not count as an attempt', async () => {
   for (const policy of [{ Condition: 'on-failure' }, { MaxAttempts: 1 }]) {
     const { h, id, nodes } = await running(policy)
     for (const node of nodes) {
@@ -278,7 +278,7 @@ test('7.7 a lost or drained task is replaced, and does not count as an attempt',
   }
 })
 
-test('7.6 a replacement waits up to one minute for the old task to stop', async () => {
+test('a replacement waits up to one minute for the old task to stop', async () => {
   const { h, id } = await running({ Delay: 0 })
   h.behaviours.set('app:1', { stopMs: 500_000 })
   await h.setAvailability(h.running(id)[0]?.nodeId ?? '', 'drain')
@@ -289,7 +289,7 @@ test('7.6 a replacement waits up to one minute for the old task to stop', async 
   await h.stop()
 })
 
-test('7.6 a replacement waits longer if the grace period is longer', async () => {
+test('a replacement waits longer if the grace period is longer', async () => {
   const h = new Harness()
   await h.addNodes(2)
   const ContainerSpec = { Image: 'app:1', StopGracePeriod: 300 * second }
@@ -320,7 +320,7 @@ for (const state of ['ready', 'down'] as const)
     await h.stop()
   })
 
-test('7.6 a replacement does not wait for a node that is down or removed', async () => {
+test('a replacement does not wait for a node that is down or removed', async () => {
   const { h, id } = await running({ Delay: 0 })
   h.behaviours.set('app:1', { stopMs: 500_000 })
   const node = h.running(id)[0]?.nodeId ?? ''
@@ -335,7 +335,7 @@ test('7.6 a replacement does not wait for a node that is down or removed', async
   await h.stop()
 })
 
-test('7.10 an old task that ends while its successor starts gets no second successor', () => {
+test('an old task that ends while its successor starts gets no second successor', () => {
   const service = aService({ TaskTemplate: { ContainerSpec: { Image: 'app:2' } } }, { specVersion: 2 })
   const old = aTask(service, { specVersion: 1, spec: { ContainerSpec: { Image: 'app:1' } }, state: Failed })
   const view = {
@@ -356,7 +356,7 @@ test('7.10 an old task that ends while its successor starts gets no second succe
   assert.ok(planSlot({ ...view, tasks: [old] }).replacement)
 })
 
-test('7.10 a rollback replaces a failed task in spite of the restart policy', async () => {
+test('a rollback replaces a failed task in spite of the restart policy', async () => {
   const { h, id } = await running({ Condition: 'none' }, 2)
   h.behaviours.set('app:2', { refuses: 'failed' })
   await h.updateService(id, withImage('app:2'))

@@ -36,7 +36,7 @@ function kept(
 
 const on = (node: string, zone: string, rack = ''): Place => ({ node, labels: { zone, rack } })
 
-test('3.5 spread branches lose tasks in turn, the fullest first', () => {
+test('spread branches lose tasks in turn, the fullest first', () => {
   const places = [on('a1', 'a'), on('a2', 'a'), on('a3', 'a'), on('a4', 'a'), on('b1', 'b'), on('b2', 'b')]
   assert.deepEqual(kept(4, places, ['zone']), [1, 2, 5, 6])
   assert.deepEqual(kept(3, places, ['zone']), [1, 2, 5])
@@ -44,7 +44,7 @@ test('3.5 spread branches lose tasks in turn, the fullest first', () => {
   assert.deepEqual(kept(4, places, []), [1, 2, 3, 4], 'without the preference slots count alone')
 })
 
-test('3.5 within a branch, tasks stay spread over the next label and over the nodes', () => {
+test('within a branch, tasks stay spread over the next label and over the nodes', () => {
   const places = [
     on('a1', 'a', 'r1'),
     on('a1', 'a', 'r1'),
@@ -56,13 +56,13 @@ test('3.5 within a branch, tasks stay spread over the next label and over the no
   assert.deepEqual(kept(4, places, ['zone', 'rack']), [1, 3, 4, 6])
 })
 
-test('3.5 tasks on nodes that take no new tasks are removed first', () => {
+test('tasks on nodes that take no new tasks are removed first', () => {
   const down: Partial<Node> = { status: { state: 'unknown', message: '', addr: '' } }
   const places: Place[] = [{ node: 'n1', more: down }, { node: 'n2' }, { node: 'n3' }]
   assert.deepEqual(kept(2, places, []), [2, 3])
 })
 
-test('3.5 packed tasks are removed from the nodes that have the fewest of them', () => {
+test('packed tasks are removed from the nodes that have the fewest of them', () => {
   const places = [
     { node: 'n1' },
     { node: 'n2' },
@@ -76,7 +76,7 @@ test('3.5 packed tasks are removed from the nodes that have the fewest of them',
   assert.deepEqual(kept(3, places, []), [1, 2, 5])
 })
 
-test('3.5 within its branch, a task without a node is removed first, then one that does not run', () => {
+test('within its branch, a task without a node is removed first, then one that does not run', () => {
   const service = aService({ Mode: { Replicated: { Replicas: 2 } } })
   const tasks = [
     aTask(service, { slot: 1, nodeId: 'n1', state: TaskState.Preparing }),

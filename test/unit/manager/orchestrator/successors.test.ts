@@ -42,7 +42,7 @@ const kinds: Readonly<Record<string, readonly [ServiceSpec, TaskSpec?]>> = {
 }
 
 for (const [kind, [spec, template]] of Object.entries(kinds)) {
-  test(`6.27 the old task runs until the pull has ended, and ends before the new one starts: ${kind}`, async () => {
+  test(`the old task runs until the pull has ended, and ends before the new one starts: ${kind}`, async () => {
     const { h, id, node, old, runsOld } = await running(spec, template)
     h.behaviours.set('app:1', { stopMs: 1000 })
     await h.updateService(id, withImage('slow:1'))
@@ -65,7 +65,7 @@ for (const [FailureAction, state, cause] of [
   ['continue', 'completed', /^1 replica left to update; web.1 rejected on a/],
   ['rollback', 'rollback_completed', /failed and was rolled back/],
 ] as const) {
-  test(`6.27 a missing image fails the update, and the old task runs on: ${FailureAction}`, async () => {
+  test(`a missing image fails the update, and the old task runs on: ${FailureAction}`, async () => {
     const { h, id, runsOld, reason } = await running({ UpdateConfig: { FailureAction } })
     await h.updateService(id, withImage('typo:1'))
     await h.run(120_000)
@@ -79,7 +79,7 @@ for (const [FailureAction, state, cause] of [
   })
 }
 
-test('6.27 a rollback during the pull stops only the new task', async () => {
+test('a rollback during the pull stops only the new task', async () => {
   const { h, id, runsOld } = await running({ EndpointSpec })
   await h.updateService(id, withImage('slow:1'))
   await h.run(1000)
@@ -89,7 +89,7 @@ test('6.27 a rollback during the pull stops only the new task', async () => {
   await h.stop()
 })
 
-test('6.27 a prepared task on a node that is out of reach relieves the old one only when the node is back', async () => {
+test('a prepared task on a node that is out of reach relieves the old one only when the node is back', async () => {
   const { h, id, node, runsOld } = await running()
   await h.updateService(id, withImage('slow:1'))
   await h.run(1000)
@@ -101,7 +101,7 @@ test('6.27 a prepared task on a node that is out of reach relieves the old one o
   await h.stop()
 })
 
-test('6.27 if the old task ends meanwhile, the new one keeps its port and takes over', async () => {
+test('if the old task ends meanwhile, the new one keeps its port and takes over', async () => {
   const { h, id, old } = await running({ EndpointSpec })
   await h.updateService(id, withImage('slow:1'))
   await h.run(1000)
@@ -114,7 +114,7 @@ test('6.27 if the old task ends meanwhile, the new one keeps its port and takes 
   await h.stop()
 })
 
-test('6.27 a task that has the port of the old one waits for its end without a timeout', async () => {
+test('a task that has the port of the old one waits for its end without a timeout', async () => {
   const { h, id } = await running({ EndpointSpec })
   h.behaviours.set('app:1', { stopMs: 600_000 })
   await h.updateService(id, withImage('app:2'))
@@ -124,7 +124,7 @@ test('6.27 a task that has the port of the old one waits for its end without a t
   await h.stop()
 })
 
-test('6.27 a mistyped constraint stops no task, also after a change of its node', async () => {
+test('a mistyped constraint stops no task, also after a change of its node', async () => {
   const { h, id, node, runsOld, reason } = await running()
   const Placement = { Constraints: ['node.labels.zone==typo'] }
   await h.updateService(id, (spec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } }))
@@ -135,7 +135,7 @@ test('6.27 a mistyped constraint stops no task, also after a change of its node'
   await h.stop()
 })
 
-test('6.27 an update that continues past a missing image tries once, if tasks are not restarted', async () => {
+test('an update that continues past a missing image tries once, if tasks are not restarted', async () => {
   const { h, id, runsOld } = await running(
     { UpdateConfig: { FailureAction: 'continue' } },
     { RestartPolicy: { Condition: 'none' } },

@@ -30,7 +30,7 @@ async function deployed(config: UpdateConfig, replicas = 4, more: ServiceSpec = 
   }
 }
 
-test('6.6 an update replaces every task, and records its start and end times', async () => {
+test('an update replaces every task, and records its start and end times', async () => {
   const { h, id, state, message, runs } = await deployed({})
   const beforeMs = h.env.nowMs()
   await h.updateService(id, withImage('app:2'))
@@ -47,7 +47,7 @@ test('6.6 an update replaces every task, and records its start and end times', a
   await h.stop()
 })
 
-test('6.6 a change of replicas, labels or update settings starts no update', async () => {
+test('a change of replicas, labels or update settings starts no update', async () => {
   const { h, id, state } = await deployed({})
   await h.updateService(id, (spec) => ({
     ...spec,
@@ -61,7 +61,7 @@ test('6.6 a change of replicas, labels or update settings starts no update', asy
   await h.stop()
 })
 
-test('6.7 the parallelism limits how many slots are updated at once', async () => {
+test('the parallelism limits how many slots are updated at once', async () => {
   for (const [Parallelism, most] of [
     [1, 1],
     [2, 2],
@@ -80,7 +80,7 @@ test('6.7 the parallelism limits how many slots are updated at once', async () =
   }
 })
 
-test('6.8 the parallelism is 1 without any settings', async () => {
+test('the parallelism is 1 without any settings', async () => {
   const { h, id, runs } = await deployed({}, 3)
   await h.updateService(id, (spec) => {
     const { UpdateConfig, ...rest } = spec
@@ -96,7 +96,7 @@ test('6.8 the parallelism is 1 without any settings', async () => {
   await h.stop()
 })
 
-test('6.9 the update waits for the delay after each slot is running', async () => {
+test('the update waits for the delay after each slot is running', async () => {
   const { h, id, runs } = await deployed({ Delay: 10 * second }, 3)
   await h.updateService(id, withImage('app:2'))
   await h.run(5000)
@@ -108,7 +108,7 @@ test('6.9 the update waits for the delay after each slot is running', async () =
   await h.stop()
 })
 
-test('6.10 an update is complete when its last task has run for the monitor period', async () => {
+test('an update is complete when its last task has run for the monitor period', async () => {
   const { h, id, state, runs } = await deployed({ Monitor: 20 * second }, 2)
   await h.updateService(id, withImage('app:2'))
   await h.until('updated', () => runs('app:2') === 2)
@@ -119,7 +119,7 @@ test('6.10 an update is complete when its last task has run for the monitor peri
   await h.stop()
 })
 
-test('6.11 stop-first: the new task is prepared meanwhile, and starts when the old one has stopped', async () => {
+test('stop-first: the new task is prepared meanwhile, and starts when the old one has stopped', async () => {
   const { h, id, runs } = await deployed({}, 1)
   h.behaviours.set('app:1', { stopMs: 3000 })
   await h.updateService(id, withImage('app:2'))
@@ -133,7 +133,7 @@ test('6.11 stop-first: the new task is prepared meanwhile, and starts when the o
   await h.stop()
 })
 
-test('6.12 start-first: the old task stops when the new one runs', async () => {
+test('start-first: the old task stops when the new one runs', async () => {
   const { h, id, message, runs } = await deployed({ Order: 'start-first' }, 2)
   h.behaviours.set('app:2', { startMs: 3000 })
   await h.updateService(id, withImage('app:2'))
@@ -196,7 +196,7 @@ test('an update of a service with published ports waits, even if no old task has
   await h.stop()
 })
 
-test('6.12 start-first: the old task stays if the new one fails, and there is never a third', async () => {
+test('start-first: the old task stays if the new one fails, and there is never a third', async () => {
   const config = { Order: 'start-first', FailureAction: 'continue', Monitor: second }
   const { h, id, runs } = await deployed(config, 2)
   h.behaviours.set('app:2', { refuses: 'failed' })
@@ -211,7 +211,7 @@ test('6.12 start-first: the old task stays if the new one fails, and there is ne
   await h.stop()
 })
 
-test('6.16 pause: a failure pauses the update and reports the reason', async () => {
+test('pause: a failure pauses the update and reports the reason', async () => {
   const { h, id, state, message, runs, made } = await deployed({})
   h.behaviours.set('app:2', { refuses: 'failed' })
   await h.updateService(id, withImage('app:2'))
@@ -225,7 +225,7 @@ test('6.16 pause: a failure pauses the update and reports the reason', async () 
   await h.stop()
 })
 
-test('6.16 any new update, even to the same spec, continues a paused one', async () => {
+test('any new update, even to the same spec, continues a paused one', async () => {
   const { h, id, state, runs } = await deployed({})
   h.behaviours.set('app:2', { refuses: 'failed' })
   await h.updateService(id, withImage('app:2'))
@@ -237,7 +237,7 @@ test('6.16 any new update, even to the same spec, continues a paused one', async
   await h.stop()
 })
 
-test('6.17 continue: every slot is updated in spite of failures', async () => {
+test('continue: every slot is updated in spite of failures', async () => {
   const { h, id, state, made } = await deployed({ FailureAction: 'continue', Monitor: 500 * ms })
   h.behaviours.set('app:2', { refuses: 'failed' })
   await h.updateService(id, withImage('app:2'))
@@ -247,7 +247,7 @@ test('6.17 continue: every slot is updated in spite of failures', async () => {
   await h.stop()
 })
 
-test('6.18 rollback: a failure restores the previous spec, which is then forgotten', async () => {
+test('rollback: a failure restores the previous spec, which is then forgotten', async () => {
   const { h, id, state, message, runs, made } = await deployed({ FailureAction: 'rollback' })
   h.behaviours.set('app:2', { refuses: 'failed' })
   await h.updateService(id, withImage('app:2'))
@@ -285,7 +285,7 @@ test("a rollback repairs the service immediately, without the failed task's rest
   await h.stop()
 })
 
-test('6.19 a failing rollback is paused, and stays so', async () => {
+test('a failing rollback is paused, and stays so', async () => {
   const RollbackConfig = { Parallelism: 1, FailureAction: 'pause' }
   const { h, id, state, message } = await deployed({ FailureAction: 'rollback', Monitor: 4 * second }, 3, {
     RollbackConfig,
@@ -300,7 +300,7 @@ test('6.19 a failing rollback is paused, and stays so', async () => {
   await h.stop()
 })
 
-test('6.19 a rollback that fails in the same slot as its update is paused', async () => {
+test('a rollback that fails in the same slot as its update is paused', async () => {
   const { h, id, state } = await deployed({ FailureAction: 'rollback' }, 1)
   for (const image of ['app:1', 'app:2']) h.behaviours.set(image, { refuses: 'failed' })
   await h.updateService(id, withImage('app:2'))
@@ -309,7 +309,7 @@ test('6.19 a rollback that fails in the same slot as its update is paused', asyn
   await h.stop()
 })
 
-test('6.19 a rollback whose failure action is rollback is paused when it fails', async () => {
+test('a rollback whose failure action is rollback is paused when it fails', async () => {
   const RollbackConfig = { Parallelism: 1, FailureAction: 'rollback' }
   const { h, id, state, message } = await deployed({}, 3, { RollbackConfig })
   await h.updateService(id, withImage('app:2'))
@@ -323,7 +323,7 @@ test('6.19 a rollback whose failure action is rollback is paused when it fails',
   await h.stop()
 })
 
-test('6.14 a task that ends within its monitor period counts as a failure, and a later end does not', async () => {
+test('a task that ends within its monitor period counts as a failure, and a later end does not', async () => {
   for (const [endsAfterMs, expected] of [
     [4000, 'paused'],
     [6000, 'completed'],
@@ -337,7 +337,7 @@ test('6.14 a task that ends within its monitor period counts as a failure, and a
   }
 })
 
-test('6.15 the ratio of failed slots decides, and each slot counts once', async () => {
+test('the ratio of failed slots decides, and each slot counts once', async () => {
   const { h, id, state } = await deployed({ MaxFailureRatio: 0.25, Monitor: 2 * second })
   h.behaviours.set('app:2', { endsAfterMs: 1000 })
   await h.updateService(id, withImage('app:2'))
@@ -352,7 +352,7 @@ test('6.15 the ratio of failed slots decides, and each slot counts once', async 
   await h.stop()
 })
 
-test('6.14 a failed replacement counts if its slot has not counted yet', async () => {
+test('a failed replacement counts if its slot has not counted yet', async () => {
   const { h, id, state, runs } = await deployed({ Monitor: 5 * second, Delay: 30 * second }, 3)
   await h.updateService(id, withImage('app:2'))
   await h.until('first', () => runs('app:2') === 1)
@@ -367,7 +367,7 @@ test('6.14 a failed replacement counts if its slot has not counted yet', async (
   await h.stop()
 })
 
-test('6.14 a drained task does not count as a failure', async () => {
+test('a drained task does not count as a failure', async () => {
   const { h, id, state, runs, made } = await deployed({ Delay: second, Monitor: 30 * second }, 3)
   await h.updateService(id, withImage('app:2'))
   await h.until('first', () => runs('app:2') === 1)
@@ -377,7 +377,7 @@ test('6.14 a drained task does not count as a failure', async () => {
   await h.stop()
 })
 
-test('6.20 a rollback by a user swaps the specs, and the next one swaps them back', async () => {
+test('a rollback by a user swaps the specs, and the next one swaps them back', async () => {
   const { h, id, state, message, runs } = await deployed({}, 2)
   await h.updateService(id, withImage('app:2'))
   await h.until('completed', () => state() === 'completed')
@@ -391,7 +391,7 @@ test('6.20 a rollback by a user swaps the specs, and the next one swaps them bac
   await h.stop()
 })
 
-test('6.20 a rollback by a user follows the rollback settings', async () => {
+test('a rollback by a user follows the rollback settings', async () => {
   const RollbackConfig = { Parallelism: 0, Order: 'start-first' }
   const { h, id, state, runs } = await deployed({}, 4, { RollbackConfig })
   await h.updateService(id, withImage('app:2'))
@@ -404,7 +404,7 @@ test('6.20 a rollback by a user follows the rollback settings', async () => {
   await h.stop()
 })
 
-test('6.21 a new spec replaces one that is being rolled out', async () => {
+test('a new spec replaces one that is being rolled out', async () => {
   const { h, id, state, runs, made } = await deployed({})
   h.behaviours.set('app:2', { startMs: 1000_000 })
   await h.updateService(id, withImage('app:2'))
@@ -417,7 +417,7 @@ test('6.21 a new spec replaces one that is being rolled out', async () => {
   await h.stop()
 })
 
-test('6.22 a removed service is not updated any further', async () => {
+test('a removed service is not updated any further', async () => {
   const { h, id, made } = await deployed({ Delay: second })
   await h.updateService(id, withImage('app:2'))
   await h.run(500)
@@ -430,7 +430,7 @@ test('6.22 a removed service is not updated any further', async () => {
   await h.stop()
 })
 
-test('6.23 slots that do not run are updated first', async () => {
+test('slots that do not run are updated first', async () => {
   const { h, id, made } = await deployed({ Delay: 60 * second }, 3)
   const broken = h.running(id).find(({ slot }) => slot === 2)
   h.behaviours.set('app:1', { refuses: 'failed' })
@@ -445,7 +445,7 @@ test('6.23 slots that do not run are updated first', async () => {
   await h.stop()
 })
 
-test('6.23 a slot whose task must not be restarted is updated like any other', async () => {
+test('a slot whose task must not be restarted is updated like any other', async () => {
   const h = new Harness()
   await h.addNodes(1)
   const TaskTemplate = { ContainerSpec: { Image: 'app:1' }, RestartPolicy: { Condition: 'none' } }
@@ -462,7 +462,7 @@ test('6.23 a slot whose task must not be restarted is updated like any other', a
   await h.stop()
 })
 
-test('6.24 a new leader continues an update and its count of failures', async () => {
+test('a new leader continues an update and its count of failures', async () => {
   const config = { MaxFailureRatio: 0.25, Monitor: second, FailureAction: 'rollback' }
   const { h, id, state, runs } = await deployed(config)
   h.behaviours.set('app:2', { refuses: 'failed' })
@@ -476,7 +476,7 @@ test('6.24 a new leader continues an update and its count of failures', async ()
   await h.stop()
 })
 
-test('6.24 a new leader updates no more slots at once than the settings allow', async () => {
+test('a new leader updates no more slots at once than the settings allow', async () => {
   const { h, id, state, made } = await deployed({ Parallelism: 2 }, 6)
   h.behaviours.set('app:2', { startMs: 300 })
   await h.updateService(id, withImage('app:2'))
@@ -490,7 +490,7 @@ test('6.24 a new leader updates no more slots at once than the settings allow', 
   await h.stop()
 })
 
-test("6.14 a task's run time is known even if its end is not committed yet", async () => {
+test("a task's run time is known even if its end is not committed yet", async () => {
   const { h, id, state, runs } = await deployed({ Monitor: 2 * second, Delay: 60 * second }, 2)
   await h.updateService(id, withImage('app:2'))
   await h.until('first', () => runs('app:2') === 1)
@@ -512,7 +512,7 @@ test("6.14 a task's run time is known even if its end is not committed yet", asy
   await h.stop()
 })
 
-test('6.12 the new task of an earlier update stops at once, and the serving one stays', async () => {
+test('the new task of an earlier update stops at once, and the serving one stays', async () => {
   const { h, id } = await deployed({ Order: 'start-first' }, 1)
   h.behaviours.set('app:2', { startMs: 1000_000 })
   await h.updateService(id, withImage('app:2'))

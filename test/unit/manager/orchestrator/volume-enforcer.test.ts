@@ -39,7 +39,7 @@ const user = (id: string, nodeId: string, state: TaskState = TaskState.Running) 
     assignment: { volumes: [{ id: 'v', source: 'v', target: '/v' }] },
   })
 
-test('8.10 tasks leave a volume that is being drained, unless they have ended', () => {
+test('tasks leave a volume that is being drained, unless they have ended', () => {
   const tasks = [
     user('a', 'n'),
     user('b', 'n', TaskState.Failed),
@@ -50,7 +50,7 @@ test('8.10 tasks leave a volume that is being drained, unless they have ended', 
   assert.deepEqual(tasksToStop(drained, tasks), ['a'])
 })
 
-test('9.17 a volume is unpublished from a node when no task uses it there', () => {
+test('a volume is unpublished from a node when no task uses it there', () => {
   const volume = aVolume({
     publishStatus: [status('n1', 'published'), status('n2', 'published'), status('n3', 'pending-publish')],
   })
@@ -64,7 +64,7 @@ test('9.17 a volume is unpublished from a node when no task uses it there', () =
   assert.equal(withUnusedReleased(settled, tasks), undefined)
 })
 
-test('8.10, 9.17 the loop stops the tasks with a lasting reason, and frees the volume once they have stopped', async () => {
+test('the loop stops the tasks with a lasting reason, and frees the volume once they have stopped', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
   const run = async () => {

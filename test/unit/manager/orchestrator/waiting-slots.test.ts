@@ -29,7 +29,7 @@ const changed = (template: TaskSpec) => (spec: ServiceSpec) => ({
   TaskTemplate: { ...spec.TaskTemplate, ...template },
 })
 
-test('6.26 an update that lowers reservations does not wait for a replica without room', async () => {
+test('an update that lowers reservations does not wait for a replica without room', async () => {
   const { h, id, updated } = await crowded(1, reserving(9))
   await h.updateService(id, changed(reserving(7)))
   await h.until('all run', () => updated() === 3)
@@ -37,7 +37,7 @@ test('6.26 an update that lowers reservations does not wait for a replica withou
   await h.stop()
 })
 
-test('6.26 a start-first update does not wait for a replica without room', async () => {
+test('a start-first update does not wait for a replica without room', async () => {
   const UpdateConfig = { Parallelism: 1, Order: 'start-first' }
   const { h, id, updated } = await crowded(1, reserving(9), { UpdateConfig })
   await h.updateService(id, changed(reserving(7)))
@@ -45,7 +45,7 @@ test('6.26 a start-first update does not wait for a replica without room', async
   await h.stop()
 })
 
-test('6.26 an update that moves all replicas to one node does not wait for a replica without room', async () => {
+test('an update that moves all replicas to one node does not wait for a replica without room', async () => {
   const { h, id, updated } = await crowded(2, reserving(20))
   const Placement = { Constraints: ['node.hostname==node001'] }
   await h.updateService(id, changed({ ...reserving(8), Placement }))
@@ -53,7 +53,7 @@ test('6.26 an update that moves all replicas to one node does not wait for a rep
   await h.stop()
 })
 
-test('6.26 an update under a new leader does not wait for a replica without room', async () => {
+test('an update under a new leader does not wait for a replica without room', async () => {
   const { h, id, updated } = await crowded(1, reserving(9))
   await h.updateService(id, changed(reserving(7)))
   const isRefused = ({ specVersion, status }: Task) =>
@@ -64,7 +64,7 @@ test('6.26 an update under a new leader does not wait for a replica without room
   await h.stop()
 })
 
-test('6.26 a rollback to reservations that no longer fit stops no replica', async () => {
+test('a rollback to reservations that no longer fit stops no replica', async () => {
   const { h, id, updated } = await crowded(1, reserving(11), { RollbackConfig: { Parallelism: 0 } })
   await h.updateService(id, (spec) => ({
     ...changed(reserving(7))(spec),
@@ -88,7 +88,7 @@ const fleets: readonly (readonly [string, number, TaskSpec, ServiceSpec])[] = [
   ['a node with fewer replicas', 2, { Placement: { MaxReplicas: 1 } }, {}],
 ]
 for (const [what, nodes, template, more] of fleets) {
-  test(`6.26 a replica that waits for ${what} does not keep others from a new image`, async () => {
+  test(`a replica that waits for ${what} does not keep others from a new image`, async () => {
     const { h, id, updated } = await crowded(nodes, template, more)
     await h.updateService(id, withImage('app:2'))
     await h.watch(
@@ -100,7 +100,7 @@ for (const [what, nodes, template, more] of fleets) {
   })
 }
 
-test('6.26 several updates that fit on no node stop no replica', async () => {
+test('several updates that fit on no node stop no replica', async () => {
   const { h, id } = await crowded(1, reserving(9))
   for (const zone of ['a', 'b', 'c']) {
     await h.updateService(id, changed({ Placement: { Constraints: [`node.labels.zone==${zone}`] } }))
@@ -110,7 +110,7 @@ test('6.26 several updates that fit on no node stop no replica', async () => {
   await h.stop()
 })
 
-test('6.26 however many replicas wait for room, only one of the others is updated at a time', async () => {
+test('however many replicas wait for room, only one of the others is updated at a time', async () => {
   const { h, id, updated } = await crowded(3, {}, { EndpointSpec: { Ports: [port] } }, 5, 3)
   h.behaviours.set('app:2', { startMs: 2000 })
   await h.updateService(id, withImage('app:2'))
@@ -122,7 +122,7 @@ test('6.26 however many replicas wait for room, only one of the others is update
   await h.stop()
 })
 
-test('6.26 the last running replica is not stopped before one that waited for room runs', async () => {
+test('the last running replica is not stopped before one that waited for room runs', async () => {
   const { h, id, updated } = await crowded(1, reserving(12), {}, 4)
   await h.updateService(id, changed(reserving(8)))
   await h.watch(

@@ -16,7 +16,7 @@ function explain(tables: ReturnType<typeof emptyTables>, task: Task) {
   return explainTask(env, timed(tables), task, never)
 }
 
-test('14.4 the explanation lists what each node lacks, with numbers and names', async () => {
+test('the explanation lists what each node lacks, with numbers and names', async () => {
   const tables = emptyTables()
   const node = (id: string, fields: Partial<Parameters<typeof aNode>[0]> = {}) =>
     tables.nodes.set(id, aNode({ ...fields, id }))
@@ -107,7 +107,7 @@ test("the explanation says why a node cannot use a task's networks", async () =>
   )
 })
 
-test('14.4 a task that has a node is not counted against itself', async () => {
+test('a task that has a node is not counted against itself', async () => {
   const tables = emptyTables()
   tables.nodes.set('n', aNode({ id: 'n' }))
   tables.services.set('s', aService({ id: 's' }))
@@ -124,7 +124,7 @@ test('14.4 a task that has a node is not counted against itself', async () => {
   assert.deepEqual([nodes[0]?.fits, nodes[0]?.nanoCpus.free], [true, 4e9])
 })
 
-test('14.4 the explanation says when and why a delayed task starts', async () => {
+test('the explanation says when and why a delayed task starts', async () => {
   const tables = emptyTables()
   tables.nodes.set('n', aNode({ id: 'n' }))
   tables.services.set('s', aService({ id: 's' }))
@@ -151,7 +151,7 @@ test('14.4 the explanation says when and why a delayed task starts', async () =>
   )
 })
 
-test('14.4 a task of a global service has only one node, and missing named resources are counted', async () => {
+test('a task of a global service has only one node, and missing named resources are counted', async () => {
   const tables = emptyTables()
   const description = {
     Resources: { GenericResources: [{ NamedResourceSpec: { Kind: 'gpu', Value: 'g1' } }] },
@@ -173,7 +173,7 @@ test('14.4 a task of a global service has only one node, and missing named resou
   assert.deepEqual(nodes[0]?.genericResources, [{ kind: 'gpu', total: 1, reserved: 0, free: 1 }])
 })
 
-test('14.4 the summary says where a task is, or what keeps it from running', async () => {
+test('the summary says where a task is, or what keeps it from running', async () => {
   const tables = emptyTables()
   tables.nodes.set('n', aNode({ id: 'n', description: { Hostname: 'host' } }))
   tables.services.set('s', aService({ id: 's' }))
@@ -200,7 +200,7 @@ test('14.4 the summary says where a task is, or what keeps it from running', asy
   assert.equal(await say(Running, {}, { specVersion: 1 }), 'runs on host')
 })
 
-test("14.4 a failed constraint shows the node's value and the required one", async () => {
+test("a failed constraint shows the node's value and the required one", async () => {
   const tables = emptyTables()
   const description = { Hostname: 'h', Engine: { Labels: { disk: 'hdd' } } }
   tables.nodes.set('n', aNode({ id: 'n', description, spec: { Labels: { zone: 'eu' } } }))

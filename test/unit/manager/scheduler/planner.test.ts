@@ -57,7 +57,7 @@ function reasons(decisions: readonly Decision[]): string[] {
 const reserving = (NanoCPUs: number) => ({ Resources: { Reservations: { NanoCPUs } } })
 const labelled = (label: string, value: string) => ({ spec: { Labels: { [label]: value } } })
 
-test('9.11 replicas spread evenly, whatever else runs on the nodes', () => {
+test('replicas spread evenly, whatever else runs on the nodes', () => {
   const busy = Array.from({ length: 7 }, (_, at) =>
     aTask({ id: id('busy', at), serviceId: 'o', nodeId: id('n', 0), status: running }),
   )
@@ -65,13 +65,13 @@ test('9.11 replicas spread evenly, whatever else runs on the nodes', () => {
   assert.deepEqual(tasksPerNode(decideAll(made)), { n00000: 2, n00001: 2, n00002: 2 })
 })
 
-test('9.11 single replicas of many services go where the fewest tasks are', () => {
+test('single replicas of many services go where the fewest tasks are', () => {
   const tasks = Array.from({ length: 30 }, (_, at) => aTask({ id: id('t', at), serviceId: id('s', at) }))
   const made = planner(manyNodes(10), tasks)
   assert.deepEqual(new Set(Object.values(tasksPerNode(decideAll(made)))), new Set([3]))
 })
 
-test('9.11 tasks that are stopping do not count for their node', () => {
+test('tasks that are stopping do not count for their node', () => {
   const on = (nodeId: string, desiredState: TaskState) => (task: Task) => ({
     ...task,
     id: `${nodeId}${task.id}`,
@@ -87,7 +87,7 @@ test('9.11 tasks that are stopping do not count for their node', () => {
   assert.deepEqual(tasksPerNode(decideAll(made)), { n00000: 1 })
 })
 
-test('9.11 a node that comes back empty gets the next replicas of the service', () => {
+test('a node that comes back empty gets the next replicas of the service', () => {
   const old = manyTasks(4).map((task, at) => ({ ...task, nodeId: id('n', at % 2), status: running }))
   const made = planner(manyNodes(3), [
     ...old,
@@ -96,11 +96,11 @@ test('9.11 a node that comes back empty gets the next replicas of the service', 
   assert.deepEqual(tasksPerNode(decideAll(made)), { n00002: 2 })
 })
 
-test('9.10 without any nodes, the reason has no explanation', () => {
+test('without any nodes, the reason has no explanation', () => {
   assert.deepEqual(reasons(decideAll(planner([], manyTasks(1)))), ['no suitable node'])
 })
 
-test('9.10 the explanation counts each node once, under its first failing filter, most nodes first', () => {
+test('the explanation counts each node once, under its first failing filter, most nodes first', () => {
   const nodes = [
     ...manyNodes(2, () => ({ spec: { Availability: 'drain' } })),
     aNode({ id: 'x1' }),
@@ -117,7 +117,7 @@ test('9.10 the explanation counts each node once, under its first failing filter
   ])
 })
 
-test('9.1 reservations are held until a task has stopped, and then the waiting task is placed', () => {
+test('reservations are held until a task has stopped, and then the waiting task is placed', () => {
   const spec = reserving(3e9)
   const first = aTask({ id: 'a', serviceId: 's', spec, nodeId: 'n00000', status: running })
   const made = planner(manyNodes(1), [first, ...manyTasks(1, { spec })])
@@ -132,13 +132,13 @@ test('9.1 reservations are held until a task has stopped, and then the waiting t
   assert.deepEqual(tasksPerNode(decideAll(made)), { n00000: 1 })
 })
 
-test('9.3 as many tasks as fit are placed, and the others get a reason', () => {
+test('as many tasks as fit are placed, and the others get a reason', () => {
   const decisions = decideAll(planner(manyNodes(2), manyTasks(7, { spec: reserving(2e9) })))
   assert.deepEqual(tasksPerNode(decisions), { n00000: 2, n00001: 2 })
   assert.deepEqual(reasons(decisions), ['no suitable node (insufficient resources on 2 nodes)'])
 })
 
-test('9.8 a host port is used once per node and protocol, and port 0 is always free', () => {
+test('a host port is used once per node and protocol, and port 0 is always free', () => {
   const endpoint = (PublishedPort: number, Protocol = 'tcp') => ({
     endpoint: {
       spec: {},
@@ -154,7 +154,7 @@ test('9.8 a host port is used once per node and protocol, and port 0 is always f
   assert.deepEqual(tasksPerNode(decideAll(planner(manyNodes(1), both))), { n00000: 2 })
 })
 
-test('9.9 max replicas per node', () => {
+test('max replicas per node', () => {
   const decisions = decideAll(
     planner(manyNodes(2), manyTasks(5, { spec: { Placement: { MaxReplicas: 2 } } })),
   )
@@ -162,7 +162,7 @@ test('9.9 max replicas per node', () => {
   assert.deepEqual(reasons(decisions), ['no suitable node (max replicas per node limit exceed)'])
 })
 
-test('9.7 platforms: any of them, x86_64 is amd64', () => {
+test('platforms: any of them, x86_64 is amd64', () => {
   const nodes = [
     aNode({ id: 'arm', description: { Platform: { Architecture: 'aarch64', OS: 'linux' } } }),
     aNode({ id: 'amd', description: { Platform: { Architecture: 'x86_64', OS: 'linux' } } }),
@@ -184,7 +184,7 @@ test('the platform arm fits 32-bit ARM nodes only', () => {
   assert.deepEqual(tasksPerNode(decideAll(planner(nodes, tasks))), { armv7l: 2 })
 })
 
-test('9.5 plugins: log and volume drivers must be there, unless the node does not list log drivers', () => {
+test('plugins: log and volume drivers must be there, unless the node does not list log drivers', () => {
   const nodes = [aNode({ id: 'a' }), aNode({ id: 'b', description: { Engine: { Plugins: [] } } })]
   const log = manyTasks(2, { logDriver: { Name: 'gelf' } })
   assert.deepEqual(tasksPerNode(decideAll(planner(nodes, log))), { b: 2 })
@@ -247,7 +247,7 @@ test('overlay tasks run only on nodes with a data path, once any node has one', 
   assert.deepEqual(Object.values(tasksPerNode(decideAll(made, 2000))), [1], 'no node can any longer')
 })
 
-test('9.4 generic resources: numbers are counted, names are claimed', () => {
+test('generic resources: numbers are counted, names are claimed', () => {
   const description = {
     Resources: {
       GenericResources: [
@@ -277,7 +277,7 @@ test('9.4 generic resources: numbers are counted, names are claimed', () => {
   )
 })
 
-test('9.12 a node on which the service failed five times recently is used last, until some time has passed', () => {
+test('a node on which the service failed five times recently is used last, until some time has passed', () => {
   const made = planner(manyNodes(2), [])
   const failed = aTask({ id: 'f', serviceId: 's', nodeId: 'n00000' })
   for (let times = 0; times < 5; times++) made.recordFailure(failed, 1000)
@@ -287,7 +287,7 @@ test('9.12 a node on which the service failed five times recently is used last, 
   assert.deepEqual(tasksPerNode(decideAll(made, 1000 + 5 * 60_000)), { n00000: 2 })
 })
 
-test('9.13 spread over a label: branches get equal shares, nodes without the label are one branch', () => {
+test('spread over a label: branches get equal shares, nodes without the label are one branch', () => {
   const zone = ['east', 'west', 'west', 'west']
   const nodes = [
     ...zone.map((value, at) => aNode({ ...labelled('zone', value), id: id('n', at) })),
@@ -303,7 +303,7 @@ test('9.13 spread over a label: branches get equal shares, nodes without the lab
   )
 })
 
-test('9.13 spread over two labels, with a full branch whose share goes to the others', () => {
+test('spread over two labels, with a full branch whose share goes to the others', () => {
   const place = [
     ['east', 'r1'],
     ['east', 'r2'],
@@ -324,7 +324,7 @@ test('9.13 spread over two labels, with a full branch whose share goes to the ot
   assert.deepEqual(tasksPerNode(decisions), { n00000: 4, n00001: 4, n00002: 1 })
 })
 
-test('9.13 branches that already have tasks get less, even if their nodes take no new tasks', () => {
+test('branches that already have tasks get less, even if their nodes take no new tasks', () => {
   const nodes = [
     aNode({ ...labelled('zone', 'a'), id: 'a1' }),
     aNode({ id: 'a2', spec: { Labels: { zone: 'a' }, Availability: 'drain' } }),
@@ -342,7 +342,7 @@ test('9.13 branches that already have tasks get less, even if their nodes take n
   assert.deepEqual(tasksPerNode(decisions), { a1: 1, b1: 4 })
 })
 
-test("4.10 a preassigned task is confirmed on its node, or gets only that node's reason", () => {
+test("a preassigned task is confirmed on its node, or gets only that node's reason", () => {
   const tasks = [
     aTask({ id: 'ok', serviceId: 's', slot: 0, nodeId: 'n00000' }),
     aTask({ id: 'no', serviceId: 'u', slot: 0, nodeId: 'n00001', spec: reserving(1e12) }),
@@ -353,7 +353,7 @@ test("4.10 a preassigned task is confirmed on its node, or gets only that node's
   ])
 })
 
-test('9.14 a task that must not run gets no node', () => {
+test('a task that must not run gets no node', () => {
   const tasks = [
     aTask({ id: 'a', serviceId: 's', desiredState: TaskState.Shutdown }),
     aTask({ id: 'b', serviceId: 's', desiredState: TaskState.Remove }),
@@ -379,7 +379,7 @@ test('the error explains a constraint that skep deploy has added, as long as the
   assert.equal(reasonWith('socket', 'node.labels.a==b'), usual)
 })
 
-test('9.1 waiting tasks are placed when a new label makes a node fit', () => {
+test('waiting tasks are placed when a new label makes a node fit', () => {
   const spec = { Placement: { Constraints: ['node.labels.disk == ssd'] } }
   const made = planner(manyNodes(2), manyTasks(1, { spec }))
   assert.deepEqual(reasons(decideAll(made)), [

@@ -15,7 +15,7 @@ const tasksOf = (...ids: string[]) =>
     aTask({ id, serviceId: service.id, slot: at + 1, spec: service.spec.TaskTemplate ?? {} }),
   )
 
-test("2.1 pending tasks get a node and Docker's status message, and their last error is cleared", async () => {
+test("pending tasks get a node and Docker's status message, and their last error is cleared", async () => {
   const [waiting, fresh] = tasksOf('a', 'b')
   if (waiting === undefined || fresh === undefined) throw new Error('no tasks')
   const reported = { ...waiting, status: { ...waiting.status, err: 'no suitable node' } }
@@ -35,7 +35,7 @@ test("2.1 pending tasks get a node and Docker's status message, and their last e
   })
 })
 
-test('9.1 a task that finds no node gets its reason once, and is placed when a node joins', async () => {
+test('a task that finds no node gets its reason once, and is placed when a node joins', async () => {
   const { store, log, run } = await running(
     [aNode({ id: 'n1', spec: { Availability: 'pause' } })],
     tasksOf('a'),
@@ -110,7 +110,7 @@ test('an uncommitted placement keeps its resources when its service starts to wa
   )
 })
 
-test('9.15 a task that is deleted between decision and write is skipped', async () => {
+test('a task that is deleted between decision and write is skipped', async () => {
   const { store, log, run } = await running([aNode({ id: 'n1' })], tasksOf('a', 'b'))
   log.held = true
   const removed = store.update((tx) => tx.remove('tasks', 'a'))
@@ -161,7 +161,7 @@ test('a task whose creation fails takes no room on its node', async () => {
   assert.equal(store.view.tasks.get('b')?.nodeId, 'n1')
 })
 
-test('9.2 a node that is drained while a placement is written gets no task', async () => {
+test('a node that is drained while a placement is written gets no task', async () => {
   const { store, log, run } = await running([aNode({ id: 'n1' })], tasksOf('a'))
   log.held = true
   const drained = store.update((tx) => tx.update('nodes', 'n1', { spec: { Availability: 'drain' } }))
@@ -174,7 +174,7 @@ test('9.2 a node that is drained while a placement is written gets no task', asy
   assert.match(store.view.tasks.get('a')?.status.err ?? '', /1 node not available/)
 })
 
-test('9.15 a placement that the log refuses is undone and decided again', async () => {
+test('a placement that the log refuses is undone and decided again', async () => {
   // The task needs the whole node, so it would not fit if the refused placement still counted.
   const spec = { Resources: { Reservations: { NanoCPUs: 4e9 } } }
   const { env, store, log, run } = await running([aNode({ id: 'n1' })], [aTask({ id: 'a', spec })])
@@ -197,7 +197,7 @@ test('a task that is created during the first pass is not missed', async () => {
   )
 })
 
-test('1.4 a thousand tasks are written in transactions of 200, without waiting for each other', async () => {
+test('a thousand tasks are written in transactions of 200, without waiting for each other', async () => {
   const tasks = Array.from({ length: 1000 }, (_, at) => aTask({ id: `t${at}`, serviceId: 's' }))
   const { store, log, run } = await running([aNode({ id: 'n1' }), aNode({ id: 'n2' })], tasks)
   log.held = true

@@ -73,7 +73,7 @@ class World {
 const nodes = (count: number) => Array.from({ length: count }, (_, at) => aNode({ id: id('n', at) }))
 const strategy = (name: string) => ({ 'skep.placement.strategy': name })
 
-test('14.1 binpack fills the node with the largest reserved share, then the next', () => {
+test('binpack fills the node with the largest reserved share, then the next', () => {
   const world = new World(nodes(3))
   world.service('a', strategy('binpack'))
   world.planner.setTask(
@@ -82,7 +82,7 @@ test('14.1 binpack fills the node with the largest reserved share, then the next
   assert.deepEqual(world.place('a', 5, { spec: reserving(1e9) }), ['n000', 'n000', 'n001', 'n001', 'n001'])
 })
 
-test('14.1 binpack continues on the same node, also with other services in between', () => {
+test('binpack continues on the same node, also with other services in between', () => {
   const world = new World(nodes(4))
   world.service('a', strategy('binpack'))
   world.service('b', strategy('binpack'))
@@ -91,7 +91,7 @@ test('14.1 binpack continues on the same node, also with other services in betwe
   assert.equal(new Set(world.place('b', 3, { spec: reserving(2e9), specVersion: 1 })).size, 2)
 })
 
-test('14.1 spread by reserved share: the emptier node wins even if it has more tasks', () => {
+test('spread by reserved share: the emptier node wins even if it has more tasks', () => {
   const world = new World(nodes(2))
   const other = (at: number, node: number, cpus: number) =>
     aTask({ id: id('x', at), serviceId: 'x', nodeId: id('n', node), status: running, spec: reserving(cpus) })
@@ -102,7 +102,7 @@ test('14.1 spread by reserved share: the emptier node wins even if it has more t
   assert.deepEqual(world.place('by-tasks', 1), ['n000'])
 })
 
-test('14.1 services without the label follow the default of the cluster', () => {
+test('services without the label follow the default of the cluster', () => {
   const world = new World(nodes(2))
   world.setCluster(strategy('binpack'))
   world.service('a')
@@ -111,7 +111,7 @@ test('14.1 services without the label follow the default of the cluster', () => 
   assert.equal(new Set(world.place('b', 2)).size, 2)
 })
 
-test('14.1 random: every node has a chance, full ones are left out, and the same state gives the same result', () => {
+test('random: every node has a chance, full ones are left out, and the same state gives the same result', () => {
   const run = () => {
     const world = new World(nodes(5))
     world.service('a', strategy('random'))
@@ -127,7 +127,7 @@ test('14.1 random: every node has a chance, full ones are left out, and the same
   )
 })
 
-test('14.1, 9.12 nodes with many failures are the last resort whatever the strategy', () => {
+test('nodes with many failures are the last resort whatever the strategy', () => {
   for (const name of ['spread', 'binpack', 'random']) {
     const world = new World(nodes(2))
     world.service('a', strategy(name))
@@ -138,7 +138,7 @@ test('14.1, 9.12 nodes with many failures are the last resort whatever the strat
   }
 })
 
-test('14.1, 9.13 spread preferences take precedence over the strategy', () => {
+test('spread preferences take precedence over the strategy', () => {
   const zones = ['a', 'a', 'b', 'b']
   const world = new World(zones.map((zone, at) => aNode({ id: id('n', at), spec: { Labels: { zone } } })))
   world.service('s', strategy('binpack'))
@@ -148,7 +148,7 @@ test('14.1, 9.13 spread preferences take precedence over the strategy', () => {
   assert.equal(chosen.filter((node) => node < 'n002').length, 2)
 })
 
-test('14.2 affinity: only nodes with a task of the other service, and as soon as there is one', () => {
+test('affinity: only nodes with a task of the other service, and as soon as there is one', () => {
   const world = new World(nodes(3))
   world.service('cache')
   world.service('web', { 'skep.affinity': 'cache' })
@@ -163,7 +163,7 @@ test('14.2 affinity: only nodes with a task of the other service, and as soon as
   )
 })
 
-test('14.2 affinity to a label of services, which may come later', () => {
+test('affinity to a label of services, which may come later', () => {
   const world = new World(nodes(3))
   world.service('web', { 'skep.affinity': 'tier=data' })
   assert.equal(world.reasons('web', 1).length, 1)
@@ -174,13 +174,13 @@ test('14.2 affinity to a label of services, which may come later', () => {
   ])
 })
 
-test('14.2 affinity to itself: the first task goes anywhere, and the others follow it', () => {
+test('affinity to itself: the first task goes anywhere, and the others follow it', () => {
   const world = new World(nodes(3))
   world.service('ring', { 'skep.affinity': 'ring' })
   assert.equal(new Set(world.place('ring', 4)).size, 1)
 })
 
-test('14.2 anti-affinity holds both ways, whichever service comes first', () => {
+test('anti-affinity holds both ways, whichever service comes first', () => {
   const world = new World(nodes(2))
   world.service('quiet', { 'skep.anti-affinity': 'noise=high' })
   world.service('loud', { noise: 'high' })
@@ -193,14 +193,14 @@ test('14.2 anti-affinity holds both ways, whichever service comes first', () => 
   assert.deepEqual(world.place('quiet2', 1), [quiet])
 })
 
-test('14.2 anti-affinity to itself: one task for each node', () => {
+test('anti-affinity to itself: one task for each node', () => {
   const world = new World(nodes(2))
   world.service('one', { 'skep.anti-affinity': 'one' })
   assert.deepEqual(world.place('one', 3), ['n000', 'n001'])
   assert.deepEqual(world.reasons('one', 3), ['no suitable node (anti-affinity not satisfied on 2 nodes)'])
 })
 
-test('14.2 waiting tasks are placed when a label is removed', () => {
+test('waiting tasks are placed when a label is removed', () => {
   const world = new World(nodes(1))
   world.place('other', 1)
   world.service('other')
@@ -210,7 +210,7 @@ test('14.2 waiting tasks are placed when a label is removed', () => {
   assert.equal(world.decide()[0]?.kind, 'assign')
 })
 
-test('14.2 preferences come before spreading, but no task waits for them', () => {
+test('preferences come before spreading, but no task waits for them', () => {
   const world = new World(nodes(3))
   world.service('cache')
   world.service('web', { 'skep.affinity': 'prefer cache' })

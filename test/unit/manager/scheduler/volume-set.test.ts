@@ -42,7 +42,7 @@ const shared = (Scope: 'single' | 'multi', Sharing: 'none' | 'readonly' | 'onewr
   AccessMode: { Scope, Sharing },
 })
 
-test('9.16 a volume must be created, active and not marked for removal', () => {
+test('a volume must be created, active and not marked for removal', () => {
   const { info: _info, ...unmade } = aVolume('unmade')
   const { set } = setOf(
     aVolume('ok'),
@@ -61,7 +61,7 @@ test('9.16 a volume must be created, active and not marked for removal', () => {
   for (const source of ['unmade', 'paused', 'going', 'none']) assert.ok(!set.fits([mount(source)], node))
 })
 
-test('9.16 scope and sharing decide who may use a volume beside others', () => {
+test('scope and sharing decide who may use a volume beside others', () => {
   const [a, b] = [aNode({ id: 'a' }), aNode({ id: 'b' })]
   const fitsBeside = (spec: Partial<Volume['spec']>, other: boolean, own: boolean) => {
     const { set } = setOf(aVolume('v', spec))
@@ -78,14 +78,14 @@ test('9.16 scope and sharing decide who may use a volume beside others', () => {
   assert.deepEqual(fitsBeside(shared('multi', 'onewriter'), true, false), [true, true])
 })
 
-test('9.16 a node needs the plugin of the volume', () => {
+test('a node needs the plugin of the volume', () => {
   const { set } = setOf(aVolume('v'))
   assert.deepEqual(set.explain([mount('v')], aPlainNode({ id: 'n' })), [
     'cluster volume v needs the CSI plugin csi on the node',
   ])
 })
 
-test('9.16 a second writer waits until the other node has released the volume, even if its tasks have ended', () => {
+test('a second writer waits until the other node has released the volume, even if its tasks have ended', () => {
   const why = (spec: Partial<Volume['spec']>, nodeId: string, readOnly = false) => {
     const status = {
       nodeId: 'a',
@@ -106,7 +106,7 @@ test('9.16 a second writer waits until the other node has released the volume, e
   assert.deepEqual(why(shared('multi', 'all'), 'b'), [])
 })
 
-test('9.16 ended tasks use no volume', () => {
+test('ended tasks use no volume', () => {
   const { set } = setOf(aVolume('v', shared('single', 'none')))
   const task = user('t', 'v', 'a')
   const node = aNode({ id: 'b' })
@@ -118,7 +118,7 @@ test('9.16 ended tasks use no volume', () => {
   assert.ok(set.fits([mount('v')], node))
 })
 
-test('9.16 the node must be able to reach the volume', () => {
+test('the node must be able to reach the volume', () => {
   const Segments = { zone: 'a' }
   const { set } = setOf(aVolume('v', {}, { info: { ...made, accessibleTopology: [{ Segments }] } }))
   const at = (zone: string) =>
@@ -132,7 +132,7 @@ test('9.16 the node must be able to reach the volume', () => {
   )
 })
 
-test('9.16 each mount gets one volume of its group, and a task needs one for all its mounts', () => {
+test('each mount gets one volume of its group, and a task needs one for all its mounts', () => {
   const { set } = setOf(aVolume('g1', { Group: 'g' }), aVolume('g2', { Group: 'g' }))
   const node = aNode({ id: 'n' })
   const mounts = [mount('group:g'), mount('group:g'), mount('group:g')]
@@ -148,7 +148,7 @@ test('9.16 each mount gets one volume of its group, and a task needs one for all
   assert.ok(!set.fits([mount('group:g'), mount('nothing')], node))
 })
 
-test('9.16 tasks get volumes with their node, and wait with a reason until one is created', () => {
+test('tasks get volumes with their node, and wait with a reason until one is created', () => {
   const volume = aVolume('v', shared('single', 'all'))
   const { tables } = setOf()
   const planner = new Planner(new ClusterFacts(timed(tables)))

@@ -20,7 +20,7 @@ function way(desired: TaskState, from: TaskState = TaskState.Assigned): string[]
   }
 }
 
-test('2.5 a task goes step by step to its desired state', () => {
+test('a task goes step by step to its desired state', () => {
   const toReady = ['enter accepted', 'enter preparing', 'prepare']
   const toEnd = [...toReady, 'enter starting', 'start', 'wait']
   assert.deepEqual(way(TaskState.Running), toEnd)
@@ -29,7 +29,7 @@ test('2.5 a task goes step by step to its desired state', () => {
   assert.deepEqual(way(TaskState.Running, TaskState.Ready), ['enter starting', 'start', 'wait'])
 })
 
-test('2.5 a task that must shut down is stopped once, whatever its state', () => {
+test('a task that must shut down is stopped once, whatever its state', () => {
   for (const desired of [TaskState.Shutdown, TaskState.Remove]) {
     for (const observed of Object.values(TaskState)) {
       const expected = observed < TaskState.Complete ? ['shutdown'] : []
@@ -38,7 +38,7 @@ test('2.5 a task that must shut down is stopped once, whatever its state', () =>
   }
 })
 
-test('2.5 a task that has ended, or is past its desired state, stays as it is', () => {
+test('a task that has ended, or is past its desired state, stays as it is', () => {
   assert.deepEqual(way(TaskState.Ready, TaskState.Starting), [])
   assert.deepEqual(way(TaskState.Ready, TaskState.Running), [])
   for (const observed of Object.values(TaskState)) {
@@ -47,7 +47,7 @@ test('2.5 a task that has ended, or is past its desired state, stays as it is', 
   assert.deepEqual(way(TaskState.Running, TaskState.Pending), [], 'not assigned yet')
 })
 
-test('2.6 a task that fails before STARTING is rejected', () => {
+test('a task that fails before STARTING is rejected', () => {
   assert.equal(failedState(TaskState.Assigned), TaskState.Rejected)
   assert.equal(failedState(TaskState.Ready), TaskState.Rejected)
   assert.equal(failedState(TaskState.Starting), TaskState.Failed)
