@@ -28,7 +28,9 @@ const { out } = values
 const root = resolve(out, 'test')
 // This script runs twice: first it compiles, and then `runApart` starts it again to run the tests.
 if (process.env.SKEP_TEST_SANDBOX === undefined) await compileChanged(out)
-const { readTestFiles, selectTests, tierOf, usesPrograms } = await import(join(root, 'lib/runner/tiers.js'))
+const { isUnitOrSimulation, readTestFiles, selectTests, tierOf, usesPrograms } = await import(
+  join(root, 'lib/runner/tiers.js')
+)
 const { isApart, runApart, sandboxObstacle } = await import(join(root, 'lib/runner/sandbox.js'))
 const { cacheFolder } = await import(join(root, 'lib/runner/cache.js'))
 
@@ -43,7 +45,9 @@ if (selected.length === 0) fail(`no test matches: ${positionals.join(' ')}`)
 
 if (!isApart) {
   const isQuick =
-    !values.soak && !values['packaged-node'] && selected.every((file) => tierOf(file) === 'quick')
+    !values.soak &&
+    !values['packaged-node'] &&
+    selected.every((file) => tierOf(file) === 'quick' || isUnitOrSimulation(file))
   const obstacle = sandboxObstacle()
   // As root, a daemon outside the namespaces could change the machine's network.
   if (
@@ -64,6 +68,7 @@ if (!isApart) {
 
 const { withSourcePositions } = await import(resolve(out, 'src/env/stack-trace.js'))
 const { runFiles } = await import(join(root, 'lib/runner/run-files.js'))
+const { Progress } = await import(join(root, 'lib/runner/progress.js'))
 const { inBatches } = await import(join(root, 'lib/runner/batches.js'))
 // In a batch, a pattern would also match the names of the files.
 const batches =
@@ -74,25 +79,31 @@ const batches =
 const counts = { passed: 0, failed: 0, skipped: 0, 'known fault': 0 }
 const secondsByFile = new Map()
 const skipsByReason = new Map()
-// The rotation has a limit of its own, and a soak run by hand may take as long as its settings ask.
+// `npm run soak` has a limit of its own, and a long test that runs by hand may take as long as its settings ask.
 const limitMs = tier === 'soak' ? undefined : 900_000
+const write = (text) => process.stdout.write(withSourcePositions(String(text)))
+// A log gets each test's name, and so does a person who runs one file.
+const progress = process.stdout.isTTY && selected.length > 1 ? new Progress(batches, write) : undefined
+const redraw = setInterval(() => progress?.draw(process.uptime(), process.stdout.columns || 80), 250)
 await pipeline(
   // Most of what takes long waits for processes, not for the processor.
-  runFiles(batches, { root, concurrency: 4, limitMs, name: values.name }),
+  runFiles(batches, { root, concurrency: 4, limitMs, name: values.name, observer: progress }),
   async function* (events) {
     for await (const event of events) {
       if (event.type === 'test:pass' || event.type === 'test:fail') count(event)
-      yield event
+      if (progress === undefined) yield event
     }
   },
   new spec(),
   async function (output) {
-    for await (const text of output) process.stdout.write(withSourcePositions(String(text)))
+    for await (const text of output) write(text)
   },
 )
+clearInterval(redraw)
+progress?.erase()
 process.exitCode = counts.failed === 0 && (counts.passed > 0 || tier !== 'soak') ? 0 : 1
 process.on('exit', () => {
-  const slowest = [...secondsByFile].sort((a, b) => b[1] - a[1]).slice(0, 10)
+  const slowest = [...secondsByFile].sort((a, b) => b[1] - a[1]).slice(0, progress === undefined ? 10 : 0)
   for (const [file, seconds] of slowest) console.log(`${seconds.toFixed(1)} s  ${file}`)
   for (const [reason, number] of skipsByReason) console.log(`Not run: ${number} tests or suites (${reason})`)
   if (positionals.length === 0 && tier !== 'soak') printOtherTiers()
@@ -114,9 +125,9 @@ function count({ data: { nesting, name, file, details, skip }, verdict }) {
 
 function printOtherTiers() {
   const advice = {
-    quick: 'files of unit tests, simulations and daemons. Run `npm test`.',
+    quick: 'files of unit tests and simulations. Run `npm test`.',
     system:
-      'files of system tests, with Docker, Podman and real networks. Run `npm run test:system` as root.',
+      'files of system tests: slow ones, and those with real engines and networks. Run `npm run test:system` as root.',
     soak: 'files of long tests. Run `npm run soak` as root.',
   }
   for (const [other, text] of Object.entries(advice)) {

@@ -22,7 +22,7 @@ const withFewFiles = (command: string, ...args: string[]): [string, string[]] =>
 
 const floodMs = 1000
 const floodKinds = Object.entries(floods)
-/** The rotation has one seed for each flood. */
+/** `npm run soak` has one seed for each flood. */
 const played = seeds(1, floodKinds.length)
 const longest = 64 * 1024 * 1024
 

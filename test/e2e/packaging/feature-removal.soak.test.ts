@@ -28,7 +28,7 @@ function projectWithout(t: TestContext, removed: readonly string[]) {
     join(cwd, 'tsconfig.src.json'),
     JSON.stringify({ extends: './tsconfig.json', include: ['src'] }),
   )
-  // The inner runner must not take itself for a test, nor play the rotation's many seeds.
+  // The inner runner must not take itself for a test, nor play the many seeds of a long test.
   const env = Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(NODE_TEST_CONTEXT$|SKEP_SIM_)/.test(name)),
   )

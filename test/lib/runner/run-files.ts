@@ -21,12 +21,16 @@ export interface RunOptions {
   readonly limitMs?: number | undefined
   /** Runs only the tests whose names match this regular expression. */
   readonly name?: string | undefined
+  /** Hears of each event as it happens. */
+  readonly observer?:
+    | { onEvent(batch: Batch, event: JudgedEvent): void; onEnd(batch: Batch): void }
+    | undefined
 }
 
 /** Runs each batch in a process of its own. The oldest running batch reports live, and the others follow it. */
 export async function* runFiles(
   batches: readonly Batch[],
-  { root, concurrency, limitMs, name }: RunOptions,
+  { root, concurrency, limitMs, name, observer }: RunOptions,
 ): AsyncGenerator<JudgedEvent> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-batches-'))
   const runs = batches.map((batch) => ({ batch, events: new PassThrough({ objectMode: true }) }))
@@ -47,9 +51,12 @@ export async function* runFiles(
       })
       for await (const event of judgeFile(stream, file)) {
         if (event.type === 'test:complete' && batch.paths.includes(event.data.name)) timer?.refresh()
-        events.write(renamed(event, file, batch.name))
+        const named = renamed(event, file, batch.name)
+        observer?.onEvent(batch, named)
+        events.write(named)
       }
       clearTimeout(timer)
+      observer?.onEnd(batch)
       events.end()
     }
   }
@@ -65,7 +72,7 @@ function mainModule({ paths }: Batch, root: string): string {
 await runInThisProcess(${JSON.stringify(Object.fromEntries(urls))})`
 }
 
-function renamed(event: JudgedEvent, from: string, to: string) {
+function renamed<E extends JudgedEvent>(event: E, from: string, to: string): E {
   const { data } = event
   const hasName = data !== undefined && 'name' in data && data.name === from
   return hasName ? { ...event, data: { ...data, name: to, file: undefined } } : event

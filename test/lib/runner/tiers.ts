@@ -19,26 +19,35 @@ export function readTestFiles(): readonly TestFile[] {
     .map((path) => ({ path, text: readFileSync(join('test', path), 'utf8') }))
 }
 
-/** The folders and files of `npm test`. */
-export const quickPaths = [
-  'conformance/routes-captures.test.ts',
-  'contract/executor-sim.test.ts',
-  'contract/plugin-stop.test.ts',
-  'contract/raft-log.test.ts',
-  'e2e/api/bad-input.test.ts',
-  'e2e/cli/closed-output.test.ts',
-  'e2e/api/daemon.test.ts',
-  'e2e/cluster/departures.test.ts',
-  'e2e/cli/escapes.test.ts',
-  'e2e/cluster/kill.test.ts',
-  'e2e/cluster/workers.test.ts',
-  'sim/',
-  'types.test.ts',
-  'unit/',
+/** The folders and files of `npm test`, which should take at most three minutes on two cores. */
+export const quickPaths = ['types.', 'unit/', 'sim/', 'e2e/cluster/workers.']
+
+/** These take ten seconds or more, so they belong to the system tier. */
+export const tooSlowPaths = [
+  'sim/cluster/',
+  'sim/orchestrator/random.',
+  'sim/raft/',
+  'sim/releases/',
+  'unit/env/tar.',
+  'unit/features/cluster-port.',
+  'unit/features/discovery/discovery.',
+  'unit/features/images/copies.',
+  'unit/features/request-bounds.',
+  'unit/features/slips.',
+  'unit/manager/deployments/effects.',
+  'unit/manager/transfer/moves.',
+  'unit/migrate/order.',
+  'unit/node/life-cycle.',
+  'unit/node/node.',
+  'unit/store/persistence.',
+  'unit/wire/calls.',
 ]
 
-/** These take a minute or more. They start first and in this order, so that the run does not end with one of them alone. */
-const slowPaths = [
+/**
+ * These start first and in this order, so that a run does not end with one of them alone. Those that only compute lead,
+ * so that they take little time from the tests that wait for daemons.
+ */
+const firstPaths = [
   'types.',
   'sim/cluster/',
   'unit/manager/',
@@ -46,6 +55,8 @@ const slowPaths = [
   'sim/',
   'unit/node/',
   'unit/routes/',
+  'e2e/cluster/workers.',
+  'unit/',
   'e2e/docs/promises/',
   'e2e/docs/tutorial',
   'e2e/apps/',
@@ -65,14 +76,17 @@ const slowPaths = [
 ]
 
 /** A file that calls `needs` is a system test, wherever it is. */
-export function tierOf({ path, text }: TestFile): Tier {
-  if (path.endsWith('.soak.test.ts')) return 'soak'
-  return quickPaths.some((start) => path.startsWith(start)) && !/\bneeds\(/.test(text) ? 'quick' : 'system'
+export function tierOf(file: TestFile): Tier {
+  if (file.path.endsWith('.soak.test.ts')) return 'soak'
+  const isIn = (starts: readonly string[]) => starts.some((start) => file.path.startsWith(start))
+  return isIn(quickPaths) && !isIn(tooSlowPaths) && !hasNeeds(file) ? 'quick' : 'system'
 }
 
-/** Whether a file of the quick tier calls the code directly. */
+const hasNeeds = ({ text }: TestFile) => /\bneeds\(/.test(text)
+
+/** Whether a file of the gate calls the code directly, and needs nothing of the machine. */
 export function isUnitOrSimulation(file: TestFile): boolean {
-  return tierOf(file) === 'quick' && /^(unit|sim)\//.test(file.path)
+  return /^(unit|sim)\//.test(file.path) && tierOf(file) !== 'soak' && !hasNeeds(file)
 }
 
 /** Whether a file needs the bundled programs. Unit tests and simulations do only if they name one. */
@@ -91,7 +105,7 @@ export function selectTests(
   parts: readonly string[] = [],
 ): readonly TestFile[] {
   const playsSeeds = ({ text }: TestFile) => /\/(seeds|fuzz)\.js/.test(text)
-  const rank = ({ path }: TestFile) => [...slowPaths, ''].findIndex((start) => path.startsWith(start))
+  const rank = ({ path }: TestFile) => [...firstPaths, ''].findIndex((start) => path.startsWith(start))
   return files
     .filter((file) => tier === undefined || tierOf(file) === tier || (tier === 'soak' && playsSeeds(file)))
     .filter(({ path }) => parts.length === 0 || parts.some((part) => `test/${path}`.includes(part)))

@@ -6,8 +6,8 @@ import { obstacles } from './planned-stops.js'
 import { firstCsiSeed } from './simulation.js'
 import { surviveSeeds } from './survive.js'
 
-const rotationSeeds = 24
-const seeds = seedCount(4, rotationSeeds)
+const soakSeeds = 24
+const seeds = seedCount(4, soakSeeds)
 const events = [
   'acknowledged writes',
   'starts of the database',
@@ -19,7 +19,7 @@ const events = [
   'repeated deployments',
   'neglected swarms',
   // All of these together need more seeds than the gate has time for.
-  ...(seeds < rotationSeeds ? [] : ['cron runs', ...Object.keys(faults), ...Object.keys(obstacles)]),
+  ...(seeds < soakSeeds ? [] : ['cron runs', ...Object.keys(faults), ...Object.keys(obstacles)]),
 ]
 
 test('random histories break no invariant, and every swarm converges', async (t) => {

@@ -34,7 +34,7 @@ export function testCells(
         })
 }
 
-/** Declares all cells of every fourth state. The whole matrix would exceed the rotation's limit for one file. */
+/** Declares all cells of every fourth state. The whole matrix would exceed the time limit of a file. */
 export function testQuarter(number: 1 | 2 | 3 | 4): void {
   for (const columns of [events, actions]) testCells((row) => row % 4 === number - 1, columns)
 }

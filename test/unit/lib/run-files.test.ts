@@ -3,14 +3,15 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { runFiles } from '../../lib/runner/run-files.js'
+import { Progress } from '../../lib/runner/progress.js'
+import { runFiles, type RunOptions } from '../../lib/runner/run-files.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'skep-run-'))
 after(() => rmSync(folder, { recursive: true }))
 
 async function verdicts(
   sources: Readonly<Record<string, string>>,
-  { limitMs, isBatch = false }: { readonly limitMs?: number; readonly isBatch?: boolean } = {},
+  { isBatch = false, ...options }: Partial<RunOptions> & { readonly isBatch?: boolean } = {},
 ): Promise<string[]> {
   // Node.js refuses to run test files from a test file.
   delete process.env['NODE_TEST_CONTEXT']
@@ -20,7 +21,7 @@ async function verdicts(
   const paths = Object.keys(sources)
   const batches = isBatch ? [{ name: 'batch', paths }] : paths.map((name) => ({ name, paths: [name] }))
   const lines: string[] = []
-  for await (const { data, verdict } of runFiles(batches, { root: folder, concurrency: 2, limitMs }))
+  for await (const { data, verdict } of runFiles(batches, { root: folder, concurrency: 2, ...options }))
     if (verdict !== undefined && data !== undefined && 'name' in data) lines.push(`${data.name}: ${verdict}`)
   return lines
 }
@@ -97,4 +98,19 @@ test('in a batch, the hooks, timers, mocks and failures of a file do not reach t
 test('a file that hangs is ended, and fails', async () => {
   const sources = { 'busy.mjs': 'for (;;);', 'idle.mjs': 'setInterval(() => {}, 1000)' }
   assert.deepEqual(await verdicts(sources, { limitMs: 500 }), ['busy.mjs: failed', 'idle.mjs: failed'])
+})
+
+test('a terminal shows the failures, what a crashed file printed, and one line that counts', async () => {
+  const sources = {
+    'mixed.mjs': "test('good', () => {}); test('bad', fail)",
+    'dies.mjs': "throw Error('no such module')",
+  }
+  let screen = ''
+  const progress = new Progress([{ name: 'all', paths: Object.keys(sources) }], (text) => (screen += text))
+  await verdicts(sources, { observer: progress })
+  progress.draw(3, 80)
+  assert.match(screen, /✖ mixed\.mjs: bad\nError\n +at /)
+  assert.match(screen, /✖ dies\.mjs: dies\.mjs\n[^✖]*Error: no such module/)
+  assert.doesNotMatch(screen, /good/)
+  assert.match(screen, /3 s {2}2\/2 files {2}1 passed, 2 failed *$/)
 })

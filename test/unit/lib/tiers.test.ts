@@ -6,6 +6,7 @@ import {
   readTestFiles,
   selectTests,
   tierOf,
+  tooSlowPaths,
   usesPrograms,
   type Tier,
 } from '../../lib/runner/tiers.js'
@@ -31,6 +32,13 @@ test('every path that the quick tier names exists, and has a file that stays in 
   )
 })
 
+test('every path that is too slow for the quick tier exists', () => {
+  assert.deepEqual(
+    tooSlowPaths.filter((start) => !files.some(({ path }) => path.startsWith(start))),
+    [],
+  )
+})
+
 test('a unit test that asks for something of the machine is a system test', () => {
   const path = 'unit/example.test.ts'
   assert.equal(tierOf({ path, text: '' }), 'quick')
@@ -47,9 +55,9 @@ test('the unit tests of a folder share a process, unless they may change it', ()
 })
 
 test('only the tests of programs wait for the bundles', () => {
-  const some = selectTests(files, 'quick', ['unit/env/id.', 'unit/worker-code.', 'e2e/api/daemon.'])
+  const some = selectTests(files, 'quick', ['unit/env/id.', 'unit/worker-code.', 'e2e/cluster/workers.'])
   assert.deepEqual(
     some.filter(usesPrograms).map(({ path }) => path),
-    ['e2e/api/daemon.test.ts', 'unit/worker-code.test.ts'],
+    ['e2e/cluster/workers.test.ts', 'unit/worker-code.test.ts'],
   )
 })

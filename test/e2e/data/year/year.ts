@@ -1,4 +1,4 @@
-// Plays events on a new lab. The files `year-*.soak.test.ts` share the events, so that each file fits the rotation.
+// Plays events on a new lab. The files `year-*.soak.test.ts` share the events, so that each file fits the time limit.
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { needs } from '../../../lib/needs.js'

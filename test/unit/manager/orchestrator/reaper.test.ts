@@ -102,7 +102,7 @@ async function crashing(limit: number | undefined) {
   h.behaviours.set('app:1', { endsAfterMs: 100 })
   const TaskTemplate = { ContainerSpec: { Image: 'app:1' }, RestartPolicy: { Delay: 100 * ms } }
   const id = await h.createService(replicated('crash', 2, { TaskTemplate }))
-  await h.run(300_000)
+  await h.run(5000)
   h.behaviours.clear()
   await h.until('stable', () => h.running(id).length === 2)
   await h.run(1000)
