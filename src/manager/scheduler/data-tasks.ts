@@ -64,11 +64,6 @@ export class DataTasks {
     this.#triedAt = undefined
   }
 
-  /** Whether `next` would return a task. */
-  hasDue(improvements: number): boolean {
-    return this.#due.size > 0 || (this.#waiting.size > 0 && this.#triedAt !== improvements)
-  }
-
   /**
    * Returns the next waiting task that the scheduler should try to place, if any.
    * @param improvements the current value of `NodeSet.improvements`. If it has changed, all waiting tasks are retried.

@@ -105,6 +105,27 @@ export class NodeSet implements Neighbours {
     return result
   }
 
+  /** Whether the task counts on a node. */
+  has(taskId: string): boolean {
+    return this.#loads.has(taskId)
+  }
+
+  /** Runs `look` while the nodes keep room for the tasks that `place` assumes. Then it takes these tasks back. */
+  keepingRoom<T>(place: () => readonly Task[], look: () => T): T {
+    const before = this.improvements
+    const loads = place().flatMap(({ id }) => this.#loads.get(id) ?? [])
+    // They may end up elsewhere, so no affinity may follow them.
+    for (const load of loads) this.#setLoad(load.taskId, { ...load, active: false })
+    this.improvements = before
+    try {
+      return look()
+    } finally {
+      const after = this.improvements
+      for (const { taskId } of loads) this.removeTask(taskId)
+      this.improvements = after
+    }
+  }
+
   /**
    * Makes the scheduler retry pending tasks. Call it when a relevant object other than a node or a task has changed.
    */

@@ -20,7 +20,8 @@ import { DataTasks } from './data-tasks.js'
 import { NodeClasses } from './node-class.js'
 import { NodeSet } from './node-set.js'
 import { Replacements } from './replacements.js'
-import { hostPortsOf, requirementsOf, type Requirements } from './requirements.js'
+import { requirementsOf, type Requirements } from './requirements.js'
+import { harderThan, takesRoom, type Demand } from './room.js'
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
 import { taskNameIn, verdictOf } from './verdict.js'
 import { clusterMountsOf } from './volume-set.js'
@@ -74,6 +75,8 @@ interface Preassigned {
 const decisionsPerStep = 200
 /** Number of tasks placed from one group before the next group gets its turn. */
 const tasksPerTurn = 1000
+/** With more waiting groups that take room, each is placed by itself, because the work grows with their square. */
+const maxGroupsToFit = 50
 /** Minimum interval between updates of the scheduling error on a group of pending tasks. */
 const quietMs = 1000
 
@@ -89,6 +92,8 @@ export class Planner {
   readonly #queue = new TaskQueue()
   readonly #preassigned = new Map<string, Preassigned>()
   readonly #dataTasks = new DataTasks()
+  /** All unplaced tasks that take room, whatever they wait for. */
+  readonly #needRoom = new TaskQueue()
   /** The assigned tasks that have `insteadOf`, by ID. */
   readonly #provisional = new Map<string, Task>()
   readonly #toShutDown = new Set<string>()
@@ -147,6 +152,8 @@ export class Planner {
     // The plan of the current turn would still count the predecessor.
     if (awaitsScheduling(task) && task.nodeId === undefined && this.#replacements.note(task))
       this.#turn = undefined
+    if (awaitsScheduling(task) && takesRoom(task)) this.#needRoom.set(task)
+    else this.#needRoom.delete(task.id)
     const isQueued = awaitsScheduling(task) && !hasData
     if (isQueued && task.nodeId === undefined) this.#queue.set(task)
     else this.#queue.delete(task.id)
@@ -161,6 +168,7 @@ export class Planner {
   /** Holds a task back from scheduling, and reports `reason` as its error. */
   holdTask(task: Task, reason: string): void {
     this.removeTask(task.id)
+    if (takesRoom(task)) this.#needRoom.set(task)
     if (task.status.err !== reason) this.#held.set(task.id, reason)
   }
 
@@ -175,6 +183,7 @@ export class Planner {
     this.nodes.removeTask(taskId)
     this.#facts.volumes.removeTask(taskId)
     this.#queue.delete(taskId)
+    this.#needRoom.delete(taskId)
     this.#preassigned.delete(taskId)
     this.#dataTasks.delete(taskId)
     this.#provisional.delete(taskId)
@@ -211,9 +220,8 @@ export class Planner {
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
     if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0 || hasLocalMounts(task))
       return undefined
-    // Some waiting tasks can only run on the node that holds their local data. If any is due for a retry, do not let
-    // this task take the freed resources or host ports first.
-    if (this.#dataTasks.hasDue(this.nodes.improvements) && takesRoom(task)) return undefined
+    // The tasks that it should leave room for may not exist yet.
+    if (takesRoom(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })
     // Until this transaction commits, the old task still counts against its node.
     if (this.#replacements.hasPredecessor(task)) return undefined
@@ -221,9 +229,12 @@ export class Planner {
   }
 
   #placeOne(task: Task, nowMs: number): Decision {
-    const { requirements, plan } = this.#planForNew(task, nowMs)
+    const { requirements } = this.#planForNew(task, nowMs)
     const reason = this.#knownReason(requirements)
-    const [placement] = reason === undefined ? plan.place([task]) : []
+    const [placement] =
+      reason === undefined
+        ? this.#placeAll([task], requirements, nowMs, () => this.#planForNew(task, nowMs).plan)
+        : []
     if (placement !== undefined) return assignmentOf(placement)
     const instead = this.#placeInstead(task, requirements)
     return instead ?? { kind: 'explain', taskId: task.id, reason: reason ?? this.#findReason(requirements) }
@@ -408,7 +419,9 @@ export class Planner {
       ...(near === requirements ? [] : [near]),
     ]
     for (const preferred of preferences) {
-      const [placement] = this.#newPlan(task, preferred, nowMs).place([task])
+      const [placement] = this.#placeAll([task], preferred, nowMs, () =>
+        this.#newPlan(task, preferred, nowMs),
+      )
       if (placement !== undefined) return assignmentOf(placement)
     }
     return this.#placeOne(task, nowMs)
@@ -495,7 +508,9 @@ export class Planner {
     const requirements = requirementsOf(first, this.#facts)
     const reason = this.#knownReason(requirements)
     const placements =
-      reason === undefined ? this.#planFor(group, first, requirements, nowMs).place(tasks) : []
+      reason === undefined
+        ? this.#placeAll(tasks, requirements, nowMs, () => this.#planFor(group, first, requirements, nowMs))
+        : []
     for (const { task } of placements) this.#queue.delete(task.id)
     if (this.#turn !== undefined) this.#turn.left -= placements.length
     const decisions = placements.map(assignmentOf)
@@ -509,6 +524,49 @@ export class Planner {
     }
     if (group.tasks.size > 0) this.#giveUp(group, reason ?? this.#findReason(requirements), nowMs)
     return decisions
+  }
+
+  /**
+   * Places as many tasks of one group as fit. Where they have a choice, they leave room for the waiting tasks that are
+   * harder to place (`sim/orchestrator/room`).
+   * @param plan returns a current plan for these tasks.
+   */
+  #placeAll(tasks: readonly Task[], requirements: Requirements, nowMs: number, plan: () => GroupPlan) {
+    const harder = tasks.some(takesRoom)
+      ? harderThan({ tasks, requirements }, this.#demands(tasks), this.#classes)
+      : []
+    if (harder.length === 0) return plan().place(tasks)
+    const placed = this.nodes.keepingRoom(
+      () => harder.flatMap((demand) => this.#rehearse(demand, nowMs)),
+      () => plan().place(tasks),
+    )
+    return [...placed, ...plan().place(tasks.slice(placed.length))]
+  }
+
+  /** Returns what the groups other than that of `own` still need. */
+  #demands(own: readonly Task[]): readonly Demand[] {
+    if (this.#needRoom.groupCount > maxGroupsToFit) return []
+    return [...this.#needRoom.groups()].flatMap((group) => {
+      const tasks = firstTasks(group, decisionsPerStep).filter(({ id }) => !this.nodes.has(id))
+      const [first] = tasks
+      if (first === undefined || group.tasks.has(own[0]?.id ?? '')) return []
+      // A rehearsal must not claim cluster volumes.
+      const requirements = this.#guard(tasks, () => ({ ...requirementsOf(first, this.#facts), mounts: [] }))
+      return requirements === undefined ? [] : { tasks, requirements }
+    })
+  }
+
+  /** Assumes the nodes that these tasks would get now, and returns the tasks. */
+  #rehearse({ tasks, requirements }: Demand, nowMs: number): readonly Task[] {
+    const free = tasks.filter(({ nodeId }) => nodeId === undefined)
+    const [first] = free
+    if (first !== undefined) this.#newPlan(first, requirements, nowMs).place(free)
+    for (const task of tasks) {
+      const state = this.nodes.get(task.nodeId ?? '')
+      if (state !== undefined && failingFilter(state, requirements) === undefined)
+        this.nodes.assume(task, state.node.id, claimGenerics(state.freeGenerics, requirements.generics) ?? [])
+    }
+    return tasks
   }
 
   #planForNew(task: Task, nowMs: number) {
@@ -586,10 +644,6 @@ export class Planner {
 
 function assignmentOf({ task, nodeId, generics, volumes }: TaskPlacement): Decision {
   return { kind: 'assign', taskId: task.id, nodeId, generics, volumes, preassigned: false }
-}
-
-function takesRoom(task: Task): boolean {
-  return task.spec.Resources?.Reservations !== undefined || hostPortsOf(task).length > 0
 }
 
 function firstTasks(group: Group, count: number): readonly Task[] {

@@ -30,6 +30,10 @@ export class TaskQueue {
     return this.#groupOf.size
   }
 
+  get groupCount(): number {
+    return this.#groups.size
+  }
+
   groups(): Iterable<Group> {
     return this.#groups.values()
   }

@@ -126,15 +126,19 @@ test('a task that is deleted between decision and write is skipped', async () =>
   )
 })
 
+const onePerNode = {
+  serviceId: 's',
+  spec: { Placement: { MaxReplicas: 1 }, Resources: { Reservations: {} } },
+}
+
 test('a new task gets its node, or a reason, in the entry that creates it', async () => {
   const { store, log, run } = await running([aNode({ id: 'n1' })], [])
   await run()
   const entries = log.entries.length
-  const large = { Resources: { Reservations: { NanoCPUs: 3e9 } } }
-  const create = (id: string) =>
-    store.update((tx) => tx.create('tasks', newObject(aTask({ id, spec: large }))))
-  await create('a')
-  await create('b')
+  const create = (id: string, slot: number) =>
+    store.update((tx) => tx.create('tasks', newObject(aTask({ id, slot, ...onePerNode }))))
+  await create('a', 1)
+  await create('b', 2)
   await run()
   assert.equal(log.entries.length, entries + 2)
   const tasks = store.view.tasks.list()
@@ -142,7 +146,7 @@ test('a new task gets its node, or a reason, in the entry that creates it', asyn
     tasks.map(({ nodeId, status }) => [nodeId, status.state, status.err]),
     [
       ['n1', TaskState.Assigned, undefined],
-      [undefined, TaskState.Pending, 'no suitable node (insufficient resources on 1 node)'],
+      [undefined, TaskState.Pending, 'no suitable node (max replicas per node limit exceed)'],
     ],
   )
 })
@@ -150,10 +154,9 @@ test('a new task gets its node, or a reason, in the entry that creates it', asyn
 test('a task whose creation fails takes no room on its node', async () => {
   const { store, run } = await running([aNode({ id: 'n1' })], [])
   await run()
-  const whole = { Resources: { Reservations: { NanoCPUs: 4e9 } } }
   const create = (id: string, fails: boolean) =>
     store.update((tx) => {
-      tx.create('tasks', newObject(aTask({ id, spec: whole })))
+      tx.create('tasks', newObject(aTask({ id, ...onePerNode })))
       if (fails) throw new Error('changed my mind')
     })
   await assert.rejects(create('a', true), /changed my mind/)

@@ -1,0 +1,33 @@
+// Lets tasks that wait together fit together: a task leaves room for those that are harder to place.
+import type { Task } from '../../model/objects.js'
+import type { NodeClasses } from './node-class.js'
+import { hostPortsOf, type Requirements } from './requirements.js'
+
+/** The unplaced tasks of one service and spec version. */
+export interface Demand {
+  readonly tasks: readonly Task[]
+  readonly requirements: Requirements
+}
+
+/** Whether the task can keep another one off its node. */
+export function takesRoom(task: Task): boolean {
+  // The Docker CLI sends empty reservations.
+  const { NanoCPUs = 0, MemoryBytes = 0, GenericResources = [] } = task.spec.Resources?.Reservations ?? {}
+  return NanoCPUs > 0 || MemoryBytes > 0 || GenericResources.length > 0 || hostPortsOf(task).length > 0
+}
+
+/** Returns the demands that fewer nodes suit than `own`, or as many but that reserve more. The hardest comes first. */
+export function harderThan(own: Demand, others: readonly Demand[], classes: NodeClasses): readonly Demand[] {
+  const choices = ({ tasks, requirements }: Demand) =>
+    tasks[0]?.nodeId === undefined
+      ? classes
+          .get(requirements)
+          .leaves()
+          .reduce((sum, { size }) => sum + size, 0)
+      : 0
+  const compare = (a: Demand, b: Demand) =>
+    choices(a) - choices(b) ||
+    b.requirements.memoryBytes - a.requirements.memoryBytes ||
+    b.requirements.nanoCpus - a.requirements.nanoCpus
+  return others.filter((other) => compare(other, own) < 0).sort(compare)
+}
