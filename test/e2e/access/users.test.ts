@@ -279,8 +279,6 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
       }
       assert.deepEqual(await browser.violations(), [])
       assert.deepEqual(browser.errors, [])
-      const screenshot = process.env['SKEP_TEST_SCREENSHOT']
-      if (screenshot !== undefined) await page.screenshot({ path: screenshot })
     },
   )
 

@@ -10,15 +10,15 @@ import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
 import { Hosts } from '../../lib/hosts/hosts.js'
 import { ImageRoot } from '../../lib/images/image.js'
-import { needs } from '../../lib/needs.js'
+import { findProgram, needs } from '../../lib/needs.js'
 import { skepdPath } from '../../lib/cluster/programs.js'
 import { Skepd } from '../../lib/cluster/skepd.js'
 
-/** No distribution packages the agent, so this variable names its program. */
-const agent = process.env['SKEP_TEST_PORTAINER_AGENT'] ?? ''
+/** No distribution packages the agent, so you must put its program into your PATH. */
+const agent = findProgram('portainer-agent') ?? ''
 const skip =
   agent === ''
-    ? 'skipped: needs SKEP_TEST_PORTAINER_AGENT'
+    ? 'skipped: needs portainer-agent'
     : needs('cli', 'engine', 'current-docker', 'netns', 'nftables')
 
 const stack = `version: '3.2'

@@ -16,7 +16,6 @@ import { resolvers } from './scenes/resolvers.js'
 import { traefik } from './scenes/traefik.js'
 import { AppSwarm, type AppSwarmOptions } from './swarm.js'
 
-const chosen = process.env['SKEP_TEST_SCENES']?.split(',')
 const usual = [resolvers, traefik, nginx, compose, postgres]
 /** These find tasks through DNS, as `resolvers` does. */
 const variants = [redis, etcd, haproxy]
@@ -37,10 +36,8 @@ const faults = {
  * @param form `long`: adds the `variants` and SIGKILL, and the scenes' `changes` follow.
  */
 export function describeApps(title: string, form: 'short' | 'long', options: AppSwarmOptions): void {
-  const ofSkep = form === 'long' && options.orchestrator === 'skep' ? [discovery] : []
-  const scenes = [...usual, ...variants, ...ofSkep].filter(
-    (scene) => chosen?.includes(scene.name) ?? (form === 'long' || usual.includes(scene)),
-  )
+  const ofSkep = options.orchestrator === 'skep' ? [discovery] : []
+  const scenes = form === 'long' ? [...usual, ...variants, ...ofSkep] : usual
   const skip =
     needs('cli', 'current-docker', 'nftables', 'apt', 'conda', 'dnsmasq', 'musl', 'go') ||
     (options.engines.includes('podman') && needs('podman'))

@@ -8,15 +8,13 @@ import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
 import { Hosts } from '../../lib/hosts/hosts.js'
 import { ImageRoot } from '../../lib/images/image.js'
-import { needs } from '../../lib/needs.js'
+import { findProgram, needs } from '../../lib/needs.js'
 import { Skepd } from '../../lib/cluster/skepd.js'
 
-/** No distribution packages Kubernetes' host-path driver, so this variable names its program, `hostpathplugin`. */
-const driver = process.env['SKEP_TEST_CSI_HOSTPATH'] ?? ''
+/** No distribution packages Kubernetes' host-path driver, so you must put its program into your PATH. */
+const driver = findProgram('hostpathplugin') ?? ''
 const skip =
-  driver === ''
-    ? 'skipped: needs SKEP_TEST_CSI_HOSTPATH'
-    : needs('cli', 'engine', 'current-docker', 'nftables')
+  driver === '' ? 'skipped: needs hostpathplugin' : needs('cli', 'engine', 'current-docker', 'nftables')
 
 const stack = `services:
   db:

@@ -3,7 +3,7 @@ import { testOnArm64 } from '../../lib/hosts/arm64-machine.js'
 import { needs } from '../../lib/needs.js'
 
 /** Tests of Skep's system calls, and of SCTP, which many kernels lack. */
-const files = process.env['SKEP_TEST_ARM64']?.split(',') ?? [
+const files = [
   'contract/netlink',
   'contract/kernel',
   'contract/peer-uid',

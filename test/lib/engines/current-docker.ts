@@ -24,7 +24,10 @@ export function currentDockerDescription(): string {
   return join(currentDockerUsr(), 'share/gocode/src/github.com/docker/docker/api/swagger.yaml')
 }
 
-export const dockerUsesNftables = (): boolean => process.env['SKEP_TEST_DOCKER_29'] === 'nftables'
+/** The firewall backend of Docker 29. Undefined until `useDocker29` is called. */
+let backend: 'iptables' | 'nftables' | undefined
+
+export const dockerUsesNftables = (): boolean => backend === 'nftables'
 
 /** Returns a folder with `sbin/dockerd` and `sbin/docker-proxy` of Docker 29.6. The first call compiles them. */
 function docker29(): string {
@@ -44,20 +47,19 @@ function docker29(): string {
  * Makes Docker 29 the current Docker of this process. Call it before any host starts: the first call compiles for
  * minutes, and blocks the process, so a wait that has already begun would time out.
  */
-export function useDocker29(backend: string): void {
+export function useDocker29(firewall: 'iptables' | 'nftables'): void {
   docker29()
-  process.env['SKEP_TEST_DOCKER_29'] = backend
+  backend = firewall
 }
 
 /**
- * Returns the command line that starts a current dockerd instead of the installed one. It works in any namespaces. If
- * `SKEP_TEST_DOCKER_29` names a firewall backend, it starts Docker 29 with that backend.
+ * Returns the command line that starts a current dockerd instead of the installed one. It works in any namespaces.
+ * After `useDocker29`, it starts Docker 29.
  */
 export function currentDockerd(args: readonly string[]): [command: string, ...args: string[]] {
   // Keep mount propagation, so that named network namespaces are visible both inside and outside.
   const enter = 'unshare --mount --propagation unchanged env PATH=/usr/sbin:/usr/bin:/sbin:/bin sh -c'
   const [command = '', ...words] = enter.split(' ')
-  const backend = process.env['SKEP_TEST_DOCKER_29']
   if (backend === undefined)
     return [command, ...words, 'mount --bind "$0" /usr && exec dockerd "$@"', currentDockerUsr(), ...args]
   const layers = [docker29(), currentDockerUsr(), join(networkTools('sid'), 'usr')].join(':')

@@ -28,7 +28,6 @@ export interface DebianOptions {
   readonly port?: { readonly at: Switch; readonly number: number }
 }
 
-const defaultSuite = process.env['SKEP_TEST_DEBIAN'] ?? 'trixie'
 const enginePrograms = [
   ...['dockerd', 'docker-proxy', 'runc'].map((name) => `sbin/${name}`),
   ...['containerd', 'containerd-shim-runc-v2'].map((name) => `bin/${name}`),
@@ -145,7 +144,7 @@ export class Debian {
     return new DaemonProcess('debian', 'setpriv', [...line, ...args])
   }
 
-  static async boot({ suite = defaultSuite, bare = false, ...options }: DebianOptions = {}): Promise<Debian> {
+  static async boot({ suite = 'trixie', bare = false, ...options }: DebianOptions = {}): Promise<Debian> {
     const dir = mkdtempSync(join(tmpdir(), 'skep-debian-'))
     const disk = options.hasDisk === true ? new Disk(dir) : undefined
     await disk?.create()

@@ -29,16 +29,11 @@ export interface HostOptions {
   readonly hasDisk?: boolean
 }
 
-/**
- * Returns the Debian suite of a host's network tools, or undefined for the machine's own. Every second host has the
- * newest, unless SKEP_TEST_TOOLS sets a suite for all.
- */
+/** Returns the Debian suite of a host's network tools, or undefined for the machine's own. Every second host has sid's. */
 function toolsSuite(host: number): string | undefined {
   // An old `nft` crashes on the tables that dockerd writes with the newest.
   if (dockerUsesNftables()) return 'sid'
-  return (
-    process.env['SKEP_TEST_TOOLS'] ?? (host % 2 === 0 && needs('current-tools') === false ? 'sid' : undefined)
-  )
+  return host % 2 === 0 && needs('current-tools') === false ? 'sid' : undefined
 }
 
 /** A `Machine` that is connected to a switch, and can run an engine. */

@@ -4,20 +4,13 @@ import type { LocalEndpoint } from '../../../src/worker/dataplane/local-endpoint
 import { openDataPath } from '../../../src/worker/dataplane/open.js'
 import type { Env } from '../../../src/env/env.js'
 import { systemEnv } from '../../../src/env/system.js'
-import type { Logger } from '../../../src/env/log.js'
+import { silentLog } from '../../../src/env/log.js'
 import type { DataPathNetwork, NetworkTables } from '../../../src/model/data-path.js'
 import { serveCalls } from '../hosts/call-process.js'
-import { written } from '../fakes/log-fields.js'
 
 /** The data path of one host, for `CallProcess`. Its only argument is the folder of its state. */
 
-const write = (fields: object, message: string) => {
-  if (process.env['SKEP_TEST_LOG'] !== undefined)
-    process.stderr.write(`${message} ${JSON.stringify(written(fields))}\n`)
-}
-const log: Logger = { debug: write, info: write, warn: write, error: write, child: () => log }
-
-const system = systemEnv(log)
+const system = systemEnv(silentLog)
 let clockAheadMs = 0
 /** Timers never fire, because the periodic kernel comparison would repair damage before the test sees it. */
 const env: Env = { ...system, nowMs: () => system.nowMs() + clockAheadMs, after: () => () => undefined }

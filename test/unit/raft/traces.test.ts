@@ -6,8 +6,8 @@ import { playTrace } from './trace.js'
 
 const folder = 'test/unit/raft/traces'
 
-/** `SKEP_TEST_REWRITE=1` overwrites the trace files with the current output. Review the diff afterwards. */
-const rewrites = process.env['SKEP_TEST_REWRITE'] === '1'
+/** `SKEP_TEST_RECORD=1` overwrites the trace files with the current output. Review the diff afterwards. */
+const rewrites = process.env['SKEP_TEST_RECORD'] === '1'
 
 for (const name of readdirSync(folder)) {
   test(`members send the messages of ${name}`, () => {

@@ -32,8 +32,7 @@ export class Probes {
 
   /** Pauses all threads for seconds, and returns the paths of their `.heapsnapshot` files. */
   async snapshots(moment: string): Promise<readonly string[]> {
-    const folder = join(process.env['SKEP_HEAP_SNAPSHOTS'] ?? this.#folder, moment)
-    rmSync(folder, { recursive: true, force: true })
+    const folder = join(this.#folder, moment)
     mkdirSync(folder, { recursive: true })
     const written = Array.from(this.#threads, (socket) => {
       socket.write(`${JSON.stringify(['snapshot', folder])}\n`)

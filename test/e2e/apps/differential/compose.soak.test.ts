@@ -14,7 +14,6 @@ interface Step {
 const { projects } = parse(readFileSync('test/e2e/apps/differential/projects.yaml', 'utf8')) as {
   readonly projects: Readonly<Record<string, Step & { readonly update?: Step }>>
 }
-const chosen = process.env['SKEP_TEST_SCENES']?.split(',')
 
 /** Services without a `build` run the image `app`, unless they name another. */
 function mainFile({ compose }: Step): string {
@@ -34,7 +33,7 @@ describe(
     before(() => lab.start())
     after(() => lab.stop())
 
-    for (const [name, project] of Object.entries(projects).filter(([key]) => chosen?.includes(key) ?? true)) {
+    for (const [name, project] of Object.entries(projects)) {
       const { update } = project
       const override = update?.compose && { 'compose.override.yaml': JSON.stringify(update.compose) }
       const steps = [

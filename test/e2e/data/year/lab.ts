@@ -14,8 +14,6 @@ import { parseEntries } from './ledger.js'
 import { hostOptions, registryHost, Server, type Container } from './server.js'
 import { cacheFolder, images, schema, Stack, type Service } from './stack.js'
 
-const patienceMs = Number(process.env['SKEP_YEAR_PATIENCE'] ?? waitTimeoutMs / 1000) * 1000
-
 /** Where an administrator deploys from. A clone is in a new folder each time. */
 export type Place = 'laptop' | 'clone' | Server
 
@@ -159,12 +157,12 @@ export class Lab {
 
   /** Like `eventually`, but fails at once if `condition` throws, or if a ledger is wrong. */
   async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-    const deadlineMs = performance.now() + patienceMs
+    const deadlineMs = performance.now() + waitTimeoutMs
     for (;;) {
       const isDone = await condition()
       for (const { ledger } of this.services) ledger.check()
       if (isDone) return
-      assert.ok(performance.now() < deadlineMs, `waited ${patienceMs} ms in vain for ${what}`)
+      assert.ok(performance.now() < deadlineMs, `waited ${waitTimeoutMs} ms in vain for ${what}`)
       await sleep(150)
     }
   }

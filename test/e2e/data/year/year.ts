@@ -3,20 +3,18 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { needs } from '../../../lib/needs.js'
 import { seededRandom } from '../../../lib/fakes/simulated-env.js'
-import { firstSeed } from '../../../sim/seeds.js'
+import { firstSeed as seed } from '../../../sim/seeds.js'
 import { events, type EventName, type Scene } from './events.js'
 import { Lab, type Place } from './lab.js'
 import { settle } from './settle.js'
-
-const { SKEP_YEAR_ONLY, SKEP_YEAR_EVENTS, SKEP_YEAR_SEEDS = 1 } = process.env
 
 const isEventName = (name: string): name is EventName => name in events
 
 /** Returns the events of one file. Similar events are neighbours in `events`, so each file gets a mix. */
 function deckOf(third: number): readonly EventName[] {
-  const own = Object.keys(events).filter((_, at) => SKEP_YEAR_EVENTS !== undefined || at % 3 === third - 1)
-  const names = SKEP_YEAR_ONLY?.split(',') ?? own
-  return names.map((name) => (isEventName(name) ? name : assert.fail(`there is no event ${name}`)))
+  return Object.keys(events)
+    .filter(isEventName)
+    .filter((_, at) => at % 3 === third - 1)
 }
 
 /** Declares the test of a third of the events. @param afterwards runs a further test in the same lab. */
@@ -25,35 +23,31 @@ export function testYear(
   afterwards?: (t: TestContext, lab: Lab) => Promise<unknown>,
 ): void {
   const skip = needs('cli', 'current-docker', 'nftables', 'apt', 'registry')
-  for (let seed = firstSeed; seed < firstSeed + Number(SKEP_YEAR_SEEDS); seed++) {
-    test(`a year in the life, part ${third}, seed ${seed}`, { skip }, async (t) => {
-      const lab = await Lab.create()
-      t.after(() => lab.stop())
-      const played: string[] = []
-      try {
-        await lab.install()
-        await settle(lab, lab.stacks)
-        await play(lab, deckOf(third), seed, played)
-        console.log(`seed ${seed}: ${played.length} events, ${lab.needlessWaits.length} needless waits`)
-        assert.deepEqual(lab.needlessWaits, [])
-      } catch (error) {
-        console.log([`seed ${seed} failed after these events:`, ...played, await lab.describe()].join('\n'))
-        throw error
-      }
-      await afterwards?.(t, lab)
-    })
-  }
+  test(`a year in the life, part ${third}, seed ${seed}`, { skip }, async (t) => {
+    const lab = await Lab.create()
+    t.after(() => lab.stop())
+    const played: string[] = []
+    try {
+      await lab.install()
+      await settle(lab, lab.stacks)
+      await play(lab, deckOf(third), played)
+      console.log(`seed ${seed}: ${played.length} events, ${lab.needlessWaits.length} needless waits`)
+      assert.deepEqual(lab.needlessWaits, [])
+    } catch (error) {
+      console.log([`seed ${seed} failed after these events:`, ...played, await lab.describe()].join('\n'))
+      throw error
+    }
+    await afterwards?.(t, lab)
+  })
 }
 
-/** Draws events like cards, so that each happens once before any happens again. */
-async function play(lab: Lab, deck: readonly EventName[], seed: number, played: string[]): Promise<void> {
-  const eventCount = Number(SKEP_YEAR_EVENTS ?? deck.length)
+/** Draws events like cards, so that each happens once. */
+async function play(lab: Lab, deck: readonly EventName[], played: string[]): Promise<void> {
   const random = seededRandom(seed)
   const pick = <T>(choices: readonly T[]): T =>
     choices[Math.floor(random() * choices.length)] ?? assert.fail('nothing to pick')
-  let cards: readonly EventName[] = []
-  while (played.length < eventCount) {
-    if (cards.length === 0) cards = deck
+  let cards = deck
+  while (cards.length > 0) {
     const name = pick(cards)
     cards = cards.filter((card) => card !== name)
     const stack = pick(lab.stacks)
@@ -69,7 +63,7 @@ async function play(lab: Lab, deck: readonly EventName[], seed: number, played: 
     await events[name](scene)
     // The checker learns only from a new entry that the dumps have moved.
     const mayMoveDumps = ['drain-with-data', 'move-volume', 'cancel-move'].includes(name)
-    const backups = played.length === eventCount || mayMoveDumps ? lab.stacks : pick([[stack], [], []])
+    const backups = cards.length === 0 || mayMoveDumps ? lab.stacks : pick([[stack], [], []])
     const cures = await settle(lab, backups)
     const seconds = ((performance.now() - startMs) / 1000).toFixed(1)
     console.log([`seed ${seed}: ${title}: ${seconds} s`, ...cures].join('; '))

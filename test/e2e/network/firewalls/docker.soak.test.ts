@@ -3,14 +3,13 @@ import { test } from 'node:test'
 import { firstSeed } from '../../../sim/seeds.js'
 import { HostsBed } from './bed.js'
 import { profileNames, profiles } from './profiles.js'
-import { chosenProfiles, record, recorded, skip } from './recording.js'
+import { record, recorded, skip } from './recording.js'
 
 const isRecording = process.env['SKEP_TEST_RECORD'] === '1'
-const isAsked = isRecording || process.env['SKEP_TEST_HOSTS'] !== undefined
 /** These results do not depend on Skep's code, so a usual run checks only a third of them. */
-const names = profileNames.filter((_, index) => isAsked || index % 3 === firstSeed % 3)
+const names = profileNames.filter((_, index) => isRecording || index % 3 === firstSeed % 3)
 
-for (const name of chosenProfiles(names)) {
+for (const name of names) {
   test(`Docker’s swarm gives the recorded results: ${name}`, { skip }, async (t) => {
     const bed = await HostsBed.create('docker', profiles[name])
     t.after(() => bed.stop())

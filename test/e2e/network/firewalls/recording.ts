@@ -5,12 +5,6 @@ import type { ProfileName } from './profiles.js'
 
 export const skip = needs('cli', 'current-docker', 'wireguard', 'apt')
 
-/** Returns those of the profiles that `SKEP_TEST_HOSTS` names, or all of them. */
-export function chosenProfiles(names: readonly ProfileName[]): readonly ProfileName[] {
-  const named = process.env['SKEP_TEST_HOSTS']?.split(',')
-  return names.filter((name) => named?.includes(name) ?? true)
-}
-
 /** Docker's results. Each profile lists only those that differ from `plain`. */
 const path = 'test/e2e/network/firewalls/docker.json'
 const read = () => JSON.parse(readFileSync(path, 'utf8')) as Partial<Record<ProfileName, Results>>

@@ -5,7 +5,7 @@ import { eventually } from '../../../lib/eventually.js'
 import { HostsBed } from './bed.js'
 import { faults } from './faults.js'
 import { profiles, shell, type ProfileName } from './profiles.js'
-import { chosenProfiles, recorded, skip } from './recording.js'
+import { recorded, skip } from './recording.js'
 
 /** The results that differ from Docker's on purpose, on some hosts. `docs/differences.md` lists them. */
 const deliberate = (name: ProfileName) => ({
@@ -29,7 +29,7 @@ const withStatus: readonly ProfileName[] = ['plain', 'ufw', 'mtu-1400']
 
 /** Compares Skep with Docker's swarm on each kind of host, and then breaks its network. */
 export function describeHosts(names: readonly ProfileName[]): void {
-  chosenProfiles(names).forEach(describeProfile)
+  names.forEach(describeProfile)
 }
 
 function describeProfile(name: ProfileName): void {

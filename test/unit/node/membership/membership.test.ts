@@ -164,7 +164,7 @@ async function newSwarm(seed: number, count: number) {
   return { env, store, ca, nodes, control, cluster, update }
 }
 
-const seed = Number(process.env['SKEP_SEED'] ?? 1)
+const seed = 1
 
 test('certificates are renewed for more than a year, and none expires', async () => {
   const { env, nodes, update } = await newSwarm(seed, 8)
