@@ -84,11 +84,7 @@ export function describeSmallDisk(
       )
       await hosts.startEngines()
       registry = await Registry.start({ inNetwork: host.wrap })
-      cluster = await TestCluster.start(1, [], {
-        sites: hosts.all,
-        dataRoots: [join(disk, 'skep')],
-        engines: [`unix://${host.socketPath}`],
-      })
+      cluster = await TestCluster.start(hosts.all, [], { dataRoots: [join(disk, 'skep')] })
       node = cluster.node(1)
       await cluster.init()
     })

@@ -71,10 +71,8 @@ test(
 
 test('a witness with a full disk stops voting, says why, and returns', { skip }, async (t) => {
   const disk = new SmallDisk(48)
-  const cluster = await TestCluster.start(2)
+  const cluster = await TestCluster.swarm(2, { managers: 2 })
   t.after(() => cluster.stop())
-  await cluster.init()
-  await cluster.join(2, 'manager')
   const node = cluster.node(1)
   const joining = { token: await cluster.token('manager'), manager: node.clusterAddr }
   const witness = await WitnessProcess.join(`127.0.0.3:${cluster.port}`, joining, disk.path)

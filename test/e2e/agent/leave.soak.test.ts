@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { TestCluster, type ClusterNode } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
-import { Hosts } from '../../lib/hosts/hosts.js'
+import type { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 import { Skepd } from '../../lib/cluster/skepd.js'
 import { DockerCli } from '../../lib/clients/docker-cli.js'
@@ -20,20 +20,11 @@ suite(
     let cluster: TestCluster
 
     before(async () => {
-      hosts = await Hosts.create([
-        { engine: 'docker' },
-        { engine: 'docker-current', args: ['--live-restore'] },
-        { engine: 'podman' },
-      ])
-      await hosts.startEngines()
-      cluster = await TestCluster.start(3, [], {
-        sites: hosts.all,
-        engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
-        port: 2377,
-        detectAddresses: true,
-      })
-      await cluster.init()
-      for (const number of [2, 3]) await cluster.join(number, 'manager')
+      cluster = await TestCluster.swarm(
+        [{ engine: 'docker' }, { engine: 'docker-current', args: ['--live-restore'] }, { engine: 'podman' }],
+        { managers: 3, detectAddresses: true },
+      )
+      hosts = cluster.hosts
       await manager().ok('network create -d overlay app')
       const create = 'service create -q -d --no-resolve-image --name app --mode global --network app'
       const { code, stderr } = await manager().run([
@@ -42,10 +33,7 @@ suite(
       ])
       assert.equal(code, 0, stderr)
     })
-    after(async () => {
-      await cluster?.stop()
-      await hosts?.stop()
-    })
+    after(() => cluster?.stop())
 
     const manager = () => cluster.node(1).docker
     const containersOn = async (number: number, flags = '-aq') =>

@@ -3,7 +3,6 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
-import { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 
@@ -11,20 +10,13 @@ import { skep } from '../../lib/clients/skep-cli.js'
 const awayMs = 4000
 
 test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftables') }, async (t) => {
-  const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
-  t.after(() => hosts.stop())
-  await hosts.startEngines()
-  const engines = ['auto', 'auto']
-  const cluster = await TestCluster.start(2, [], {
-    sites: hosts.all,
-    engines,
-    port: 2377,
+  const cluster = await TestCluster.swarm([{ engine: 'docker' }, { engine: 'docker' }], {
+    engines: ['auto', 'auto'],
     detectAddresses: true,
   })
   t.after(() => cluster.stop())
+  const { hosts } = cluster
   const [{ docker }, { skepd }, host] = [cluster.node(1), cluster.node(2), hosts.host(2)]
-  await cluster.init()
-  await cluster.join(2, 'worker')
   // Only the documented port is open.
   host.run('iptables -A INPUT -i eth0 -m conntrack --ctstate NEW -p udp --dport 4789 -j ACCEPT')
   host.run('iptables -A INPUT -i eth0 -m conntrack --ctstate NEW -j DROP')
@@ -87,10 +79,8 @@ test(
   'a leader that restarts keeps its tasks, and gets no new ones meanwhile',
   { skip: needs('cli') },
   async (t) => {
-    const cluster = await TestCluster.start(3)
+    const cluster = await TestCluster.swarm(3, { managers: 3 })
     t.after(() => cluster.stop())
-    await cluster.init()
-    for (const number of [2, 3]) await cluster.join(number, 'manager')
     const allAreReady = () =>
       eventually('three ready managers', async () =>
         (await cluster.list(3)).every((line) => / ready active (leader|reachable)$/.test(line)),

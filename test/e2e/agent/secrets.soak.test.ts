@@ -28,12 +28,7 @@ suite('secrets on a node', { skip: needs('cli', 'engine', 'current-docker', 'pod
     // In a user namespace, the kernel mounts `/proc` only if one without hidden files exists, and hosts hide their boot ID.
     hosts.host(1).run(`mount --mkdir -t proc proc ${hosts.host(1).dir}/proc`)
     await hosts.startEngines()
-    cluster = await TestCluster.start(3, [], {
-      sites: hosts.all,
-      engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
-      port: 2377,
-      detectAddresses: true,
-    })
+    cluster = await TestCluster.start(hosts.all, [], { detectAddresses: true })
     // Open the way to the data root, as `/var/lib` is open.
     for (const { skepd } of cluster.nodes) chmodSync(skepd.dir, 0o755)
     await cluster.init()

@@ -40,10 +40,8 @@ function release(tag: number, behaviour: Readonly<Record<string, string>> = {}) 
 }
 
 test('a deployer runs a stack through the API of three managers', { skip: needs('cli') }, async (t) => {
-  const cluster = await TestCluster.start(3)
+  const cluster = await TestCluster.swarm(3, { managers: 3 })
   t.after(() => cluster.stop())
-  await cluster.init()
-  for (const number of [2, 3]) await cluster.join(number, 'manager')
   const port = await reservePort()
   await skep(cluster.node(1), ['label', `skep.access.listen=:${port}`])
   const tls = await addUser(cluster.node(1).skepd, 'ci', 'deploy', ['shop'])

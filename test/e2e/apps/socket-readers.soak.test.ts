@@ -9,9 +9,9 @@ import { importAppImage } from '../../lib/images/app-images.js'
 import { cachedFile, toolCaches } from '../../lib/runner/cache.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
-import { Hosts } from '../../lib/hosts/hosts.js'
+import type { Hosts } from '../../lib/hosts/hosts.js'
 import { ImageRoot } from '../../lib/images/image.js'
-import { Laptop } from '../../lib/hosts/laptop.js'
+import { Laptop, laptopFlags } from '../../lib/hosts/laptop.js'
 import { needs } from '../../lib/needs.js'
 import { online } from '../../lib/runner/sandbox.js'
 
@@ -80,21 +80,14 @@ describe(
     let laptop: Laptop
 
     before(async () => {
-      hosts = await Hosts.create([{ engine: 'docker-current' }, { engine: 'docker-current' }])
-      await hosts.startEngines()
-      cluster = await TestCluster.start(2, ['--host', 'tcp://0.0.0.0:2375', '--allow-insecure-tcp'], {
-        sites: hosts.all,
-        engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
+      cluster = await TestCluster.swarm([{ engine: 'docker-current' }, { engine: 'docker-current' }], {
+        args: laptopFlags,
       })
-      await cluster.init()
-      await cluster.join(2, 'worker')
+      hosts = cluster.hosts
       laptop = new Laptop(hosts.outside)
     })
 
-    after(async () => {
-      await cluster.stop()
-      await hosts.stop()
-    })
+    after(() => cluster?.stop())
 
     test('Traefik finds the containers of other stacks after the user follows the warning', async () => {
       // The socket ties Traefik to the manager.

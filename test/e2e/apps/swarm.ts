@@ -135,10 +135,7 @@ export class AppSwarm {
 
   async #startDaemons(): Promise<void> {
     await this.hosts.startEngines()
-    if (this.#options.orchestrator === 'docker') return
-    const sites = this.hosts.all
-    const engines = sites.map(({ socketPath }) => `unix://${socketPath}`)
-    this.#cluster = await TestCluster.start(sites.length, [], { sites, engines })
+    if (this.#options.orchestrator === 'skep') this.#cluster = await TestCluster.start(this.hosts.all)
   }
 
   async #bootstrap(): Promise<void> {

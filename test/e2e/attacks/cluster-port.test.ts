@@ -53,9 +53,8 @@ const calls = callProtocol({
 
 test('cluster ports withstand any input', { skip: needs('cli', 'schedstat') }, async (t) => {
   const { gaugeOf } = await installGauges(t)
-  const cluster = await TestCluster.start(1)
+  const cluster = await TestCluster.swarm(1)
   t.after(() => cluster.stop())
-  await cluster.init()
   const { skepd, address, clusterAddr } = cluster.node(1)
   const manager = { host: address, port: cluster.port }
   const stolen = await stolenCredentials({

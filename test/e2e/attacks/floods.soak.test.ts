@@ -76,7 +76,7 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
 
   before(async () => {
     const sites = [1, 2, 3].map((number) => ({ address: `127.0.0.${number}`, wrap: withFewFiles }))
-    cluster = await TestCluster.start(3, [], { sites })
+    cluster = await TestCluster.start(sites)
     await cluster.init()
     await cluster.join(2, 'manager')
     await cluster.join(3, 'worker', 2)

@@ -62,11 +62,8 @@ const respond =
 
 test('managers withstand any reply of a worker', { skip: needs('cli', 'schedstat') }, async (t) => {
   const { gaugeOf } = await installGauges(t)
-  const cluster = await TestCluster.start(3)
+  const cluster = await TestCluster.swarm(3, { managers: 2 })
   t.after(() => cluster.stop())
-  await cluster.init()
-  await cluster.join(2, 'manager')
-  await cluster.join(3, 'worker')
   const managers = [cluster.node(1), cluster.node(2)]
   const [leader, follower] = [cluster.node(1), cluster.node(2)]
   const token = await cluster.token('worker')

@@ -63,7 +63,7 @@ test(
   { skip: needs('cli', 'schedstat') },
   async (t) => {
     const { gaugeOf, folder } = await installGauges(t)
-    const cluster = await TestCluster.start(3, ['--ui', 'full'], { sites })
+    const cluster = await TestCluster.start(sites, ['--ui', 'full'])
     t.after(() => cluster.stop())
     delete process.env['NODE_OPTIONS']
     await cluster.init()

@@ -10,7 +10,7 @@ import { eventually } from '../../lib/eventually.js'
 import { describeTree, fillTree } from '../../lib/hosts/file-tree.js'
 import type { HostOptions } from '../../lib/hosts/host.js'
 import { Hosts } from '../../lib/hosts/hosts.js'
-import { Laptop } from '../../lib/hosts/laptop.js'
+import { Laptop, laptopFlags } from '../../lib/hosts/laptop.js'
 import { assertShows, commandsOf } from '../../lib/clients/page-commands.js'
 import { removeFolder } from '../../lib/hosts/remove-folder.js'
 
@@ -51,13 +51,7 @@ export class BackupLab {
     this.#parts = { hosts }
     await Promise.all([hosts.startEngines(), this.bucket.start(hosts.outside)])
     for (const { socketPath } of hosts.all) await importRestic(socketPath)
-    const engines = hosts.all.map(({ socketPath }) => `unix://${socketPath}`)
-    const flags = ['--host', 'tcp://0.0.0.0:2375', '--allow-insecure-tcp']
-    this.#parts.cluster = await TestCluster.start(options.length, flags, {
-      sites: hosts.all,
-      engines,
-      port: 2377,
-    })
+    this.#parts.cluster = await TestCluster.start(hosts.all, laptopFlags, { port: 2377 })
     this.laptop.write('aws.ini', this.bucket.credentials)
   }
 

@@ -6,7 +6,6 @@ import type { SwarmState } from '../../../src/routes/schema/types.js'
 import { importAppImage } from '../../lib/images/app-images.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
-import { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 
@@ -17,20 +16,14 @@ test(
   'the pg_dump of docs/cron.md runs on schedule, and follows the volume of its database',
   { skip },
   async (t) => {
-    const hosts = await Hosts.create([{ engine: 'docker-current' }, { engine: 'docker' }])
-    let stopCluster = () => Promise.resolve()
-    t.after(async () => {
-      await stopCluster()
-      await hosts.stop()
+    const cluster = await TestCluster.swarm([{ engine: 'docker-current' }, { engine: 'docker' }], {
+      async prepare({ all }) {
+        await Promise.all(all.map(({ socketPath }) => importAppImage(socketPath, 'postgres')))
+        for (const { docker } of all) await docker.ok('tag postgres postgres:15')
+      },
     })
-    await hosts.startEngines()
-    await Promise.all(hosts.all.map(({ socketPath }) => importAppImage(socketPath, 'postgres')))
-    for (const { docker } of hosts.all) await docker.ok('tag postgres postgres:15')
-    const engines = hosts.all.map(({ socketPath }) => `unix://${socketPath}`)
-    const cluster = await TestCluster.start(2, [], { sites: hosts.all, engines })
-    stopCluster = () => cluster.stop()
-    await cluster.init()
-    await cluster.join(2, 'worker')
+    t.after(() => cluster.stop())
+    const { hosts } = cluster
     const manager = cluster.node(1)
     const ok = async (line: string) => {
       const { code, stdout, stderr } = await skep(manager, line.split(' '))

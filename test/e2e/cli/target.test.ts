@@ -13,8 +13,7 @@ let cluster: TestCluster
 let host: string
 
 before(async () => {
-  cluster = await TestCluster.start(1)
-  await cluster.init()
+  cluster = await TestCluster.swarm(1)
   host = cluster.node(1).skepd.host
   createContext('staging', host, { DOCKER_CONFIG })
 })

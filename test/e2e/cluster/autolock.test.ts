@@ -8,12 +8,9 @@ import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
 
 test('with autolock every manager asks for the key when it starts', { skip: needs('cli') }, async (t) => {
-  const cluster = await TestCluster.start(3)
+  const cluster = await TestCluster.swarm(3, { managers: 3 })
   t.after(() => cluster.stop())
   const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)]
-  await cluster.init()
-  await cluster.join(2, 'manager')
-  await cluster.join(3, 'manager')
   const key = async () => (await one.docker.ok('swarm unlock-key -q')).trim()
   const unlock = ({ docker }: typeof one, text: string) =>
     docker.run(['swarm', 'unlock'], { input: `${text}\n` })

@@ -13,12 +13,9 @@ test(
   'a swarm recovers after it was off until its certificates expired',
   { skip: needs('cli') },
   async (t) => {
-    const cluster = await TestCluster.start(3)
+    const cluster = await TestCluster.swarm(3, { managers: 2 })
     t.after(() => cluster.stop())
     const one = cluster.node(1)
-    await cluster.init()
-    await cluster.join(2, 'manager')
-    await cluster.join(3, 'worker')
 
     const root = newImportedRoot('rsa')
     const [certPath, keyPath] = [join(one.skepd.dir, 'root.crt'), join(one.skepd.dir, 'root.key')]

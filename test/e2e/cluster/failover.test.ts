@@ -29,12 +29,9 @@ test(
 )
 
 test('a manager that is too far behind the log gets a snapshot', { skip: needs('cli') }, async (t) => {
-  const cluster = await TestCluster.start(3)
+  const cluster = await TestCluster.swarm(3, { managers: 3 })
   t.after(() => cluster.stop())
   const [one, three] = [cluster.node(1), cluster.node(3)]
-  await cluster.init()
-  await cluster.join(2, 'manager')
-  await cluster.join(3, 'manager')
   await eventually('three managers', async () => (await cluster.list()).length === 3)
   await three.skepd.kill()
   const count = 1000

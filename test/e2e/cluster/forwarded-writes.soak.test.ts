@@ -6,10 +6,8 @@ import { needs } from '../../lib/needs.js'
 
 test('a follower does not keep forwarded writes in memory', { skip: needs('cli') }, async (t) => {
   const { gaugeOf } = await installGauges(t)
-  const cluster = await TestCluster.start(2)
+  const cluster = await TestCluster.swarm(2, { managers: 2 })
   t.after(() => cluster.stop())
-  await cluster.init()
-  await cluster.join(2, 'manager')
   const { skepd } = cluster.node(2)
   const config = { Name: 'taken', Data: Buffer.alloc(225_000).toString('base64') }
   const write = async (count: number, status: number) => {

@@ -84,10 +84,8 @@ test(
 )
 
 test('`skep user add` says what a removed stack has left', { skip: needs('cli') }, async (t) => {
-  const cluster = await TestCluster.start(2)
+  const cluster = await TestCluster.swarm(2)
   t.after(() => cluster.stop())
-  await cluster.init()
-  await cluster.join(2, 'worker')
   const one = cluster.node(1)
   await skep(one, ['label', `skep.access.listen=:${await reservePort()}`])
   await skep(one, ['user', 'grant', 'shop', 'port=443'])

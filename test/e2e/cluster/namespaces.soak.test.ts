@@ -10,11 +10,7 @@ test(
   async (t) => {
     const hosts = await Hosts.create([{}, {}, {}, {}, {}])
     t.after(() => hosts.stop())
-    const cluster = await TestCluster.start(5, [], {
-      sites: hosts.all,
-      port: 2377,
-      detectAddresses: true,
-    })
+    const cluster = await TestCluster.start(hosts.all, [], { detectAddresses: true })
     t.after(() => cluster.stop())
     await membership(t, cluster)
   },

@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs'
 import type { NetworkDiffResponse } from '../../../src/routes/schema/types.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
-import type { Host } from '../../lib/hosts/host.js'
-import { Hosts } from '../../lib/hosts/hosts.js'
+import type { Host, HostOptions } from '../../lib/hosts/host.js'
+import type { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 
 export const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
@@ -15,34 +15,25 @@ export class RecoveryBed {
   readonly hosts: Hosts
   readonly cluster: TestCluster
 
-  private constructor(hosts: Hosts, cluster: TestCluster) {
-    this.hosts = hosts
+  private constructor(cluster: TestCluster) {
+    this.hosts = cluster.hosts
     this.cluster = cluster
   }
 
   static async create(): Promise<RecoveryBed> {
-    const hosts = await Hosts.create([
+    const hosts: readonly HostOptions[] = [
       { engine: 'docker', hasDisk: true },
       { engine: 'docker-current', args: ['--live-restore'], hasDisk: true },
       { engine: 'podman', hasDisk: true },
-    ])
+    ]
+    const engines = ['auto', undefined, 'auto']
+    const bed = new RecoveryBed(await TestCluster.swarm(hosts, { engines, detectAddresses: true }))
     try {
-      await hosts.startEngines()
-      const cluster = await TestCluster.start(3, [], {
-        sites: hosts.all,
-        engines: ['auto', `unix://${hosts.host(2).socketPath}`, 'auto'],
-        port: 2377,
-        detectAddresses: true,
-      })
-      const bed = new RecoveryBed(hosts, cluster)
-      await cluster.init()
-      await cluster.join(2, 'worker')
-      await cluster.join(3, 'worker')
       await bed.deploy()
       await bed.allIsWell()
       return bed
     } catch (error) {
-      await hosts.stop()
+      await bed.stop()
       throw error
     }
   }
@@ -102,9 +93,8 @@ export class RecoveryBed {
     await Promise.all([started, host.startEngine()])
   }
 
-  async stop(): Promise<void> {
-    await this.cluster.stop()
-    await this.hosts.stop()
+  stop(): Promise<void> {
+    return this.cluster.stop()
   }
 
   /** Returns the nodes whose tasks respond through the routing mesh of `entry`, which balances round-robin. */

@@ -24,10 +24,8 @@ const allWell = [
 
 /** Starts two managers and a witness, and waits until the witness is a voter. */
 async function start(t: TestContext): Promise<World> {
-  const cluster = await TestCluster.start(2)
+  const cluster = await TestCluster.swarm(2, { managers: 2 })
   t.after(() => cluster.stop())
-  await cluster.init()
-  await cluster.join(2, 'manager')
   const address = `127.0.0.3:${cluster.port}`
   const joining = { token: await cluster.token('manager'), manager: cluster.node(1).clusterAddr }
   const witness = await WitnessProcess.join(address, joining)
@@ -223,9 +221,8 @@ test(
 )
 
 test('a witness joins with the token of a manager', { skip: needs('cli') }, async (t) => {
-  const cluster = await TestCluster.start(1)
+  const cluster = await TestCluster.swarm(1)
   t.after(() => cluster.stop())
-  await cluster.init()
   const one = cluster.node(1)
   const args = ['witness', '--data-root', join(one.skepd.dir, 'witness')]
   const missing = await skep(one, args)

@@ -21,9 +21,8 @@ const servicesOf = (stack: string) =>
   }))
 
 test('the dashboard stays quick with 1,000 services', { skip: needs('cli', 'chromium') }, async (t) => {
-  const cluster = await TestCluster.start(1)
+  const cluster = await TestCluster.swarm(1)
   t.after(() => cluster.stop())
-  await cluster.init()
   const { skepd } = cluster.node(1)
   for (let number = 0; number < 100; number++) {
     const body = { services: servicesOf(`app-${number}`) }

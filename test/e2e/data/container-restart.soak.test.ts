@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
-import { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 
 const rounds = 15
@@ -15,13 +14,10 @@ const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
 
 for (const engine of ['docker', 'docker-current', 'podman'] as const) {
   test(`a task survives 'docker restart' of its container on ${engine}`, { skip }, async (t) => {
-    const hosts = await Hosts.create([{ engine }])
-    t.after(() => hosts.stop())
-    await hosts.startEngines()
-    const host = hosts.host(1)
-    const cluster = await TestCluster.start(1, [], { sites: [host], engines: [`unix://${host.socketPath}`] })
+    const cluster = await TestCluster.swarm([{ engine }])
     t.after(() => cluster.stop())
-    await cluster.init()
+    const { hosts } = cluster
+    const host = hosts.host(1)
     const { docker } = cluster.node(1)
     const data = join(host.dir, 'written')
     mkdirSync(data)

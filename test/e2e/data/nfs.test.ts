@@ -40,14 +40,9 @@ test('a service with its data on an NFS server', { skip: needs('engine', 'nftabl
   await hosts.outside.exec('sh', '-euc', serve, 'sh', exported)
   for (const host of hosts.all) await host.exec('mount', '-t', 'nfs4', '10.201.0.254:/', '/mnt')
   await hosts.startEngines()
-  const cluster = await TestCluster.start(2, [], {
-    sites: hosts.all,
-    engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
-    port: 2377,
-  })
+  const cluster = await TestCluster.start(hosts.all, [], { port: 2377 })
   started.cluster = cluster
-  await cluster.init()
-  await cluster.join(2, 'worker')
+  await cluster.form()
   const { docker } = cluster.node(1)
   const containersAtWorker = async () => {
     const { text } = await request({ socketPath: hosts.host(2).socketPath }, 'GET', '/containers/json')

@@ -28,9 +28,8 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
   before(async () => {
     hosts = await Hosts.create([{}, { engine: 'docker-current' }, { engine: 'podman' }])
     const workers = hosts.all.slice(1)
-    await Promise.all(workers.map((host) => host.startEngine()))
-    const engines = [undefined, ...workers.map(({ socketPath }) => `unix://${socketPath}`)]
-    cluster = await TestCluster.start(3, [], { sites: hosts.all, engines })
+    await hosts.startEngines()
+    cluster = await TestCluster.start(hosts.all)
     await cluster.init(manager, ['--availability', 'drain'])
     await Promise.all(workers.map(({ number }) => cluster.join(number, 'worker')))
   })

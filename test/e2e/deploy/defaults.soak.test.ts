@@ -6,8 +6,8 @@ import { test, type TestContext } from 'node:test'
 import { importAppImage } from '../../lib/images/app-images.js'
 import { cgroupParent } from '../../lib/engines/dockerd.js'
 import { eventually } from '../../lib/eventually.js'
-import { Hosts } from '../../lib/hosts/hosts.js'
-import { Laptop, managersOn } from '../../lib/hosts/laptop.js'
+import { TestCluster } from '../../lib/cluster/cluster.js'
+import { Laptop, laptopFlags } from '../../lib/hosts/laptop.js'
 import { needs } from '../../lib/needs.js'
 import { condaProgram } from '../../lib/images/packages.js'
 
@@ -17,11 +17,9 @@ type Tool = 'compose' | 'skep'
 /** Starts a swarm of one host. Each tool's project is named after the tool. */
 async function startHost(t: TestContext, engine: 'docker-current' | 'podman') {
   const program = condaProgram('docker-compose', '2.40')
-  const hosts = await Hosts.create([{ engine }])
-  await hosts.startEngines()
-  const cluster = await managersOn(hosts)
-  t.after(() => cluster.stop().then(() => hosts.stop()))
-  const host = hosts.host(1)
+  const cluster = await TestCluster.swarm([{ engine }], { args: laptopFlags })
+  t.after(() => cluster.stop())
+  const host = cluster.hosts.host(1)
   const laptop = new Laptop(host)
   const compose = `DOCKER_HOST=unix://${host.socketPath} ${program} -p compose`
   const container = (tool: Tool, key: string) =>

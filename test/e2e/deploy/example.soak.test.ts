@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { resolve } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { importAppImage } from '../../lib/images/app-images.js'
-import type { TestCluster } from '../../lib/cluster/cluster.js'
+import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
-import { Hosts } from '../../lib/hosts/hosts.js'
-import { Laptop, managersOn } from '../../lib/hosts/laptop.js'
+import type { Hosts } from '../../lib/hosts/hosts.js'
+import { Laptop, laptopFlags } from '../../lib/hosts/laptop.js'
 import { needs } from '../../lib/needs.js'
 import { assertShows, commandsOf } from '../../lib/clients/page-commands.js'
 
@@ -48,24 +48,28 @@ describe(
     }
 
     before(async () => {
-      hosts = await Hosts.create([{ engine: 'docker-current' }, { engine: 'docker' }, { engine: 'docker' }])
-      await hosts.startEngines()
-      for (const { socketPath, docker } of hosts.all) {
-        await importAppImage(socketPath, 'postgres')
-        await importAppImage(socketPath, 'nginx')
-        await docker.ok('tag postgres postgres:15')
-      }
-      cluster = await managersOn(hosts)
+      cluster = await TestCluster.swarm(
+        [{ engine: 'docker-current' }, { engine: 'docker' }, { engine: 'docker' }],
+        {
+          managers: 3,
+          args: laptopFlags,
+          async prepare({ all }) {
+            for (const { socketPath, docker } of all) {
+              await importAppImage(socketPath, 'postgres')
+              await importAppImage(socketPath, 'nginx')
+              await docker.ok('tag postgres postgres:15')
+            }
+          },
+        },
+      )
+      hosts = cluster.hosts
       // The database must not be on the node that will be lost.
       await hosts.host(3).docker.ok('volume create hello_data')
       laptop = new Laptop(hosts.outside)
       await laptop.ok(`cp -r ${resolve('examples/hello')}/. .`)
     })
 
-    after(async () => {
-      await cluster.stop()
-      await hosts.stop()
-    })
+    after(() => cluster?.stop())
 
     test('one command deploys a working page', async () => {
       await follow('skep deploy hello')

@@ -53,7 +53,7 @@ describe(
       for (const machine of [...hosts.all, hosts.outside])
         machine.run(`mount --bind ${mkdtempSync(join(disks, 'mnt-'))} /mnt`)
       await hosts.startEngines()
-      cluster = await managersOn(hosts)
+      cluster = await managersOn(hosts.all)
       laptop = new Laptop(hosts.outside)
     })
 

@@ -24,9 +24,8 @@ function sorted(names: readonly string[]): string {
 }
 
 test('a fleet of 50 workers in one process', { skip: needs('cli') }, async (t) => {
-  const cluster = await TestCluster.start(1)
+  const cluster = await TestCluster.swarm(1)
   t.after(() => cluster.stop())
-  await cluster.init()
   const { docker, clusterAddr } = cluster.node(1)
   // Drain the manager, so that tasks run only on simulated nodes.
   await docker.ok('node update --availability drain node-1')

@@ -96,16 +96,12 @@ suite(
     })
 
     test('form a swarm of daemons that find their engines', async (t) => {
-      const cluster = await TestCluster.start(3, [], {
-        sites: hosts.all,
+      const cluster = await TestCluster.start(hosts.all, [], {
         engines: ['auto', 'auto', 'auto'],
-        port: 2377,
         detectAddresses: true,
       })
       t.after(() => cluster.stop())
-      await cluster.init()
-      await cluster.join(2, 'worker')
-      await cluster.join(3, 'worker')
+      await cluster.form()
       const { docker } = cluster.node(1)
       await docker.ok('service create -q --detach --name web --mode global whoami')
       await eventually('a task on each host', async () => {

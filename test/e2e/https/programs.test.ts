@@ -13,9 +13,8 @@ const webFlag = '--entrypoints.web.'
 
 /** Starts a node whose proxy lacks the limits, as that of an earlier build, and has a flag of its owner. */
 async function swarmWithOldProxy(t: TestContext, Image: string) {
-  const cluster = await TestCluster.start(1)
+  const cluster = await TestCluster.swarm(1)
   t.after(() => cluster.stop())
-  await cluster.init()
   const node = cluster.node(1)
   const Args = [`${webFlag}transport.respondingtimeouts.readtimeout=1h`, '--accesslog=true']
   const body = {

@@ -14,7 +14,7 @@ for (const engine of ['docker', 'docker-current'] as const) {
     const hosts = await Hosts.create([{ engine }])
     const host = hosts.host(1)
     await host.startEngine()
-    const cluster = await TestCluster.start(1, [], { sites: [host], engines: [`unix://${host.socketPath}`] })
+    const cluster = await TestCluster.start(hosts.all)
     t.after(() => cluster.stop().then(() => hosts.stop()))
     const { docker } = cluster.node(1)
     await docker.ok(`swarm init --advertise-addr ${host.address}`)

@@ -56,8 +56,7 @@ export class ImageLab {
       await hosts.startEngines()
       // A power loss must not damage the images that the engines have just imported.
       if (options.some(({ diskMb }) => diskMb !== undefined)) await shell('sync')
-      const engines = hosts.all.map(({ socketPath }) => `unix://${socketPath}`)
-      const cluster = await TestCluster.start(options.length, [], { sites: hosts.all, engines, dataRoots })
+      const cluster = await TestCluster.start(hosts.all, [], { dataRoots })
       await cluster.init(1)
       for (const { number } of hosts.all.slice(1))
         await cluster.join(number, options[number - 1]?.role ?? role)

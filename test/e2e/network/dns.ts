@@ -32,7 +32,7 @@ async function checkNames(t: TestContext, engine: EngineKind, swarm: 'skep' | 'd
   await upstream.call('serve', hasOwnServer ? '10.201.0.254' : '127.0.0.1', '192.0.2.1')
   await host.startEngine()
   if (swarm === 'skep') {
-    cluster = await TestCluster.start(1, [], { sites: [host], engines: [`unix://${host.socketPath}`] })
+    cluster = await TestCluster.start(hosts.all)
   }
   const { docker } = cluster?.node(1) ?? host
   await docker.ok(`swarm init --autolock --advertise-addr ${host.address}`)

@@ -7,7 +7,7 @@ import { hostChecks } from '../../../src/worker/doctor/checks/host.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
-import { Hosts } from '../../lib/hosts/hosts.js'
+import type { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 import { assertShows, commandsOf } from '../../lib/clients/page-commands.js'
 import { skep } from '../../lib/clients/skep-cli.js'
@@ -21,24 +21,13 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
   let cluster: TestCluster
 
   before(async () => {
-    hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
-    await hosts.startEngines()
-    cluster = await TestCluster.start(2, [], {
-      sites: hosts.all,
-      engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
-      port: 2377,
-      detectAddresses: true,
-    })
-    await cluster.init()
-    await cluster.join(2, 'worker')
+    cluster = await TestCluster.swarm([{ engine: 'docker' }, { engine: 'docker' }], { detectAddresses: true })
+    hosts = cluster.hosts
     const { docker } = cluster.node(1)
     await docker.ok('network create -d overlay app')
     await docker.ok('service create -q --name web --mode global --network app -p 8080:80 whoami')
   })
-  after(async () => {
-    await cluster?.stop()
-    await hosts?.stop()
-  })
+  after(() => cluster?.stop())
 
   /** Returns a host's findings, except those about the disk, which other tests keep busy. */
   const faultsOf = async ({ number }: Host): Promise<readonly Finding[]> => {

@@ -6,11 +6,8 @@ import { needs } from '../../lib/needs.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 
 test('`skep doctor` examines one node, or all through a manager', { skip: needs('cli') }, async (t) => {
-  const cluster = await TestCluster.start(3)
+  const cluster = await TestCluster.swarm(3)
   t.after(() => cluster.stop())
-  await cluster.init()
-  await cluster.join(2, 'worker')
-  await cluster.join(3, 'worker')
   const [manager, worker, lost] = [cluster.node(1), cluster.node(2), cluster.node(3)]
   const examine = async (node: ClusterNode, ...flags: readonly string[]) => {
     const { code, stdout } = await skep(node, ['doctor', '--format', 'json', ...flags])

@@ -28,13 +28,7 @@ async function start(t: TestContext, engine: EngineKind, prepare?: (host: Host) 
   const host = hosts.host(1)
   await host.startEngine()
   await prepare?.(host)
-  const engines = [`unix://${host.socketPath}`]
-  const cluster = await TestCluster.start(1, [], {
-    sites: [host],
-    engines,
-    port: 2377,
-    detectAddresses: true,
-  })
+  const cluster = await TestCluster.start(hosts.all, [], { detectAddresses: true })
   clusters.push(cluster)
   await cluster.init()
   const node = cluster.node(1)

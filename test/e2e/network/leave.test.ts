@@ -52,12 +52,7 @@ suite(
           'network create --subnet 10.99.0.0/24 -o com.docker.network.driver.mtu=1400 docker_gwbridge',
         )
       untouched = await Promise.all(hosts.all.map(look))
-      cluster = await TestCluster.start(3, [], {
-        sites: hosts.all,
-        engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
-        port: 2377,
-        detectAddresses: true,
-      })
+      cluster = await TestCluster.start(hosts.all, [], { detectAddresses: true })
     })
     after(async () => {
       await cluster?.stop()

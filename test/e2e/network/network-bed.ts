@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import type { CliResult, DockerCli } from '../../lib/clients/docker-cli.js'
 import { eventually } from '../../lib/eventually.js'
-import type { Host } from '../../lib/hosts/host.js'
-import { Hosts } from '../../lib/hosts/hosts.js'
+import type { Host, HostOptions } from '../../lib/hosts/host.js'
+import type { Hosts } from '../../lib/hosts/hosts.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import type { Skepd } from '../../lib/cluster/skepd.js'
 import { TrafficClient } from '../../lib/network/traffic.js'
@@ -21,11 +21,11 @@ export class NetworkBed {
   readonly #cluster: TestCluster
   readonly #clients = new Map<string, Promise<TrafficClient>>()
 
-  private constructor(hosts: Hosts, cluster: TestCluster) {
-    this.hosts = hosts
+  private constructor(cluster: TestCluster) {
+    this.hosts = cluster.hosts
     this.#cluster = cluster
     this.manager = cluster.node(1).docker
-    this.outside = new TrafficClient(hosts.outside.wrap)
+    this.outside = new TrafficClient(this.hosts.outside.wrap)
   }
 
   /** @param role the role of hosts 2 and 3. */
@@ -34,28 +34,14 @@ export class NetworkBed {
     { secondHasDisk = false } = {},
   ): Promise<NetworkBed> {
     const insecure = ['--insecure-registry', outsideRegistry]
-    const hosts = await Hosts.create([
+    const hosts: readonly HostOptions[] = [
       // This engine needs `--ip6tables` for IPv6 traffic from containers in its own networks.
       { engine: 'docker', args: ['--experimental', '--ip6tables', ...insecure] },
       { engine: 'docker-current', args: insecure, hasDisk: secondHasDisk },
       { engine: 'podman' },
-    ])
-    try {
-      await hosts.startEngines()
-      const cluster = await TestCluster.start(hosts.all.length, [], {
-        sites: hosts.all,
-        engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
-        port: 2377,
-        detectAddresses: true,
-      })
-      const bed = new NetworkBed(hosts, cluster)
-      await cluster.init()
-      for (const { number } of hosts.all.slice(1)) await cluster.join(number, role)
-      return bed
-    } catch (error) {
-      await hosts.stop()
-      throw error
-    }
+    ]
+    const managers = role === 'manager' ? hosts.length : 1
+    return new NetworkBed(await TestCluster.swarm(hosts, { managers, detectAddresses: true }))
   }
 
   /** Returns the docker CLI for a host's node. */
@@ -130,7 +116,6 @@ export class NetworkBed {
     await this.outside.stop()
     for (const client of this.#clients.values()) await (await client).stop()
     await this.#cluster.stop()
-    await this.hosts.stop()
   }
 }
 

@@ -52,8 +52,7 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
     before(async () => {
       hosts = await Hosts.create([{ engine: 'docker-current' }, { engine }])
       await hosts.startEngines()
-      const engines = hosts.all.map(({ socketPath }) => `unix://${socketPath}`)
-      if (orchestrator === 'skep') cluster = await TestCluster.start(2, [], { sites: hosts.all, engines })
+      if (orchestrator === 'skep') cluster = await TestCluster.start(hosts.all)
       const first = hosts.host(1)
       host = hosts.host(2)
       manager = cluster?.node(1).docker ?? first.docker

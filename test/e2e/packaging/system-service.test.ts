@@ -27,9 +27,7 @@ test('a system service waits for its engine, and its swarm refuses simulated nod
   ] as const
   const skepd = await Skepd.start({ engine: 'auto', wrap: (...line) => host.wrap(...asService, ...line) })
   const docker = new DockerCli(skepd.host)
-  const others = await TestCluster.start(1, [], {
-    sites: [{ address: '10.201.0.254', wrap: hosts.outside.wrap }],
-  })
+  const others = await TestCluster.start([{ address: '10.201.0.254', wrap: hosts.outside.wrap }])
   t.after(async () => {
     docker.dispose()
     await others.stop()

@@ -6,7 +6,7 @@ import type { Usage } from '../../../src/routes/schema/usage.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
-import { Hosts } from '../../lib/hosts/hosts.js'
+import type { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 
@@ -31,20 +31,14 @@ suite('usage on real engines', { skip: needs('cli', 'engine', 'podman', 'nftable
   let cluster: TestCluster
 
   before(async () => {
-    hosts = await Hosts.create(engines.map((engine) => ({ engine })))
-    await hosts.startEngines()
-    cluster = await TestCluster.start(engines.length, [], {
-      sites: hosts.all,
-      engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
-    })
-    await cluster.init()
-    for (const number of [2, 3]) await cluster.join(number, 'manager')
+    cluster = await TestCluster.swarm(
+      engines.map((engine) => ({ engine })),
+      { managers: 3 },
+    )
+    hosts = cluster.hosts
     await create(`--name load --limit-cpu 0.1 --limit-memory 128m busybox ${load}`)
   })
-  after(async () => {
-    await cluster?.stop()
-    await hosts?.stop()
-  })
+  after(() => cluster?.stop())
 
   const create = (line: string) =>
     cluster.node(1).docker.ok(`service create -d --no-resolve-image --mode global --stop-signal KILL ${line}`)

@@ -1,27 +1,38 @@
 import { DockerCli } from '../clients/docker-cli.js'
 import { eventually } from '../eventually.js'
+import type { HostOptions } from '../hosts/host.js'
+import { Hosts } from '../hosts/hosts.js'
 import { reservePort } from './reserve-port.js'
 import { Skepd, type SkepdOptions } from './skepd.js'
 
-/** The network location of a test node. */
+/** The place where a daemon runs, usually a `Host`. */
 export interface Site {
   readonly address: string
   readonly dataRoot?: string | undefined
+  /** The address of the site's engine, such as `unix:///path`. */
+  readonly engineUrl?: string | undefined
   /** Wraps the daemon's command line, so that it runs at this site. */
   readonly wrap?: SkepdOptions['wrap']
 }
 
 export interface ClusterOptions extends Pick<SkepdOptions, 'program'> {
-  /** Default: 127.0.0.1, 127.0.0.2, … */
-  readonly sites?: readonly Site[]
-  /** The cluster port of all nodes. Default: a port that no other test cluster uses. */
+  /** The cluster port of all nodes. Default: one that no other test cluster uses, or 2377 with `detectAddresses`. */
   readonly port?: number
-  /** `--engine` of each node. Default: simulated. */
+  /** `--engine` of each node. Default: the engine of its site, or a simulated one. */
   readonly engines?: readonly (string | undefined)[]
   /** `--data-root` of each node. Default: that of its site, or a temporary folder. */
   readonly dataRoots?: readonly (string | undefined)[]
   /** Whether the daemons auto-detect their addresses, as they do for most users. */
   readonly detectAddresses?: boolean
+}
+
+export interface SwarmOptions extends ClusterOptions {
+  /** How many of the first nodes are managers. Default: 1. */
+  readonly managers?: number
+  /** More flags of each skepd. */
+  readonly args?: readonly string[]
+  /** Runs after the engines have started and before the daemons do, for example to import images. */
+  readonly prepare?: (hosts: Hosts) => Promise<unknown>
 }
 
 /** One daemon of a test cluster. Each has its own IP address. */
@@ -40,6 +51,7 @@ export class TestCluster {
   readonly nodes: readonly ClusterNode[]
   readonly port: number
   readonly #detectAddresses: boolean
+  #hosts: Hosts | undefined
 
   private constructor(nodes: readonly ClusterNode[], port: number, detectAddresses: boolean) {
     this.nodes = nodes
@@ -47,17 +59,56 @@ export class TestCluster {
     this.#detectAddresses = detectAddresses
   }
 
+  /**
+   * Starts daemons, and joins them into one swarm. If that fails, it stops what it has started.
+   * @param nodes a number of daemons with simulated engines, or one entry for each real host. Their engines have the
+   * images `busybox` and `whoami`.
+   */
+  static async swarm(
+    nodes: number | readonly HostOptions[],
+    options: SwarmOptions = {},
+  ): Promise<TestCluster> {
+    let hosts: Hosts | undefined
+    let cluster: TestCluster | undefined
+    try {
+      if (typeof nodes === 'number') {
+        cluster = await TestCluster.start(nodes, options.args, options)
+      } else {
+        hosts = await Hosts.create(nodes)
+        await hosts.startEngines()
+        await options.prepare?.(hosts)
+        cluster = await TestCluster.start(hosts.all, options.args, options)
+      }
+      await cluster.form(options.managers)
+    } catch (error) {
+      await cluster?.stop()
+      await hosts?.stop()
+      throw error
+    }
+    cluster.#hosts = hosts
+    return cluster
+  }
+
+  /**
+   * Starts daemons that are in no swarm yet.
+   * @param where the site of each daemon, such as `hosts.all`. A number stands for 127.0.0.1, 127.0.0.2, and so on.
+   */
   static async start(
-    count: number,
+    where: number | readonly Site[],
     args: readonly string[] = [],
     options: ClusterOptions = {},
   ): Promise<TestCluster> {
-    const port = options.port ?? (await reservePort())
-    const starting = Array.from({ length: count }, async (_, index): Promise<ClusterNode> => {
+    const { detectAddresses = false } = options
+    const port = options.port ?? (detectAddresses ? 2377 : await reservePort())
+    const sites: readonly Site[] =
+      typeof where === 'number'
+        ? Array.from({ length: where }, (_, at) => ({ address: `127.0.0.${at + 1}` }))
+        : where
+    const starting = sites.map(async (site, index): Promise<ClusterNode> => {
       const name = `node-${index + 1}`
-      const { address, wrap } = options.sites?.[index] ?? { address: `127.0.0.${index + 1}` }
-      const engine = options.engines?.[index]
-      const dataRoot = options.dataRoots?.[index] ?? options.sites?.[index]?.dataRoot
+      const { address, wrap } = site
+      const engine = options.engines?.[index] ?? site.engineUrl
+      const dataRoot = options.dataRoots?.[index] ?? site.dataRoot
       const skepd = await Skepd.start({
         program: options.program,
         ...(engine !== undefined && { engine }),
@@ -67,7 +118,13 @@ export class TestCluster {
       })
       return { name, address, clusterAddr: `${address}:${port}`, skepd, docker: new DockerCli(skepd.host) }
     })
-    return new TestCluster(await Promise.all(starting), port, options.detectAddresses === true)
+    return new TestCluster(await Promise.all(starting), port, detectAddresses)
+  }
+
+  /** The hosts that `swarm` has created. */
+  get hosts(): Hosts {
+    if (this.#hosts === undefined) throw new Error('this cluster has no hosts of its own')
+    return this.#hosts
   }
 
   /** Returns a node by its number, starting at 1. */
@@ -75,6 +132,13 @@ export class TestCluster {
     const node = this.nodes[number - 1]
     if (node === undefined) throw new Error(`there is no node ${number}`)
     return node
+  }
+
+  /** Starts a swarm on the first node, and joins the others in their order. The first `managers` are managers. */
+  async form(managers = 1): Promise<void> {
+    await this.init()
+    for (let number = 2; number <= this.nodes.length; number++)
+      await this.join(number, number <= managers ? 'manager' : 'worker')
   }
 
   /** Runs `docker swarm init` on a node, and returns its stdout. If only some nodes are simulated, it allows that. */
@@ -153,10 +217,12 @@ export class TestCluster {
     return [`--advertise-addr ${address}`, `--listen-addr ${clusterAddr}`]
   }
 
+  /** Stops the daemons, and the hosts that `swarm` has created. */
   async stop(): Promise<void> {
     for (const { docker } of this.nodes) docker.dispose()
     // Kill isolated daemons, because in a graceful stop the last ones would wait for a leader.
     await Promise.all(this.nodes.filter(({ skepd }) => skepd.isIsolated).map(({ skepd }) => skepd.kill()))
     await Promise.all(this.nodes.map(({ skepd }) => skepd.stop()))
+    await this.#hosts?.stop()
   }
 }

@@ -48,6 +48,7 @@ export class Host implements Site {
   readonly socketPath = join(this.dir, 'engine.sock')
   /** A docker CLI that is connected directly to the host's engine. */
   readonly docker = new DockerCli(`unix://${this.socketPath}`)
+  readonly engineUrl: string | undefined
   readonly dataRoot: string | undefined
   readonly disk: Disk | undefined
   readonly #options: HostOptions
@@ -64,6 +65,7 @@ export class Host implements Site {
     this.address6 = `fd77::${number.toString(16)}`
     this.#options = options
     this.#switch = at
+    this.engineUrl = options.engine && `unix://${this.socketPath}`
     this.disk = options.hasDisk === true ? new Disk(this.dir) : undefined
     this.dataRoot = this.disk && join(this.dir, 'skep')
   }

@@ -4,7 +4,7 @@ import { Switch } from './switch.js'
 
 /**
  * Isolated hosts on one switch, with the addresses 10.201.0.1 and fd77::1, 10.201.0.2 and fd77::2, and so on. Each is a
- * `Machine`, so it leaves nothing behind, and all can use the same ports.
+ * `Machine`, so it leaves nothing behind, and all can use the same ports. For a swarm on them, see `TestCluster`.
  */
 export class Hosts {
   readonly all: readonly Host[]
@@ -42,7 +42,7 @@ export class Hosts {
   }
 
   async startEngines(): Promise<void> {
-    await Promise.all(this.all.map((host) => host.startEngine()))
+    await Promise.all(this.all.filter(({ engineUrl }) => engineUrl).map((host) => host.startEngine()))
   }
 
   async stop(): Promise<void> {

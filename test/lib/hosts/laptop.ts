@@ -5,23 +5,17 @@ import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { TestCluster, type Site } from '../cluster/cluster.js'
 import type { CliResult } from '../clients/docker-cli.js'
-import type { Hosts } from './hosts.js'
 import type { Machine } from './machine.js'
 import { skepPath } from '../cluster/programs.js'
 import { withoutSwarmName } from '../clients/skep-cli.js'
 
-/** Makes each host a manager whose API listens on port 2375. */
-export async function managersOn(hosts: Hosts, sites: readonly Site[] = hosts.all): Promise<TestCluster> {
-  const cluster = await TestCluster.start(
-    hosts.all.length,
-    ['--host', 'tcp://0.0.0.0:2375', '--allow-insecure-tcp'],
-    {
-      sites,
-      engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
-    },
-  )
-  await cluster.init()
-  for (const { number } of hosts.all.slice(1)) await cluster.join(number, 'manager')
+/** The flags of a skepd that a `Laptop` can reach. */
+export const laptopFlags = ['--host', 'tcp://0.0.0.0:2375', '--allow-insecure-tcp']
+
+/** Makes each host a manager that a `Laptop` can reach. */
+export async function managersOn(hosts: readonly Site[]): Promise<TestCluster> {
+  const cluster = await TestCluster.start(hosts, laptopFlags)
+  await cluster.form(hosts.length)
   return cluster
 }
 

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { TestCluster } from '../../../lib/cluster/cluster.js'
+import { TestCluster, type Site } from '../../../lib/cluster/cluster.js'
 import { eventually } from '../../../lib/eventually.js'
 import { Hosts } from '../../../lib/hosts/hosts.js'
 import { needs } from '../../../lib/needs.js'
@@ -68,13 +68,11 @@ test('nothing grows while stacks come and go', { skip: needs('cli', 'engine', 'n
     probes.close()
   })
   await hosts.startEngines()
-  const cluster = (started = await TestCluster.start(2, [], {
-    engines: ['auto', 'auto'],
-    sites: hosts.all.map((host) => ({
-      address: host.address,
-      wrap: (_node, ...args) => host.wrap(probes.node, ...args),
-    })),
+  const sites = hosts.all.map((host): Site => ({
+    address: host.address,
+    wrap: (_node, ...args) => host.wrap(probes.node, ...args),
   }))
+  const cluster = (started = await TestCluster.start(sites, [], { engines: ['auto', 'auto'] }))
   // Use a long heartbeat, because a heap snapshot pauses a node for seconds.
   await cluster.init(1, ['--dispatcher-heartbeat 1m'])
   await cluster.join(2, 'manager')

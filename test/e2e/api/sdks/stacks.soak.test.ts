@@ -57,7 +57,7 @@ test('a deployer runs an application with PostgreSQL through the API alone', { s
     await docker.ok(`tag postgres ${image}`)
     await docker.ok(`push ${image}`)
   }
-  const [cluster] = await Promise.all([managersOn(hosts), push()])
+  const [cluster] = await Promise.all([managersOn(hosts.all), push()])
   t.after(async () => {
     await cluster.stop()
     await registry.stop()

@@ -110,11 +110,9 @@ export class DifferentialLab {
         await importArchive(socketPath, archive, `${name}:latest`, [...instructions, 'STOPSIGNAL SIGKILL'])
     }
     const sites = [hosts.host(1), hosts.host(2), hosts.host(3)] as const
-    const engines = sites.map(({ socketPath }) => `unix://${socketPath}`)
-    const cluster = await TestCluster.start(sites.length, [], { sites, engines })
+    const cluster = await TestCluster.start(sites)
     this.#cluster = cluster
-    await cluster.init()
-    for (const number of [2, 3]) await cluster.join(number, 'worker')
+    await cluster.form()
 
     const compose = condaProgram('docker-compose', '2.40')
     const ways: readonly Way[] = [

@@ -1,7 +1,6 @@
 import { TestCluster, type ClusterNode, type ClusterOptions } from '../../../lib/cluster/cluster.js'
 import { eventually, waitTimeoutMs } from '../../../lib/eventually.js'
 import type { Host } from '../../../lib/hosts/host.js'
-import { Hosts } from '../../../lib/hosts/hosts.js'
 import { seededRandom } from '../../../lib/fakes/simulated-env.js'
 import { addRegister, Client, create, verify } from './clients.js'
 import type { Damage, Fault } from './faults.js'
@@ -58,32 +57,30 @@ export class Lab {
   readonly history = new History()
   readonly rounds: Round[] = []
   readonly random: () => number
-  readonly #hosts: Hosts | undefined
   readonly #options: LabOptions
   #leader: ClusterNode | undefined
   #clients: readonly Client[] = []
 
-  private constructor(cluster: TestCluster, hosts: Hosts | undefined, options: LabOptions) {
+  private constructor(cluster: TestCluster, options: LabOptions) {
     this.cluster = cluster
-    this.#hosts = hosts
     this.random = options.random
     this.#options = options
   }
 
   static async start(options: LabOptions): Promise<Lab> {
-    const hosts = options.isolated
-      ? await Hosts.create(Array.from({ length: nodeCount }, () => ({})))
-      : undefined
-    const started: { cluster?: TestCluster } = {}
+    const { isolated, program } = options
+    const nodes = isolated ? Array.from({ length: nodeCount }, () => ({})) : nodeCount
+    const cluster = await TestCluster.swarm(nodes, {
+      managers: managerCount,
+      detectAddresses: isolated,
+      program,
+    })
     try {
-      const isolated = hosts && { sites: hosts.all, port: 2377, detectAddresses: true }
-      started.cluster = await TestCluster.start(nodeCount, [], { ...isolated, program: options.program })
-      const lab = new Lab(started.cluster, hosts, options)
-      await lab.#found()
+      const lab = new Lab(cluster, options)
+      await lab.#deploy()
       return lab
     } catch (error) {
-      await started.cluster?.stop()
-      await hosts?.stop()
+      await cluster.stop()
       throw error
     }
   }
@@ -94,7 +91,6 @@ export class Lab {
     for (const { skepd } of this.cluster.nodes) skepd.signal('SIGCONT')
     await this.cluster.stop()
     await Promise.all(stopping)
-    await this.#hosts?.stop()
   }
 
   get managers(): readonly ClusterNode[] {
@@ -108,8 +104,7 @@ export class Lab {
   }
 
   hostOf(node: ClusterNode): Host {
-    if (this.#hosts === undefined) throw new Error('the nodes share one network')
-    return this.#hosts.host(this.#numberOf(node))
+    return this.cluster.hosts.host(this.#numberOf(node))
   }
 
   someFollower(): ClusterNode {
@@ -229,12 +224,8 @@ export class Lab {
     })
   }
 
-  async #found(): Promise<void> {
+  async #deploy(): Promise<void> {
     const { cluster } = this
-    await cluster.init()
-    for (let number = 2; number <= nodeCount; number++) {
-      await cluster.join(number, number <= managerCount ? 'manager' : 'worker')
-    }
     const { docker } = cluster.node(1)
     const flags = `--detach --replicas ${replicas} --constraint node.role==worker`
     await docker.ok(`service create ${flags} --name web busybox sleep 1000000`)

@@ -10,6 +10,7 @@ import { DockerCli } from '../../../lib/clients/docker-cli.js'
 import type { EngineKind } from '../../../lib/engines/engine-command.js'
 import { eventually } from '../../../lib/eventually.js'
 import type { Host, HostOptions } from '../../../lib/hosts/host.js'
+import { laptopFlags } from '../../../lib/hosts/laptop.js'
 import { Skepd } from '../../../lib/cluster/skepd.js'
 
 const execute = promisify(execFile)
@@ -76,7 +77,7 @@ export class Server {
       const skepd = await Skepd.start({
         engine: `unix://${socketPath}`,
         dataRoot: '/srv/skep',
-        args: ['--hostname', this.name, '--host', 'tcp://0.0.0.0:2375', '--allow-insecure-tcp'],
+        args: ['--hostname', this.name, ...laptopFlags],
         env: { PATH: `${join(dir, 'bin')}:${process.env['PATH']}` },
         wrap,
       })

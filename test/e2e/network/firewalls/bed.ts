@@ -120,9 +120,7 @@ export class HostsBed {
   }
 
   async #join(orchestrator: 'docker' | 'skep', { nodeAddress = (host) => host.address }: Profile) {
-    const sites = this.hosts.all
-    const engines = sites.map(({ socketPath }) => `unix://${socketPath}`)
-    if (orchestrator === 'skep') this.#cluster = await TestCluster.start(2, [], { sites, engines })
+    if (orchestrator === 'skep') this.#cluster = await TestCluster.start(this.hosts.all)
     const [first, second] = [this.hosts.host(1), this.hosts.host(2)]
     await this.docker(first).ok(`swarm init --advertise-addr ${nodeAddress(first)}`)
     const token = (await this.docker(first).ok('swarm join-token -q worker')).trim()

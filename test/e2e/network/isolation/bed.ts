@@ -104,8 +104,7 @@ export class IsolationBed {
     // Without IPv6 in this network, tasks could not send half of the probes.
     const gateway = 'network create --ipv6 --subnet 172.18.0.0/16 --subnet fd18::/64 docker_gwbridge'
     if (this.#isSkep) await Promise.all(sites.map(({ docker }) => docker.ok(gateway)))
-    const engines = sites.map(({ socketPath }) => `unix://${socketPath}`)
-    if (this.#isSkep) this.#cluster = await TestCluster.start(sites.length, [], { sites, engines })
+    if (this.#isSkep) this.#cluster = await TestCluster.start(sites)
     const addressOf = (host: Host) =>
       this.#options.ipv6 ? `[${host.address6}]:2377` : `${host.address}:2377`
     const flags = (host: Host) => `--advertise-addr ${addressOf(host)} --listen-addr ${addressOf(host)}`
