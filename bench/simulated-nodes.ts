@@ -1,9 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { joinFleet, startCluster, type LocalManager } from './lib/local-cluster.js'
+import { TestCluster } from '../test/lib/cluster/cluster.js'
+import { joinFleet, joinManagers, targetOf } from './lib/local-cluster.js'
 import { killAll, until } from './lib/processes.js'
 import { above, below, quantile, type Row } from './lib/table.js'
 import type { Target } from './lib/target.js'
@@ -39,13 +37,14 @@ export async function measureSimulatedNodes(
   maxJoinsPerS: number,
   onRow: (row: Row) => void,
 ): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
+  const cluster = await TestCluster.start(count)
   const children: ChildProcess[] = []
   const managersText = count === 1 ? '1 manager' : `${count} managers`
   try {
-    const managers = await startCluster(count, folder, children)
-    const [{ target }] = managers
-    await joinFleet(target, nodeCount, children)
+    await joinManagers(cluster)
+    const leader = cluster.node(1)
+    const target = targetOf(leader)
+    await joinFleet(leader, nodeCount, children)
     const tookMs: number[] = []
     for (let round = 0; round < warmUpRounds + rounds; round++) {
       tookMs.push(await runTasks(target, taskCount))
@@ -54,14 +53,14 @@ export async function measureSimulatedNodes(
     const rate = (taskCount * 1000) / quantile(tookMs.slice(warmUpRounds).sort(ascending), 0.5)
     onRow(above(goals[count].tasksPerS, `create to RUNNING, ${managersText}`, 'tasks/s', rate))
 
-    for (const row of await measureBurst(managers, managersText)) onRow(row)
+    for (const row of await measureBurst(cluster, target, managersText)) onRow(row)
 
-    const joinMs = await joinFleet(target, joiningCount, children)
+    const joinMs = await joinFleet(leader, joiningCount, children)
     const joinRate = (joiningCount * 1000) / joinMs
     onRow(above(goals[count].joinShare * maxJoinsPerS, `nodes joining, ${managersText}`, 'nodes/s', joinRate))
   } finally {
     await killAll(children)
-    rmSync(folder, { recursive: true, force: true })
+    await cluster.stop()
   }
 }
 
@@ -71,12 +70,11 @@ function ascending(one: number, other: number): number {
 
 /** Measures the writes of one client while thousands of tasks start. */
 async function measureBurst(
-  managers: readonly [LocalManager, ...LocalManager[]],
+  cluster: TestCluster,
+  target: Target,
   managersText: string,
 ): Promise<readonly Row[]> {
-  const latestTerm = () => Math.max(...managers.map(({ term }) => term()))
-  const [{ target }] = managers
-  const termBefore = latestTerm()
+  const termBefore = latestTerm(cluster)
   const delaysMs: number[] = []
   const writeUntil = async (over: AbortSignal) => {
     while (!over.aborted) {
@@ -94,8 +92,14 @@ async function measureBurst(
   const tasks = `while ${burstCount.toLocaleString('en')} tasks start, ${managersText}`
   return [
     below(100, `p99 of writes ${tasks}`, 'ms', quantile(delaysMs, 0.99)),
-    below(0, `elections ${tasks}`, '', latestTerm() - termBefore),
+    below(0, `elections ${tasks}`, '', latestTerm(cluster) - termBefore),
   ]
+}
+
+/** Returns the latest Raft term in the managers' logs. Each election starts a new term. */
+function latestTerm({ nodes }: TestCluster): number {
+  const matches = nodes.flatMap(({ skepd }) => [...skepd.log().matchAll(/"term":(\d+)/g)])
+  return Math.max(0, ...matches.map(([, term]) => Number(term)))
 }
 
 /** Creates a service, and returns the time in ms until all its tasks run. */

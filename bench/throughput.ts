@@ -2,7 +2,6 @@ import { fileURLToPath } from 'node:url'
 import { TestCluster } from '../test/lib/cluster/cluster.js'
 import { eventually } from '../test/lib/eventually.js'
 import type { Host } from '../test/lib/hosts/host.js'
-import { Hosts } from '../test/lib/hosts/hosts.js'
 import type { Machine } from '../test/lib/hosts/machine.js'
 
 const program = fileURLToPath(new URL('stream-program.js', import.meta.url))
@@ -35,29 +34,18 @@ const onBridge = "container to container, a bridge of the engine's"
  * ratios are meaningful.
  */
 export async function measureThroughput(onFigure: (figure: PathFigure) => void): Promise<void> {
-  const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
+  const cluster = await TestCluster.swarm([{ engine: 'docker' }, { engine: 'docker' }], {
+    detectAddresses: true,
+  })
   try {
-    await hosts.startEngines()
-    const engines = hosts.all.map(({ socketPath }) => `unix://${socketPath}`)
-    const options = { sites: hosts.all, engines, port: 2377, detectAddresses: true }
-    const cluster = await TestCluster.start(2, [], options)
-    try {
-      await cluster.init()
-      await cluster.join(2, 'worker')
-      await measureAll(hosts, cluster, onFigure)
-    } finally {
-      await cluster.stop()
-    }
+    await measureAll(cluster, onFigure)
   } finally {
-    await hosts.stop()
+    await cluster.stop()
   }
 }
 
-async function measureAll(
-  hosts: Hosts,
-  cluster: TestCluster,
-  onFigure: (figure: PathFigure) => void,
-): Promise<void> {
+async function measureAll(cluster: TestCluster, onFigure: (figure: PathFigure) => void): Promise<void> {
+  const { hosts } = cluster
   const [near, far] = [hosts.host(1), hosts.host(2)]
   const { docker } = cluster.node(1)
   const sleep = 'busybox sleep 1000000'

@@ -1,9 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { joinFleet, startCluster, type LocalManager } from './lib/local-cluster.js'
+import { TestCluster, type ClusterNode } from '../test/lib/cluster/cluster.js'
+import { joinFleet, joinManagers, targetOf } from './lib/local-cluster.js'
 import { killAll, residentBytes, until } from './lib/processes.js'
 import { below, type Row } from './lib/table.js'
 import type { Target } from './lib/target.js'
@@ -46,25 +44,27 @@ const settleMs = 5000
  * @throws {Error} if a step takes minutes.
  */
 export async function measureWorkers(workers: number): Promise<WorkerFigures> {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
+  const cluster = await TestCluster.start(managerCount)
   const children: ChildProcess[] = []
   try {
-    const managers = await startCluster(managerCount, folder, children)
-    const [leader, ...others] = managers
+    await joinManagers(cluster)
+    const [managers, leader] = [cluster.nodes, cluster.node(1)]
+    const target = targetOf(leader)
     await delay(settleMs)
-    const emptyBytes = managers.map(({ child }) => residentBytes(child))
-    const joinMs = await joinFleet(leader.target, workers, children)
+    const emptyBytes = managers.map(({ skepd }) => residentBytes(skepd))
+    const joinMs = await joinFleet(leader, workers, children)
     const startMs = performance.now()
-    await createService(leader.target, workers)
-    await until('all tasks to run', async () => (await runningTasks(leader.target)).size === workers)
+    await createService(target, workers)
+    await until('all tasks to run', async () => (await runningTasks(target)).size === workers)
     const tasksMs = performance.now() - startMs
     await delay(settleMs)
     const [leaderBytes = NaN, ...otherBytes] = managers.map(
-      ({ child }, index) => (residentBytes(child) - (emptyBytes[index] ?? NaN)) / workers,
+      ({ skepd }, index) => (residentBytes(skepd) - (emptyBytes[index] ?? NaN)) / workers,
     )
-    const before = await runningTasks(leader.target)
-    const failover = await killLeader(leader, others, workers)
-    const after = await runningTasks(failover.target)
+    const before = await runningTasks(target)
+    const follower = targetOf(cluster.node(2))
+    const failover = await killLeader(leader, follower, workers)
+    const after = await runningTasks(follower)
     return {
       workers,
       managers: managerCount,
@@ -78,7 +78,7 @@ export async function measureWorkers(workers: number): Promise<WorkerFigures> {
     }
   } finally {
     await killAll(children)
-    rmSync(folder, { recursive: true, force: true })
+    await cluster.stop()
   }
 }
 
@@ -114,11 +114,9 @@ async function runningTasks(target: Target): Promise<ReadonlyMap<string, string>
   return new Map(running.map(({ ID, Status }) => [ID, Status.Timestamp]))
 }
 
-async function killLeader(leader: LocalManager, others: readonly LocalManager[], workers: number) {
+async function killLeader(leader: ClusterNode, target: Target, workers: number) {
   const startMs = performance.now()
-  leader.child.kill('SIGKILL')
-  const [target] = others.map((manager) => manager.target)
-  if (target === undefined) throw new Error('no other manager')
+  leader.skepd.signal('SIGKILL')
   await until('a new leader', async () => {
     await target.call('POST', '/configs/create', { Name: 'after', Data: 'eA==' })
     return true
@@ -129,5 +127,5 @@ async function killLeader(leader: LocalManager, others: readonly LocalManager[],
     const attached = nodes.filter(({ Spec, Status }) => Spec.Role === 'worker' && Status.State === 'ready')
     return attached.length === workers
   })
-  return { target, writableMs, reattachedMs: performance.now() - startMs }
+  return { writableMs, reattachedMs: performance.now() - startMs }
 }

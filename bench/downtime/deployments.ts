@@ -53,7 +53,7 @@ export const deployments: SceneGroup = {
     }
     try {
       const [own, rival] = [await newLab(), await newLab()]
-      cluster = await managersOn(own)
+      cluster = await managersOn(own.all)
       await createProxy(cluster.node(1).skepd.socketPath, 2)
       await playRounds([await skepOn(own), composeOn(rival), programOn(rival)], run)
     } finally {

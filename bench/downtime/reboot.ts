@@ -35,7 +35,7 @@ export async function playReboots(column: 'skep' | 'compose', rounds: number, no
   try {
     await host.startEngine()
     await host.docker.ok(`load -i ${siteImage()}`)
-    if (column === 'skep') cluster = await managersOn(hosts)
+    if (column === 'skep') cluster = await managersOn(hosts.all)
     const compose = `DOCKER_HOST=unix://${host.socketPath} ${condaProgram('docker-compose', '2.40')} up --detach`
     const laptop = new Laptop(hosts.outside)
     laptop.write('compose.yaml', project)

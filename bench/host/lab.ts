@@ -1,6 +1,4 @@
-import { copyFileSync } from 'node:fs'
 import { get } from 'node:http'
-import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
 import type { EngineKind } from '../../test/lib/engines/engine-command.js'
@@ -8,7 +6,8 @@ import { eventually, waitTimeoutMs } from '../../test/lib/eventually.js'
 import type { Host } from '../../test/lib/hosts/host.js'
 import { Hosts } from '../../test/lib/hosts/hosts.js'
 import type { Machine } from '../../test/lib/hosts/machine.js'
-import { Skepd } from '../../test/lib/cluster/skepd.js'
+import { TestCluster } from '../../test/lib/cluster/cluster.js'
+import { withOwnNode } from '../lib/processes.js'
 import { apiAt, filters, type Api } from './api.js'
 import { PlainContainers, Services, type Workloads } from './workloads.js'
 
@@ -29,9 +28,8 @@ const pollMs = 5
 export class Lab {
   readonly #hosts: Hosts
   readonly #engine: Api
-  #skepd: Skepd | undefined
-  /** The manager on another machine. Set only if the host is a worker. */
-  #manager: Skepd | undefined
+  /** The host is its last node. If the host is a worker, the manager is on the machine outside. */
+  #cluster: TestCluster | undefined
   #workloads: Workloads
 
   private constructor(hosts: Hosts) {
@@ -69,7 +67,7 @@ export class Lab {
   }
 
   get manager(): Api {
-    const skepd = this.#manager ?? this.#skepd
+    const skepd = this.#cluster?.node(1).skepd
     return skepd === undefined ? this.#engine : apiAt(skepd.socketPath)
   }
 
@@ -126,41 +124,30 @@ export class Lab {
    */
   async reboot(): Promise<() => Promise<unknown>> {
     await this.host.reboot()
-    return () => Promise.all([this.host.startEngine(), this.#skepd?.restart('SIGKILL')])
+    return () => Promise.all([this.host.startEngine(), this.#cluster?.nodes.at(-1)?.skepd.restart('SIGKILL')])
   }
 
   async #start(contender: Contender | 'skep-worker'): Promise<void> {
     const { host } = this
     await host.startEngine()
     if (contender === 'run') return
-    if (contender !== 'swarm') {
-      // Run a copy of Node.js. Otherwise skepd would share its pages with the benchmark, which would lower Skep's PSS.
-      const node = join(host.dir, 'node')
-      copyFileSync(process.execPath, node)
-      const wrap = (_node: string, ...args: string[]) => host.wrap(node, ...args)
-      this.#skepd = await Skepd.start({ engine: `unix://${host.socketPath}`, wrap })
-    }
-    if (contender === 'skep-worker') this.#manager = await Skepd.start({ wrap: this.outside.wrap })
-    const AdvertiseAddr = this.#manager === undefined ? host.address : outsideAddress
-    await this.manager('POST', '/swarm/init', { ListenAddr: '0.0.0.0:2377', AdvertiseAddr })
-    if (this.#manager !== undefined && this.#skepd !== undefined) {
-      await this.#manager.allowSimulatedNodes()
-      const body = {
-        ListenAddr: '0.0.0.0:2377',
-        RemoteAddrs: [outsideAddress],
-        JoinToken: await this.workerToken(),
-      }
-      await apiAt(this.#skepd.socketPath)('POST', '/swarm/join', body)
+    if (contender === 'swarm') {
+      await this.manager('POST', '/swarm/init', { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: host.address })
+    } else {
+      const outside =
+        contender === 'skep-worker' ? [{ address: outsideAddress, wrap: this.outside.wrap }] : []
+      this.#cluster = await TestCluster.start([...outside, withOwnNode(host)], [], { port: 2377 })
+      await this.#cluster.form()
     }
     await eventually('the nodes to be ready', async () => {
       const nodes = (await this.manager('GET', '/nodes')) as { Status: { State: string } }[]
       return nodes.every(({ Status }) => Status.State === 'ready')
     })
-    this.#workloads = new Services(this.manager, host.name)
+    this.#workloads = new Services(this.manager, (this.#cluster?.nodes.at(-1) ?? host).name)
   }
 
   async #stop(): Promise<void> {
     await this.#hosts.stop()
-    await Promise.all([this.#skepd?.stop(), this.#manager?.stop()])
+    await this.#cluster?.stop()
   }
 }

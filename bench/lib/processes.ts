@@ -1,8 +1,11 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { copyFileSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import type { Site } from '../../test/lib/cluster/cluster.js'
 import { skepdPath } from '../../test/lib/cluster/programs.js'
+import type { Host } from '../../test/lib/hosts/host.js'
 import type { Target } from './target.js'
 
 const startTimeoutMs = 60_000
@@ -10,6 +13,17 @@ const startPollMs = 10
 const waitMs = 180_000
 /** The kernel reports CPU time in hundredths of a second, regardless of its internal tick rate. */
 const msPerTick = 10
+
+/** Gives a host's skepd a copy of Node.js. Otherwise it would share its pages with others, which would lower its PSS. */
+export function withOwnNode(host: Host): Site {
+  const program = join(host.dir, 'node')
+  copyFileSync(process.execPath, program)
+  return {
+    address: host.address,
+    engineUrl: host.engineUrl,
+    wrap: (_node, ...args) => host.wrap(program, ...args),
+  }
+}
 
 /**
  * Starts a skepd and waits until it responds.

@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict'
-import { copyFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { proxySpec } from '../../src/features/https/cli/proxy-service.js'
 import { Bucket, importRestic } from '../../test/lib/servers/bucket.js'
 import type { TestCluster } from '../../test/lib/cluster/cluster.js'
-import type { Host } from '../../test/lib/hosts/host.js'
 import type { Hosts } from '../../test/lib/hosts/hosts.js'
 import { Laptop, managersOn } from '../../test/lib/hosts/laptop.js'
+import { withOwnNode } from '../lib/processes.js'
 import { apiAt } from '../host/api.js'
 import { siteName, traefikPath } from './orchestrator.js'
 import { createDatabase, leaderNumber, networksOf, webService, type SwarmOrchestrator } from './stacks.js'
@@ -23,7 +21,7 @@ export function skep(hosts: Hosts): SwarmOrchestrator {
     docker: () => node().docker,
     dataFlags,
     async start() {
-      cluster = await managersOn(hosts, hosts.all.map(withOwnNode))
+      cluster = await managersOn(hosts.all.map(withOwnNode))
       await createProxy(node().skepd.socketPath, hosts.all.length)
       await laptop.ok('skep http on')
     },
@@ -66,11 +64,4 @@ export async function createProxy(socketPath: string, replicas: number): Promise
     ...spec,
     TaskTemplate: { ...TaskTemplate, ContainerSpec },
   })
-}
-
-/** Gives a host a copy of Node.js. Otherwise the hosts would share its pages, which would lower their PSS. */
-function withOwnNode(host: Host) {
-  const program = join(host.dir, 'node')
-  copyFileSync(process.execPath, program)
-  return { address: host.address, wrap: (_node: string, ...args: string[]) => host.wrap(program, ...args) }
 }
