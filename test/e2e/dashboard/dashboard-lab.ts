@@ -5,8 +5,7 @@ import { pipeline } from 'node:stream'
 import { importAppImage } from '../../lib/images/app-images.js'
 import { Bucket, importRestic } from '../../lib/servers/bucket.js'
 import { startUi } from '../../lib/clients/ui-process.js'
-import { Lab } from '../docs/promises/lab.js'
-import { succeeded } from '../https/site-bed.js'
+import { SiteBed, succeeded } from '../https/site-bed.js'
 
 const shop = `
 services:
@@ -43,32 +42,31 @@ export type Visitor = 'admin' | 'ada' | 'vic'
  * @param atEnd registers work that stops the lab.
  */
 export async function startDashboardLab(atEnd: (stop: () => unknown) => void) {
-  const lab = await Lab.create()
-  const { bed } = lab
+  const lab = await SiteBed.create('worker', undefined, { secondHasDisk: true })
   const bucket = new Bucket()
   atEnd(async () => {
     await bucket.remove()
-    await bed.stop()
+    await lab.stop()
   })
   await Promise.all([
-    bucket.start(bed.swarm.hosts.outside),
-    bed.pebble.setRecords({ 'shop.test': bed.addresses, 'blog.test': bed.addresses }),
+    bucket.start(lab.swarm.hosts.outside),
+    lab.pebble.setRecords({ 'shop.test': lab.addresses, 'blog.test': lab.addresses }),
     ...[lab.host(1), lab.host(2)].map(async ({ socketPath }) => {
       await importRestic(socketPath)
       await importAppImage(socketPath, 'postgres')
     }),
   ])
-  succeeded(await bed.turnOnWithMount())
-  succeeded(await bed.deploy('blog', 'blog.test:8080', { replicas: 1 }))
+  succeeded(await lab.turnOnWithMount())
+  succeeded(await lab.deploy('blog', 'blog.test:8080', { replicas: 1 }))
   const project = lab.project('shop', { 'compose.yaml': shop, 'aws.ini': bucket.credentials })
   await project.expect(`skep backup target ${bucket.url} --credentials aws.ini --key-file backup.key
-    skep label skep.access.listen=:2376 skep.access.names=${bed.via.address},127.0.0.1
+    skep label skep.access.listen=:2376 skep.access.names=${lab.via.address},127.0.0.1
     skep deploy shop
     skep user add ada --role deploy --stack shop --yes --output ada
     skep user add vic --role view --expires 5d --output vic`)
 
   // The browser is outside the hosts' network. An error only means that one side has hung up.
-  const relay = createServer((client) => pipeline(client, bed.dial(bed.via, 2376), client, () => undefined))
+  const relay = createServer((client) => pipeline(client, lab.dial(lab.via, 2376), client, () => undefined))
   await once(relay.listen(0, '127.0.0.1').unref(), 'listening')
 
   return {
@@ -78,17 +76,17 @@ export async function startDashboardLab(atEnd: (stop: () => unknown) => void) {
     /** Deploys `shop` as `ada`. With `QUEUE=other`, its worker crashes. */
     deploy: (variables: string, code = 0) =>
       project.expect(
-        `export DOCKER_HOST=tcp://${bed.via.address}:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=ada ${variables}; skep deploy shop`,
+        `export DOCKER_HOST=tcp://${lab.via.address}:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=ada ${variables}; skep deploy shop`,
         code,
       ),
     sql: (query: string) => lab.inTask('shop_db', `psql -U postgres -Atc "${query}"`),
     /** Runs `skep ui`. @returns its address, which works once. */
     uiFor: async (visitor: Visitor) => {
       const { ui, url } = await (visitor === 'admin'
-        ? startUi(bed.swarm.skepd(bed.via).host)
+        ? startUi(lab.swarm.skepd(lab.via).host)
         : startUi(`tcp://127.0.0.1:${(relay.address() as AddressInfo).port}`, ['--no-browser'], {
             DOCKER_TLS_VERIFY: '1',
-            DOCKER_CERT_PATH: bed.swarm.hosts.outside.path(join('/run/shop', visitor)),
+            DOCKER_CERT_PATH: lab.swarm.hosts.outside.path(join('/run/shop', visitor)),
           }))
       atEnd(() => ui.signal('SIGKILL'))
       return url

@@ -11,12 +11,14 @@ import { WebSocket } from 'ws'
 import { proxySpec } from '../../../src/features/https/cli/proxy-service.js'
 import type { ListedSite } from '../../../src/cli/status/site-table.js'
 import type { ContainerSpec, ServiceSpec } from '../../../src/model/spec/index.js'
+import type { TaskResponse } from '../../../src/routes/schema/types.js'
 import { connectInside } from '../../../src/features/https/worker/proxy-link.js'
 import { importAppImage } from '../../lib/images/app-images.js'
 import { cachedFile } from '../../lib/runner/cache.js'
 import type { CliResult } from '../../lib/clients/docker-cli.js'
 import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
+import { Laptop } from '../../lib/hosts/laptop.js'
 import { ImageRoot, type ImageConfig } from '../../lib/images/image.js'
 import type { Need } from '../../lib/needs.js'
 import { condaProgram, goProgram } from '../../lib/images/packages.js'
@@ -72,6 +74,39 @@ export class SiteBed {
 
   get addresses(): readonly string[] {
     return this.hosts.map(({ address }) => address)
+  }
+
+  host(number: number): Host {
+    return this.swarm.hosts.host(number)
+  }
+
+  /** Returns a new folder that no host can see. The stack gets the folder's name. */
+  project(name: string, files: Readonly<Record<string, string>> = {}): Project {
+    const laptop = new Laptop(this.swarm.hosts.outside, join('/run', name))
+    for (const [path, content] of Object.entries(files)) laptop.write(path, content)
+    return new Project(laptop, this.swarm.skepd(this.via).host)
+  }
+
+  /** Makes a GET request to the manager, which costs far less than a CLI does. */
+  async get<T>(path: string): Promise<T> {
+    const reply = await this.swarm.skepd(this.via).request('GET', path)
+    assert.equal(reply.status, 200, reply.text)
+    return reply.json() as T
+  }
+
+  /** Returns all tasks of a service, also those that have ended. */
+  tasksOf(service: string): Promise<readonly TaskResponse[]> {
+    return this.get(`/tasks?filters=${encodeURIComponent(JSON.stringify({ service: [service] }))}`)
+  }
+
+  /** Waits until a task of the service runs, and runs a shell script there. */
+  async inTask(service: string, script: string): Promise<string> {
+    const { Status } = await eventually(`a task of ${service}`, async () =>
+      (await this.tasksOf(service)).find(
+        (one) => one.DesiredState === 'running' && one.Status.State === 'running',
+      ),
+    )
+    return (await this.docker(`exec -i ${Status.ContainerStatus?.ContainerID} sh -e`, script)).trim()
   }
 
   docker(line: string, input?: string): Promise<string> {
@@ -254,6 +289,29 @@ export class SiteBed {
   async stop(): Promise<void> {
     await this.swarm.stop()
     this.pebble.remove()
+  }
+}
+
+/** A shell in a project's folder, whose `docker` and `skep` talk to the manager. */
+class Project {
+  readonly #laptop: Laptop
+  readonly #dockerHost: string
+
+  constructor(laptop: Laptop, dockerHost: string) {
+    this.#laptop = laptop
+    this.#dockerHost = dockerHost
+  }
+
+  run(line: string): Promise<CliResult> {
+    return this.#laptop.run(`set -e; export DOCKER_HOST=${this.#dockerHost}; ${line}`)
+  }
+
+  /** @returns all output. @throws unless the line exits with `code`. */
+  async expect(line: string, code = 0): Promise<string> {
+    const result = await this.run(line)
+    const output = result.stderr + result.stdout
+    assert.equal(result.code, code, `${line} exited with ${result.code}:\n${output}`)
+    return output
   }
 }
 

@@ -4,12 +4,11 @@ import { readFileSync } from 'node:fs'
 import { after, before, suite, test } from 'node:test'
 import type { Problem } from '../../../../src/manager/problems/problem.js'
 import type { BackupList } from '../../../../src/routes/schema/backups.js'
-import { clientAddress, succeeded } from '../../https/site-bed.js'
+import { clientAddress, SiteBed, siteNeeds, succeeded } from '../../https/site-bed.js'
 import { openStream } from '../../https/site-streams.js'
 import { Bucket, importRestic } from '../../../lib/servers/bucket.js'
 import { eventually } from '../../../lib/eventually.js'
 import { needs } from '../../../lib/needs.js'
-import { Lab, labNeeds } from './lab.js'
 
 /** Returns a service in YAML's flow style. It stops at once, and its update waits for nothing. */
 const service = (keys: string, deploy = '') =>
@@ -18,7 +17,12 @@ const service = (keys: string, deploy = '') =>
 const servesFiles = 'FROM site\nCOPY built /www/\nCMD ["httpd", "-f", "-h", "/www"]\n'
 const withVolume = 'image: site, volumes: [data:/data]'
 
-async function problemsOf(lab: Lab, name: string): Promise<readonly Problem[]> {
+/** Returns the numbers of the hosts whose engines run a container of the service. */
+async function hostNumbersOf(lab: SiteBed, service: string): Promise<readonly number[]> {
+  return (await lab.hostsOf(service)).map(({ number }) => number)
+}
+
+async function problemsOf(lab: SiteBed, name: string): Promise<readonly Problem[]> {
   return (await lab.get<{ problems: Problem[] }>(`/skep/v1/status?name=${name}`)).problems
 }
 
@@ -26,8 +30,7 @@ async function problemsOf(lab: Lab, name: string): Promise<readonly Problem[]> {
  * Updates a site that cannot overlap with itself. Its server waits for its event stream, and the engine first checks its
  * health after 30 s. A wait for either, or for the WebSocket, would outlast the clients' timeout.
  */
-async function updateLoneReplica(lab: Lab): Promise<void> {
-  const { bed } = lab
+async function updateLoneReplica(lab: SiteBed): Promise<void> {
   const deploy = (NAME: string) => {
     const web = {
       image: 'site',
@@ -39,13 +42,13 @@ async function updateLoneReplica(lab: Lab): Promise<void> {
       stop_grace_period: '60s',
       deploy: { labels: { 'skep.http': 'shop.test:8080' }, update_config: { monitor: '500ms' } },
     }
-    return bed.deployCompose('shop', { services: { web }, volumes: { data: {} } })
+    return lab.deployCompose('shop', { services: { web }, volumes: { data: {} } })
   }
   succeeded(await deploy('old'))
-  await bed.serves('https://shop.test')
+  await lab.serves('https://shop.test')
   for (const kind of ['websocket', 'events'] as const)
-    await openStream(bed.connect(bed.via, 'shop.test'), 'shop.test', kind)
-  const end = bed.post('shop.test', { timeoutMs: 15_000 })
+    await openStream(lab.connect(lab.via, 'shop.test'), 'shop.test', kind)
+  const end = lab.post('shop.test', { timeoutMs: 15_000 })
   const update = await deploy('new')
   const { sent, failures } = await end()
   assert.deepEqual(failures, [])
@@ -54,10 +57,10 @@ async function updateLoneReplica(lab: Lab): Promise<void> {
 }
 
 /** Deploys `STACK_db` with a file in its volume on host 2. Afterwards, any node may run the service. */
-async function databaseOnHost2(lab: Lab, stack: string) {
+async function databaseOnHost2(lab: SiteBed, stack: string) {
   const db = service(withVolume, `placement: { constraints: [node.labels.${stack} == yes] }`)
   const project = lab.project(stack, { 'compose.yaml': `services: { db: ${db} }\nvolumes: { data: }` })
-  const allow = (node: string) => lab.bed.docker(`node update --label-add ${stack}=yes ${node}`)
+  const allow = (node: string) => lab.docker(`node update --label-add ${stack}=yes ${node}`)
   await allow('node-2')
   await project.expect(`skep deploy ${stack}`)
   await lab.inTask(`${stack}_db`, 'echo orders | dd of=/data/file conv=fsync')
@@ -66,12 +69,12 @@ async function databaseOnHost2(lab: Lab, stack: string) {
 }
 
 // The tests share one lab, and run in this order. Each one also works alone.
-suite("the promises in the README's table", { skip: needs(...labNeeds) }, () => {
-  let lab: Lab
+suite("the promises in the README's table", { skip: needs(...siteNeeds, 'engine') }, () => {
+  let lab: SiteBed
   before(async () => {
-    lab = await Lab.create()
+    lab = await SiteBed.create('worker', undefined, { secondHasDisk: true })
   })
-  after(() => lab?.bed.stop())
+  after(() => lab?.stop())
 
   test('a built image and a shipped file reach Docker and Podman, without a registry', async () => {
     const web = service(
@@ -81,9 +84,9 @@ suite("the promises in the README's table", { skip: needs(...labNeeds) }, () => 
     const files = { Dockerfile: servesFiles, built: 'built\n', shipped: 'shipped\n' }
     const project = lab.project('built', { ...files, 'compose.yaml': `services: { web: ${web} }` })
     await project.expect('skep deploy built')
-    assert.deepEqual(await lab.hostsOf('built_web'), [1, 2, 3])
-    for (const host of lab.bed.hosts) {
-      const container = await lab.bed.swarm.taskOf('built_web', host)
+    assert.deepEqual(await hostNumbersOf(lab, 'built_web'), [1, 2, 3])
+    for (const host of lab.hosts) {
+      const container = await lab.swarm.taskOf('built_web', host)
       assert.equal(await host.docker.ok(`exec ${container} cat /www/built /www/shipped`), 'built\nshipped\n')
       assert.equal(await project.expect(`curl -fsS http://${host.address}:8081/shipped`), 'shipped\n')
     }
@@ -91,7 +94,7 @@ suite("the promises in the README's table", { skip: needs(...labNeeds) }, () => 
   })
 
   test('a manager of a small swarm needs about as much memory as the README says', async (t) => {
-    const status = readFileSync(`/proc/${lab.bed.swarm.skepd(lab.host(1)).pid}/status`, 'utf8')
+    const status = readFileSync(`/proc/${lab.swarm.skepd(lab.host(1)).pid}/status`, 'utf8')
     assert.match(status, /^Name:\s+(node|skepd|MainThread)/)
     const megabytes = Math.round(Number(/VmRSS:\s+(\d+)/.exec(status)?.[1]) / 1024)
     t.diagnostic(`${megabytes} MB`)
@@ -105,15 +108,15 @@ suite("the promises in the README's table", { skip: needs(...labNeeds) }, () => 
     const project = lab.project('order', { 'compose.yaml': `services: { db: ${db}, app: ${app} }` })
     const deployed = project.run('skep deploy order')
     const [home] = await eventually('the database to start', async () => {
-      const hosts = await lab.bed.hostsOf('order_db')
+      const hosts = await lab.hostsOf('order_db')
       return hosts.length > 0 && hosts
     })
     assert.ok(home)
     assert.match(await project.expect('skep status order', 1), /^order_app +pending .*order_db/m)
-    assert.deepEqual(await lab.hostsOf('order_app'), [])
-    await home.docker.ok(`exec ${await lab.bed.swarm.taskOf('order_db', home)} touch /ready`)
+    assert.deepEqual(await hostNumbersOf(lab, 'order_app'), [])
+    await home.docker.ok(`exec ${await lab.swarm.taskOf('order_db', home)} touch /ready`)
     succeeded(await deployed)
-    assert.equal((await lab.hostsOf('order_app')).length, 1)
+    assert.equal((await hostNumbersOf(lab, 'order_app')).length, 1)
     await project.expect('docker stack rm order')
   })
 
@@ -176,7 +179,7 @@ suite("the promises in the README's table", { skip: needs(...labNeeds) }, () => 
   test('labels run a job and a backup on their schedule, and a restore brings the data back', async (t) => {
     const bucket = new Bucket()
     t.after(() => bucket.remove())
-    await Promise.all([bucket.start(lab.bed.swarm.hosts.outside), importRestic(lab.host(1).socketPath)])
+    await Promise.all([bucket.start(lab.swarm.hosts.outside), importRestic(lab.host(1).socketPath)])
     const everyMinute = `'* * * * *'`
     const backup = `labels: { skep.backup: '\${BACKUP}', skep.backup.mode: live }`
     const db = service(withVolume, `placement: { constraints: [node.role == manager] }, ${backup}`)
@@ -210,28 +213,27 @@ suite("the promises in the README's table", { skip: needs(...labNeeds) }, () => 
   })
 
   test('one label gives HTTPS through every node, and an update loses no request', async () => {
-    const { bed } = lab
-    await bed.pebble.setRecords({ 'shop.test': bed.addresses })
-    succeeded(await bed.turnOnWithMount())
+    await lab.pebble.setRecords({ 'shop.test': lab.addresses })
+    succeeded(await lab.turnOnWithMount())
     assert.match(
-      succeeded(await bed.deploy('shop', 'shop.test:8080')),
+      succeeded(await lab.deploy('shop', 'shop.test:8080')),
       /^shop_web is at https:\/\/shop\.test$/m,
     )
-    await bed.serves('https://shop.test')
-    for (const host of bed.hosts)
-      assert.equal(await bed.curl(host, 'https://shop.test/cart'), `shop ${clientAddress} https /cart 0\n`)
-    const end = bed.post('shop.test')
-    const update = await bed.deploy('shop', 'shop.test:8080', { version: 2 })
+    await lab.serves('https://shop.test')
+    for (const host of lab.hosts)
+      assert.equal(await lab.curl(host, 'https://shop.test/cart'), `shop ${clientAddress} https /cart 0\n`)
+    const end = lab.post('shop.test')
+    const update = await lab.deploy('shop', 'shop.test:8080', { version: 2 })
     assert.deepEqual((await end()).failures, [])
     succeeded(update)
     await updateLoneReplica(lab)
-    await bed.docker('service rm shop_web skep-http')
+    await lab.docker('service rm shop_web skep-http')
   })
 
   test('one command moves a volume and its service from Docker to Podman', async () => {
     const project = await databaseOnHost2(lab, 'moved')
     await project.expect('skep volume move moved_data node-3')
-    assert.deepEqual(await lab.hostsOf('moved_db'), [3])
+    assert.deepEqual(await hostNumbersOf(lab, 'moved_db'), [3])
     assert.equal(await lab.inTask('moved_db', 'cat /data/file'), 'orders')
     await project.expect('docker stack rm moved')
   })
@@ -252,7 +254,7 @@ suite("the promises in the README's table", { skip: needs(...labNeeds) }, () => 
       /^kept_db +pending .*volume kept_data is on node-2/m,
     )
     await home.startEngine()
-    await lab.bed.swarm.skepd(home).restart()
+    await lab.swarm.skepd(home).restart()
     assert.equal(await lab.inTask('kept_db', 'cat /data/file'), 'orders')
     for (const other of [1, 3]) assert.doesNotMatch(await lab.host(other).docker.ok('volume ls'), /kept_data/)
   })
