@@ -1,7 +1,7 @@
 import { SimulatedEngine, SimWorld } from '../../src/worker/engine/index.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
-import { EngineServer } from '../lib/engines/engine-server.js'
+import { serveEngine } from '../lib/engines/engine-server.js'
 import { needs } from '../lib/needs.js'
 import { dockerdBed, engineBed } from './engine-bed.js'
 import { executorSuite, type Bed } from './executor-suite.js'
@@ -13,7 +13,7 @@ const simulatedApi = async (): Promise<Bed> => {
     env,
     new SimWorld(env, { hostname: 'host1', cpus: 2, memoryBytes: 1e9 }),
   )
-  const server = await EngineServer.start(simulated)
+  const server = await serveEngine(simulated)
   // Skips `imageless`: it relies on a label, which the engine API's pull request does not carry.
   const { imageless: _imageless, ...behaviours } = simBehaviours
   return engineBed(server.socketPath, behaviours, async () => {

@@ -1,5 +1,5 @@
 // A user's actions on one project. The commands may call the functions of `shell.sh`.
-import type { Dice } from './dice.js'
+import type { Dice } from '../../lib/fakes/dice.js'
 import { ends, filesOf, hasData, imageOf, portsOf, scalars, type Project, type Service } from './project.js'
 
 export interface Command {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { EngineKind } from '../../lib/engines/engine-command.js'
 import { actions, type ActionName, type Command } from './actions.js'
-import { Dice } from './dice.js'
+import { Dice } from '../../lib/fakes/dice.js'
 import { outages, routines, type EventName } from './events.js'
 import { ends, generateProject, type Project, type Rival, type Service } from './project.js'
 

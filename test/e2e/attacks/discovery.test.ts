@@ -4,7 +4,7 @@ import { connect } from 'node:net'
 import { test } from 'node:test'
 import { SimulatedEngine, SimWorld } from '../../../src/worker/engine/index.js'
 import { maxDiscoveryClients } from '../../../src/worker/executor/socket-mounts/index.js'
-import { EngineServer } from '../../lib/engines/engine-server.js'
+import { serveEngine } from '../../lib/engines/engine-server.js'
 import { eventually } from '../../lib/eventually.js'
 import { fuzz } from '../../lib/fuzz/fuzz.js'
 import { installGauges } from '../../lib/fuzz/gauge.js'
@@ -23,7 +23,7 @@ test('the socket of a task with skep.api=discover withstands any input', { skip 
   const { gaugeOf } = await installGauges(t)
   // Behind a socket, skepd takes the simulated engine for a real one, and starts relays for its tasks.
   const world = new SimWorld(realEnv, { hostname: 'host1', cpus: 2, memoryBytes: 1e9 })
-  const engine = await EngineServer.start(new SimulatedEngine(realEnv, world))
+  const engine = await serveEngine(new SimulatedEngine(realEnv, world))
   const skepd = await Skepd.start({ engine: `unix://${engine.socketPath}` })
   t.after(() => skepd.stop().then(() => engine.stop()))
   await skepd.request('POST', '/swarm/init', {

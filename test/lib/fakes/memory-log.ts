@@ -12,7 +12,7 @@ interface Entry {
  * An in-memory Raft log with one member. It commits entries in order in a later turn or, while `held`, when `commit` is
  * called.
  */
-export class MemoryLog implements Proposer {
+export class MemoryProposer implements Proposer {
   readonly entries: Entry[] = []
   readonly #waiting: Entry[] = []
   #apply: (index: number, data: Uint8Array) => void = () => undefined
@@ -58,8 +58,8 @@ export class MemoryLog implements Proposer {
 }
 
 /** A store on a log in memory. */
-export function memoryStore(env: Env): { readonly store: Store; readonly log: MemoryLog } {
-  const log = new MemoryLog()
+export function memoryStore(env: Env): { readonly store: Store; readonly log: MemoryProposer } {
+  const log = new MemoryProposer()
   const store = new Store(env, log)
   log.deliverTo(store)
   return { store, log }

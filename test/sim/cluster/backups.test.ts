@@ -14,6 +14,7 @@ import { seeds } from '../seeds.js'
 import { SimulatedBucket } from './bucket.js'
 import type { Cluster } from './cluster.js'
 import { unfinishedWork } from './convergence.js'
+import { target } from './failover-shop.js'
 import { faults } from './faults.js'
 import { Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
@@ -24,12 +25,6 @@ import { simulateHistory } from './simulation.js'
 import { pause } from './world.js'
 
 const build = { ...program, clusterVersion: latestClusterVersion }
-const target = {
-  url: 's3:https://s3/backups',
-  credentials: '',
-  key: formatUnlockKey(Buffer.alloc(32, 1)),
-  image: 'restic',
-}
 const [volume, replica, repository] = ['shop_data', 'shop_db.1', 'stacks/shop']
 const maxStopMs = 15_000
 /** The time for an election. */

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto'
 import { setImmediate as nextTurn } from 'node:timers'
-import { seededRandom } from '../../lib/fakes/simulated-env.js'
-import { Chance } from '../raft/options.js'
+import { Dice } from '../../lib/fakes/dice.js'
 import { SimulatedClock } from '../raft/simulated-clock.js'
 import { Cluster } from './cluster.js'
 import { Scenario, type Builds } from './scenario.js'
@@ -46,7 +45,7 @@ export async function simulateHistory(
   let failure: string | undefined
   const world: World = {
     clock,
-    chance: new Chance(seededRandom(seed)),
+    chance: new Dice(seed),
     trace(who, text, fields = {}) {
       hash.update(`${clock.nowMs} ${who} ${text}\n`)
       print?.(`${(clock.nowMs / 1000).toFixed(3).padStart(8)} ${who} ${text} ${JSON.stringify(fields)}`)

@@ -1,10 +1,10 @@
-import type { Chance } from '../raft/options.js'
+import type { Dice } from '../../lib/fakes/dice.js'
 import type { SimulatedClock } from '../raft/simulated-clock.js'
 
 /** The clock and the randomness that all parts of one simulation share. */
 export interface World {
   readonly clock: SimulatedClock
-  readonly chance: Chance
+  readonly chance: Dice
   /** Adds a line to the trace. Two runs of one seed must add the same lines at the same times. */
   trace(who: string, text: string, fields?: object): void
   /** Counts an event, so that a test can show that the seeds reach it. */

@@ -1,7 +1,8 @@
 import type { MemberId } from '../../../src/raft/index.js'
 import type { SimulatedMember } from './member.js'
 import type { SimulatedNetwork } from './network.js'
-import type { Chance, SimulationOptions, World } from './options.js'
+import type { Dice } from '../../lib/fakes/dice.js'
+import type { SimulationOptions, World } from './options.js'
 import type { Oracle } from './oracle.js'
 import type { SimulatedClock } from './simulated-clock.js'
 
@@ -9,7 +10,7 @@ import type { SimulatedClock } from './simulated-clock.js'
 export interface SimulationContext {
   readonly options: SimulationOptions
   readonly world: World
-  readonly chance: Chance
+  readonly chance: Dice
   readonly clock: SimulatedClock
   readonly oracle: Oracle
   readonly network: SimulatedNetwork

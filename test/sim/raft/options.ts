@@ -1,3 +1,4 @@
+import type { Dice } from '../../lib/fakes/dice.js'
 import type { Message } from '../../../src/raft/index.js'
 import type { Rules } from '../../../src/raft/core/index.js'
 import type { Oracle } from './oracle.js'
@@ -29,34 +30,6 @@ export interface SimulationResult {
   readonly counts: Oracle['counts']
 }
 
-/** Random choices that are determined by the seed. */
-export class Chance {
-  readonly #random: () => number
-
-  /** @param random returns a uniform number in [0, 1). */
-  constructor(random: () => number) {
-    this.#random = random
-  }
-
-  below(bound: number): number {
-    return Math.floor(this.#random() * bound)
-  }
-
-  between(low: number, high: number): number {
-    return low + this.below(high - low)
-  }
-
-  perMille(chance: number): boolean {
-    return this.below(1000) < chance
-  }
-
-  pick<T>(list: readonly T[]): T {
-    const value = list[this.below(list.length)]
-    if (value === undefined) throw new Error('nothing to pick from')
-    return value
-  }
-}
-
 /** The cluster size and fault rates that a seed selects. */
 export interface World {
   readonly servers: number
@@ -72,7 +45,7 @@ export interface World {
   readonly skewPercent: number
 }
 
-export function worldOf(chance: Chance, options: SimulationOptions): World {
+export function worldOf(chance: Dice, options: SimulationOptions): World {
   const deadly = options.deadlyLeadership === true
   const servers = deadly ? 5 : chance.pick([1, 2, 2, 3, 3, 3, 5, 5])
   const isWitnessed = chance.perMille(servers === 2 ? 700 : 200) && !deadly

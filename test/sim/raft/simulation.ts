@@ -2,14 +2,14 @@ import { encodeChange } from '../../../src/raft/core/index.js'
 import { asError } from '../../../src/env/as-error.js'
 import { emptyLogState, type LogState } from '../../../src/raft/log/log-storage.js'
 import type { MemberId } from '../../../src/raft/index.js'
-import { seededRandom } from '../../lib/fakes/simulated-env.js'
 import { SimulatedClients } from './clients.js'
 import type { SimulationContext } from './context.js'
 import { SimulatedMember } from './member.js'
 import { Impostor } from './impostor.js'
 import { Nemesis } from './nemesis.js'
 import { SimulatedNetwork } from './network.js'
-import { Chance, worldOf, type SimulationOptions, type SimulationResult, type World } from './options.js'
+import { Dice } from '../../lib/fakes/dice.js'
+import { worldOf, type SimulationOptions, type SimulationResult, type World } from './options.js'
 import { Oracle, Violation } from './oracle.js'
 import { emptyMachine } from './register-machine.js'
 import { SimulatedClock } from './simulated-clock.js'
@@ -25,7 +25,7 @@ const drainRounds = 12
 /** A cluster of real Raft drivers with simulated time, network and disks. The seed determines everything. */
 export class Simulation implements SimulationContext {
   readonly options: SimulationOptions
-  readonly chance: Chance
+  readonly chance: Dice
   readonly world: World
   readonly clock = new SimulatedClock()
   readonly oracle: Oracle
@@ -46,7 +46,7 @@ export class Simulation implements SimulationContext {
   constructor(options: SimulationOptions) {
     this.options = options
     this.#hasFaults = options.quiet !== true
-    this.chance = new Chance(seededRandom(options.seed))
+    this.chance = new Dice(options.seed)
     this.world = worldOf(this.chance, options)
     this.oracle = new Oracle(options.verbose ?? false)
     this.network = new SimulatedNetwork(this)

@@ -25,7 +25,7 @@ import { chunksOf } from '../../../src/env/chunks.js'
 import { aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { eventually } from '../../lib/eventually.js'
 import { written } from '../../lib/fakes/log-fields.js'
-import { memoryStore, type MemoryLog } from '../../lib/fakes/memory-log.js'
+import { memoryStore, type MemoryProposer } from '../../lib/fakes/memory-log.js'
 import { seededRandom, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { realEnv } from '../../lib/cluster/real-env.js'
 import { stateHash } from '../../lib/cluster/state-hash.js'
@@ -64,7 +64,11 @@ async function openDatabase(t: TestContext) {
 }
 
 /** Starts a member on the database as a restart would: loads the objects, and then applies the rest of the log. */
-async function openMember(db: ObjectDatabase, entries: MemoryLog['entries'] = [], companion?: Companion) {
+async function openMember(
+  db: ObjectDatabase,
+  entries: MemoryProposer['entries'] = [],
+  companion?: Companion,
+) {
   const errors: unknown[] = []
   const env = new SimulatedEnv(1, {
     log: { ...silentLog, error: (fields: object) => void errors.push(written(fields)) },

@@ -157,7 +157,7 @@ const cutOneLink: Fault = {
 }
 
 /** Moves a node's data root to a 64 MiB disk, and back afterwards. */
-class SmallDisk {
+class SmallDataRoot {
   readonly #host: Host
   readonly #node: ClusterNode
   readonly #root: string
@@ -205,14 +205,14 @@ class SmallDisk {
 
 /** A fault that fills a follower's disk. The follower must not acknowledge entries that it cannot write. */
 function fullDisk(): Fault {
-  const prepared: { disk?: SmallDisk; follower?: ClusterNode } = {}
+  const prepared: { disk?: SmallDataRoot; follower?: ClusterNode } = {}
   return {
     name: 'full-disk-follower',
     losesLeader: false,
     needsNamespaces: true,
     async prepare(lab) {
       const follower = lab.someFollower()
-      const disk = new SmallDisk(lab, follower)
+      const disk = new SmallDataRoot(lab, follower)
       await disk.moveIn()
       Object.assign(prepared, { disk, follower })
     },

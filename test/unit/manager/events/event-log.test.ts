@@ -9,7 +9,7 @@ import { EventLog, eventSchema, type EventQuery } from '../../../../src/manager/
 import { loadObjects, ObjectPersistence, objectSchema } from '../../../../src/store/persistence.js'
 import type { Store } from '../../../../src/store/store.js'
 import { aService, aTask, newObject } from '../../../lib/fakes/builders.js'
-import { memoryStore, type MemoryLog } from '../../../lib/fakes/memory-log.js'
+import { memoryStore, type MemoryProposer } from '../../../lib/fakes/memory-log.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const everything: EventQuery = { since: undefined, until: undefined, tasks: true }
@@ -27,7 +27,7 @@ async function openDatabase(t: TestContext): Promise<DatabaseThread> {
 }
 
 /** Starts a manager's store and event log from the database, and applies the tail of the Raft log. */
-async function openMember(db: DatabaseThread, sealer: Sealer, entries: MemoryLog['entries'] = []) {
+async function openMember(db: DatabaseThread, sealer: Sealer, entries: MemoryProposer['entries'] = []) {
   const env = new SimulatedEnv()
   const { store, log } = memoryStore(env)
   const { appliedIndex, objects } = await loadObjects(db, sealer)

@@ -1,35 +1,26 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import {
-  createServer,
-  request as httpRequest,
-  type IncomingMessage,
-  type Server,
-  type ServerResponse,
-} from 'node:http'
+import { request as httpRequest, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { connect, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { after, afterEach, describe, it } from 'node:test'
 import { DockerEngine } from '../../../../src/worker/engine/index.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
-import { EngineServer } from '../../../lib/engines/engine-server.js'
+import { serveEngine } from '../../../lib/engines/engine-server.js'
 import { eventually } from '../../../lib/eventually.js'
+import { SocketServer } from '../../../lib/engines/socket-server.js'
 
 type Listener = Parameters<Server['on']>[1]
 
 /** A fake engine whose responses the test controls, with Skep's proxy in front of it. */
-class Rig {
-  readonly dir = mkdtempSync(join(tmpdir(), 'skep-proxy-'))
-  readonly server: Server
+class ProxiedEngine extends SocketServer {
   handler: (request: IncomingMessage, response: ServerResponse) => void = () => undefined
-  #front: EngineServer | undefined
+  #front: SocketServer | undefined
 
   constructor() {
-    this.server = createServer((request, response) => {
+    super()
+    this.server.on('request', (request, response) => {
       if (request.url === '/version') {
         response.end(JSON.stringify({ Version: '1', ApiVersion: '1.41', MinAPIVersion: '1.24' }))
       } else if (request.url === '/_ping') {
@@ -40,40 +31,28 @@ class Rig {
     })
   }
 
-  get engineSocket(): string {
-    return join(this.dir, 'engine.sock')
-  }
-
   async open(): Promise<string> {
-    this.server.listen(this.engineSocket)
-    await once(this.server, 'listening')
-    const engine = await DockerEngine.open(systemEnv(silentLog), this.engineSocket)
-    this.#front = await EngineServer.start(engine)
+    await this.listen()
+    const engine = await DockerEngine.open(systemEnv(silentLog), this.socketPath)
+    this.#front = await serveEngine(engine)
     return this.#front.socketPath
   }
 
-  async stopEngine(): Promise<void> {
-    this.server.closeAllConnections()
-    this.server.close()
-    await once(this.server, 'close')
-  }
-
-  async close(): Promise<void> {
+  override async stop(): Promise<void> {
     await this.#front?.stop()
-    if (this.server.listening) await this.stopEngine()
-    rmSync(this.dir, { recursive: true, force: true })
+    await super.stop()
   }
 }
 
 describe('pass-through', () => {
-  let rig = new Rig()
+  let rig = new ProxiedEngine()
   let socketPath = ''
   const open = async () => {
-    rig = new Rig()
+    rig = new ProxiedEngine()
     socketPath = await rig.open()
   }
-  afterEach(() => rig.close())
-  after(() => rig.close())
+  afterEach(() => rig.stop())
+  after(() => rig.stop())
 
   const get = async (path: string, options: { method?: string; headers?: Record<string, string> } = {}) => {
     const request = httpRequest({ socketPath, path, agent: false, ...options })
@@ -210,7 +189,7 @@ describe('pass-through', () => {
 
   it('returns an error when the engine is down', async () => {
     await open()
-    await rig.stopEngine()
+    await rig.close()
     const request = httpRequest({ socketPath, path: '/build', method: 'POST', agent: false })
     request.end(Buffer.alloc(100_000))
     const [response] = (await once(request, 'response')) as [IncomingMessage]
@@ -349,14 +328,14 @@ describe('pass-through', () => {
 
   it('refuses an upgrade when the engine is down', async () => {
     await open()
-    await rig.stopEngine()
+    await rig.close()
     const socket = connect(socketPath)
     socket.write(upgradeHead('/exec/a/start'))
     assert.match((await read(socket)).toString(), /^HTTP\/1\.1 503 [\s\S]*"message":"the container engine/)
   })
 
   it('refuses an engine that is in a swarm of its own', async () => {
-    rig = new Rig()
+    rig = new ProxiedEngine()
     rig.server.removeAllListeners('request')
     rig.server.on('request', (request: IncomingMessage, response: ServerResponse) => {
       const body =
@@ -365,10 +344,9 @@ describe('pass-through', () => {
           : { Swarm: { LocalNodeState: 'active' } }
       response.end(JSON.stringify(body))
     })
-    rig.server.listen(rig.engineSocket)
-    await once(rig.server, 'listening')
+    await rig.listen()
     await assert.rejects(
-      DockerEngine.open(systemEnv(silentLog), rig.engineSocket),
+      DockerEngine.open(systemEnv(silentLog), rig.socketPath),
       /is itself in swarm mode \(active\)/,
     )
   })

@@ -1,8 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { createServer, type ServerResponse } from 'node:http'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import type { ServerResponse } from 'node:http'
 import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../src/env/log.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
@@ -10,44 +7,35 @@ import { unknownEngine } from '../../../../src/worker/engine/docker/facts.js'
 import { DockerEngine, openEngine } from '../../../../src/worker/engine/index.js'
 import { eventually } from '../../../lib/eventually.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
+import { SocketServer } from '../../../lib/engines/socket-server.js'
 
 /** A fake engine that delays `GET /info` until the test releases it. */
-class SlowEngine {
-  readonly #dir = mkdtempSync(join(tmpdir(), 'skep-slow-'))
-  readonly socketPath = join(this.#dir, 'engine.sock')
+class SlowEngine extends SocketServer {
   readonly waiting: ServerResponse[] = []
   isSlow = false
   isPodman = false
   cpus = 2
   swarmState: string | undefined
-  readonly #server = createServer(({ url = '' }, response) => {
-    const Components = this.isPodman ? [{ Name: 'Podman Engine' }] : []
-    if (this.isPodman) response.setHeader('Libpod-API-Version', '4.3.1')
-    if (url === '/version')
-      response.end(JSON.stringify({ Version: 'x', ApiVersion: '1.44', MinAPIVersion: '1.24', Components }))
-    else if (!url.endsWith('/info')) response.end('{}')
-    else if (this.isSlow) this.waiting.push(response)
-    else response.end(this.#info)
-  })
+
+  constructor() {
+    super()
+    this.server.on('request', ({ url = '' }, response) => {
+      const Components = this.isPodman ? [{ Name: 'Podman Engine' }] : []
+      if (this.isPodman) response.setHeader('Libpod-API-Version', '4.3.1')
+      if (url === '/version')
+        response.end(JSON.stringify({ Version: 'x', ApiVersion: '1.44', MinAPIVersion: '1.24', Components }))
+      else if (!url.endsWith('/info')) response.end('{}')
+      else if (this.isSlow) this.waiting.push(response)
+      else response.end(this.#info)
+    })
+  }
 
   get #info(): string {
     return JSON.stringify({ NCPU: this.cpus, Swarm: this.swarmState && { LocalNodeState: this.swarmState } })
   }
 
-  start(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#server.listen(this.socketPath, resolve)
-    })
-  }
-
   respond(): void {
     for (const response of this.waiting.splice(0)) response.end(this.#info)
-  }
-
-  stop(): void {
-    this.#server.closeAllConnections()
-    this.#server.close()
-    rmSync(this.#dir, { recursive: true, force: true })
   }
 }
 
@@ -77,7 +65,7 @@ const options = {
 
 test('the previous response is used while the engine is slow', async (t) => {
   const { host, env, late, cpusOf } = slowEngine(t)
-  await host.start()
+  await host.listen()
   const engine = await DockerEngine.open(env, host.socketPath)
   host.isSlow = true
   host.cpus = 3
@@ -93,7 +81,7 @@ test('the previous response is used while the engine is slow', async (t) => {
 
 test('the log calls an engine replaced only if skepd has known another one', async (t) => {
   const { host } = slowEngine(t)
-  await host.start()
+  await host.listen()
   const linesAfter = async (known: DockerEngine['known']) => {
     const lines: string[] = []
     const env = new SimulatedEnv(1, { log: { ...silentLog, info: (_fields, line) => void lines.push(line) } })
@@ -109,7 +97,7 @@ test('the log calls an engine replaced only if skepd has known another one', asy
 
 test('a restart with a slow engine uses the responses from the previous run', async (t) => {
   const { host, env, late, cpusOf } = slowEngine(t)
-  await host.start()
+  await host.listen()
   const { known } = await DockerEngine.open(env, host.socketPath)
   host.isSlow = true
   const engine = await late(DockerEngine.open(env, host.socketPath, known))
@@ -119,7 +107,7 @@ test('a restart with a slow engine uses the responses from the previous run', as
 
 test('skepd waits for an engine that has never responded to /info', async (t) => {
   const { host, env, late, cpusOf } = slowEngine(t)
-  await host.start()
+  await host.listen()
   host.isSlow = true
   const engine = await late(DockerEngine.open(env, host.socketPath))
   const call = () => engine.call({ method: 'GET', path: '/containers/json' })
@@ -135,7 +123,7 @@ test('skepd can start before an engine that its flags name', async (t) => {
   const engine = await openEngine(env, { ...options, engine: `unix://${host.socketPath}` })
   const call = () => engine.call({ method: 'GET', path: '/containers/json' })
   await assert.rejects(call(), { code: 'Unavailable', message: /which does not answer yet/ })
-  await host.start()
+  await host.listen()
   assert.equal((await call()).status, 200)
   assert.equal(engine.apiVersion, '1.44')
 })
@@ -143,7 +131,7 @@ test('skepd can start before an engine that its flags name', async (t) => {
 test('a restart does not wait for a known Podman, and reads its facts later', async (t) => {
   const { host, env } = slowEngine(t)
   host.isPodman = true
-  await host.start()
+  await host.listen()
   const { known } = await DockerEngine.open(env, host.socketPath)
   host.isSlow = true
   host.cpus = 3
@@ -161,7 +149,7 @@ test('a restart does not wait for a known Podman, and reads its facts later', as
 test('a restart notices that Docker has replaced Podman', async (t) => {
   const { host, env } = slowEngine(t)
   host.isPodman = true
-  await host.start()
+  await host.listen()
   const { known } = await DockerEngine.open(env, host.socketPath)
   host.isPodman = false
   assert.equal((await DockerEngine.open(env, host.socketPath, known)).kind, 'docker')
@@ -170,7 +158,7 @@ test('a restart notices that Docker has replaced Podman', async (t) => {
 test('an engine in swarm mode is accepted only for a migration, and is unavailable until it leaves', async (t) => {
   const { host, env } = slowEngine(t)
   host.swarmState = 'active'
-  await host.start()
+  await host.listen()
   const named = { ...options, engine: `unix://${host.socketPath}` }
   await assert.rejects(openEngine(env, named), { code: 'FailedPrecondition', message: /"skep migrate"/ })
   const engine = await openEngine(env, { ...named, awaitsMigration: true })
@@ -190,7 +178,7 @@ test('swarm mode is noticed in an engine that starts late, while another call wa
   await assert.rejects(engine.isInSwarmMode(), { code: 'Unavailable' })
   host.swarmState = 'locked'
   host.isSlow = true
-  await host.start()
+  await host.listen()
   const refused = assert.rejects(engine.call({ method: 'GET', path: '/containers/json' }))
   await eventually('the request', () => host.waiting.length > 0)
   const isInSwarmMode = engine.isInSwarmMode()

@@ -1,8 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { createServer, type Server } from 'node:http'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import { test, type TestContext } from 'node:test'
 import { compareVersions } from '../../../../src/model/api-version.js'
 import { containerRootOf } from '../../../../src/worker/engine/docker/facts.js'
@@ -10,8 +7,9 @@ import { DockerEngine } from '../../../../src/worker/engine/index.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { SwarmError } from '../../../../src/model/errors.js'
-import { EngineServer } from '../../../lib/engines/engine-server.js'
+import { serveEngine } from '../../../lib/engines/engine-server.js'
 import { request } from '../../../lib/clients/http-client.js'
+import { SocketServer } from '../../../lib/engines/socket-server.js'
 
 interface Versions {
   readonly min: string
@@ -19,42 +17,28 @@ interface Versions {
 }
 
 /** A fake engine that accepts only a range of API versions, and echoes the version of each request. */
-class VersionedEngine {
-  readonly #dir = mkdtempSync(join(tmpdir(), 'skep-versions-'))
-  readonly socketPath = join(this.#dir, 'engine.sock')
+class VersionedEngine extends SocketServer {
   /** Paths of the requests that the engine received, except `/version` and `/_ping`. */
   readonly asked: string[] = []
-  #server: Server | undefined
 
   async start({ min, max }: Versions): Promise<void> {
-    const server = createServer((incoming, response) => {
-      const { url = '' } = incoming
-      response.setHeader('Api-Version', max)
-      response.setHeader('Builder-Version', '2')
-      const respond = (status: number, body: unknown) => response.writeHead(status).end(JSON.stringify(body))
-      if (url === '/_ping') return respond(200, 'OK')
-      if (url === '/version') return respond(200, { Version: 'x', ApiVersion: max, MinAPIVersion: min })
-      this.asked.push(url)
-      const version = /^\/v([\d.]+)\//.exec(url)?.[1] ?? max
-      if (compareVersions(version, max) > 0) return respond(400, { message: `${version} is too new` })
-      if (compareVersions(version, min) < 0) return respond(400, { message: `${version} is too old` })
-      return respond(200, { version })
-    })
-    this.#server = server
-    await new Promise<void>((resolve) => {
-      server.listen(this.socketPath, resolve)
-    })
-  }
-
-  async stop(): Promise<void> {
-    const server = this.#server
-    server?.closeAllConnections()
-    await new Promise((resolve) => server?.close(resolve))
-  }
-
-  async dispose(): Promise<void> {
-    await this.stop()
-    rmSync(this.#dir, { recursive: true, force: true })
+    this.server
+      .removeAllListeners('request')
+      .on('request', (incoming: IncomingMessage, response: ServerResponse) => {
+        const { url = '' } = incoming
+        response.setHeader('Api-Version', max)
+        response.setHeader('Builder-Version', '2')
+        const respond = (status: number, body: unknown) =>
+          response.writeHead(status).end(JSON.stringify(body))
+        if (url === '/_ping') return respond(200, 'OK')
+        if (url === '/version') return respond(200, { Version: 'x', ApiVersion: max, MinAPIVersion: min })
+        this.asked.push(url)
+        const version = /^\/v([\d.]+)\//.exec(url)?.[1] ?? max
+        if (compareVersions(version, max) > 0) return respond(400, { message: `${version} is too new` })
+        if (compareVersions(version, min) < 0) return respond(400, { message: `${version} is too old` })
+        return respond(200, { version })
+      })
+    await this.listen()
   }
 }
 
@@ -66,11 +50,11 @@ async function engineOf(t: TestContext, versions: Versions) {
   const host = new VersionedEngine()
   await host.start(versions)
   const engine = await DockerEngine.open(systemEnv(silentLog), host.socketPath)
-  const front = await EngineServer.start(engine)
+  const front = await serveEngine(engine)
   t.after(async () => {
     await front.stop()
     await engine.close()
-    await host.dispose()
+    await host.stop()
   })
   /** Returns the API version with which a client's request reaches the engine. */
   const through = async (path: string) => {
@@ -105,7 +89,7 @@ test('Skep calls a newer engine with the newest version that Skep knows', async 
 test('the version is negotiated again if the engine comes back older or newer', async (t) => {
   const { host, engine, own, through } = await engineOf(t, today)
   for (const next of [old, coming, today]) {
-    await host.stop()
+    await host.close()
     await host.start(next)
     // No request was made while the engine was down, so this call is the first to notice the change.
     assert.equal(await own(), next === coming ? '1.56' : next.max)
@@ -120,7 +104,7 @@ test('the version is negotiated again if the engine comes back older or newer', 
 
 test('after an outage, the next client request negotiates the version again', async (t) => {
   const { host, engine, through } = await engineOf(t, today)
-  await host.stop()
+  await host.close()
   await assert.rejects(engine.call({ method: 'GET', path: '/info' }), { code: 'Unavailable' })
   await host.start(old)
   assert.equal(await through('/v1.51/images/json'), '1.30')
@@ -128,7 +112,7 @@ test('after an outage, the next client request negotiates the version again', as
 
 test('skepd waits for an engine that comes back in an unusable version', async (t) => {
   const { host, own, engine } = await engineOf(t, today)
-  await host.stop()
+  await host.close()
   await host.start({ min: '1.12', max: '1.24' })
   await assert.rejects(own(), (error: unknown) => {
     assert.ok(error instanceof SwarmError)
@@ -136,7 +120,7 @@ test('skepd waits for an engine that comes back in an unusable version', async (
     assert.match(error.message, /is too old: it supports Docker's API up to version 1\.24/)
     return true
   })
-  await host.stop()
+  await host.close()
   await host.start(today)
   assert.equal(await own(), '1.51')
   assert.equal(engine.apiVersion, '1.51')
@@ -153,7 +137,7 @@ for (const [what, versions, text] of [
   test(`an engine that is much too ${what} is refused`, async (t) => {
     const host = new VersionedEngine()
     await host.start(versions)
-    t.after(() => host.dispose())
+    t.after(() => host.stop())
     await assert.rejects(DockerEngine.open(systemEnv(silentLog), host.socketPath), (error: unknown) => {
       assert.ok(error instanceof SwarmError)
       assert.equal(error.code, 'FailedPrecondition')

@@ -18,7 +18,8 @@ import { TaskNamespaces } from '../../../../src/worker/executor/dockerd/task-nam
 import { TaskError } from '../../../../src/worker/executor/index.js'
 import { nodeLocalNetwork } from '../../../../src/worker/executor/task-networks.js'
 import { aTask, attached } from '../../../contract/executor-suite.js'
-import { EngineServer } from '../../../lib/engines/engine-server.js'
+import { serveEngine } from '../../../lib/engines/engine-server.js'
+import type { SocketServer } from '../../../lib/engines/socket-server.js'
 import { eventually } from '../../../lib/eventually.js'
 import { dualStackNetwork } from '../../../lib/fakes/network-tables.js'
 import { MemoryDataPath } from '../../../lib/fakes/memory-data-path.js'
@@ -56,14 +57,14 @@ const isLocal = () => Promise.resolve(true)
 describe('networks of the swarm on an engine', () => {
   const env = systemEnv(silentLog)
   let world: SimWorld
-  let server: EngineServer
+  let server: SocketServer
   let engine: DockerEngine
   let api: EngineApi
   let networks: EngineNetworks
 
   beforeEach(async () => {
     world = new SimWorld(env, { hostname: 'h', cpus: 1, memoryBytes: 1 })
-    server = await EngineServer.start(new SimulatedEngine(env, world))
+    server = await serveEngine(new SimulatedEngine(env, world))
     engine = await DockerEngine.open(env, server.socketPath)
     api = new EngineApi(engine)
     await api.pullImage('busybox', undefined, never)
