@@ -1,4 +1,4 @@
-import { BackupLab } from '../test/e2e/backups/backup-lab.js'
+import { BackupLab } from '../test/lib/labs/backup-lab.js'
 import { eventually } from '../test/lib/eventually.js'
 import { below, type Row } from './lib/table.js'
 

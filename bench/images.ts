@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises'
 import { eventually } from '../test/lib/eventually.js'
 import { request } from '../test/lib/clients/http-client.js'
-import { ImageLab } from '../test/e2e/images/image-lab.js'
+import { ImageLab } from '../test/lib/labs/image-lab.js'
 import { Laptop } from '../test/lib/hosts/laptop.js'
 import { growthMb } from '../test/lib/hosts/memory.js'
 import { Registry } from '../test/lib/servers/registry.js'

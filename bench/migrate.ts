@@ -1,7 +1,7 @@
 // Measures the downtime of `skep migrate`, beside that of a restart of Docker on all hosts of the same swarm.
 import { randomUUID } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
-import { MigrationLab, page } from '../test/e2e/migrate/lab.js'
+import { MigrationLab, page } from '../test/lib/labs/migration-lab.js'
 import type { Row } from './lib/table.js'
 
 /** Prints the time of each response that has the page, for the URL in `$0`. */

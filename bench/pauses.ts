@@ -1,5 +1,5 @@
 import { importAppImage } from '../test/lib/images/app-images.js'
-import { BackupLab } from '../test/e2e/backups/backup-lab.js'
+import { BackupLab } from '../test/lib/labs/backup-lab.js'
 import { eventually } from '../test/lib/eventually.js'
 import { below, type Row } from './lib/table.js'
 

@@ -1,8 +1,8 @@
 // Skep and Compose each have one host, and take turns to deploy one replica with a volume.
 import { join } from 'node:path'
 import { connectInside } from '../../src/features/https/worker/proxy-link.js'
-import { siteImage } from '../../test/e2e/https/site-bed.js'
-import { openStream, type StreamKind } from '../../test/e2e/https/site-streams.js'
+import { siteImage } from '../../test/lib/labs/site-bed.js'
+import { openStream, type StreamKind } from '../../test/lib/labs/site-streams.js'
 import type { TestCluster } from '../../test/lib/cluster/cluster.js'
 import { eventually } from '../../test/lib/eventually.js'
 import { Hosts } from '../../test/lib/hosts/hosts.js'
@@ -151,7 +151,7 @@ function composeOn(hosts: Hosts): Side {
 /** Runs the program without a container. */
 function programOn(hosts: Hosts): Side {
   const shell = new Laptop(hosts.host(1))
-  const program = goProgram('site', join(process.cwd(), 'test/e2e/https/site.go'))
+  const program = goProgram('site', join(process.cwd(), 'test/lib/labs/site.go'))
   // The lock makes the new process wait for the old one's end.
   const start = `flock --no-fork lock ${program} >/dev/null 2>&1 & echo $! >pid`
   return {

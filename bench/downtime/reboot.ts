@@ -1,4 +1,4 @@
-import { siteImage } from '../../test/e2e/https/site-bed.js'
+import { siteImage } from '../../test/lib/labs/site-bed.js'
 import type { TestCluster } from '../../test/lib/cluster/cluster.js'
 import { eventually } from '../../test/lib/eventually.js'
 import { Hosts } from '../../test/lib/hosts/hosts.js'

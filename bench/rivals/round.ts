@@ -1,7 +1,7 @@
 // One round for one orchestrator. It asks only the engines and the site, so that all three are measured alike.
 import { setTimeout } from 'node:timers/promises'
 import { second } from '../../src/model/duration.js'
-import { siteImage } from '../../test/e2e/https/site-bed.js'
+import { siteImage } from '../../test/lib/labs/site-bed.js'
 import { importAppImage } from '../../test/lib/images/app-images.js'
 import { eventually } from '../../test/lib/eventually.js'
 import type { Host } from '../../test/lib/hosts/host.js'
@@ -29,7 +29,7 @@ export type Note = (name: string, value: number) => void
 
 /** The parts of a round. Each gets new hosts, and its own program as the image `shop`. */
 export const parts = {
-  site: { source: 'test/e2e/https/site.go', play: (round: Round) => round.playSite() },
+  site: { source: 'test/lib/labs/site.go', play: (round: Round) => round.playSite() },
   database: { source: 'bench/rivals/pool.go', play: (round: Round) => round.playDatabase() },
 }
 

@@ -1,6 +1,6 @@
 // Events on the hosts, which affect all scenes at once. Outages hit the second host.
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Server } from '../../e2e/data/year/server.js'
+import type { Server } from '../../lib/hosts/server.js'
 import type { Lab } from './lab.js'
 
 const onAll = (act: (server: Server) => Promise<unknown>) => (lab: Lab) => Promise.all(lab.servers.map(act))

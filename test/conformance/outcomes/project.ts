@@ -1,5 +1,5 @@
 // Generates a Compose project or a stack from kinds of services and their usual settings.
-import { registryHost } from '../../e2e/data/year/server.js'
+import { registryHost } from '../../lib/hosts/server.js'
 import type { Dice } from '../../lib/fakes/dice.js'
 
 export type Rival = 'compose' | 'swarm'

@@ -6,7 +6,7 @@ import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
 import { needs } from '../../lib/needs.js'
 import { socketClient } from '../../lib/clients/socket-client.js'
-import { NetworkBed } from '../network/network-bed.js'
+import { NetworkBed } from '../../lib/labs/network-bed.js'
 
 const socket = '/var/run/docker.sock'
 const idle = '--stop-signal KILL whoami sleep 10000'

@@ -11,7 +11,15 @@ import { Registry } from '../../lib/servers/registry.js'
 import { Skepd } from '../../lib/cluster/skepd.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import { startWebhook } from '../../lib/servers/webhook.js'
-import { backupSession, operationsOf, play, terminal, words, type Replaced, type Run } from './examples.js'
+import {
+  backupSession,
+  operationsOf,
+  play,
+  terminal,
+  words,
+  type Replaced,
+  type Run,
+} from '../../lib/api/examples.js'
 
 /** All swarm operations, ordered so that the objects that each example names already exist. */
 const session = words(`

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { newKey } from '../../../src/cli/key-file.js'
-import { BackupLab, describeData, fillData } from './backup-lab.js'
+import { BackupLab, describeData, fillData } from '../../lib/labs/backup-lab.js'
 import { eventually } from '../../lib/eventually.js'
 import { attackWithLink } from '../../lib/attacks/link-attack.js'
 import { needs } from '../../lib/needs.js'

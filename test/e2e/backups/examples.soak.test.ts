@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BackupLab } from './backup-lab.js'
+import { BackupLab } from '../../lib/labs/backup-lab.js'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
-import { backupSession, operationsOf, play, terminal } from '../api/examples.js'
+import { backupSession, operationsOf, play, terminal } from '../../lib/api/examples.js'
 
 const skip = needs('cli', 'engine', 'nftables', 'conda')
 

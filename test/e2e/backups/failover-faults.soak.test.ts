@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { acknowledgeFailovers } from './backup-lab.js'
+import { acknowledgeFailovers } from '../../lib/labs/backup-lab.js'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
 import { useLeasedDatabase } from './leased-database.js'

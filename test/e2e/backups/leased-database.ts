@@ -1,5 +1,5 @@
 import { after, before } from 'node:test'
-import { BackupLab } from './backup-lab.js'
+import { BackupLab } from '../../lib/labs/backup-lab.js'
 import { eventually } from '../../lib/eventually.js'
 
 /** Gives the current suite a manager, a worker with Docker, one with Podman, and the service `db` with `skep.failover`. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, suite, test } from 'node:test'
 import { importAppImage } from '../../lib/images/app-images.js'
-import { BackupLab } from './backup-lab.js'
+import { BackupLab } from '../../lib/labs/backup-lab.js'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { BackupLab } from './backup-lab.js'
+import { BackupLab } from '../../lib/labs/backup-lab.js'
 import { eventually } from '../../lib/eventually.js'
 import { findProgram, needs } from '../../lib/needs.js'
 

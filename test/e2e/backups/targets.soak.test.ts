@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { BackupLab } from './backup-lab.js'
+import { BackupLab } from '../../lib/labs/backup-lab.js'
 import type { DaemonProcess } from '../../lib/cluster/daemon-process.js'
 import { unpackDebian } from '../../lib/images/debian-packages.js'
 import { eventually } from '../../lib/eventually.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { importAppImage } from '../../lib/images/app-images.js'
-import { BackupLab } from '../backups/backup-lab.js'
+import { BackupLab } from '../../lib/labs/backup-lab.js'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
 import { commandsOf } from '../../lib/clients/page-commands.js'

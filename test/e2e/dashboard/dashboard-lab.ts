@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream'
 import { importAppImage } from '../../lib/images/app-images.js'
 import { Bucket, importRestic } from '../../lib/servers/bucket.js'
 import { startUi } from '../../lib/clients/ui-process.js'
-import { SiteBed, succeeded } from '../https/site-bed.js'
+import { SiteBed, succeeded } from '../../lib/labs/site-bed.js'
 
 const shop = `
 services:

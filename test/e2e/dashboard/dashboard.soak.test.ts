@@ -6,9 +6,9 @@ import type { TrafficHistory } from '../../../src/routes/schema/sites.js'
 import { TestBrowser } from '../../lib/clients/browser.js'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
-import { siteNeeds } from '../https/site-bed.js'
+import { siteNeeds } from '../../lib/labs/site-bed.js'
 import { startDashboardLab, type Visitor } from './dashboard-lab.js'
-import { BackupLab } from '../backups/backup-lab.js'
+import { BackupLab } from '../../lib/labs/backup-lab.js'
 import { startUi } from '../../lib/clients/ui-process.js'
 
 test(

@@ -1,7 +1,7 @@
 // docs/volumes.md on three real hosts, with the default heartbeats.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BackupLab } from '../backups/backup-lab.js'
+import { BackupLab } from '../../lib/labs/backup-lab.js'
 import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
 import { Laptop } from '../../lib/hosts/laptop.js'

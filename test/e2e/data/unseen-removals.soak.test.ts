@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { eventually } from '../../lib/eventually.js'
-import { ImageLab, imageStores } from '../images/image-lab.js'
+import { ImageLab, imageStores } from '../../lib/labs/image-lab.js'
 import { needs } from '../../lib/needs.js'
 
 const skip = needs('cli', 'engine', 'current-docker', 'nftables')

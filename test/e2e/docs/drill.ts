@@ -3,7 +3,7 @@ import { appendFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Debian } from '../../lib/hosts/debian.js'
 import type { PageCommand } from '../../lib/clients/page-commands.js'
-import { importImages, prepareLaterHost, type TutorialLab } from './tutorial-lab.js'
+import { importImages, prepareLaterHost, type TutorialLab } from '../../lib/labs/tutorial-lab.js'
 
 /** A second site, which stores the body of a request as a file. */
 const uploads = `

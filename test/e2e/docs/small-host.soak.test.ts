@@ -5,7 +5,7 @@ import { after, before, suite } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
 import { limitCgroup, memoryOfCgroup } from '../../lib/hosts/cgroups.js'
 import { eventually } from '../../lib/eventually.js'
-import { importImages, labSteps, skip, TutorialLab } from './tutorial-lab.js'
+import { importImages, labSteps, skip, TutorialLab } from '../../lib/labs/tutorial-lab.js'
 
 /** About what the kernel leaves of a server with 1 GiB. */
 const limitBytes = 1e9

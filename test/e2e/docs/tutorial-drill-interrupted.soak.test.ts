@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite } from 'node:test'
 import { Drill, giveImages, timeoutMs } from './drill.js'
-import { labSteps, prepareLaterHost, skip, TutorialLab } from './tutorial-lab.js'
+import { labSteps, prepareLaterHost, skip, TutorialLab } from '../../lib/labs/tutorial-lab.js'
 
 suite('the drill of the tutorial, with interruptions and a surviving worker', { skip }, () => {
   let lab: TutorialLab

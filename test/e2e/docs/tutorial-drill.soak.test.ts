@@ -4,7 +4,7 @@ import { appendFileSync } from 'node:fs'
 import { after, before, suite } from 'node:test'
 import { assertShows } from '../../lib/clients/page-commands.js'
 import { Drill, giveImages, timeoutMs } from './drill.js'
-import { labSteps, skip, TutorialLab } from './tutorial-lab.js'
+import { labSteps, skip, TutorialLab } from '../../lib/labs/tutorial-lab.js'
 
 suite('the drill of the tutorial', { skip }, () => {
   let lab: TutorialLab

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe } from 'node:test'
 import { eventually } from '../../lib/eventually.js'
-import { importProxyImage, labSteps, skip, TutorialLab } from './tutorial-lab.js'
+import { importProxyImage, labSteps, skip, TutorialLab } from '../../lib/labs/tutorial-lab.js'
 
 const addAll = 'skep host add root@10.201.0.1 root@10.201.0.2 root@10.201.0.3'
 

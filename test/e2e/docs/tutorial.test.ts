@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { eventually } from '../../lib/eventually.js'
 import { assertShows } from '../../lib/clients/page-commands.js'
-import { importImages, prepareLaterHost, skip, TutorialLab } from './tutorial-lab.js'
+import { importImages, prepareLaterHost, skip, TutorialLab } from '../../lib/labs/tutorial-lab.js'
 
 test(
   'the tutorial leads from one empty server to a site with HTTPS and a backup on three',

@@ -5,7 +5,7 @@ import { DockerCli } from '../../lib/clients/docker-cli.js'
 import { Dockerd, type DockerdOptions } from '../../lib/engines/dockerd.js'
 import { eventually } from '../../lib/eventually.js'
 import { FaultyNode } from '../../lib/cluster/faulty-node.js'
-import { ImageLab } from '../images/image-lab.js'
+import { ImageLab } from '../../lib/labs/image-lab.js'
 import { needs } from '../../lib/needs.js'
 
 const skip = needs('engine', 'current-docker', 'cli', 'apt', 'socket-activation')

@@ -8,7 +8,7 @@ import { buildImage } from '../../../src/cli/host/build.js'
 import { importBusybox } from '../../lib/images/busybox.js'
 import { eventually } from '../../lib/eventually.js'
 import { online } from '../../lib/runner/sandbox.js'
-import { engineSocketOf, labSteps, skip, TutorialLab } from '../docs/tutorial-lab.js'
+import { engineSocketOf, labSteps, skip, TutorialLab } from '../../lib/labs/tutorial-lab.js'
 
 /**
  * The servers reach neither Docker Hub nor npm. So this `docker` hands the container's script and input to the test's

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe } from 'node:test'
 import { importBusybox } from '../../lib/images/busybox.js'
 import { eventually } from '../../lib/eventually.js'
-import { engineSocketOf, labSteps, skip, TutorialLab } from '../docs/tutorial-lab.js'
+import { engineSocketOf, labSteps, skip, TutorialLab } from '../../lib/labs/tutorial-lab.js'
 
 /** The command dies as a step begins, and in the next run once more while that step works. An upgrade first uploads. */
 const killDelaysMs = (line: string) => [0, line.includes('upgrade') ? 5000 : 1000]

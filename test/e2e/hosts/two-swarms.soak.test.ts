@@ -5,7 +5,7 @@ import { after, before, describe } from 'node:test'
 import { enterPath, sessionName } from '../../../src/cli/ui/enter-page.js'
 import { importBusybox } from '../../lib/images/busybox.js'
 import { eventually } from '../../lib/eventually.js'
-import { engineSocketOf, labSteps, skip, TutorialLab } from '../docs/tutorial-lab.js'
+import { engineSocketOf, labSteps, skip, TutorialLab } from '../../lib/labs/tutorial-lab.js'
 
 const [production, staging] = [1, 2]
 const deploy = 'skep deploy -c ~/app/compose.yaml'

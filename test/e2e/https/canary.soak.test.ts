@@ -4,7 +4,7 @@ import { after, before, describe, test, type TestContext } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
-import { SiteBed, siteNeeds, succeeded } from './site-bed.js'
+import { SiteBed, siteNeeds, succeeded } from '../../lib/labs/site-bed.js'
 
 describe('updates that are judged by their traffic', { skip: needs(...siteNeeds) }, () => {
   let bed: SiteBed

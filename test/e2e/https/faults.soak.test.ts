@@ -14,7 +14,7 @@ import type { Host } from '../../lib/hosts/host.js'
 import { needs } from '../../lib/needs.js'
 import { condaProgram } from '../../lib/images/packages.js'
 import { reservePort } from '../../lib/cluster/reserve-port.js'
-import { clientAddress, SiteBed, siteNeeds, succeeded } from './site-bed.js'
+import { clientAddress, SiteBed, siteNeeds, succeeded } from '../../lib/labs/site-bed.js'
 
 const shop = 'https://shop.test'
 

@@ -11,9 +11,9 @@ import type { Host } from '../../lib/hosts/host.js'
 import { needs } from '../../lib/needs.js'
 import { usesShippedImages } from '../../lib/images/shipped-images.js'
 import { orderAsThief, stealAccountKey, takeOverAccount } from '../../lib/attacks/thief.js'
-import { serveOnOwnName } from '../network/own-name.js'
+import { serveOnOwnName } from './own-name.js'
 import { holdHeaders, holdStreams, smuggle } from './site-attacks.js'
-import { clientAddress, SiteBed, siteNeeds, succeeded } from './site-bed.js'
+import { clientAddress, SiteBed, siteNeeds, succeeded } from '../../lib/labs/site-bed.js'
 
 const shop = 'https://shop.test'
 const updates = 4

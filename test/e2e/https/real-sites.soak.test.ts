@@ -10,7 +10,7 @@ import { newImportedRoot, newServerPem } from '../../lib/fakes/certificates.js'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
 import { online } from '../../lib/runner/sandbox.js'
-import { clientAddress, SiteBed, siteNeeds, succeeded } from './site-bed.js'
+import { clientAddress, SiteBed, siteNeeds, succeeded } from '../../lib/labs/site-bed.js'
 import { front, startFront } from './site-front.js'
 
 /** From `htpasswd -nb`, with `-B`, `-m` and `-s`. Each password is `sesame`. */

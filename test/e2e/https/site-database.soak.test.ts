@@ -7,7 +7,7 @@ import type { SwarmState } from '../../../src/routes/schema/types.js'
 import { importAppImage } from '../../lib/images/app-images.js'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
-import { SiteBed, siteNeeds, succeeded } from './site-bed.js'
+import { SiteBed, siteNeeds, succeeded } from '../../lib/labs/site-bed.js'
 
 const deploy = {
   placement: { constraints: ['node.hostname==node-1'] },

@@ -4,7 +4,7 @@ import { cachedFile } from '../../lib/runner/cache.js'
 import { newImportedRoot, newServerPem } from '../../lib/fakes/certificates.js'
 import { eventually } from '../../lib/eventually.js'
 import { unpackDebs } from '../../lib/images/packages.js'
-import type { SiteBed } from './site-bed.js'
+import type { SiteBed } from '../../lib/labs/site-bed.js'
 
 /** The addresses of a CDN, from which it takes turns to connect, and that of a load balancer. */
 export const front = {

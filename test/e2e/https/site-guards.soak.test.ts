@@ -8,7 +8,7 @@ import type { TaskResponse } from '../../../src/routes/schema/types.js'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
 import { usesShippedImages } from '../../lib/images/shipped-images.js'
-import { SiteBed, siteNeeds, succeeded } from './site-bed.js'
+import { SiteBed, siteNeeds, succeeded } from '../../lib/labs/site-bed.js'
 
 /** The password is `sesame`. */
 const costlyUser = 'ann:$2y$12$AqYYnBeaRHUUIiakxRojYOwcJcYUv6WEkNXUjrzOLysRKpfID0SoG'

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
-import { onOwnName, serveOnOwnName } from '../network/own-name.js'
-import { SiteBed, siteNeeds, succeeded } from './site-bed.js'
+import { onOwnName, serveOnOwnName } from './own-name.js'
+import { SiteBed, siteNeeds, succeeded } from '../../lib/labs/site-bed.js'
 
 describe('reaching tasks, on three hosts', { skip: needs(...siteNeeds) }, () => {
   let bed: SiteBed

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { eventually } from '../../lib/eventually.js'
-import { ImageLab, imageStores, localFlags } from './image-lab.js'
+import { ImageLab, imageStores, localFlags } from '../../lib/labs/image-lab.js'
 import { Laptop } from '../../lib/hosts/laptop.js'
 import { needs } from '../../lib/needs.js'
 import { Registry } from '../../lib/servers/registry.js'

@@ -13,7 +13,7 @@ import {
   withOneSwarm,
   type Crashes,
 } from './crashes.js'
-import { MigrationLab, migrationNeeds, untilListening } from './lab.js'
+import { MigrationLab, migrationNeeds, untilListening } from '../../lib/labs/migration-lab.js'
 
 const isOdd = firstSeed % 2 === 1
 /** Returns the steps at these distances from the one that the seed chooses, in their own order. */

@@ -6,7 +6,7 @@ import { systemSkepdSocket } from '../../../src/model/docker-socket.js'
 import type { Debian } from '../../lib/hosts/debian.js'
 import { eventually } from '../../lib/eventually.js'
 import { request } from '../../lib/clients/http-client.js'
-import type { MigrationLab, Product } from './lab.js'
+import type { MigrationLab, Product } from '../../lib/labs/migration-lab.js'
 
 /** Steps, each with a time in ms after which it is usually half done. */
 export type Crashes = readonly (readonly [HostStep, number])[]

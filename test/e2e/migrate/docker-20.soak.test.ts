@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { needs } from '../../lib/needs.js'
-import { MigrationLab, migrationNeeds } from './lab.js'
+import { MigrationLab, migrationNeeds } from '../../lib/labs/migration-lab.js'
 import {
   addHardCases,
   assertNoSecretsOnDisk,

@@ -5,7 +5,7 @@ import { setTimeout } from 'node:timers/promises'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
 import { arm, crash, installTraps, withOneSwarm } from './crashes.js'
-import { MigrationLab, migrationNeeds } from './lab.js'
+import { MigrationLab, migrationNeeds } from '../../lib/labs/migration-lab.js'
 
 const newAddress = '10.201.0.22'
 

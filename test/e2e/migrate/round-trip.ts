@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { eventually } from '../../lib/eventually.js'
 import { apiFields, assertSameFields } from './api-objects.js'
-import { password, type MigrationLab } from './lab.js'
+import { password, type MigrationLab } from '../../lib/labs/migration-lab.js'
 import { assertStandalone, runStandalone } from './standalone.js'
 
 const graceSeconds = 20

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Debian } from '../../lib/hosts/debian.js'
 import { eventually } from '../../lib/eventually.js'
-import { page } from './lab.js'
+import { page } from '../../lib/labs/migration-lab.js'
 
 const sleeper = '--stop-signal KILL busybox sleep 1000000'
 const policies = ['no', 'always', 'unless-stopped', 'on-failure']

@@ -5,7 +5,7 @@ import { vxlanIdsOption } from '../../../src/model/objects.js'
 import type { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
 import type { Hosts } from '../../lib/hosts/hosts.js'
-import { RecoveryBed, skip } from '../cluster/recovery-bed.js'
+import { RecoveryBed, skip } from './recovery-bed.js'
 
 suite('the network between hosts recovers from rare faults', { skip }, () => {
   let bed: RecoveryBed

@@ -8,7 +8,7 @@ import { eventually, waitTimeoutMs } from '../../lib/eventually.js'
 import type { Hosts } from '../../lib/hosts/hosts.js'
 import { assertShows, commandsOf } from '../../lib/clients/page-commands.js'
 import { skep } from '../../lib/clients/skep-cli.js'
-import { port, RecoveryBed, skip } from '../cluster/recovery-bed.js'
+import { port, RecoveryBed, skip } from './recovery-bed.js'
 
 /** Whether an agent's database says that a task serves in two networks: the ingress network, and its own. */
 function isServingOnDisk(file: string, taskId: string): boolean {

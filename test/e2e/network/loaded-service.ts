@@ -5,7 +5,7 @@ import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
 import { needs } from '../../lib/needs.js'
 import type { LoadReport, TrafficClient } from '../../lib/network/traffic.js'
-import { NetworkBed } from './network-bed.js'
+import { NetworkBed } from '../../lib/labs/network-bed.js'
 
 export const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
-import { NetworkBed } from './network-bed.js'
+import { NetworkBed } from '../../lib/labs/network-bed.js'
 
 const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables', 'wireguard')
 

@@ -12,7 +12,7 @@ import { needs } from '../../lib/needs.js'
 import { assertShows, commandsOf } from '../../lib/clients/page-commands.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import type { TrafficClient } from '../../lib/network/traffic.js'
-import { NetworkBed } from './network-bed.js'
+import { NetworkBed } from '../../lib/labs/network-bed.js'
 
 /** The addresses of the client outside the swarm. */
 const outside4 = '10.201.0.254'

@@ -11,8 +11,8 @@ import { needs } from '../../lib/needs.js'
 import { Registry } from '../../lib/servers/registry.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import { firstSeed } from '../../sim/seeds.js'
-import { outsideRegistry } from '../network/network-bed.js'
-import { SiteBed, siteNeeds, succeeded } from '../https/site-bed.js'
+import { outsideRegistry } from '../../lib/labs/network-bed.js'
+import { SiteBed, siteNeeds, succeeded } from '../../lib/labs/site-bed.js'
 
 const publishedPort = 8000
 /** How long each crashing release lives. Over many seeds, they meet every step of the node's check of its ports. */

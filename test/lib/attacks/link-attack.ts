@@ -4,7 +4,7 @@ import { closeSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { cFunction } from '../../../src/env/libc.js'
 import { defaultResticImage } from '../../../src/model/backups.js'
-import type { BackupLab } from '../../e2e/backups/backup-lab.js'
+import type { BackupLab } from '../labs/backup-lab.js'
 import { eventually } from '../eventually.js'
 
 const fcntl = cFunction('int', 'fcntl', 'int, int, int')

@@ -5,7 +5,7 @@ import { cp, rm } from 'node:fs/promises'
 import { skepPath } from '../../../lib/cluster/programs.js'
 import { failoverEvents } from './failover-events.js'
 import type { Lab, Place } from './lab.js'
-import type { Server } from './server.js'
+import type { Server } from '../../../lib/hosts/server.js'
 import { cacheFolder, images, scripts, type Service, type Stack } from './stack.js'
 
 /** What the seed has chosen for an event. */

@@ -1,5 +1,5 @@
 // The events of a service with `skep.failover`. It has that label only meanwhile, because other events must lose nothing.
-import { acknowledgeFailovers } from '../../backups/backup-lab.js'
+import { acknowledgeFailovers } from '../../../lib/labs/backup-lab.js'
 import type { Scene } from './events.js'
 
 export const failoverEvents = {

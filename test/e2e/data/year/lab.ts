@@ -11,7 +11,7 @@ import { Hosts } from '../../../lib/hosts/hosts.js'
 import { Laptop } from '../../../lib/hosts/laptop.js'
 import { Registry } from '../../../lib/servers/registry.js'
 import { parseEntries } from './ledger.js'
-import { hostOptions, registryHost, Server, type Container } from './server.js'
+import { hostOptions, registryHost, Server, type Container } from '../../../lib/hosts/server.js'
 import { cacheFolder, images, schema, Stack, type Service } from './stack.js'
 
 /** Where an administrator deploys from. A clone is in a new folder each time. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { commandLine } from '../../../../src/model/shell.js'
 import { skep } from '../../../lib/clients/skep-cli.js'
 import type { Lab, Status } from './lab.js'
-import type { Server } from './server.js'
+import type { Server } from '../../../lib/hosts/server.js'
 import type { Service, Stack } from './stack.js'
 
 /** A problem that lasts this long gets its cure. Earlier is allowed too, but would hide that Skep recovers by itself. */

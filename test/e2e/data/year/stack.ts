@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { Ledger } from './ledger.js'
-import { registryHost } from './server.js'
+import { registryHost } from '../../../lib/hosts/server.js'
 
 export type Role = 'db' | 'app' | 'backup'
 

@@ -3,14 +3,14 @@ import { execFileSync } from 'node:child_process'
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { importAppImage } from '../../lib/images/app-images.js'
-import { importBusybox } from '../../lib/images/busybox.js'
-import { Debian } from '../../lib/hosts/debian.js'
-import { eventually } from '../../lib/eventually.js'
-import type { Machine } from '../../lib/hosts/machine.js'
-import type { Need } from '../../lib/needs.js'
-import { online } from '../../lib/runner/sandbox.js'
-import { Switch } from '../../lib/hosts/switch.js'
+import { importAppImage } from '../images/app-images.js'
+import { importBusybox } from '../images/busybox.js'
+import { Debian } from '../hosts/debian.js'
+import { eventually } from '../eventually.js'
+import type { Machine } from '../hosts/machine.js'
+import type { Need } from '../needs.js'
+import { online } from '../runner/sandbox.js'
+import { Switch } from '../hosts/switch.js'
 
 export interface MigrationLabOptions {
   readonly docker: '20.10' | '28.5'
@@ -28,7 +28,7 @@ export const password = 'a-password-that-no-file-may-show'
 
 const lines = (text: string) => text.split('\n').filter((line) => line !== '')
 
-/** Debian hosts with systemd that run `shop.yaml` and a finished job in Docker's own swarm. Managers come first. */
+/** Debian hosts with systemd that run `migration-shop.yaml` and a finished job in Docker's own swarm. Managers come first. */
 export class MigrationLab {
   readonly hosts: readonly Debian[]
   readonly options: MigrationLabOptions
@@ -224,7 +224,7 @@ docker swarm init --advertise-addr eth0 --autolock=${autolock}`)
 
   /** The database starts while the managers are paused, so it is on a worker without a constraint. */
   async #deploy(): Promise<void> {
-    copyFileSync('test/e2e/migrate/shop.yaml', this.host(1).path('root/shop.yaml'))
+    copyFileSync('test/lib/labs/migration-shop.yaml', this.host(1).path('root/shop.yaml'))
     const setManagers = (availability: string) =>
       this.run(
         `docker node ls -qf role=manager | xargs -n 1 docker node update --availability ${availability}`,

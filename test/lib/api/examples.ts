@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { promisify } from 'node:util'
-import type { Skepd } from '../../lib/cluster/skepd.js'
+import type { Skepd } from '../cluster/skepd.js'
 
 interface Operation {
   readonly operationId: string

@@ -13,18 +13,18 @@ import type { ListedSite } from '../../../src/cli/status/site-table.js'
 import type { ContainerSpec, ServiceSpec } from '../../../src/model/spec/index.js'
 import type { TaskResponse } from '../../../src/routes/schema/types.js'
 import { connectInside } from '../../../src/features/https/worker/proxy-link.js'
-import { importAppImage } from '../../lib/images/app-images.js'
-import { cachedFile } from '../../lib/runner/cache.js'
-import type { CliResult } from '../../lib/clients/docker-cli.js'
-import { eventually } from '../../lib/eventually.js'
-import type { Host } from '../../lib/hosts/host.js'
-import { Laptop } from '../../lib/hosts/laptop.js'
-import { ImageRoot, type ImageConfig } from '../../lib/images/image.js'
-import type { Need } from '../../lib/needs.js'
-import { condaProgram, goProgram } from '../../lib/images/packages.js'
-import { Pebble } from '../../lib/servers/pebble.js'
-import { usesShippedImages } from '../../lib/images/shipped-images.js'
-import { NetworkBed } from '../network/network-bed.js'
+import { importAppImage } from '../images/app-images.js'
+import { cachedFile } from '../runner/cache.js'
+import type { CliResult } from '../clients/docker-cli.js'
+import { eventually } from '../eventually.js'
+import type { Host } from '../hosts/host.js'
+import { Laptop } from '../hosts/laptop.js'
+import { ImageRoot, type ImageConfig } from '../images/image.js'
+import type { Need } from '../needs.js'
+import { condaProgram, goProgram } from '../images/packages.js'
+import { Pebble } from '../servers/pebble.js'
+import { usesShippedImages } from '../images/shipped-images.js'
+import { NetworkBed } from './network-bed.js'
 
 export const siteNeeds: readonly Need[] = [
   'cli',
@@ -316,11 +316,7 @@ class Project {
 }
 
 /** Returns the path of an image with a Go program. It has the same ID on all engines, so that no node must copy it. */
-export function siteImage(
-  name = 'site',
-  config: ImageConfig = {},
-  source = 'test/e2e/https/site.go',
-): string {
+export function siteImage(name = 'site', config: ImageConfig = {}, source = 'test/lib/labs/site.go'): string {
   const program = goProgram(basename(source, '.go'), join(process.cwd(), source))
   return cachedFile(`${name}.tar`, [program, JSON.stringify(config)], (scratch) => {
     const root = new ImageRoot()

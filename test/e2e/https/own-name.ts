@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { eventually } from '../../lib/eventually.js'
-import { succeeded, type SiteBed } from '../https/site-bed.js'
+import { succeeded, type SiteBed } from '../../lib/labs/site-bed.js'
 
 /** A server that listens only on the address of its host name, as Next.js does. */
 export const onOwnName =
