@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { ControlOptions } from '../../../../src/manager/control/control.js'
 import { createControl, type Control } from '../../../../src/manager/control/index.js'
+import type { StackSpec } from '../../../../src/manager/control/interface.js'
 import { latestClusterVersion } from '../../../../src/model/cluster-version.js'
 import { SwarmError, type ErrorCode } from '../../../../src/model/errors.js'
 import type { Cluster, Network, Node, Service } from '../../../../src/model/objects.js'
@@ -70,6 +71,11 @@ export class Fixture {
       }),
     )
     return this.get('clusters', 'clusterid')
+  }
+
+  /** Deploys a stack, by default as `shop`. */
+  deployStack(stack: StackSpec, more: Partial<Parameters<Control['deployStack']>[0]> = {}) {
+    return this.control.deployStack({ name: 'shop', stack, prune: false, dryRun: false, ...more })
   }
 
   /** Creates a service and returns it as stored. */

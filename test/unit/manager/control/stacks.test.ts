@@ -44,26 +44,20 @@ function withConfig(text: string): StackSpec {
   })
 }
 
-class StackFixture extends Fixture {
-  deploy(stack: StackSpec, more: Partial<Parameters<Fixture['control']['deployStack']>[0]> = {}) {
-    return this.control.deployStack({ name: 'shop', stack, prune: false, dryRun: false, ...more })
-  }
-}
-
 function actions({ changes }: StackPlan): readonly string[] {
   return changes.map(({ kind, name, action }) => `${action} ${kind} ${name}`)
 }
 
 test('a stack is created as a whole, and deploying it again changes nothing', async () => {
-  const fixture = new StackFixture()
-  assert.deepEqual(actions(await fixture.deploy(stack())), [
+  const fixture = new Fixture()
+  assert.deepEqual(actions(await fixture.deployStack(stack())), [
     'create network shop_default',
     'create service shop_web',
   ])
   const [web] = fixture.store.view.services.list()
   const [network] = fixture.store.view.networks.list()
   assert.equal(web?.spec.TaskTemplate?.Networks?.[0]?.Target, network?.id)
-  assert.deepEqual(actions(await fixture.deploy(stack())), [
+  assert.deepEqual(actions(await fixture.deployStack(stack())), [
     'keep network shop_default',
     'keep service shop_web',
   ])
@@ -71,51 +65,51 @@ test('a stack is created as a whole, and deploying it again changes nothing', as
 })
 
 test('an error leaves nothing of a stack behind', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const services = [service('web'), service('api', {}, { Mode: { Global: {}, Replicated: {} } })]
-  await assert.rejects(fixture.deploy(stack({ services })))
+  await assert.rejects(fixture.deployStack(stack({ services })))
   assert.deepEqual(fixture.store.view.services.list(), [])
   assert.deepEqual(fixture.store.view.networks.list(), [])
 })
 
 test('a dry run returns the plan and changes nothing', async () => {
-  const fixture = new StackFixture()
-  const plan = await fixture.deploy(stack(), { dryRun: true })
+  const fixture = new Fixture()
+  const plan = await fixture.deployStack(stack(), { dryRun: true })
   assert.deepEqual(actions(plan), ['create network shop_default', 'create service shop_web'])
   assert.deepEqual(fixture.store.view.services.list(), [])
-  const done = await fixture.deploy(stack(), { basis: plan.basis })
+  const done = await fixture.deployStack(stack(), { basis: plan.basis })
   assert.deepEqual(actions(done), actions(plan))
 })
 
 test('a plan is refused once the stack has changed', async () => {
-  const fixture = new StackFixture()
-  await fixture.deploy(stack())
+  const fixture = new Fixture()
+  await fixture.deployStack(stack())
   const next = stack({ services: [service('web', { Image: 'busybox:latest', Args: ['new'] })] })
-  const { basis } = await fixture.deploy(next, { dryRun: true })
-  await fixture.deploy(stack({ services: [service('web', { Args: ['other'] })] }))
-  await assert.rejects(fixture.deploy(next, { basis }), {
+  const { basis } = await fixture.deployStack(next, { dryRun: true })
+  await fixture.deployStack(stack({ services: [service('web', { Args: ['other'] })] }))
+  await assert.rejects(fixture.deployStack(next, { basis }), {
     code: 'Aborted',
     message: 'stack shop has changed since the plan was made',
   })
 })
 
 test('changed data creates another config, and equal data uses the existing one', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const mounted = () =>
     fixture.store.view.services.list()[0]?.spec.TaskTemplate?.ContainerSpec?.Configs?.[0]?.ConfigName
-  await fixture.deploy(withConfig('one'))
+  await fixture.deployStack(withConfig('one'))
   const first = mounted()
   assert.match(first ?? '', /^shop_conf\.[0-9a-f]{8}$/)
-  await fixture.deploy(withConfig('two'))
+  await fixture.deployStack(withConfig('two'))
   assert.notEqual(mounted(), first)
   assert.equal(fixture.store.view.configs.list().length, 2)
-  await fixture.deploy(withConfig('one'))
+  await fixture.deployStack(withConfig('one'))
   assert.equal(mounted(), first)
   assert.equal(fixture.store.view.configs.list().length, 2)
 })
 
 test('a stack of docker stack deploy is taken over without a change', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const { networks, configs, services } = withConfig('one')
   for (const spec of networks) await fixture.control.createNetwork({ spec })
   const [config = {}] = configs
@@ -136,7 +130,7 @@ test('a stack of docker stack deploy is taken over without a change', async () =
       },
     },
   })
-  assert.deepEqual(actions(await fixture.deploy(withConfig('one'))), [
+  assert.deepEqual(actions(await fixture.deployStack(withConfig('one'))), [
     'keep network shop_default',
     'keep config shop_conf',
     'keep service shop_web',
@@ -144,13 +138,13 @@ test('a stack of docker stack deploy is taken over without a change', async () =
 })
 
 test('a config is removed when no kept revision of a service uses it', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const removed = new Set<string>()
   const names = () => fixture.store.view.configs.list().map(({ spec }) => spec.Name)
-  await fixture.deploy(withConfig('0'))
+  await fixture.deployStack(withConfig('0'))
   const [first = ''] = names()
   for (let number = 1; number <= 12; number++) {
-    const { changes } = await fixture.deploy(withConfig(String(number)))
+    const { changes } = await fixture.deployStack(withConfig(String(number)))
     for (const { name, action } of changes) if (action === 'remove') removed.add(name)
   }
   assert.ok(removed.has(first))
@@ -161,11 +155,11 @@ test('a config is removed when no kept revision of a service uses it', async () 
 })
 
 test('reordering mounts is not a change, but reordering arguments is', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const [a, b] = ['/a', '/b'].map((Target) => ({ Type: 'volume', Target }))
-  await fixture.deploy(stack({ services: [service('web', { Mounts: [a, b], Args: ['a', 'b'] })] }))
+  await fixture.deployStack(stack({ services: [service('web', { Mounts: [a, b], Args: ['a', 'b'] })] }))
   const change = async (container: object) => {
-    const plan = await fixture.deploy(stack({ services: [service('web', container)] }), { dryRun: true })
+    const plan = await fixture.deployStack(stack({ services: [service('web', container)] }), { dryRun: true })
     return plan.changes.at(-1)?.action
   }
   assert.equal(await change({ Mounts: [b, a], Args: ['a', 'b'] }), 'keep')
@@ -173,14 +167,14 @@ test('reordering mounts is not a change, but reordering arguments is', async () 
 })
 
 test('objects that a stack no longer has are removed only with prune', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const networks = [...stack().networks, { Name: 'shop_old', Driver: 'overlay', Labels: ours }]
-  await fixture.deploy(stack({ networks, services: [service('web'), service('old')] }))
-  assert.deepEqual(actions(await fixture.deploy(stack())).slice(2), [
+  await fixture.deployStack(stack({ networks, services: [service('web'), service('old')] }))
+  assert.deepEqual(actions(await fixture.deployStack(stack())).slice(2), [
     'leave service shop_old',
     'leave network shop_old',
   ])
-  assert.deepEqual(actions(await fixture.deploy(stack(), { prune: true })).slice(2), [
+  assert.deepEqual(actions(await fixture.deployStack(stack(), { prune: true })).slice(2), [
     'remove service shop_old',
     'remove network shop_old',
   ])
@@ -191,20 +185,20 @@ test('objects that a stack no longer has are removed only with prune', async () 
 })
 
 test("prune leaves other stacks' objects, and a secret whose name the user chose", async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const Labels = { 'com.docker.stack.namespace': 'blog' }
   const blog = stack({
     networks: [{ Name: 'blog_default', Driver: 'overlay', Labels }],
     configs: [{ Name: 'blog_conf', Labels, Data: data('one') }],
     services: [{ Name: 'blog_web', Labels, TaskTemplate: { ContainerSpec: { Image: 'busybox' } } }],
   })
-  await fixture.deploy(blog, { name: 'blog' })
+  await fixture.deployStack(blog, { name: 'blog' })
   const File = { Name: 'token', UID: '0', GID: '0', Mode: 292 }
   const secrets = ['token', 'spare'].map((Name) => ({ Name, Labels: ours, Data: data('one') }))
   const services = [service('web', { Secrets: [{ File, SecretName: 'token' }] })]
-  await fixture.deploy(stack({ secrets, services }))
+  await fixture.deployStack(stack({ secrets, services }))
   const { view } = fixture.store
-  assert.deepEqual(actions(await fixture.deploy(stack({ services }), { prune: true })), [
+  assert.deepEqual(actions(await fixture.deployStack(stack({ services }), { prune: true })), [
     'keep network shop_default',
     'keep service shop_web',
   ])
@@ -223,10 +217,10 @@ const waitsForDb: Dependency = {
 }
 
 test('only services that a deployment changes wait for others', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const waits = () => fixture.store.view.services.by('name', 'shop_web')[0]?.waitsFor
   const deploy = (web: string, db: string) =>
-    fixture.deploy(
+    fixture.deployStack(
       stack({
         services: [service('web', { Args: [web] }), service('db', { Args: [db] })],
         dependencies: [waitsForDb],
@@ -260,23 +254,23 @@ function webOf(fixture: Fixture) {
 }
 
 test('a deployment that changes the mode of a service names the way out', async () => {
-  const fixture = new StackFixture()
-  await fixture.deploy(stack())
+  const fixture = new Fixture()
+  await fixture.deployStack(stack())
   const asJob = stack({ services: [service('web', {}, { Mode: { ReplicatedJob: {} } })] })
-  await assert.rejects(fixture.deploy(asJob), {
+  await assert.rejects(fixture.deployStack(asJob), {
     code: 'InvalidArgument',
     message:
       "service shop_web: its mode cannot change from replicated to replicated-job: run 'skep down shop_web', and deploy again",
   })
   await fixture.control.removeService({ id: 'shop_web' })
-  assert.equal(actions(await fixture.deploy(asJob)).at(-1), 'create service shop_web')
+  assert.equal(actions(await fixture.deployStack(asJob)).at(-1), 'create service shop_web')
 })
 
 test('dependencies that would keep a service waiting forever are refused', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const refuses = async (dependencies: readonly Dependency[], message: string) => {
     const services = [service('web'), service('db')]
-    await assert.rejects(fixture.deploy(stack({ services, dependencies })), {
+    await assert.rejects(fixture.deployStack(stack({ services, dependencies })), {
       code: 'InvalidArgument',
       message,
     })
@@ -296,12 +290,12 @@ test('dependencies that would keep a service waiting forever are refused', async
 })
 
 test('a stack rolls back to an earlier deployment with its services, networks and configs', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const networks = [...stack().networks, { Name: 'shop_back', Driver: 'overlay', Labels: ours }]
   const attached = service('old')
   const old = { ...attached, TaskTemplate: { ...attached.TaskTemplate, Networks: [{ Target: 'shop_back' }] } }
   const first = withConfig('one')
-  await fixture.deploy(
+  await fixture.deployStack(
     {
       ...first,
       networks,
@@ -312,7 +306,7 @@ test('a stack rolls back to an earlier deployment with its services, networks an
   )
   const before = stackHistory(fixture.store.view, 'shop')
   const second = withConfig('two')
-  await fixture.deploy(
+  await fixture.deployStack(
     { ...second, services: [...second.services, service('new')] },
     { prune: true, author: 'ben' },
   )
@@ -327,7 +321,7 @@ test('a stack rolls back to an earlier deployment with its services, networks an
   )
   const [target] = history
   assert.ok(target)
-  const plan = await fixture.deploy({ ...target, configs: [], secrets: [] }, { prune: true })
+  const plan = await fixture.deployStack({ ...target, configs: [], secrets: [] }, { prune: true })
   assert.deepEqual(actions(plan), [
     'create network shop_back',
     'keep network shop_default',
@@ -341,36 +335,36 @@ test('a stack rolls back to an earlier deployment with its services, networks an
 })
 
 test("a stack's history includes changes made outside deployments, and is deleted with its last service", async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const numbers = () => stackHistory(fixture.store.view, 'shop').map(({ number }) => number)
-  await fixture.deploy(stack())
+  await fixture.deployStack(stack())
   const web = webOf(fixture)
   await fixture.update(web, { ...web.spec, Mode: { Replicated: { Replicas: 2 } } })
   assert.deepEqual(numbers(), [1, 2])
-  await fixture.deploy(stack())
+  await fixture.deployStack(stack())
   assert.deepEqual(numbers(), [1, 2, 3])
   await fixture.control.removeService({ id: 'shop_web' })
   assert.deepEqual(numbers(), [])
 })
 
 test('each service gets the credentials for its registry, and new credentials replace no tasks', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const services = [service('web', { Image: 'example.com/web' }), service('db')]
   const loginOf = (name: string) => fixture.store.view.services.by('name', name)[0]?.registryAuth
-  await fixture.deploy(stack({ services }), { registryAuths: { 'example.com': 'one' } })
+  await fixture.deployStack(stack({ services }), { registryAuths: { 'example.com': 'one' } })
   assert.deepEqual([loginOf('shop_web'), loginOf('shop_db')], ['one', undefined])
-  const plan = await fixture.deploy(stack({ services }), { registryAuths: { 'example.com': 'two' } })
+  const plan = await fixture.deployStack(stack({ services }), { registryAuths: { 'example.com': 'two' } })
   assert.ok(actions(plan).includes('keep service shop_web'))
   assert.equal(loginOf('shop_web'), 'two')
 })
 
 test('a deployment of the same spec clears the status of a failed update', async () => {
-  const fixture = new StackFixture()
-  await fixture.deploy(stack())
+  const fixture = new Fixture()
+  await fixture.deployStack(stack())
   for (const state of ['paused', 'rollback_completed'] as const) {
     const { id } = webOf(fixture)
     await fixture.write((tx) => tx.update('services', id, { updateStatus: { state, message: '' } }))
-    await fixture.deploy(stack())
+    await fixture.deployStack(stack())
     assert.equal(webOf(fixture).updateStatus?.state, state === 'paused' ? 'updating' : undefined)
   }
 })
@@ -379,12 +373,12 @@ const withWeb = (container: object, more: object = {}) =>
   stack({ services: [service('web', container, more)] })
 
 test('the image in the file overrides one set by docker service update', async () => {
-  const fixture = new StackFixture()
-  await fixture.deploy(stack())
+  const fixture = new Fixture()
+  await fixture.deployStack(stack())
   const { spec } = webOf(fixture)
   const other = { ...spec.TaskTemplate, ContainerSpec: { Image: 'busybox:other' } }
   await fixture.update(webOf(fixture), { ...spec, TaskTemplate: other })
-  const { changes } = await fixture.deploy(stack())
+  const { changes } = await fixture.deployStack(stack())
   assert.equal(webOf(fixture).spec.TaskTemplate?.ContainerSpec?.Image, 'busybox:latest')
   assert.equal(changes.at(-1)?.revision, 3)
 })
@@ -396,15 +390,15 @@ function onPlatform(Image: string, Architecture?: string): StackSpec {
 
 test('a platform is removed when the file no longer lists it', async () => {
   for (const image of ['busybox:latest', `busybox:latest@sha256:${'a'.repeat(64)}`]) {
-    const fixture = new StackFixture()
-    await fixture.deploy(onPlatform(image, 'arm64'))
-    await fixture.deploy(onPlatform(image))
+    const fixture = new Fixture()
+    await fixture.deployStack(onPlatform(image, 'arm64'))
+    await fixture.deployStack(onPlatform(image))
     assert.equal(webOf(fixture).spec.TaskTemplate?.Placement?.Platforms, undefined)
   }
 })
 
 test('new platforms replace the tasks only if they exclude a node that runs one', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const {
     networks,
     services: [created = {}],
@@ -416,58 +410,60 @@ test('new platforms replace the tasks only if they exclude a node that runs one'
     tx.create('tasks', aTask(webOf(fixture), { nodeId: 'intel' }))
   })
   const keepsTasks = async (architecture: string) =>
-    (await fixture.deploy(onPlatform('busybox:latest', architecture))).changes.at(-1)?.keepsTasks
+    (await fixture.deployStack(onPlatform('busybox:latest', architecture))).changes.at(-1)?.keepsTasks
   assert.equal(await keepsTasks('amd64'), true)
   assert.equal(await keepsTasks('arm64'), undefined)
 })
 
 test('a network gets new labels or becomes attachable, and any other change is refused', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const withNetwork = (more: object) => stack({ networks: [{ Name: 'shop_default', Labels: ours, ...more }] })
-  await fixture.deploy(stack())
-  await assert.rejects(fixture.deploy(withNetwork({ Internal: true })), {
+  await fixture.deployStack(stack())
+  await assert.rejects(fixture.deployStack(withNetwork({ Internal: true })), {
     message: /^network shop_default cannot change \(internal: false -> true\): give it a new `name`/,
   })
-  await assert.rejects(fixture.deploy(withNetwork({ Ingress: true })), /\(ingress: false -> true\)/)
+  await assert.rejects(fixture.deployStack(withNetwork({ Ingress: true })), /\(ingress: false -> true\)/)
   for (const more of [{ Options: { encrypted: '' } }, { IPAM: { Config: [{ Subnet: '10.9.0.0/24' }] } }])
-    await assert.rejects(fixture.deploy(withNetwork(more)), { code: 'FailedPrecondition' })
-  const plan = await fixture.deploy(withNetwork({ IPAM: { Driver: 'default' }, Labels: { ...ours, a: 'b' } }))
+    await assert.rejects(fixture.deployStack(withNetwork(more)), { code: 'FailedPrecondition' })
+  const plan = await fixture.deployStack(
+    withNetwork({ IPAM: { Driver: 'default' }, Labels: { ...ours, a: 'b' } }),
+  )
   assert.equal(actions(plan)[0], 'update network shop_default')
   assert.equal(fixture.store.view.networks.list()[0]?.spec.Labels?.['a'], 'b')
   for (const Attachable of [true, false]) {
-    await fixture.deploy(withNetwork({ Attachable }))
+    await fixture.deployStack(withNetwork({ Attachable }))
     assert.equal(fixture.store.view.networks.list()[0]?.spec.Attachable, Attachable)
   }
 })
 
 test('the options of a volume cannot change', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const withVolume = (Source: string, o: string) => {
     const VolumeOptions = { Labels: ours, DriverConfig: { Options: { o } } }
     return withWeb({ Mounts: [{ Type: 'volume', Source, Target: '/d', VolumeOptions }] })
   }
-  await fixture.deploy(withVolume('shop_data', 'addr=a'))
-  await fixture.deploy(withVolume('shop_data', 'addr=a'))
-  await assert.rejects(fixture.deploy(withVolume('shop_data', 'addr=b')), {
+  await fixture.deployStack(withVolume('shop_data', 'addr=a'))
+  await fixture.deployStack(withVolume('shop_data', 'addr=a'))
+  await assert.rejects(fixture.deployStack(withVolume('shop_data', 'addr=b')), {
     message: /^volume shop_data cannot get another driver or other driver_opts: /,
   })
-  await fixture.deploy(withVolume('shop_data2', 'addr=b'))
+  await fixture.deployStack(withVolume('shop_data2', 'addr=b'))
 })
 
 test('a secret gets new labels, and new data only under a new name', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const withSecret = (text: string, more: object = {}) =>
     stack({ secrets: [{ Name: 'token', Labels: { ...ours, ...more }, Data: data(text) }] })
-  await fixture.deploy(withSecret('one'))
-  assert.equal(actions(await fixture.deploy(withSecret('one', { a: 'b' })))[1], 'update secret token')
+  await fixture.deployStack(withSecret('one'))
+  assert.equal(actions(await fixture.deployStack(withSecret('one', { a: 'b' })))[1], 'update secret token')
   assert.equal(fixture.store.view.secrets.list()[0]?.spec.Labels?.['a'], 'b')
-  await assert.rejects(fixture.deploy(withSecret('two')), {
+  await assert.rejects(fixture.deployStack(withSecret('two')), {
     message: /^secret token already exists with other data/,
   })
 })
 
 test('ports are checked in the final state of the stack', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   await fixture.addIngress()
   const publishing = (ports: Readonly<Record<string, number>>) =>
     stack({
@@ -475,8 +471,8 @@ test('ports are checked in the final state of the stack', async () => {
         service(name, {}, { EndpointSpec: { Ports: [{ PublishedPort, TargetPort: 80 }] } }),
       ),
     })
-  await fixture.deploy(publishing({ old: 80 }))
-  await assert.rejects(fixture.deploy(publishing({ web: 80 })), ({ message, details }: SwarmError) => {
+  await fixture.deployStack(publishing({ old: 80 }))
+  await assert.rejects(fixture.deployStack(publishing({ web: 80 })), ({ message, details }: SwarmError) => {
     const { text, ...facts } = details
     assert.match(message, /^service shop_web: .* port '80' is already in use by service 'shop_old'/)
     assert.equal(message, `service shop_web: ${text}`)
@@ -488,12 +484,12 @@ test('ports are checked in the final state of the stack', async () => {
     })
     return true
   })
-  await fixture.deploy(publishing({ web: 80, api: 81 }), { prune: true })
-  await assert.rejects(fixture.deploy(publishing({ web: 81, api: 81 })), { code: 'InvalidArgument' })
+  await fixture.deployStack(publishing({ web: 80, api: 81 }), { prune: true })
+  await assert.rejects(fixture.deployStack(publishing({ web: 81, api: 81 })), { code: 'InvalidArgument' })
 })
 
 test('a stack does not take over objects of another stack, or objects outside any stack', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   const objects = (owner: string) => {
     const Labels = { 'com.docker.stack.namespace': owner }
     const named = (Name: string, container: object = {}) => ({
@@ -510,24 +506,24 @@ test('a stack does not take over objects of another stack, or objects outside an
     }
   }
   const only = (some: Partial<StackSpec>) => stack({ networks: [], services: [], ...some })
-  for (const some of Object.values(objects('shop'))) await fixture.deploy(only(some))
+  for (const some of Object.values(objects('shop'))) await fixture.deployStack(only(some))
   for (const [kind, some] of Object.entries(objects('shop_db'))) {
-    await assert.rejects(fixture.deploy(only(some), { name: 'shop_db' }), {
+    await assert.rejects(fixture.deployStack(only(some), { name: 'shop_db' }), {
       code: 'AlreadyExists',
       message: new RegExp(`^${kind} \\w+ already exists and belongs to stack shop: `),
     })
   }
   await fixture.addService({ Name: 'shop_web', TaskTemplate: { ContainerSpec: { Image: 'busybox' } } })
-  await assert.rejects(fixture.deploy(stack()), {
+  await assert.rejects(fixture.deployStack(stack()), {
     message: /^service shop_web already exists and belongs to no stack/,
   })
-  await assert.rejects(fixture.deploy(stack(), { name: 'other' }), { message: /needs the label/ })
+  await assert.rejects(fixture.deployStack(stack(), { name: 'other' }), { message: /needs the label/ })
 })
 
 test('stacks share a network that they give the same name, and the plan says so', async () => {
-  const fixture = new StackFixture()
+  const fixture = new Fixture()
   await fixture.control.createNetwork({ spec: { Name: 'proxy' } })
-  const { changes } = await fixture.deploy(
+  const { changes } = await fixture.deployStack(
     stack({ networks: [{ Name: 'proxy', Labels: ours }], services: [] }),
   )
   assert.deepEqual(changes, [
@@ -536,8 +532,8 @@ test('stacks share a network that they give the same name, and the plan says so'
 })
 
 test('prune leaves a network that a standalone container uses', async () => {
-  const fixture = new StackFixture()
-  await fixture.deploy(stack({ networks: [...stack().networks, { Name: 'shop_old', Labels: ours }] }))
+  const fixture = new Fixture()
+  await fixture.deployStack(stack({ networks: [...stack().networks, { Name: 'shop_old', Labels: ours }] }))
   const networkId = fixture.store.view.networks.by('name', 'shop_old')[0]?.id ?? ''
   const { serviceId: _, ...task } = aTask(webOf(fixture), {
     id: 'attachment',
@@ -545,7 +541,7 @@ test('prune leaves a network that a standalone container uses', async () => {
     networks: [{ networkId, addresses: [], aliases: [] }],
   })
   await fixture.write((tx) => tx.create('tasks', task))
-  const { changes } = await fixture.deploy(stack(), { prune: true })
+  const { changes } = await fixture.deployStack(stack(), { prune: true })
   assert.equal(
     changes.at(-1)?.note,
     `not removed yet: network ${networkId} is in use by a task outside the stack`,

@@ -37,7 +37,7 @@ const droppedIn = ({ store: { view } }: Fixture) =>
 class DataFixture extends Fixture {
   deploy(services: readonly ServiceSpec[], more: { prune?: boolean; leaveData?: readonly string[] } = {}) {
     const stack = { networks: [], configs: [], secrets: [], dependencies: [], services }
-    return this.control.deployStack({ name: 'shop', stack, prune: false, dryRun: false, ...more })
+    return this.deployStack(stack, more)
   }
 
   /** Deploys the services, and records that their first replicas have written to their volumes on node1. */
