@@ -62,7 +62,7 @@ if (!isApart) {
   const namespaces = obstacle === undefined
   const runtime = namespaces && !isQuick ? unverifiedNode(cacheFolder()) : undefined
   if (values['build-only']) process.exit(0)
-  const keep = [out, process.env.SKEP_TEST_CACHE, process.env.SKEP_HEAP_SNAPSHOTS].filter(Boolean)
+  const keep = [out, process.env.SKEP_TEST_CACHE].filter(Boolean)
   process.exit(await runApart(process.argv.slice(1), { namespaces, keep, runtime }))
 }
 
