@@ -20,8 +20,11 @@ import { mayAnswer, type Answer } from './search.js'
 export function markDataUnconfirmed(tx: Tx): void {
   for (const move of tx.volumeMoves.list())
     if (!hasEnded(move) && move.state !== 'installing') abandonMove(tx, move)
-  for (const { id, users } of tx.localVolumes.list())
+  for (const { id, users, lease } of tx.localVolumes.list()) {
     if (users.length > 0) tx.update('localVolumes', id, { isUnconfirmed: true, isCatalogued: undefined })
+    // The lost swarm has granted it, and this one never renews it.
+    if (lease !== undefined) tx.update('localVolumes', id, { lease: undefined })
+  }
 }
 
 /** The result of `locate`. */

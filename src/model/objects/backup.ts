@@ -45,6 +45,8 @@ export interface BackupJob extends Meta {
     /** Set by a repository check if the target refused to delete old snapshots. */
     readonly isAppendOnly?: boolean
   }
+  /** Only for the swarm's job: a hash of the users, grants and guards for which a run was last requested. */
+  readonly accessHash?: string
   /** The number of its successes. */
   readonly successes?: number
   /** Why the replica does not fail over, although its node is down. Only for display. */

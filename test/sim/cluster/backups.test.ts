@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import { formatUnlockKey } from '../../../src/ca/index.js'
+import { createCsr, formatUnlockKey, generateKey } from '../../../src/ca/index.js'
 import { restoreSwarm } from '../../../src/features/backups/worker/restore-swarm.js'
+import type { Manager } from '../../../src/manager/manager.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import { repositoryAccess, swarmJobId, swarmRepository } from '../../../src/model/backups.js'
 import { existingCluster } from '../../../src/model/cluster-of.js'
@@ -434,6 +436,54 @@ history(
     await control.startBackup({ name: 'pair', check: false })
     await shop.until('both failures', () => shop.problems().match(/max-stop/g)?.length === 2)
     await shop.settle()
+  },
+)
+
+history(
+  'each change of access is saved at once, also if the leader dies, and no other change',
+  async (shop) => {
+    const { cluster, bucket } = shop
+    await shop.start([], { 'skep.backup': '@yearly' })
+    const [machine = assert.fail()] = cluster.machines
+    const manager = () => machine.manager ?? assert.fail()
+    const isSaved = async (change: (control: Manager['control']) => Promise<unknown>) => {
+      const { length } = bucket.published(swarmRepository)
+      await change(manager().control)
+      return cluster.until(30_000, () => bucket.published(swarmRepository).length > length)
+    }
+    const relabel = (labels: Readonly<Record<string, string>>) => (control: Manager['control']) => {
+      const [{ id, version, spec } = assert.fail()] = manager().view.services.list()
+      const next = { ...spec, Labels: { ...spec.Labels, ...labels } }
+      return control.updateService({ id, version, spec: next, registryAuthFrom: 'spec', rollback: 'none' })
+    }
+    const csrPem = createCsr(generateKey({ randomBytes }))
+    const user = {
+      name: 'ann',
+      role: 'admin',
+      stacks: [],
+      lifetimeMs: hourMs,
+      csrPem,
+      replace: false,
+    } as const
+    const { version, spec } = existingCluster(manager().view)
+    const rotation = { rotateWorkerToken: true, rotateManagerToken: false, rotateManagerUnlockKey: false }
+    const listening = { ...spec, Labels: { 'skep.access.listen': '0.0.0.0:2376' } }
+
+    assert.ok(await isSaved((control) => control.updateSwarm({ version, spec: listening, ...rotation })))
+    assert.ok(!(await isSaved(relabel({ 'skep.http': 'example.org:80', 'skep.http.tls': 'off' }))))
+    for (const list of ['203.0.113.0/24', '203.0.113.7'])
+      assert.ok(await isSaved(relabel({ 'skep.http.allow': list })))
+    assert.ok(
+      await isSaved((control) => control.changeGrants({ stack: 'shop', add: ['port=80'], remove: [] })),
+    )
+    assert.ok(await isSaved((control) => control.addUser(user)))
+    assert.ok(
+      await isSaved(async (control) => {
+        await control.removeUser({ name: 'ann' })
+        machine.kill()
+        await cluster.start(machine)
+      }),
+    )
   },
 )
 

@@ -27,6 +27,7 @@ import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import type { Callee } from '../../../wire/rpc/index.js'
 import { backupCalls, type Repository } from '../calls.js'
 import {
+  activeTasksOf,
   awaitsBackupKey,
   copiesToHold,
   hasBackupsIn,
@@ -147,7 +148,7 @@ export class BackupAttempt {
       if (store.view.nodes.get(copy.nodeId)?.status.state !== 'ready')
         throw new Error(`${location}, which is down`)
     }
-    if (this.#activeTasks(plan).some((task) => isRunning(task) && task.nodeId !== this.#nodeId))
+    if (activeTasksOf(store.view, plan).some((task) => isRunning(task) && task.nodeId !== this.#nodeId))
       throw new Error('it runs on another node than its recorded data')
     if (!hasBackupsIn(store.view, plan.repository)) {
       const { calleeOf, ownNodeId } = this.#context
@@ -191,16 +192,15 @@ export class BackupAttempt {
     }
   }
 
-  /**
-   * Runs `skep.backup.before` in the replica's container. Skips a replica that was scaled away, whose files do not
-   * change.
-   */
+  /** Runs `skep.backup.before` in the replica's container. Without it, the files would lack the latest writes. */
   async #runBefore(plan: DataPlan, command: string): Promise<void> {
     await this.#waitForReplica(plan)
     const isOwn = (task: Task) => task.serviceAnnotations.name === serviceNameIn(plan.id) && isRunning(task)
     const containerId = this.#tasksOn(plan.copies).find(isOwn)?.status.container?.containerId
-    if (containerId === undefined && this.#activeTasks(plan).length === 0) return
-    if (containerId === undefined) throw new Error(`skep.backup.before needs a running task of ${plan.id}`)
+    if (containerId === undefined)
+      throw new Error(
+        `${plan.id} does not run, so skep.backup.before cannot save its latest writes: start it first`,
+      )
     await this.#within(beforeTimeoutMs, 'the command of skep.backup.before took too long', (signal) =>
       this.#callee.call(backupCalls.prepare, { containerId, command }, { signal }),
     )
@@ -274,16 +274,10 @@ export class BackupAttempt {
     return copies.flatMap((copy) => tasksUsing(this.#context.store.view, copy, copy.nodeId))
   }
 
-  /** Lists the replica's tasks that should run, including one that has no node yet. */
-  #activeTasks({ id, copies }: DataPlan): readonly Task[] {
-    const tasks = copies.flatMap((copy) => this.#context.store.view.tasks.by('localVolume', volumeKey(copy)))
-    return tasks.filter((task) => replicaName(task) === id && isActiveTask(task))
-  }
-
   #waitForReplica(plan: DataPlan): Promise<void> {
     return this.#waitAWhile(() => {
       // The task of a new release may wait beside the one that runs.
-      const tasks = this.#activeTasks(plan)
+      const tasks = activeTasksOf(this.#context.store.view, plan)
       return tasks.length === 0 || tasks.some(isRunning)
     })
   }

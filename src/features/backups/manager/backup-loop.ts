@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { backoffMs } from '../../../env/backoff.js'
 import { memoize } from '../../../env/memoize.js'
@@ -9,7 +10,8 @@ import { FairQueue, withinLimit } from '../../../manager/transfer/fair-queue.js'
 import { maxClockStepMs } from '../../../model/backups.js'
 import { clusterOf, existingCluster } from '../../../model/cluster-of.js'
 import { errorText, hasReason } from '../../../model/errors.js'
-import type { BackupJob, BackupTarget } from '../../../model/objects.js'
+import type { BackupJob, BackupTarget, Service } from '../../../model/objects.js'
+import { authSecretOf, guardsOf } from '../../../model/sites.js'
 import { timetableOf } from '../../../model/timetable.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Patch } from '../../../store/action.js'
@@ -17,6 +19,7 @@ import type { Change, Tx, View } from '../../../store/store.js'
 import { BackupAttempt, releaseHolds, type AttemptResult, type BackupContext } from './attempt.js'
 import {
   awaitsBackupKey,
+  awaitsStart,
   backupPlans,
   checkPlan,
   ensureBackupJob,
@@ -70,7 +73,10 @@ class BackupLoop implements Loop {
       (table === 'backups' && before?.isRequested !== after?.isRequested) ||
       (table === 'volumeMoves' && before?.state !== after?.state) ||
       (table === 'clusters' &&
-        (before?.backupTarget !== after?.backupTarget || before?.keyRotation !== after?.keyRotation))
+        (before?.backupTarget !== after?.backupTarget || before?.keyRotation !== after?.keyRotation)) ||
+      (table === 'services' && before?.spec !== after?.spec && hasGuards(after)) ||
+      table === 'users' ||
+      table === 'stacks'
     if (isRelevant && this.#context.store.view.backups.size > 0) this.#queue.add(wholeCluster)
   }
 
@@ -94,6 +100,7 @@ class BackupLoop implements Loop {
       if (job !== undefined && !isNeeded && !this.#queue.errors.isSuspect(id)) retire(tx, id)
       // A rebuild finds a replica's first backup only if the saved swarm has its service.
       if (plan?.kind === 'data' && job === undefined && this.#isSwarmStale(tx)) requestBackup(tx, swarmPlan)
+      if (plan?.kind === 'swarm') followAccess(tx)
       if (plan === undefined || !isDue(ensureBackupJob(tx, plan), plan, tx)) return
       if (!keepsDump(tx, plan, tx.clusterMs)) requestBackup(tx, plan)
       else if (job?.failure === undefined) skipForDump(tx, id)
@@ -211,6 +218,28 @@ function outlineOf(view: View): string {
   ])
 }
 
+const hasGuards = (service: Service | undefined) => guardsOf(service?.spec.Labels).length > 0
+
+/** Requests a backup of the swarm once its access rules have changed, so that a rebuild lets nobody back in. */
+function followAccess(tx: Tx): void {
+  const { spec, joinTokens } = existingCluster(tx)
+  const sites = tx.services.list().filter(hasGuards)
+  const rules = [
+    [spec.Labels, joinTokens],
+    tx.users.list().map(({ id, version }) => [id, version]),
+    tx.stacks.list().flatMap(({ id, grants }) => grants.map((grant) => [id, grant])),
+    sites.map(({ id, spec: { Labels = {} } }) => [
+      id,
+      Object.entries(Labels).filter(([name]) => name.startsWith('skep.http')),
+      tx.secrets.by('name', authSecretOf(Labels)?.toLowerCase()).map((secret) => secret.id),
+    ]),
+  ]
+  const accessHash = createHash('sha256').update(JSON.stringify(rules)).digest('hex')
+  if (ensureBackupJob(tx, swarmPlan).accessHash === accessHash || awaitsBackupKey(tx)) return
+  requestBackup(tx, swarmPlan)
+  tx.update('backups', swarmPlan.id, { accessHash })
+}
+
 /**
  * Whether the job must wait for a volume move or restore. A move changes the data's node, and a restore reads files
  * that a check could delete.
@@ -225,12 +254,12 @@ function yieldsToMove(view: View, plan: BackupPlan): boolean {
 /** Whether to request a run now. All runs that were missed, as without a leader, result in a single one. */
 function isDue(
   { scheduledAfterMs, failure, isRequested, run }: BackupJob,
-  { schedule }: BackupPlan,
+  plan: BackupPlan,
   tx: Tx,
 ): boolean {
-  if (isRequested === true || run !== undefined) return false
+  if (isRequested === true || run !== undefined || (failure && awaitsStart(tx, plan))) return false
   return (
-    timetableOf({ schedule, timezone: 'UTC' }).after(scheduledAfterMs) <= tx.nowMs ||
+    timetableOf({ schedule: plan.schedule, timezone: 'UTC' }).after(scheduledAfterMs) <= tx.nowMs ||
     scheduledAfterMs > tx.nowMs + maxClockStepMs ||
     (failure?.retryAtMs ?? Infinity) <= tx.clusterMs
   )

@@ -26,6 +26,7 @@ import {
   localMountsOf,
   parseVolumeName,
   readsPath,
+  replicaName,
   replicaOf,
   serviceNameIn,
   slotIn,
@@ -33,10 +34,10 @@ import {
   type VolumeName,
 } from '../../../model/local-volumes.js'
 import { isDeclaredScratch } from '../../../model/mount-kinds.js'
-import type { BackupJob, BackupTarget, LocalVolume, Service } from '../../../model/objects.js'
+import type { BackupJob, BackupTarget, LocalVolume, Service, Task } from '../../../model/objects.js'
 import type { Mount } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
-import { mayRun } from '../../../model/task-predicates.js'
+import { isActiveTask, mayRun } from '../../../model/task-predicates.js'
 import { timetableOf } from '../../../model/timetable.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
@@ -174,6 +175,17 @@ function dataPlan({ replica: id, service, copies: all }: ReplicaData): DataPlan 
   const copies = all.filter((copy) => !isLeftOut(service, id, copy))
   if (rules === undefined || copies.length === 0) return undefined
   return { kind: 'data', id, repository, schedule: rules.schedule, rules, copies }
+}
+
+/** Lists a replica's tasks that should run, including one that has no node yet. */
+export function activeTasksOf(view: View, { id, copies }: DataPlan): readonly Task[] {
+  const tasks = copies.flatMap((copy) => view.tasks.by('localVolume', volumeKey(copy)))
+  return tasks.filter((task) => replicaName(task) === id && isActiveTask(task))
+}
+
+/** Whether a job cannot run `skep.backup.before` until a user starts its replica. */
+export function awaitsStart(view: View, plan: BackupPlan): boolean {
+  return plan.kind === 'data' && plan.rules.before !== undefined && activeTasksOf(view, plan).length === 0
 }
 
 /** Lists a replica's data that may have a backup, and that a restore of the swarm has not found again. */

@@ -14,6 +14,7 @@ import { isRunning } from '../../../model/task-predicates.js'
 import type { View } from '../../../store/schema.js'
 import {
   awaitedRestores,
+  awaitsStart,
   backupFault,
   backupPlans,
   isRebuilding,
@@ -99,7 +100,8 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
     {
       id: problemId('backup', id, job?.dueSinceMs),
       topic: problemId('backup', id),
-      kind: 'backup',
+      // A replica that does not run writes nothing, so an acknowledgement may last.
+      kind: awaitsStart(view, plan) ? 'no-backup' : 'backup',
       text: `${age}: the ${subject} ${job?.failure ? 'failed' : 'is overdue'}: ${fault}`,
       advice: [{ text: 'Remove the cause, and try again.', command }],
       services: kind === 'data' ? [serviceNameIn(id)] : [],
