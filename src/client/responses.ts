@@ -16,7 +16,13 @@ const texts = orNull(Type.Array(Type.String()))
 const labels = orNull(Type.Record(Type.String(), Type.String()))
 const mounts = orNull(
   Type.Array(
-    Type.Object({ Type: text, Name: text, Source: orNull(Type.String()), RW: Type.Optional(Type.Boolean()) }),
+    Type.Object({
+      Type: text,
+      Name: text,
+      Destination: text,
+      Source: orNull(Type.String()),
+      RW: Type.Optional(Type.Boolean()),
+    }),
   ),
 )
 /** A map whose values Skep ignores: it reads only the keys. */

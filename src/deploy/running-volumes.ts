@@ -1,4 +1,5 @@
 import { Type } from 'typebox'
+import { anonymousName } from '../model/local-volumes.js'
 import { Shape } from '../model/shape.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { keptTargets } from '../compose/files/kept-volumes.js'
@@ -12,7 +13,6 @@ const containerShape = new Shape(
     Mounts: Type.Array(Type.Object({ Name: Type.Optional(Type.String()), Destination: Type.String() })),
   }),
 )
-const anonymousName = /^[\da-f]{64}$/
 
 /**
  * Reads the `VOLUME` paths of a service's image from one of its containers. This needs no engine on this machine.

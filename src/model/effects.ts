@@ -41,7 +41,7 @@ export function effectSentences(effect: ServiceEffect): readonly string[] {
     about(effect.leftData, (list) => `It no longer uses its data in ${list}. The files are not deleted.`),
     about(
       effect.lostData,
-      (list) => `It loses its files in ${list}, because each task gets a new volume there.`,
+      (list) => `It loses its files in ${list}, because no later task gets its anonymous volume.`,
     ),
   ].flat()
 }

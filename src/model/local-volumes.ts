@@ -1,6 +1,7 @@
 import { posix } from 'node:path'
+import { byText } from '../env/order.js'
 import { readValidLabel } from './labels/index.js'
-import type { FormerContainer, LocalVolume, Node, Task } from './objects.js'
+import type { AnonymousVolume, LocalVolume, Node, Task } from './objects.js'
 import type { Mount, ServiceSpec } from './spec/index.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from './template.js'
 
@@ -125,13 +126,29 @@ export function targetOf({ Target = '' }: Mount): string {
   return posix.resolve('/', Target)
 }
 
+/** The names that engines give to anonymous volumes. */
+export const anonymousName = /^[0-9a-f]{64}$/
+/** Bounds the anonymous volumes in a task's status, because an image can declare any number. */
+export const anonymousLimits = { maxItems: 32, maxLength: 255 } as const
+
+/** Picks the anonymous volumes from a container's mounts, as the engine lists them. */
+export function anonymousVolumesAmong(
+  mounts: readonly { readonly Name?: string; readonly Destination?: string }[],
+): readonly AnonymousVolume[] {
+  return mounts
+    .map(({ Name: name = '', Destination: target = '' }) => ({ name, target }))
+    .filter(({ name, target }) => anonymousName.test(name) && target.length <= anonymousLimits.maxLength)
+    .sort(byText(({ target }) => target))
+    .slice(0, anonymousLimits.maxItems)
+}
+
 /**
- * Mounts the anonymous volumes of a container migrated from Docker by name, so that the new container keeps their data.
+ * Mounts the anonymous volumes of an earlier container by name, so that the new container keeps their data.
  * Existing mounts keep their positions in the list.
  */
 export function withNamedVolumes(
   mounts: readonly Mount[],
-  volumes: FormerContainer['volumes'],
+  volumes: readonly AnonymousVolume[],
 ): readonly Mount[] {
   const isAt = (target: string) => (mount: Mount) => posix.join(mount.Target ?? '', '.') === target
   const named = [...mounts]

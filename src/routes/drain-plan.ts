@@ -1,6 +1,7 @@
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
 import { checkMove, newMove } from '../manager/control/volume-moves.js'
+import { anonymousTargets } from '../manager/data/anonymous.js'
 import { declaringSpec, isTiedToNode, mayMount } from '../manager/data/mounts.js'
 import { nodeArgument } from '../manager/policy/node-argument.js'
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
@@ -224,13 +225,16 @@ export class DrainPlanner {
     const [target] = moves.find(({ users }) => users.includes(replicaName(task)))?.targets ?? []
     if (target !== undefined) return forecast('move with its data', '', [target.hostname])
     // Scratch has no record. But a user who has not declared it may not know that its files stay behind.
-    const { Labels = {} } = declaringSpec(this.#view, task)
+    const spec = declaringSpec(this.#view, task)
+    const { Labels = {} } = spec
     const reported = localMountsOf(task)
       .filter(
         ({ index, target }) =>
           task.status.data?.localMounts?.includes(index) && !isDeclaredScratch({ Labels }, target),
       )
-      .map((mount) => `${volumeKey(mount)} is on ${hostnameOf(this.#node)}`)
+      .map(volumeKey)
+      .concat(anonymousTargets(spec, [task]).map((target) => `the anonymous volume at ${target}`))
+      .map((name) => `${name} is on ${hostnameOf(this.#node)}`)
     if (task.slot === 0 && this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob === undefined)
       return forecast('stop', ['its service is global', ...reported].join(', '))
     if (runsOnlyOnce(task))

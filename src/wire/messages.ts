@@ -5,6 +5,7 @@ import { harmLimits, type Harm } from '../model/harm.js'
 import { loopErrorLimits, type LoopError } from '../model/loop-errors.js'
 import type { StopScope } from '../model/node-absence.js'
 import { DigestSchema } from '../model/local-images.js'
+import { anonymousLimits, anonymousName } from '../model/local-volumes.js'
 import type { Node, TaskReport } from '../model/objects.js'
 import { maxPassedEarlyMs } from '../model/monitor-period.js'
 import { taskFailures } from '../model/task-failure.js'
@@ -76,6 +77,11 @@ const DataReportSchema = Type.Object({
   ),
 })
 
+const AnonymousVolumeSchema = Type.Object({
+  name: Type.String({ pattern: anonymousName.source, maxLength: 64 }),
+  target: Type.String({ maxLength: anonymousLimits.maxLength }),
+})
+
 const TaskReportSchema = Type.Unsafe<TaskReport>(
   Type.Object({
     state: TaskStateSchema,
@@ -89,6 +95,7 @@ const TaskReportSchema = Type.Unsafe<TaskReport>(
         exitCode: WholeNumber,
         passedEarlyMs: Type.Optional(Type.Integer({ minimum: 0, maximum: maxPassedEarlyMs })),
         proxyVersion: Type.Optional(Type.String({ pattern: '^\\d+\\.\\d+\\.\\d+$', maxLength: 20 })),
+        volumes: Type.Optional(Type.Array(AnonymousVolumeSchema, { maxItems: anonymousLimits.maxItems })),
       }),
     ),
     ports: Type.Optional(bounded(Type.Array(PortConfigSchema))),

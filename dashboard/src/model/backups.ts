@@ -21,6 +21,8 @@ export function backupStatus(backup: BackupState): readonly [Mark, string] {
   return ['ok', backup.sizeBytes === undefined ? 'checked' : 'saved']
 }
 
-export function volumesText({ volumes, leftOut }: BackupState): string {
-  return volumes.map((name) => (leftOut?.includes(name) ? `${name} (not saved)` : name)).join(', ')
+export function volumesText({ volumes, leftOut = [] }: BackupState): string {
+  return [...new Set([...volumes, ...leftOut])]
+    .map((name) => (leftOut.includes(name) ? `${name} (not saved)` : name))
+    .join(', ')
 }

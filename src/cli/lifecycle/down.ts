@@ -5,6 +5,7 @@ import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import { sleep } from '../../env/env.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
+import { dataTargets } from '../../model/service-data.js'
 import { argv, inline } from '../../model/shell.js'
 import { stackLabel } from '../../model/stack.js'
 import { byteText } from '../../model/units.js'
@@ -157,11 +158,14 @@ async function preview(
     throw new Error(
       `--volumes needs a whole stack, and ${name} is a service: remove it first, and then use 'skep volume rm'`,
     )
-  // A removal ends the same tasks as a stop.
-  const { effects = [] } = await call(api, 'POST /skep/v1/services/{id}/stop', {
-    id: name,
-    query: { dryRun: true },
-  })
+  // A removal ends the same tasks as a stop, but also deletes their anonymous volumes.
+  const stop = await call(api, 'POST /skep/v1/services/{id}/stop', { id: name, query: { dryRun: true } })
+  const named = dataTargets((await call(api, 'GET /services/{id}', { id: name })).Spec)
+  const effects = (stop.effects ?? []).map(({ keptData, ...effect }) => ({
+    ...effect,
+    keptData: keptData.filter((path) => named.includes(path)),
+    lostData: keptData.filter((path) => !named.includes(path)),
+  }))
   return { effects, changes: [{ kind, name, action: 'remove', changes: [] }], volumes: [], warnings: [] }
 }
 

@@ -1,6 +1,8 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { modeOf } from '../../model/service-mode.js'
+import { argv, inline } from '../../model/shell.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
 import { call, type Api } from '../../routes/call.js'
 import { followReplicas } from '../deploy/apply.js'
 import { hostOption, repeated } from '../flags.js'
@@ -37,9 +39,17 @@ async function planUpdate(api: Api, pair: string) {
     throw new Error(
       `service ${id} has the mode ${modeOf(Spec)}, so it cannot scale: change its file, and deploy it`,
     )
-  return {
-    id,
-    query: { version: Version.Index },
-    json: { ...Spec, Mode: { Replicated: { Replicas: Number(count) } } },
-  }
+  const json = { ...Spec, Mode: { Replicated: { Replicas: Number(count) } } }
+  if (Number(count) === 0) await mustKeepFiles(api, id, json)
+  return { id, query: { version: Version.Index }, json }
+}
+
+/** People scale to 0 for a while, and expect their data back. */
+async function mustKeepFiles(api: Api, id: string, json: ServiceSpec): Promise<void> {
+  const { effects } = await call(api, 'POST /skep/v1/services/{id}/plan', { id, json })
+  const paths = effects.flatMap(({ lostData }) => lostData)
+  if (paths.length > 0)
+    throw new Error(
+      `scaling ${id} to 0 deletes its anonymous volume at ${paths.join(', ')}. To keep the files, run ${inline(argv('skep stop', id))}. To delete them, run ${inline(argv('docker service scale', `${id}=0`))}`,
+    )
 }

@@ -2,6 +2,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { parseUnlockKey } from '../../ca/index.js'
 import { skipFailing } from '../../env/error-boundary.js'
 import { memoize } from '../../env/memoize.js'
+import { anonymousTargets } from '../../manager/data/anonymous.js'
 import { hostnameOfCopy, isMissing, isRestorable, serviceOfReplica } from '../../manager/data/copies.js'
 import { restoreWarnings } from '../../manager/data/restore-warnings.js'
 import {
@@ -266,9 +267,11 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
     const job = view.backups.get(name)
     const { run, last, isRequested } = job ?? {}
     const restoreId = lastRestores.get(name)
-    const leftOut = copies
-      .flatMap((copy) => (isLeftOut(serviceOfReplica(view, name), name, copy) ? copy.source : []))
-      .toSorted()
+    const service = serviceOfReplica(view, name)
+    const leftOut = [
+      ...copies.flatMap((copy) => (isLeftOut(service, name, copy) ? copy.source : [])).toSorted(),
+      ...(service && plan ? anonymousTargets(service.spec, view.tasks.by('service', service.id)) : []),
+    ]
     return {
       name,
       volumes: copies.map(({ source }) => source).toSorted(),

@@ -4,7 +4,6 @@ import { byText } from '../../env/order.js'
 import { isDisruptive, isDown, type ServiceEffect } from '../../model/effects.js'
 import { publishedText } from '../../model/host-ports.js'
 import { dataIdOf, isSameData, replicaOf } from '../../model/local-volumes.js'
-import { isDeclaredScratch } from '../../model/mount-kinds.js'
 import type { Service, Task } from '../../model/objects.js'
 import { dataTargets } from '../../model/service-data.js'
 import { isJob } from '../../model/service-mode.js'
@@ -14,6 +13,7 @@ import { stackOf } from '../../model/stack.js'
 import { runsAsDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { type Tx, timedViewOf } from '../../store/store.js'
+import { anonymousTargets, isSameContainer } from '../data/anonymous.js'
 import { forecastRollout, forecastStop, type Forecast } from '../orchestrator/forecast.js'
 import { slotIdOf } from '../orchestrator/slot.js'
 import { replicasOf } from '../orchestrator/spec.js'
@@ -57,7 +57,7 @@ export function effectsOf(env: Env, tx: Tx): readonly ServiceEffect[] {
       interruptedAddresses: addresses.filter((one) => goesDown && served.has(one)),
       closedAddresses: addresses.filter((one) => !served.has(one)),
       dependents: goesDown ? dependentsOf(before) : [],
-      ...dataEffect(before, after, forecast),
+      ...dataEffect(tx, before, after, forecast),
     }
   }
 
@@ -137,7 +137,7 @@ function addressesOf({ spec: { Labels, EndpointSpec } }: Service): readonly stri
   ]
 }
 
-function dataEffect(before: Service, after: Service | undefined, { restarted, stopped }: Forecast) {
+function dataEffect(tx: Tx, before: Service, after: Service | undefined, { restarted, stopped }: Forecast) {
   const mountsOf = ({ spec }: Service) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
   const targetsOf = (isWanted: (mount: Mount) => boolean) =>
     mountsOf(before)
@@ -148,12 +148,20 @@ function dataEffect(before: Service, after: Service | undefined, { restarted, st
   const idOf = (mount: Mount) => dataIdOf(mount, replicaOf(before, 1))
   const staysMounted = (mount: Mount) =>
     mountsOf(after ?? before).some((other) => isSameData(idOf(mount), idOf(other)))
-  const isAnonymous = ({ Type, Source, Target = '' }: Mount) =>
-    Type === 'volume' && !Source && !isDeclaredScratch(before.spec, Target)
   const endsTasks = restarted + stopped > 0
+  const tasks = tx.tasks.by('service', before.id)
+  // A stopped service has no task to end, but its next ones may still lose the files.
+  const isAffected = endsTasks || (before.isStopped && !mustComplete(tx, before))
+  const anonymous = isAffected ? anonymousTargets(before.spec, tasks) : []
+  const keepsAnonymous =
+    after !== undefined &&
+    isSameContainer(before.spec.TaskTemplate, after.spec.TaskTemplate) &&
+    replicasOf(after.spec) >= replicasOf(before.spec)
   return {
-    keptData: targetsOf((mount) => endsTasks && isData(mount) && staysMounted(mount)),
+    keptData: endsTasks
+      ? [...targetsOf((mount) => isData(mount) && staysMounted(mount)), ...(keepsAnonymous ? anonymous : [])]
+      : [],
     leftData: targetsOf((mount) => isData(mount) && !staysMounted(mount)),
-    lostData: targetsOf((mount) => endsTasks && isAnonymous(mount)),
+    lostData: keepsAnonymous ? [] : anonymous,
   }
 }

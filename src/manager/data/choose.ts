@@ -19,8 +19,9 @@ import {
 } from '../../model/objects.js'
 import type { Constraint } from '../../model/parse-constraint.js'
 import { isGlobal } from '../../model/service-mode.js'
-import { isDesired, isStopping, mayRun, newestTask } from '../../model/task-predicates.js'
+import { isDesired, isStopping, mayRun, newestTask, runsAsDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
+import { inheritanceOf, writersOn } from './anonymous.js'
 import {
   copiesInReach,
   copiesOf,
@@ -80,6 +81,9 @@ export interface ChoiceContext {
   readonly fitsWithout: (nodeId: string, others: readonly Task[]) => boolean
 }
 
+/** After this many quick failures in a row, a task leaves its anonymous volumes, because their node may be the cause. */
+const maxFailuresNearData = 5
+
 const wait = (reason: DataWait): Choice => ({ kind: 'wait', reason })
 
 /** Decides where a pending task with local mounts goes. */
@@ -103,7 +107,10 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
     .find(({ id }) => !homes.some(({ own }) => own?.id === id))
   if (leased !== undefined) return wait({ kind: 'leased', copy: copyName(view, leased) })
   if (homes.length === 0)
-    return nearScratch(task, { kind: 'anywhere', constraints: [], avoided: new Set() }, context)
+    return (
+      nearAnonymousData(task, context) ??
+      nearScratch(task, { kind: 'anywhere', constraints: [], avoided: new Set() }, context)
+    )
 
   const unplaced = homes.filter(
     (home) => home.isShared && requiredCopies(home).every(({ isFound }) => isFound),
@@ -137,6 +144,21 @@ export function expectedDataOn(view: View, task: Task, nodeId: string): NonNulla
     if (oldSinceMs !== undefined) return { ...expected, oldSinceMs }
     return stamp === undefined || isFound ? expected : { ...expected, stamp }
   })
+}
+
+/**
+ * Chooses the node with the task's anonymous volumes, if it can run the task. Many images declare a `VOLUME` that holds
+ * nothing of value, so the task never waits for a node that cannot.
+ */
+function nearAnonymousData(task: Task, { view, objections, fitsWithout }: ChoiceContext): Choice | undefined {
+  const node = view.nodes.get(inheritanceOf(view, task)?.nodeId)
+  if (node === undefined || node.status.state === 'down') return undefined
+  if ((task.restart?.quickFailures ?? 0) >= maxFailuresNearData) return undefined
+  if (node.status.state !== 'ready') return { kind: 'wait' }
+  if (objections(node.id).length === 0) return { kind: 'node', nodeId: node.id }
+  const writers = writersOn(view, task, node.id)
+  if (writers.length === 0 || !fitsWithout(node.id, writers)) return undefined
+  return writers.some(runsAsDesired) ? { kind: 'node', nodeId: node.id, isTaken: true } : { kind: 'wait' }
 }
 
 /** Lets a task that may run anywhere prefer the node with its slot's scratch files. It never waits for that node. */

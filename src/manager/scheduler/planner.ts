@@ -14,6 +14,7 @@ import { failingFilter, filterKey } from './filters/index.js'
 import { fitsWithout, nodeInsteadOf } from './fits-instead.js'
 import { claimGenerics } from './generic-resources.js'
 import { GroupPlan, type TaskPlacement } from './group-plan.js'
+import { inheritanceOf } from '../data/anonymous.js'
 import { chooseByData } from '../data/choose.js'
 import { waitText } from '../data/waits.js'
 import { DataTasks } from './data-tasks.js'
@@ -147,8 +148,9 @@ export class Planner {
     this.nodes.setTask(task)
     this.#facts.volumes.setTask(task)
     const isPending = task.status.state === TaskState.Pending
-    const hasData = hasLocalMounts(task)
+    const hasData = this.#hasData(task)
     if (hasData) this.#dataTasks.set(task)
+    else this.#dataTasks.delete(task.id)
     // The plan of the current turn would still count the predecessor.
     if (awaitsScheduling(task) && task.nodeId === undefined && this.#replacements.note(task))
       this.#turn = undefined
@@ -163,6 +165,12 @@ export class Planner {
     else this.#toShutDown.delete(task.id)
     if (task.assignment?.insteadOf !== undefined && isActiveTask(task)) this.#provisional.set(task.id, task)
     else this.#provisional.delete(task.id)
+  }
+
+  #hasData(task: Task): boolean {
+    return (
+      hasLocalMounts(task) || (awaitsScheduling(task) && inheritanceOf(this.#facts.view, task) !== undefined)
+    )
   }
 
   /** Holds a task back from scheduling, and reports `reason` as its error. */
@@ -218,8 +226,7 @@ export class Planner {
    * queue instead, for example because it has volumes or because identical tasks are already waiting.
    */
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
-    if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0 || hasLocalMounts(task))
-      return undefined
+    if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0 || this.#hasData(task)) return undefined
     // The tasks that it should leave room for may not exist yet.
     if (takesRoom(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })

@@ -5,12 +5,13 @@ import { isExclusive, pluginOn, reclaimed } from '../../model/cluster-volumes.js
 import { fieldGroup } from '../../model/field-group.js'
 import { hasLocalMounts } from '../../model/local-volumes.js'
 import { acceptsTasks } from '../../model/node-absence.js'
-import type { Node, Task, TaskVolume, Volume } from '../../model/objects.js'
+import type { Node, Task, TaskAssignment, TaskVolume, Volume } from '../../model/objects.js'
 import { dependencyWaitOf } from '../../model/releases.js'
 import { awaitsScheduling, hasFailed, isActiveTask, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import { publishStatusOn, setPublishStatus } from '../policy/cluster-volumes.js'
+import { inheritOn } from '../data/anonymous.js'
 import { holdOn } from '../data/copies.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../loop/loop.js'
 import type { Change, Store, Tx } from '../../store/store.js'
@@ -250,7 +251,7 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   if (!isStillFree || !isDesired(task) || node === undefined || !acceptsTasks(node)) return
   if (holdOn(tx, task, nodeId) !== undefined) return
   if (!volumes.every(({ id }) => canPublish(tx.volumes.get(id), nodeId))) return
-  const assigned = { nodeId, ...assignedFields(tx, decision) }
+  const assigned = { nodeId, ...assignedFields(tx, { ...inheritOn(tx, task, nodeId), ...decision }) }
   tx.update('tasks', task.id, { ...assigned, ...expectations(tx, { ...task, ...assigned }, nodeId) })
   for (const { id } of volumes) publish(tx, id, node)
 }
@@ -272,7 +273,8 @@ function expectations(tx: Tx, task: Task, nodeId: string): Pick<Task, 'data'> {
 }
 
 /** Returns the fields other than `nodeId` that an assignment sets on a task. */
-function assignedFields({ nowMs }: Tx, { generics, volumes, preassigned, insteadOf }: Assignment) {
+function assignedFields({ nowMs }: Tx, fields: Assignment & Pick<TaskAssignment, 'inherited'>) {
+  const { generics, volumes, preassigned, insteadOf, inherited } = fields
   const message = preassigned
     ? 'scheduler confirmed task can run on preassigned node'
     : 'scheduler assigned task to node'
@@ -280,6 +282,7 @@ function assignedFields({ nowMs }: Tx, { generics, volumes, preassigned, instead
     ...(generics.length > 0 && { genericResources: generics }),
     ...(volumes.length > 0 && { volumes }),
     insteadOf,
+    inherited,
   })
   return {
     status: { state: TaskState.Assigned, timestampMs: nowMs, message },

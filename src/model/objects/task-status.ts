@@ -83,6 +83,14 @@ export interface ContainerStatus {
   readonly proxyVersion?: string
   /** How long before the engine's first health check an early one has passed. At most `maxPassedEarlyMs`. */
   readonly passedEarlyMs?: number
+  /** Set once the container has started. Never empty. */
+  readonly volumes?: readonly AnonymousVolume[]
+}
+
+/** A volume that the engine has named, and its path in the container. */
+export interface AnonymousVolume {
+  readonly name: string
+  readonly target: string
 }
 
 /** Why connections do not reach a running container. */

@@ -3,7 +3,7 @@ import type { TaskState } from '../task-state.js'
 import type { ExpectedData } from './local-volume.js'
 import type { Meta } from './meta.js'
 import type { Endpoint } from './service.js'
-import type { TaskStatus } from './task-status.js'
+import type { AnonymousVolume, TaskStatus } from './task-status.js'
 
 /** One container that a service needs. Most of the fields that Skep adds to swarmkit's task are grouped by owner. */
 export interface Task extends Meta {
@@ -71,6 +71,8 @@ export interface TaskAssignment {
   readonly genericResources?: readonly GenericResource[]
   /** The cluster volumes for the task's mounts. */
   readonly volumes?: readonly TaskVolume[]
+  /** The anonymous volumes that the task takes over from an earlier task of its slot. */
+  readonly inherited?: readonly AnonymousVolume[]
   /**
    * The ID of a task that still has a port, resources or data that this one needs. The node may prepare this task, but
    * not start it. The scheduler removes the field when the other task has ended.
@@ -142,7 +144,7 @@ export interface FormerContainer {
   /** The image ID of the container before `skep migrate`. Set only if the spec's image name now points elsewhere. */
   readonly imageId?: string
   /** The anonymous volumes that the task's container had before `skep migrate`, with their mount paths. */
-  readonly volumes: readonly { readonly name: string; readonly target: string }[]
+  readonly volumes: readonly AnonymousVolume[]
 }
 
 /** Returns when the task was created, according to the cluster's clock (see `ClusterClock`). */

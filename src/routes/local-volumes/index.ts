@@ -9,6 +9,8 @@ import { argv, inline } from '../../model/shell.js'
 import { isLive, isRunning } from '../../model/task-predicates.js'
 import { volumeNamePattern } from '../../model/volume-move.js'
 import { copiesOf, isMissing } from '../../manager/data/copies.js'
+import { anonymousTargets } from '../../manager/data/anonymous.js'
+import { declaringSpec } from '../../manager/data/mounts.js'
 import { isLeased, sourceCopies } from '../../manager/data/leases.js'
 import { restoreWarnings } from '../../manager/data/restore-warnings.js'
 import type { View } from '../../store/schema.js'
@@ -141,23 +143,31 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
     restore,
     recovery,
   } = move
-  const tasks = volumes
-    .flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
-    .filter(isLive)
+  const tasks = volumes.flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
   // The task of a new release may wait beside the one that runs. Replicas with other copies are not the move's.
   const unaffected = new Set([
-    ...tasks.filter(isRunning).map(replicaName),
+    ...tasks.filter(isLive).filter(isRunning).map(replicaName),
     ...volumes
       .flatMap((name) => copiesOf(view, parseVolumeName(name)))
       .flatMap(({ nodeId, users }) => (nodeId === from.nodeId || nodeId === to.nodeId ? [] : users)),
   ])
-  const waiting = [...new Set(tasks.map(replicaName))].filter((name) => !unaffected.has(name)).toSorted()
+  const waiting = [...new Set(tasks.filter(isLive).map(replicaName))]
+    .filter((name) => !unaffected.has(name))
+    .toSorted()
   const lacking = view.localVolumes
     .by('replica', restore?.replica ?? '')
     .flatMap((copy) => (isMissing(view, copy) && !volumes.includes(copy.source) ? copy.source : []))
   const leaseEnds = sourceCopies(view, move)
     .filter(isLeased)
     .flatMap(({ lease }) => lease?.endsAtMs ?? [])
+  const left = tasks
+    .filter(({ nodeId }) => nodeId === from.nodeId)
+    .flatMap((task) =>
+      anonymousTargets(declaringSpec(view, task), [task]).map(
+        (target) =>
+          `${replicaName(task)} loses its files in ${target}, because anonymous volumes do not move`,
+      ),
+    )
   const restored = restore && {
     restoredFrom: secondOf(restore.snapshot.atMs),
     ...(lacking.length > 0 && { lacking }),
@@ -184,6 +194,7 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
     error,
     setAsideVolumes,
     waiting,
+    ...(left.length > 0 && { warnings: [...new Set(left)] }),
     ...restored,
   }
 }

@@ -59,7 +59,11 @@ const BackupStateSchema = responseStruct(
     volumes: texts('The replica’s volumes and host paths.'),
     lost: texts('Those of `volumes` whose node is gone, or lacks them after a restore of the swarm.'),
     saved: texts('Those of `volumes` that have a backup on which the replica may start.'),
-    leftOut: optional(texts('Those of `volumes` that the label `skep.backup.paths` leaves out.')),
+    leftOut: optional(
+      texts(
+        'Those of `volumes` that `skep.backup.paths` leaves out, and the container paths of anonymous volumes.',
+      ),
+    ),
     hostname: text('The node with the replica’s data. Otherwise empty.'),
     schedule: text('A cron schedule in UTC. Empty if this data has no backup.'),
     nextRunAt: optional(time('The next time of the schedule. Absent while the swarm only reads its target.')),

@@ -84,7 +84,9 @@ export const VolumeMoveSchema = responseStruct(
       time('Set for a restore: the time of the backup. `from` is the node that had the data.'),
     ),
     warnings: optional(
-      names('For a restore: the lost writes and jobs, and an old task that may still write.'),
+      names(
+        'For a restore: the lost writes and jobs, and an old task that may still write. For a move: the anonymous volumes that stay behind.',
+      ),
     ),
     leaseEndsAt: optional(time('Set while a restore waits until its lost node must have stopped the tasks.')),
     recovery: optional(RecoverySchema),

@@ -144,6 +144,11 @@ export class EngineApi extends DockerClient {
     return this.read(volumeShape, 'POST', '/volumes/create', { json, signal })
   }
 
+  /** Deletes a volume, unless it is gone or a container mounts it. */
+  async removeUnusedVolume(name: string, signal: AbortSignal): Promise<void> {
+    await tolerating([404, 409], this.send('DELETE', `/volumes/${name}`, { signal }))
+  }
+
   inspectVolume(name: string, signal: AbortSignal): Promise<EngineVolume> {
     return this.read(volumeShape, 'GET', `/volumes/${encodeURIComponent(name)}`, { signal })
   }

@@ -34,12 +34,12 @@ export const nodeIdLabel = 'com.docker.swarm.node.id'
 export const secretVariablesLabel = 'com.docker.skep.secret-variables'
 
 /** @throws {TaskError} if the task has no image or no container spec (a plugin task, for example). */
-export function containerSpecOf(task: Pick<AssignedTask, 'spec' | 'migrated'>): ContainerSpec {
+export function containerSpecOf(task: Pick<AssignedTask, 'spec' | 'migrated' | 'assignment'>): ContainerSpec {
   const spec = task.spec.ContainerSpec
   if (spec === undefined) throw new TaskError('dockerexec: unsupported runtime: only containers can run here')
   if (spec.Image === undefined || spec.Image === '')
     throw new TaskError(imageRequiredText, { failure: 'image' })
-  const { volumes = [] } = task.migrated ?? {}
+  const volumes = task.assignment?.inherited ?? task.migrated?.volumes ?? []
   return volumes.length === 0 ? spec : { ...spec, Mounts: withNamedVolumes(spec.Mounts ?? [], volumes) }
 }
 

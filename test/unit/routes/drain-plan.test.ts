@@ -28,6 +28,12 @@ async function setUp() {
     change: (id: string, fields: Partial<Node>) => store.update((tx) => tx.update('nodes', id, fields)),
     setSpec: (id: string, spec: WithName<ServiceSpec>) =>
       store.update((tx) => tx.update('services', id, { spec })),
+    /** Gives a service's container the anonymous volume of an image's `VOLUME /v`. */
+    addVolume: (id: string) =>
+      store.update((tx) => {
+        const container = { containerId: id, pid: 1, exitCode: 0, volumes: [{ name: id, target: '/v' }] }
+        tx.update('tasks', id, { status: { ...(tx.tasks.get(id) ?? assert.fail()).status, container } })
+      }),
     /** Runs a service with one task on a. */
     async run(
       this: void,
@@ -100,6 +106,25 @@ test('a plain drain names each task that waits, stops or leaves its data', async
     moves: [],
     obstacles: '',
   })
+})
+
+test("an image's VOLUME counts as data only in a service with one replica", async () => {
+  const { run, addVolume, plan } = await setUp()
+  const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } })
+  const services = {
+    cache: { ...replicas(1), Labels: { 'skep.scratch': '/v' } },
+    db: replicas(1),
+    web: replicas(2),
+  }
+  for (const [name, spec] of Object.entries(services)) {
+    await run(name, [], spec)
+    await addVolume(name)
+  }
+  assert.deepEqual((await plan()).tasks, [
+    'cache: move: ',
+    'db: move without its data: the anonymous volume at /v is on a, which stays',
+    'web: move: ',
+  ])
 })
 
 test('volumes that share a task move together, to a node that has room for all their users', async () => {

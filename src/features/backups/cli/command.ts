@@ -191,7 +191,7 @@ async function run(wanted: string, { check }: { readonly check: boolean }): Prom
 function stateTable(backups: readonly BackupState[]): readonly string[] {
   const rows = backups.map((backup) => [
     backup.name,
-    backup.volumes
+    [...new Set([...backup.volumes, ...(backup.leftOut ?? [])])]
       .map((name) => (backup.leftOut?.includes(name) ? `${name} (not saved)` : name))
       .join(', ') || '-',
     backup.hostname || '-',

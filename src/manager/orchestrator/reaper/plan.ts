@@ -5,6 +5,7 @@ import { protectsStart } from '../../../model/protected-start.js'
 import { isAssigned, isDead, isLive, isMarkedForRemoval, newestTask } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
+import { isSameContainer, lastOwnerIn } from '../../data/anonymous.js'
 import { firstFailureOf } from '../restart-policy.js'
 import { restartRules, statusTimeMs } from '../spec.js'
 
@@ -57,8 +58,13 @@ export function planHistory(service: Service, tasks: readonly Task[], limit: num
   const surplus = tasks.length - keep
   if (keep < 0 || surplus <= 0) return { removeTaskIds: [], waits: false }
   const last = tasks.some(isLive) ? undefined : newestTask(tasks)
+  // The node deletes anonymous volumes with their last task.
+  const owner = lastOwnerIn(tasks)
+  const isAwaited = (task: Task) =>
+    task === owner &&
+    tasks.some((next) => next !== task && isLive(next) && isSameContainer(next.spec, task.spec))
   const over = tasks
-    .filter((task) => task !== last && isOver(task) && !isLive(task))
+    .filter((task) => task !== last && !isAwaited(task) && isOver(task) && !isLive(task))
     .sort((a, b) => statusTimeMs(a) - statusTimeMs(b) || (a.id < b.id ? -1 : 1))
   // The first failure of a crash loop stays longer than all but the latest task, which explains the service's state.
   const first = firstFailureOf(tasks)
@@ -68,6 +74,6 @@ export function planHistory(service: Service, tasks: readonly Task[], limit: num
       .toSorted((a, b) => rank(a) - rank(b))
       .slice(0, surplus)
       .map(({ id }) => id),
-    waits: tasks.filter((task) => !isOver(task)).length > 1,
+    waits: tasks.filter((task) => !isOver(task) || isAwaited(task)).length > 1,
   }
 }

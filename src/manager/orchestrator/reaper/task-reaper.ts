@@ -1,7 +1,7 @@
 import type { WorkQueue } from '../../../env/work-queue.js'
 import type { Task } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
-import { isDead, isLive } from '../../../model/task-predicates.js'
+import { isDead, isLive, isRunning } from '../../../model/task-predicates.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../../loop/loop.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { Change, Store, Tx } from '../../../store/store.js'
@@ -121,9 +121,9 @@ class TaskReaper implements Loop {
 
 export const taskReaper: LoopFactory = (context) => new TaskReaper(context)
 
-/** Whether the change may have made the task eligible for deletion. */
+/** Whether the change may have made the task or its predecessor eligible for deletion. */
 function mayBeOver(before: Task, after: Task): boolean {
-  return isDead(before) !== isDead(after) || isLive(before) !== isLive(after)
+  return [isDead, isLive, isRunning].some((test) => test(before) !== test(after))
 }
 
 function removeTask(tx: Tx, id: string): void {

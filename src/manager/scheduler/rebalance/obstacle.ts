@@ -1,5 +1,5 @@
 import { mayComplete } from '../../../model/compose-service.js'
-import { localMountsIn, targetOf, type LocalMount } from '../../../model/local-volumes.js'
+import { localMountsIn, type LocalMount } from '../../../model/local-volumes.js'
 import { isDeclaredScratch } from '../../../model/mount-kinds.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { placementOf } from '../../../model/placement.js'
@@ -7,6 +7,7 @@ import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/service-spec.js'
 import { hasCompleted, isLive, isRunning, runsOnlyOnce } from '../../../model/task-predicates.js'
 import { isMidUpdate } from '../../../model/update-state.js'
+import { anonymousTargets } from '../../data/anonymous.js'
 import { mustComplete } from '../../policy/completion.js'
 import type { ClusterFacts } from '../cluster-facts.js'
 
@@ -63,8 +64,6 @@ function keptOnNode(spec: ServiceSpec, tasks: readonly Task[]): string | undefin
       running.some(({ status }) => status.data?.localMounts?.includes(index) !== false))
   const named = localMountsIn(spec).find(isLocal)
   if (named !== undefined) return `${named.type} ${named.source}`
-  const anonymous = spec.TaskTemplate?.ContainerSpec?.Mounts?.find(
-    (mount) => mount.Type === 'volume' && !mount.Source && !isDeclaredScratch(spec, targetOf(mount)),
-  )
-  return anonymous && `volume ${anonymous.Target ?? ''}`
+  const [anonymous] = anonymousTargets(spec, running)
+  return anonymous && `volume ${anonymous}`
 }

@@ -154,7 +154,7 @@ export class SimWorld {
   }
 
   /**
-   * Removes a container and, with `volumes`, its anonymous volumes.
+   * Removes a container and, with `volumes`, its anonymous volumes that no other container mounts.
    * @throws {SwarmError} AlreadyExists (a conflict) if it is running and `force` is not set.
    */
   remove(container: SimContainer, options: { force: boolean; volumes: boolean }): void {
@@ -171,7 +171,7 @@ export class SimWorld {
     if (!options.volumes) return
     for (const name of container.spec.volumes) {
       const volume = this.volumes.get(name)
-      if (volume?.anonymous === true) this.volumes.remove(volume)
+      if (volume?.anonymous === true && this.usersOfVolume(name).length === 0) this.volumes.remove(volume)
     }
   }
 

@@ -9,6 +9,7 @@ import { systemFiles } from '../../../env/system-files.js'
 import { ownTurn } from '../../../env/turns.js'
 import { apiLabel, devicePathOf, usesDiscovery } from '../../../model/discovery.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
+import { anonymousVolumesAmong } from '../../../model/local-volumes.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus, type PortFault } from '../../../model/objects.js'
 import type { PortConfig } from '../../../model/spec/index.js'
@@ -572,6 +573,8 @@ export class DockerController implements Controller {
   async remove(signal: AbortSignal): Promise<void> {
     let id = await this.#ended(signal)
     await this.#engineStep(signal, async () => {
+      // Without its container, the task cannot tell whether a later one still needs the volumes.
+      const inherited = id === undefined ? [] : (this.#task.assignment?.inherited ?? [])
       while (id !== undefined) {
         try {
           await this.#host.api.removeContainer(id, signal)
@@ -584,6 +587,7 @@ export class DockerController implements Controller {
           id = (await this.#inspect(signal))?.Id
         }
       }
+      for (const { name } of inherited) await this.#host.api.removeUnusedVolume(name, signal)
       await this.removeFiles()
     })
     await this.#host.networks.release(this.#task, signal)
@@ -594,10 +598,12 @@ export class DockerController implements Controller {
     if (container === undefined) return undefined
     const { Pid, ExitCode } = container.State
     const proxyVersion = this.#proxyVersion
+    const volumes = isCreated(container) ? [] : anonymousVolumesAmong(container.Mounts ?? [])
     return {
       containerId: container.Id,
       pid: Pid,
       exitCode: ExitCode,
+      ...(volumes.length > 0 && { volumes }),
       ...(proxyVersion && { proxyVersion }),
       ...(this.#passedEarlyMs > 0 && { passedEarlyMs: this.#passedEarlyMs }),
     }

@@ -1,6 +1,7 @@
 import { abortable } from '../../../env/abortable.js'
 import { groupBy } from '../../../env/group-by.js'
 import { imageKey } from '../../../model/image-reference.js'
+import { anonymousName } from '../../../model/local-volumes.js'
 import { tolerating } from '../../../client/client.js'
 import type { EngineFolders } from '../../engine/folders.js'
 import type { ImageInspect, ImageSummary } from '../../../client/responses.js'
@@ -10,9 +11,6 @@ import { fullId, type EngineApi } from '../../engine/api.js'
 import { taskIdLabel } from '../container-config.js'
 import { finishedStates } from './container-states.js'
 import type { PullRecords } from './pull-records.js'
-
-/** The name that engines give to an anonymous volume. */
-const anonymousVolume = /^[0-9a-f]{64}$/
 
 /** Pulls images for tasks, and remembers which of them the engine lacked. Only those are Skep's to remove. */
 export class ImageCache implements EngineDisk {
@@ -123,7 +121,7 @@ export class ImageCache implements EngineDisk {
     // Keep containers with anonymous volumes. Skep deletes no volume to free space, so these would be orphaned.
     const removable = all.filter(
       ({ State = '', Mounts }) =>
-        finishedStates.has(State) && !Mounts?.some(({ Name = '' }) => anonymousVolume.test(Name)),
+        finishedStates.has(State) && !Mounts?.some(({ Name = '' }) => anonymousName.test(Name)),
     )
     return ids.filter((id) => removable.some(({ Id }) => Id === id))
   }

@@ -5,6 +5,7 @@ import { simLogs } from '../../engine/sim/logs.js'
 import type { SimWorld } from '../../engine/sim/world.js'
 import { errorText } from '../../../model/errors.js'
 import { usesLocalImage } from '../../../model/local-images.js'
+import { anonymousVolumesAmong, targetOf } from '../../../model/local-volumes.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus } from '../../../model/objects.js'
 import { defaultSimBehaviour, parseSimLabels } from '../../../model/sim-labels.js'
@@ -141,11 +142,13 @@ export class SimController implements Controller {
 
   containerStatus(): Promise<ContainerStatus | undefined> {
     const container = this.#find()
-    return Promise.resolve(
-      container === undefined
-        ? undefined
-        : { containerId: container.id, pid: container.pid, exitCode: container.exitCode },
-    )
+    if (container === undefined) return Promise.resolve(undefined)
+    const { id: containerId, pid, exitCode, state, spec } = container
+    const mounts = (containerSpecOf(this.#task).Mounts ?? [])
+      .filter(({ Type }) => Type === 'volume')
+      .map((mount, at) => ({ Name: spec.volumes[at] ?? '', Destination: targetOf(mount) }))
+    const volumes = state === 'created' ? [] : anonymousVolumesAmong(mounts)
+    return Promise.resolve({ containerId, pid, exitCode, ...(volumes.length > 0 && { volumes }) })
   }
 
   portStatus(): Promise<readonly PortConfig[]> {

@@ -118,7 +118,7 @@ test('a preview names the addresses, the dependents, the jobs and the data', asy
     `${down} web depends on it. Its data in /d stays.`,
     'job runs again.',
   ])
-  const lost = 'It loses its files in /d, because each task gets a new volume there.'
+  const lost = 'It loses its files in /d, because no later task gets its anonymous volume.'
   assert.deepEqual(texts(await begin([db(1, 'other')], [], ['db:/d'], dryRun)), [
     `${down} It no longer uses its data in /d. The files are not deleted.`,
     `web stops. No longer reachable: port 8080/tcp. ${lost}`,

@@ -1,0 +1,72 @@
+// A task gets the anonymous volumes of the task that it replaces, unless an update has changed the container.
+import { isDeepStrictEqual } from 'node:util'
+import { targetOf } from '../../model/local-volumes.js'
+import { isDeclaredScratch } from '../../model/mount-kinds.js'
+import type { AnonymousVolume, Task, TaskAssignment } from '../../model/objects.js'
+import type { ServiceSpec, TaskSpec } from '../../model/spec/index.js'
+import { mayRun, newestTask } from '../../model/task-predicates.js'
+import { slotKey } from '../../store/index-keys.js'
+import type { View } from '../../store/schema.js'
+import { mustComplete } from '../policy/completion.js'
+
+/** Returns the anonymous volumes of a task's container, including those for its image's `VOLUME`, except scratch. */
+function anonymousDataOf(spec: ServiceSpec, task: Task): readonly AnonymousVolume[] {
+  const isNamed = (target: string) =>
+    task.spec.ContainerSpec?.Mounts?.some((mount) => mount.Source && targetOf(mount) === target)
+  const volumes = task.status.container?.volumes ?? []
+  return volumes.filter(({ target }) => !isDeclaredScratch(spec, target) && !isNamed(target))
+}
+
+/**
+ * Lists the container paths of the anonymous volumes whose loss a user should hear of. As under `skep deploy`, an
+ * image's `VOLUME` counts only in a service with one replica.
+ */
+export function anonymousTargets(spec: ServiceSpec, tasks: readonly Task[]): readonly string[] {
+  const declared = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter(({ Type, Source }) => Type === 'volume' && !Source)
+    .map(targetOf)
+    .filter((target) => !isDeclaredScratch(spec, target))
+  const isSingle = (spec.Mode?.Replicated?.Replicas ?? Infinity) <= 1
+  const owner = isSingle ? lastOwnerIn(tasks) : undefined
+  const reported = owner && isSameContainer(owner.spec, spec.TaskTemplate) ? anonymousDataOf(spec, owner) : []
+  return [...new Set([...declared, ...reported.map(({ target }) => target)])]
+}
+
+/** Returns the last of a slot's tasks that has run with anonymous volumes. */
+export function lastOwnerIn(tasks: readonly Task[]): Task | undefined {
+  return newestTask(tasks.filter(({ status }) => status.container?.volumes !== undefined))
+}
+
+/** Whether anonymous volumes pass from one spec to the other. After an update, they start empty, as in Docker. */
+export function isSameContainer(a: TaskSpec = {}, b: TaskSpec = {}): boolean {
+  return (a.ForceUpdate ?? 0) === (b.ForceUpdate ?? 0) && isDeepStrictEqual(a.ContainerSpec, b.ContainerSpec)
+}
+
+/** Returns the anonymous volumes that a new task gets if it runs on their node. */
+export function inheritanceOf(view: View, task: Task) {
+  const owner = lastOwnerIn(view.tasks.by('slot', slotKey(task)))
+  if (owner?.nodeId === undefined || !isSameContainer(owner.spec, task.spec)) return undefined
+  const service = view.services.get(task.serviceId)
+  const volumes = service && !mustComplete(view, service) ? anonymousDataOf(service.spec, owner) : []
+  return volumes.length === 0 ? undefined : { nodeId: owner.nodeId, volumes }
+}
+
+/** Lists the other tasks of a task's slot that may still write on a node. */
+export function writersOn(view: View, task: Task, nodeId: string): readonly Task[] {
+  return view.tasks
+    .by('slot', slotKey(task))
+    .filter((other) => other.id !== task.id && other.nodeId === nodeId && mayRun(other))
+}
+
+/** Returns what a task's assignment to a node needs, so that it gets its volumes there as their only writer. */
+export function inheritOn(
+  view: View,
+  task: Task,
+  nodeId: string,
+): Pick<TaskAssignment, 'inherited' | 'insteadOf'> {
+  const inheritance = inheritanceOf(view, task)
+  if (inheritance?.nodeId !== nodeId) return {}
+  const writers = writersOn(view, task, nodeId)
+  const old = writers.find(({ status }) => status.container !== undefined) ?? writers[0]
+  return { inherited: inheritance.volumes, ...(old && { insteadOf: old.id }) }
+}
