@@ -109,4 +109,42 @@ suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {
     await lab.follow('skep volume restore shop_dumps')
     assert.deepEqual(await rowsOn(1), ['saved', 'newer'])
   })
+
+  test('a stopped database has no good backup until it has written its dump', async () => {
+    await lab.run('skep backup now shop')
+    await sql(1, 'insert into notes select generate_series(3, 1000)')
+    await lab.run('skep stop shop')
+    assert.match(await lab.run('skep backup now shop', 1), /failed: shop_db.1 does not run/)
+    assert.match(await lab.run('skep status', 1), /cannot save its latest writes: start it first/)
+    await lab.run('skep start shop')
+    await rowsOn(1)
+    await lab.run('skep backup now shop && skep down -v -y shop')
+    await lab.run('skep volume restore shop_dumps && skep deploy -c compose.yaml shop')
+    assert.equal((await rowsOn(1)).length, 1000)
+  })
+
+  test("a database of 'docker stack deploy' keeps the rows in its image's VOLUME", async () => {
+    const { docker } = lab.hosts.host(1)
+    await lab.run('skep down -v -y shop && docker swarm update --task-history-limit 1')
+    const before = await docker.ok('volume ls -q')
+    const db = '{ image: postgres:15, environment: { POSTGRES_HOST_AUTH_METHOD: trust } }'
+    lab.laptop.write('stack.yaml', `services: { db: ${db} }`)
+    await lab.run('docker stack deploy --resolve-image never -c stack.yaml shop')
+    await sql(1, 'create table notes as select generate_series(1, 1000)')
+    assert.match(
+      await lab.run('skep down --dry-run shop_db'),
+      /loses its files in \/var\/lib\/postgresql\/data/,
+    )
+    assert.match(await lab.run('skep scale shop_db=0', 1), /To keep the files, run 'skep stop shop_db'/)
+    for (const line of [
+      'skep stop shop && skep start shop',
+      'skep restart shop',
+      'skep stop shop && docker container prune -f && skep start shop',
+    ]) {
+      await lab.run(line)
+      assert.equal((await rowsOn(1)).length, 1000, line)
+    }
+    await lab.run('skep down -y shop')
+    await eventually('the removal of the volume', async () => (await docker.ok('volume ls -q')) === before)
+  })
 })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { formatUnlockKey } from '../../../src/ca/index.js'
 import { backupCalls } from '../../../src/features/backups/calls.js'
+import { restoreSwarm } from '../../../src/features/backups/worker/restore-swarm.js'
 import type { Manager } from '../../../src/manager/manager.js'
 import { repositoryAccess, swarmRepository } from '../../../src/model/backups.js'
 import { existingCluster } from '../../../src/model/cluster-of.js'
@@ -152,6 +153,22 @@ export class FailoverShop {
     const { id, atMs } = last?.snapshot ?? assert.fail()
     const snapshot = { repository, id, atMs, bytes: 1 }
     return this.manager.control.restoreVolume({ names, as: '', node, replica, snapshot, rerunsJobs })
+  }
+
+  /** Destroys all machines, and restores the swarm on an empty one. @param equip gets that machine before it starts. */
+  async rebuild(equip?: (machine: Machine) => void): Promise<Machine> {
+    const { cluster, bucket } = this
+    for (const machine of cluster.machines) machine.losePower()
+    const fresh = cluster.add(this.home.build)
+    // The restored Raft log has other entries at the same indexes.
+    cluster.observers.length = 0
+    cluster.machines.splice(0, cluster.machines.length - 1)
+    equip?.(fresh)
+    await cluster.start(fresh)
+    const node = fresh.node ?? assert.fail()
+    const request = { target, atMs: Infinity, listenAddr: '', advertiseAddr: fresh.address }
+    await restoreSwarm(node, request, bucket.sandboxOn(fresh, node.partHost.env))
+    return fresh
   }
 
   untilDown({ name }: Machine): Promise<void> {

@@ -1,9 +1,12 @@
 import type { Env } from '../../../src/env/env.js'
 import type { IoEnv } from '../../../src/env/io.js'
 import type { Logger } from '../../../src/env/log.js'
+import { backupCalls } from '../../../src/features/backups/calls.js'
 import type { Manager } from '../../../src/manager/manager.js'
 import type { Node } from '../../../src/node/node.js'
 import type { Membership } from '../../../src/node/membership/membership.js'
+import type { Handler } from '../../../src/wire/rpc/index.js'
+import type { WorkerPart } from '../../../src/worker/agent/part.js'
 import { simulatedNetwork } from '../../../src/worker/agent/index.js'
 import type { CsiPlugin } from '../../../src/features/csi/worker/plugin.js'
 import { SimulatedEngine } from '../../../src/worker/engine/sim/engine.js'
@@ -47,6 +50,8 @@ export class Machine {
   newExecutor = (): Executor => new SimExecutor(this.engine)
   newDataPath = () => simulatedNetwork
   bucket: SimulatedBucket | undefined
+  /** Stands in for the command of `skep.backup.before`, which a simulated container cannot run. */
+  onCommand: (() => void) | undefined
   /** A loop survives an unexpected error, so only this shows the bug. */
   onLoopError: (error: unknown) => void = (error) => this.#world.fail(error)
   /** Called just before the process ends. */
@@ -175,11 +180,13 @@ export class Machine {
       parts: {
         worker: [
           (context) =>
-            backupsOnWorker(context, {
-              sandbox: this.bucket?.sandboxOn(this, env),
-              freezer,
-              watchdog: (changes) => freezer.watchdog(changes),
-            }),
+            this.#withCommands(
+              backupsOnWorker(context, {
+                sandbox: this.bucket?.sandboxOn(this, env),
+                freezer,
+                watchdog: (changes) => freezer.watchdog(changes),
+              }),
+            ),
           (context) => csiOnWorker(context, listPlugins),
           ...otherWorkerParts,
         ],
@@ -196,6 +203,19 @@ export class Machine {
     })
     this.#process = { life, env, node, membership: () => node.membership, stop: () => node.stop('daemon') }
     return node.start()
+  }
+
+  #withCommands(part: WorkerPart): WorkerPart {
+    const replaced = (handler: Handler): Handler => ({
+      call: handler.call,
+      run: (request, context) => {
+        if (handler.call !== backupCalls.prepare || this.onCommand === undefined)
+          return handler.run(request, context)
+        this.onCommand()
+        return Promise.resolve({ reply: null })
+      },
+    })
+    return { ...part, calls: (volumes) => (part.calls?.(volumes) ?? []).map(replaced) }
   }
 
   async #startWitness(env: IoEnv, life: Process['life']): Promise<void> {

@@ -60,6 +60,7 @@ export class PlannedStops {
 
   #wasStoppedByPlan(view: View, task: Task): boolean {
     const { desiredState, status, requested, nodeId = '', spec } = task
+    if (view.services.get(task.serviceId)?.isStopped) return false
     const node = view.nodes.get(nodeId)
     const isStopped = status.state === TaskState.Running || status.state === TaskState.Shutdown
     if (desiredState !== TaskState.Shutdown || !isStopped) return false

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { backupPlans } from '../../../src/features/backups/manager/plans.js'
 import { keepsDump } from '../../../src/features/backups/manager/restored-dumps.js'
-import { restoreSwarm } from '../../../src/features/backups/worker/restore-swarm.js'
 import type { ContainerSpec, ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { moveResponse } from '../../../src/routes/local-volumes/index.js'
@@ -138,21 +137,12 @@ for (const isNewer of [false, true]) {
   history(
     `a rebuild from a state ${isNewer ? 'with later jobs reruns them' : 'without later jobs reruns none'}`,
     async (shop) => {
-      const { cluster, bucket } = shop
+      const { bucket } = shop
       const stack = await new Stack(shop).start()
       if (isNewer) await stack.deploy(2)
       await shop.manager.control.setBackupTarget({ target })
       await shop.wait(20_000)
-      for (const machine of cluster.machines) machine.losePower()
-      const fresh = cluster.add(shop.home.build)
-      // The restored Raft log has other entries at the same indexes.
-      cluster.observers.length = 0
-      cluster.machines.splice(0, cluster.machines.length - 1)
-      stack.watch(fresh)
-      await cluster.start(fresh)
-      const node = fresh.node ?? assert.fail()
-      const request = { target, atMs: Infinity, listenAddr: '', advertiseAddr: fresh.address }
-      await restoreSwarm(node, request, bucket.sandboxOn(fresh, node.partHost.env))
+      const fresh = await shop.rebuild((machine) => stack.watch(machine))
       await shop.wait(150_000)
       await shop.restore({ replica })
       assert.deepEqual(await stack.recovery('deferred'), [

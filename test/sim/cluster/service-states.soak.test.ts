@@ -1,0 +1,3 @@
+import { states, testStates } from './service-states.js'
+
+testStates(states)

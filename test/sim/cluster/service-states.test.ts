@@ -1,0 +1,3 @@
+import { testStates } from './service-states.js'
+
+testStates(['running', 'stopped'])
