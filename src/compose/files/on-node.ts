@@ -171,12 +171,10 @@ async function managerWith(
   let manager: NamedNode | undefined
   for (const { source, nodePath, name, content, reason, wayOut, refusal } of fresh) {
     const result = await compare(source, nodePath)
-    // If nobody writes to an empty folder, the files that the user means are probably on another node.
-    const isUseless = isBlank(content) && !group.some(isWritable)
-    if (result.same && content.kind !== 'missing' && !isUseless) manager = result
-    else if (isUseless || !isBlank(content))
+    if (result.same && content.kind !== 'missing') manager = result
+    else if (!isBlank(content) || !group.some(isWritable))
       throw refusal(
-        `${name} ${reason}, so Skep does not ship it, and ${result.hostname} ${result.same ? 'has no files there' : 'does not have it'}. ${wayOut}`,
+        `${name} ${reason}, so Skep does not ship it, and ${result.hostname} does not have it. ${wayOut}`,
       )
   }
   return manager

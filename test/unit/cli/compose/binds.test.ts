@@ -124,7 +124,7 @@ const cases: readonly (readonly [mount: string, onManager: string | RegExp, onLa
   ['./absent:/a:ro', 'shipped', 'shipped'],
   ['../app/src:/src:ro', pinned, /\.\.\/app\/src lies outside the project, .* Write the absolute path/],
   ['../app/absent:/src:ro', /outside the project/, /outside the project/],
-  ['../app/blank:/src:ro', /node-1 has no files there/, /node-1 does not have it/],
+  ['../app/blank:/src:ro', pinned, /node-1 does not have it/],
   ['~/nginx.conf:/a:ro', pinned, /outside the project/],
   ['./link:/certs:ro', pinned, /outside the project/],
   ['{ type: bind, source: ./src, target: /a, read_only: true, x-ship: false }', pinned, /has x-ship: false/],
@@ -232,7 +232,9 @@ test('a redeployment keeps the volumes that running tasks use', async () => {
       isUnchanged: () => Promise.resolve(false),
       ...more,
     })
-  assert.deepEqual((await keep({ failure: 'no registry' }, { spec: kept })).spec, kept)
+  const unread = await keep({ failure: 'no registry' }, { spec: kept })
+  assert.deepEqual(unread.spec, kept)
+  assert.match(unread.warnings.join(), /may lose data in a VOLUME/)
   assert.match(
     (await keep({ paths }, { spec: kept })).notes.map(noteText).join(),
     /^db: each replica keeps its data/,
