@@ -2,12 +2,14 @@ import type { Dependency } from '../../model/dependencies.js'
 import type { ComposeService } from '../../model/objects.js'
 import { writableMounts } from '../../model/service-data.js'
 import { isJob } from '../../model/service-mode.js'
+import { isSite } from '../../model/sites.js'
 import type { ServiceSpec, UpdateConfig } from '../../model/spec/index.js'
 import { isAwaited } from './dependencies.js'
 
 /**
- * Makes updates and rollbacks start a new task before they stop the old one, if the two can safely overlap. Any order
- * in the Compose file takes precedence. This replaces no task, because the order is not part of a task's spec.
+ * Makes updates and rollbacks start a new task before they stop the old one, if that keeps a client served and the two
+ * can safely overlap. Any order in the Compose file takes precedence. This replaces no task, because the order is not
+ * part of a task's spec.
  * @param spec must mount the volumes of its image, unless the result is only for a dry run.
  */
 export function withStartFirst(spec: ServiceSpec, dependencies: readonly Dependency[]): ServiceSpec {
@@ -15,6 +17,7 @@ export function withStartFirst(spec: ServiceSpec, dependencies: readonly Depende
   const stopsFirst = update?.Order === 'stop-first' || rollback?.Order === 'stop-first'
   if (
     stopsFirst ||
+    !hasClients(spec, dependencies) ||
     isJob(spec) ||
     isAwaited(spec, dependencies) ||
     writableMounts(spec).length > 0 ||
@@ -33,6 +36,21 @@ export function toComposeService({ Name = '', UpdateConfig, RollbackConfig }: Se
     overlapsUpdates: UpdateConfig?.Order === 'start-first',
     overlapsRollbacks: RollbackConfig?.Order === 'start-first',
   }
+}
+
+/** The labels and the variable that give a service a route in Traefik, caddy-docker-proxy or nginx-proxy. */
+const ownProxyRoute = /^(traefik\.(enable=true|http\.|tcp\.|udp\.)|caddy(_\d+)?=|VIRTUAL_HOST=)/
+
+/** Whether the file names a client of the service. An open port does not, because it may only serve metrics. */
+function hasClients(spec: ServiceSpec, dependencies: readonly Dependency[]): boolean {
+  const { Labels = {}, Env = [] } = spec.TaskTemplate?.ContainerSpec ?? {}
+  const labels = Object.entries({ ...spec.Labels, ...Labels }).map(([name, value]) => `${name}=${value}`)
+  return (
+    (spec.EndpointSpec?.Ports ?? []).length > 0 ||
+    isSite(spec.Labels) ||
+    dependencies.some(({ dependsOn }) => dependsOn === spec.Name) ||
+    [...labels, ...Env].some((setting) => ownProxyRoute.test(setting))
+  )
 }
 
 /** Whether a task may hold something of its host that a second task cannot share, such as a port or a device. */

@@ -215,7 +215,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     const deploy = (VERSION: number, labels = {}) => {
       const api = {
         image: 'busybox',
-        environment: { VERSION },
+        environment: { VERSION, VIRTUAL_HOST: 'shop.example' },
         labels,
         deploy: { update_config: { monitor: '1s' } },
       }

@@ -43,7 +43,7 @@ test('a Compose model as the body of a deployment', async (t) => {
   const model = {
     services: {
       db: { image: 'db:1', volumes: ['data:/data'], secrets: ['key'], deploy },
-      web: { image: 'app:1', cpu_shares: 5, deploy },
+      web: { image: 'app:1', cpu_shares: 5, environment: { VIRTUAL_HOST: 'shop.example' }, deploy },
     },
     volumes: { data: {} },
     secrets: { key: { content: 'hunter2' } },

@@ -67,6 +67,12 @@ test('an update overlaps only for clients, and within the memory', { skip }, asy
     db: { ...server(400), volumes: ['data:/data'] },
     app: { ...server(300), environment: { VERSION }, deploy },
     worker: { ...shell('sleep 1d'), environment: { VERSION }, healthcheck: { test: 'true', interval: '2s' } },
+    client: { ...shell('sleep 1d'), depends_on: ['app', 'worker'] },
+    // It fails if another copy of it answers on the port for metrics.
+    bot: {
+      ...shell('! wget -Y off -T 1 -qO- bot:9090/hostname && httpd -f -p 9090 -h /etc'),
+      environment: { VERSION },
+    },
   })
   const lacksMemory = /skep_app: the old task stopped first, because node-1 lacks the memory .* 30\d/
 

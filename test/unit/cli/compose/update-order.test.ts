@@ -4,8 +4,11 @@ import { withKeptVolumes } from '../../../../src/compose/files/kept-volumes.js'
 import { withStartFirst } from '../../../../src/compose/stack/update-order.js'
 import { stackOfText } from './stack-of.js'
 
-/** Returns the settings of updates and rollbacks for a service with these keys. */
-function configsOf(keys: string, { others = '', imageVolumes = [] as readonly string[] } = {}) {
+/** Returns the settings of updates and rollbacks for a service with these keys. By default, it has a client. */
+function configsOf(
+  keys: string,
+  { others = 'app: { image: a, depends_on: [web] }', imageVolumes = [] as readonly string[] } = {},
+) {
   const { services, dependencies } = stackOfText(
     `services: { web: { image: a, ${keys} }, ${others} }\nvolumes: { data:, nfs: { driver_opts: { type: nfs } } }`,
   )
@@ -22,6 +25,25 @@ test('a service whose tasks can overlap starts the new one first, one at a time'
     { ...startFirst, Parallelism: 2 },
     startFirst,
   ])
+})
+
+test('tasks overlap only if the file names a client, and an open port is none', () => {
+  const overlaps = (keys: string) => configsOf(keys, { others: 'other: { image: a }' })[0] !== undefined
+  const served = [
+    'ports: ["80:80"]',
+    'deploy: { labels: [skep.http=a.example:80] }',
+    'labels: [traefik.enable=true]',
+    'deploy: { labels: [traefik.http.routers.a.rule=a] }',
+    'labels: [caddy=a.example]',
+    'environment: [VIRTUAL_HOST=a.example]',
+  ]
+  const bots = [
+    '',
+    'expose: [9090]',
+    'labels: [traefik.enable=false, metrics.port=9090]',
+    'depends_on: [other]',
+  ]
+  assert.deepEqual([...served, ...bots].filter(overlaps), served)
 })
 
 test('a service with data, with something of its host, or that is meant to end, keeps the default order', () => {
