@@ -8,9 +8,10 @@ import { isSite } from './sites.js'
 
 type ComposeTask = Pick<Task, 'origin' | 'spec' | 'serviceAnnotations' | 'endpoint' | 'slot' | 'nodeId'>
 
-/** Whether exit code 0 means that a Compose task has finished: it has no port or route, and is not restarted. */
+/** Whether exit code 0 means that a task has finished: it has no port or route, and is not restarted. */
 export function mayComplete({ origin, spec, endpoint, serviceAnnotations }: ComposeTask): boolean {
-  if (origin?.fromCompose !== true || spec.RestartPolicy?.Condition === 'any') return false
+  const condition = spec.RestartPolicy?.Condition || (origin?.fromCompose ? 'on-failure' : 'any')
+  if (condition === 'any') return false
   return (endpoint?.spec.Ports ?? []).length === 0 && !isSite(serviceAnnotations.labels)
 }
 

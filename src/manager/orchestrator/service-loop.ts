@@ -2,7 +2,7 @@ import { chunksOf } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isJob, modeOf } from '../../model/service-mode.js'
-import { isDead, isLive, isMarkedForRemoval } from '../../model/task-predicates.js'
+import { isDead, isLive, isMarkedForRemoval, runsOnlyOnce } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { isRollingBack, isUpdating } from '../../model/update-state.js'
 import { isTiedToNode } from '../data/mounts.js'
@@ -316,7 +316,9 @@ class ServiceLoop implements Loop {
     for (const task of tasks) {
       const isDone = hasDoneItsWork(tx, current, task)
       // A task that exits with 0 while its predecessor still serves can never replace it. That counts as a failure.
-      if (isDone && (mustComplete(tx, current) || predecessorOf(tx, task) === undefined)) continue
+      // So does an early exit with Docker's `on-failure`, which servers have too.
+      const mayEnd = (task.origin?.fromCompose ?? runsOnlyOnce(task)) && predecessorOf(tx, task) === undefined
+      if (isDone && (mayEnd || mustComplete(tx, current))) continue
       if (!isUpdateFailure(current, task, isDone ? 0 : this.#marks.ranMs(task)) || !isDue(task, tx.clusterMs))
         continue
       failed.add(task.id)

@@ -80,7 +80,7 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
   })
 
   test('a stopped server starts again', async () => {
-    await create('web', '--restart-condition none --constraint node.role==worker')
+    await create('web', '--restart-condition none --publish 8089:80 --constraint node.role==worker')
     await isFine('web')
     await cluster.node(worker).docker.ok(`stop ${(await containersOn(worker, 'web')).join()}`)
     const stopped = await finds('web', /^service web has exited/)

@@ -60,7 +60,10 @@ export class Honesty {
     await create(
       'exits',
       { Labels: { 'skep.sim.exit': exit } },
-      { TaskTemplate: { RestartPolicy: { Condition: 'none' } } },
+      {
+        TaskTemplate: { RestartPolicy: { Condition: 'none' } },
+        EndpointSpec: { Ports: [{ TargetPort: 80 }] },
+      },
     )
     const Mounts = [{ Type: 'volume', Source: filesName, Target: '/data' }]
     await create(filesName, { Mounts })

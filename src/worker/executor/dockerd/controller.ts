@@ -508,7 +508,9 @@ export class DockerController implements Controller {
     if (error !== undefined) throw error
     if (await this.#engineStep(signal, () => wasInterrupted(this.#host, ended, this.#watch.sawEnd, signal)))
       throw new TaskError(interruptedText, { exitCode: 0, failure })
-    if (mayComplete(this.#task) && (await this.#engineStep(signal, () => this.#wasStopped(ended, signal))))
+    // In Docker's swarm, `docker stop` completes a task.
+    const mustEndByItself = this.#task.origin?.fromCompose === true && mayComplete(this.#task)
+    if (mustEndByItself && (await this.#engineStep(signal, () => this.#wasStopped(ended, signal))))
       throw new TaskError('the container was stopped from outside the swarm', { exitCode: 0 })
   }
 

@@ -76,27 +76,32 @@ test('stopped servers start in the order of their dependencies', async () => {
   await shop.deploy('1', '1', once, once)
   await shop.becomes('web', 'converged')
   for (const name of ['web', 'db']) await endOne(shop, name, TaskState.Complete)
-  assert.deepEqual([shop.state('web').state, shop.state('db').state], ['exited', 'exited'])
+  assert.deepEqual([shop.state('web').state, shop.state('db').state], ['complete', 'exited'])
   await shop.deploy('1', '1', once, once)
   await shop.until('web', 'web:1')
   assert.deepEqual(shop.running('db'), ['db:1'])
   await shop.h.stop()
 })
 
-test('a one-shot service that nobody awaits has exited, runs at each deployment, and blocks no other', async () => {
+test('a one-shot service that nobody awaits is complete, runs at each deployment, and blocks no other', async () => {
   const shop = await Shop.open({ 'db:1': succeeds }, { condition: 'started' })
   await shop.deploy('1', '1', once, once)
-  await shop.becomes('db', 'exited')
+  await shop.becomes('db', 'complete')
   await shop.deploy('1', '2', once, once)
   await shop.until('web', 'web:2')
-  await shop.becomes('db', 'exited')
+  await shop.becomes('db', 'complete')
   assert.deepEqual(shop.states('db'), [TaskState.Complete, TaskState.Complete])
   await shop.h.stop()
 })
 
-test('a service is no longer complete when the service that awaited it is removed', async () => {
+test('a service with a route is no longer complete when the service that awaited it is removed', async () => {
   const shop = await Shop.open({ 'db:1': succeeds }, { condition: 'completed' })
-  await shop.deploy('1', '1', once, once)
+  await shop.deploy(
+    '1',
+    '1',
+    { ...once, Labels: { [stackLabel]: 'shop', 'skep.http': 'a.example:80' } },
+    once,
+  )
   await shop.becomes('db', 'complete')
   await shop.h.removeService(shop.id('web'))
   assert.equal(shop.state('db').state, 'exited')

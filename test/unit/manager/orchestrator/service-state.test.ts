@@ -157,10 +157,11 @@ test('a server that keeps exiting with 0 is failing, and keeps its restart delay
   await h.stop()
 })
 
-test('a service that is not restarted has exited if its tasks ended with 0, and otherwise failing', async () => {
+test('a site that is not restarted has exited if its tasks ended with 0, and otherwise failing', async () => {
   const RestartPolicy = { Condition: 'none' }
+  const Labels = { 'skep.http': 'a.example:80' }
   const withTask = (Image: string) =>
-    withService(replicated('once', 2, { TaskTemplate: { RestartPolicy, ContainerSpec: { Image } } }))
+    withService(replicated('once', 2, { Labels, TaskTemplate: { RestartPolicy, ContainerSpec: { Image } } }))
   const good = await withTask('app:ends')
   await good.becomes('exited')
   await good.h.run(60_000)
@@ -175,6 +176,30 @@ test('a service that is not restarted has exited if its tasks ended with 0, and 
   assert.match(bad.now().reason, /; its restart policy does not start it again$/)
   await Promise.all([good.h.stop(), bad.h.stop()])
 })
+
+for (const [Condition, afterUpdate] of [
+  ['none', 'complete'],
+  ['on-failure', 'paused'],
+] as const) {
+  test(`a service with the restart condition ${Condition} is complete after each run that a cron tool starts`, async () => {
+    const TaskTemplate = { RestartPolicy: { Condition }, ContainerSpec: { Image: 'app:ends' } }
+    const { h, id, now } = await withService(replicated('run', 0, { TaskTemplate }))
+    const stateAfter = async (Replicas: number, ForceUpdate = 0) => {
+      await h.updateService(id, () =>
+        replicated('run', Replicas, { TaskTemplate: { ...TaskTemplate, ForceUpdate } }),
+      )
+      await h.run(60_000)
+      return now().state
+    }
+    assert.deepEqual(
+      [await stateAfter(1), await stateAfter(0), await stateAfter(1)],
+      ['complete', 'stopped', 'complete'],
+    )
+    // Docker pauses both. A server may have `on-failure` too, and its early exit must not pass.
+    assert.equal(await stateAfter(1, 1), afterUpdate)
+    await h.stop()
+  })
+}
 
 test('a service is updating from the start of an update until all replicas have the new spec', async () => {
   const { h, id, now, becomes } = await withService(replicated('web', 3))
