@@ -24,14 +24,29 @@ export function isDeclaredScratch(spec: ServiceSpec, target: string): boolean {
   return declaredKind(spec, target) === 'scratch'
 }
 
-/** Whether a mount is data, by its declaration or else by its type. */
+/** Whether a mount is data, by its declaration or else by default. */
 export function isData(
   spec: ServiceSpec,
   mount: { readonly type: string; readonly target: string },
 ): boolean {
-  const isDataByDefault = mount.type !== 'bind' || spec.Labels?.['skep.backup'] !== undefined
   const kind = declaredKind(spec, mount.target)
-  return kind === undefined ? isDataByDefault : kind === 'data'
+  if (kind !== undefined) return kind === 'data'
+  if (spec.Labels?.['skep.backup'] !== undefined) return true
+  return mount.type !== 'bind' && !isOfAnyReplica(spec, mount.target)
+}
+
+/**
+ * Whether several replicas mount a volume under one name, and nothing says which of them owns a node's copy. In Docker,
+ * any replica takes any copy, so such a volume holds logs or a cache. `skep deploy` always sets `skep.volume-copies`.
+ */
+function isOfAnyReplica(spec: ServiceSpec, target: string): boolean {
+  const { Mode, TaskTemplate, Labels } = spec
+  return (
+    (Mode?.Replicated?.Replicas ?? 1) > 1 &&
+    TaskTemplate?.Placement?.MaxReplicas !== 1 &&
+    Labels?.['skep.volume-copies'] === undefined &&
+    localMountsIn(spec).some((mount) => mount.target === target && !isTemplate(mount))
+  )
 }
 
 /** Returns the local mounts of a spec that are data. Templates are not expanded. */

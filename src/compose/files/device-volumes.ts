@@ -1,5 +1,5 @@
 import { isWithin } from '../../model/local-volumes.js'
-import { dataMountsIn } from '../../model/mount-kinds.js'
+import { deployedDataMounts } from '../stack/local-data.js'
 import type { DataHome } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { ComposeError } from '../positions.js'
@@ -42,7 +42,7 @@ export async function locateDeviceVolumes(
     for (const service of services) {
       const { Name: serviceName = '' } = service
       const note = `${device} is on ${hostname}, so the service runs there`
-      for (const { source, target } of dataMountsIn(service))
+      for (const { source, target } of deployedDataMounts(service))
         if (source === name) found.push({ serviceName, target, nodeId, note })
     }
   }

@@ -25,10 +25,10 @@ export function withLocalDataLabels(written: ServiceSpec): ServiceSpec {
   )
   const spec = hasOpenBind ? withDeclared(written, 'data', ['all']) : written
   const { Mode, TaskTemplate, Labels } = spec
-  if (isGlobal(spec) || dataMountsIn(spec).length === 0) return spec
   // If `max_replicas_per_node` forces the replicas onto several nodes, each node needs its own copy of the volume.
   const mustSpread = (TaskTemplate?.Placement?.MaxReplicas || Infinity) < (Mode?.Replicated?.Replicas ?? 1)
-  return { ...spec, Labels: { 'skep.volume-copies': mustSpread ? 'per-node' : 'one', ...Labels } }
+  const labelled = { ...spec, Labels: { 'skep.volume-copies': mustSpread ? 'per-node' : 'one', ...Labels } }
+  return isGlobal(spec) || dataMountsIn(labelled).length === 0 ? spec : labelled
 }
 
 /** Returns the local mounts that will be data once the service is deployed. */

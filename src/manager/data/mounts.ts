@@ -40,10 +40,14 @@ export function holdsData(view: View, spec: ServiceSpec, mount: LocalMount): boo
 /** Returns the mounts of a task that the data rule covers. */
 export function dataMountsOf(view: View, task: Task): readonly LocalMount[] {
   const spec = declaringSpec(view, task)
-  // Changed labels do not turn a mount into data if the task is being removed, or if the service has dropped the mount.
+  const isLeaving =
+    task.desiredState === TaskState.Remove ||
+    view.services.get(task.serviceId) === undefined ||
+    spec.Mode?.Replicated?.Replicas === 0
+  // A change does not turn a mount into data if the task is being removed, or if the service has dropped the mount.
   const isCovered = (mount: LocalMount) =>
     task.data?.expected?.some(({ index }) => index === mount.index) === true ||
-    (task.desiredState !== TaskState.Remove &&
+    (!isLeaving &&
       (task.nodeId === undefined ||
         task.spec === spec.TaskTemplate ||
         mayMount(view, replicaName(task), mount)))

@@ -8,7 +8,7 @@ import { markDataUnconfirmed } from '../../../src/manager/data/locate.js'
 import { holdVolumes } from '../../../src/manager/data/moves.js'
 import type { DataFacts } from '../../../src/model/data-check.js'
 import { stackLabel } from '../../../src/model/stack.js'
-import { composed, data, database, on, specOf, World, type Options } from './data-world.js'
+import { composed, data, database, on, required, specOf, World, type Options } from './data-world.js'
 
 const files = { isLocal: true, exists: true, hasFiles: true }
 const othersThan = (home: string) => ['node001', 'node002', 'node003'].filter((id) => id !== home)
@@ -390,7 +390,7 @@ test("a removed stack's data is a note, even on a dead node, until its volume is
 test('after docker volume rm, a replica takes what the user has unpacked, and not the copy of another', async () => {
   for (const Replicas of [1, 2]) {
     const world = await World.create()
-    const db = await world.deploy('db', { replicas: 2 })
+    const db = await world.deploy('db', { replicas: 2, Labels: required })
     const [first = '', second = ''] = world.where(db).split(',')
     const [third] = othersThan(first).filter((node) => node !== second)
     await world.scale(db, 0)

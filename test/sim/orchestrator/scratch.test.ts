@@ -25,6 +25,44 @@ for (const [kind, [options, waits]] of Object.entries(kinds)) {
   })
 }
 
+const replicated: Readonly<Record<string, readonly [Options, running: number]>> = {
+  'one name': [{}, 3],
+  'a name from a template': [{ sources: ['data-{{.Task.Slot}}'] }, 2],
+  'one replica for each node': [{ task: { Placement: { MaxReplicas: 1 } } }, 2],
+  'skep.data': [{ Labels: required }, 2],
+  'skep.volume-copies': [{ Labels: { 'skep.volume-copies': 'per-node' } }, 2],
+  'skep.backup': [{ Labels: { 'skep.backup': '@daily' } }, 2],
+}
+for (const [kind, [options, running]] of Object.entries(replicated)) {
+  test(`${running} of 3 replicas with a volume and ${kind} run after a drain, or the loss of a node`, async () => {
+    for (const isDrain of [true, false]) {
+      const world = await World.create()
+      const web = await world.deploy('web', { replicas: 3, ...options })
+      await world.settled(
+        isDrain ? world.setAvailability('node001', 'drain') : world.setNodeState('node001', 'down'),
+      )
+      assert.deepEqual([world.running(web).length, records(world).length], running === 3 ? [3, 0] : [2, 3])
+    }
+  })
+}
+
+test('recorded data stays data with more replicas', async () => {
+  const { world, db, home } = await database()
+  await world.scale(db, 2)
+  await world.settled(world.setNodeState(home, 'down'))
+  assert.match(world.reason(db), /which is down/)
+})
+
+test("the replicas' scratch does not become data while they leave", async () => {
+  const world = await World.create()
+  const web = await world.deploy('web', { replicas: 3 })
+  await world.scale(web, 0)
+  await world.scale(web, 3)
+  assert.deepEqual(records(world), [])
+  await world.settled(world.write((tx) => tx.remove('services', web)))
+  assert.deepEqual(records(world), [])
+})
+
 test('scratch prefers its last node, even if only the old task has the port there', async () => {
   const EndpointSpec = { Ports: [{ TargetPort: 1, PublishedPort: 1, PublishMode: 'host' }] }
   for (const options of [path, { ...path, EndpointSpec }]) {

@@ -30,7 +30,8 @@ const spec = { ContainerSpec: { Mounts: ['data', 'logs'].map((Source) => ({ Type
 const status = (state: TaskState, localMounts?: number[]) => ({
   status: { state, timestampMs: 0, message: '', ...(localMounts && { data: { localMounts } }) },
 })
-const dbTask = (fields: Partial<Task> = {}) => aTask({ id: 't', serviceId: 'db', spec, ...fields })
+const dbTask = (fields: Partial<Task> = {}) =>
+  aTask({ id: 't', serviceId: 'db', spec, data: { expected: [{ index: 0 }] }, ...fields })
 const db = (fields: ServiceSpec) => aService({ id: 'db', spec: { Name: 'db', ...fields } })
 
 interface Contents {
@@ -105,7 +106,10 @@ test('the volumes of a task need a record once it may have written to them', asy
     tasks.map((fields) => isUnrecorded(view, dbTask(fields))),
     [false, true, true, true, false, true],
   )
-  assert.equal(isUnrecorded(view, dbTask({ ...status(Running), data: { isRecorded: true } })), false)
+  assert.equal(
+    isUnrecorded(view, dbTask({ ...status(Running), data: { expected: [{ index: 0 }], isRecorded: true } })),
+    false,
+  )
   assert.equal(isUnrecorded(view, dbTask({ ...status(Running), slot: 0 })), false)
 })
 
