@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from 'node:util'
-import { ownValue } from '../env/own.js'
 import { call, checked, type Api } from '../routes/call.js'
 import { mountsOf } from '../compose/files/binds.js'
 import { ComposeError } from '../compose/positions.js'
@@ -26,8 +25,8 @@ export interface VolumeCopy {
 
 /**
  * Checks the volumes that a stack declares against those that already exist, because Docker cannot change a volume's
- * settings after creating it. If a deployed service already mounts the volume, only its labels are checked here: the
- * managers reject changed options themselves.
+ * settings after creating it. If a deployed service already mounts the volume, the managers reject changed options
+ * themselves.
  * @param nodeId the manager that `api` is connected to.
  * @returns warnings about declared settings that will not, or may not, take effect.
  * @throws {ComposeError} if the volume exists on some node with a different driver or different options.
@@ -42,18 +41,10 @@ export async function checkExistingVolumes(
   let found: Awaited<ReturnType<typeof findCopies>> | undefined
   for (const [key, { name }] of Object.entries(model.volumes)) {
     const [declared] = withMarkedLineBreaks(declarationsOf(specs.declared, name))
-    if (declared === undefined) continue
-    const mounted = withMarkedLineBreaks(declarationsOf(specs.deployed, name))
-    if (mounted.length > 0) {
-      if (!mounted.some(({ Labels }) => isDeepStrictEqual(Labels, declared.Labels)))
-        warnings.push(`volume ${name} keeps its labels on the nodes that have it. ${fixHint(name)}`)
-      continue
-    }
+    if (declared === undefined || declarationsOf(specs.deployed, name).length > 0) continue
     // Listing the swarm's volumes makes every node compute their sizes, so do it only if the stack has a new volume.
     found ??= await findCopies(api, nodeId)
-    if (declared.DriverConfig !== undefined && found.unasked.length > 0)
-      warnings.push(`volume ${name} may exist with other driver_opts: ${found.unasked.join('; ')}`)
-    const own = found.copies.filter((copy) => copy.name === name)
+    const own = found.filter((copy) => copy.name === name)
     const hosts = (verdict: Verdict) =>
       own
         .flatMap((copy) =>
@@ -65,12 +56,10 @@ export async function checkExistingVolumes(
       const text = `volume ${name} exists on ${hosts('conflict')} with another driver or other driver_opts. To use it as it is, set external: true. ${fixHint(name)}`
       throw new ComposeError(text, ['volumes', key], positions.at(['volumes', key]))
     }
-    for (const kept of ['driver and driver_opts', 'labels'] as const) {
-      if (hosts(kept) === '') continue
+    if (hosts('unsure') !== '')
       warnings.push(
-        `volume ${name} exists on ${hosts(kept)} and keeps the ${kept} that it has there. ${fixHint(name)}`,
+        `volume ${name} exists on ${hosts('unsure')} and keeps the driver and driver_opts that it has there. ${fixHint(name)}`,
       )
-    }
   }
   return warnings
 }
@@ -79,26 +68,17 @@ function fixHint(name: string): string {
   return `To apply the file's settings, give it a new \`name\`, or delete it with ${inline(argv('skep volume rm', name))}`
 }
 
-/**
- * How an existing volume compares with its declaration in the Compose file. `conflict` fails the deployment. The values
- * `driver and driver_opts` and `labels` only cause a warning that those settings may differ.
- */
-type Verdict = 'conflict' | 'driver and driver_opts' | 'labels' | 'same'
+/** How an existing volume compares with its declaration. `conflict` fails the deployment, and `unsure` only warns. */
+type Verdict = 'conflict' | 'unsure' | 'same'
 
 /** Checks whether an existing volume matches the one that a mount would create. */
 export function compareVolume({ DriverConfig: config, Labels = {} }: Declaration, copy: VolumeCopy): Verdict {
-  const { [stackLabel]: stack, ...labels } = Labels
   const declared = { Driver: driverName(config?.Name), Options: config?.Options ?? {} }
   const isSame = hasSameSettings(declared, copy)
-  if (isSame === undefined) return 'driver and driver_opts'
+  if (isSame === undefined) return 'unsure'
+  if (isSame) return 'same'
   // As in Compose, a mismatch is just a warning if the file declares no settings and the volume may be someone else's.
-  if (!isSame)
-    return isPlainVolume(declared) && copy.labels?.[stackLabel] !== stack
-      ? 'driver and driver_opts'
-      : 'conflict'
-  return Object.entries(labels).every(([name, value]) => ownValue(copy.labels, name) === value)
-    ? 'same'
-    : 'labels'
+  return isPlainVolume(declared) && copy.labels?.[stackLabel] !== Labels[stackLabel] ? 'unsure' : 'conflict'
 }
 
 /** Whether an existing volume has the declared driver and options. Returns undefined if its options are unknown. */
@@ -134,13 +114,13 @@ function declarationsOf(services: readonly ServiceSpec[], name: string): readonl
 }
 
 async function findCopies(api: Api, managerId: string) {
-  const { volumes, warnings: unasked } = await call(api, 'GET /skep/v1/volumes')
+  const { volumes } = await call(api, 'GET /skep/v1/volumes')
   const { Volumes } = checked(
     volumesShape,
     'GET /volumes',
     (await unlessEngineFails(api.json('GET', '/volumes'))) ?? {},
   )
-  const copies = volumes
+  return volumes
     .filter(({ absence }) => absence !== 'missing' && absence !== 'node removed')
     .map(({ name, hostname, nodeId, driver, sizeBytes, options, stackName = '' }) => {
       const own = nodeId === managerId ? Volumes?.find(({ Name }) => Name === name) : undefined
@@ -155,5 +135,4 @@ async function findCopies(api: Api, managerId: string) {
           : { driver, isPlain: isPlainVolume(own), options: own.Options ?? {}, labels: own.Labels ?? {} }
       return { ...copy, name, hostname }
     })
-  return { copies, unasked }
 }

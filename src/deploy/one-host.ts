@@ -55,14 +55,10 @@ export function onOneHost(
 
   const hasReader = hostBound.some((spec) => readsSocket(spec) && isMovable(spec))
   const members = free.filter((spec) => hostBound.includes(spec) || (hasReader && isDiscoverable(spec)))
-  // If these services are already running unpinned, for example after `docker stack deploy`, just warn the user.
-  // Pinning them now could move them away from their data.
-  if (known === undefined && pinned.length === 0 && deployedOf(hostBound.filter(isMovable)).length > 0) {
-    const warnings = members.map(
-      (spec) => `${spec.Name}: may need a placement constraint, because ${reasonOf(spec)}`,
-    )
-    return { services, notes: [], warnings }
-  }
+  // Services that already run unpinned, for example after `docker stack deploy`, work where they are. Pinning them now
+  // could move them away from their data.
+  if (known === undefined && pinned.length === 0 && deployedOf(hostBound.filter(isMovable)).length > 0)
+    return { services, notes: [], warnings: [] }
 
   return {
     services: services.map((spec) =>

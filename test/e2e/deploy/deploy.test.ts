@@ -41,7 +41,7 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal((await deploy('--dry-run')).code, 0)
     const service = JSON.stringify((await skepd.request('GET', '/services/shop_web')).json())
     assert.match(service, /"Platforms":\[{"Architecture":"amd64","OS":"linux"}\]/)
-    assert.match(service, /"UpdateConfig":{[^}]*"Order":"start-first"/)
+    assert.match(service, /"UpdateConfig":{[^}]*"Order":"stop-first"/, 'it has no client')
   })
 
   await t.test(
@@ -259,10 +259,8 @@ test('skep deploy on the simulated engine', async (t) => {
       write('4', `    volumes: [data:/d]\n    deploy: { replicas: 0 }\nvolumes: { data: ${volume} }\n`)
       return deploy('--dry-run')
     }
-    assert.match((await plan('{ labels: { a: b } }')).stderr, /! volume shop_data keeps its labels/)
     await skepd.request('DELETE', '/services/shop_web')
-    assert.doesNotMatch((await plan('{}')).stderr, /volume/)
-    assert.match((await plan('{ labels: { a: b } }')).stderr, /shop_data exists on \S+ and keeps the labels/)
+    assert.doesNotMatch((await plan('{ labels: { a: b } }')).stderr, /volume/)
 
     const DriverOpts = { type: 'nfs', device: ':/a' }
     await skepd.request('POST', '/volumes/create', { body: { Name: 'share', DriverOpts } })

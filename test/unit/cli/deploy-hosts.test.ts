@@ -80,10 +80,6 @@ test('services that already run stay on their nodes', () => {
     'node.id==there',
   ])
   assert.deepEqual(nodesOf(next, first), ['', ''])
-  assert.match(
-    onOneHost(next, runningOn('there', first), 'here').warnings.join(),
-    /shop_s0: may need a placement constraint/,
-  )
 })
 
 test('no service is constrained to the manager while another node has its data', () => {

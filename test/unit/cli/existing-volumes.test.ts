@@ -11,7 +11,7 @@ const plugin = { DriverConfig: { Name: 'rclone', Options: { remote: 'a' } } }
 const labelled = { Labels: { ...ours, backup: 'daily' } }
 const plain = { driver: 'local', isPlain: true }
 const mounted = { driver: 'local', isPlain: false }
-const unsure = 'driver and driver_opts'
+const unsure = 'unsure'
 
 const cases: Readonly<Record<string, readonly [declared: object, VolumeCopy, string]>> = {
   'a plain volume': [{}, plain, 'same'],
@@ -42,9 +42,7 @@ const cases: Readonly<Record<string, readonly [declared: object, VolumeCopy, str
     { driver: 'rclone:latest', isPlain: false, options: {} },
     unsure,
   ],
-  'the same labels': [labelled, { ...plain, options: {}, labels: { backup: 'daily' } }, 'same'],
-  'other labels': [labelled, { ...plain, options: {}, labels: ours }, 'labels'],
-  'labels on another node': [labelled, plain, 'labels'],
+  'other labels': [labelled, { ...plain, options: {}, labels: ours }, 'same'],
 }
 
 for (const [name, [declared, copy, verdict]] of Object.entries(cases)) {

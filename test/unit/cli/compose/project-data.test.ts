@@ -43,6 +43,8 @@ class World {
   /** @param mounts the `volumes` of each service. @returns `NODE:PATH` of each service's first mount, or `shipped`. */
   async deploy({ host, directory }: Place, mounts: readonly string[], leaveData: readonly string[] = []) {
     const lines = mounts.map((volumes, at) => `  s${at}: { image: a, volumes: [${volumes}] }`)
+    if (mounts.includes('bound:/d'))
+      lines.push('volumes: { bound: { driver_opts: { type: none, o: bind, device: ./data } } }')
     const project = {
       ...projectOfText(['services:', ...lines].join('\n'), { HOME: `/home/${host}` }, directory),
       isNamedAfterFolder: this.isNamedAfterFolder,
@@ -202,6 +204,13 @@ test('a second manager with data at the same path is refused, until the record n
   }))
   await world.deploy(managerB, ['./data:/d'])
   assert.deepEqual(world.ties, [['n2']])
+})
+
+test("a volume that binds a project's folder is not deployed from a second manager", async () => {
+  const world = new World()
+  world.files.add('n1:/srv/shop/data').add('n2:/srv/shop/data')
+  await world.deploy(managerA, ['bound:/d'])
+  await assert.rejects(world.deploy(managerB, ['bound:/d']), /the data of volume shop_bound is on n1/)
 })
 
 test('new mounts near the data follow it, and other new mounts use the files of the manager', async () => {
