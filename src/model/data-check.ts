@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { volumeKey, type VolumeName } from './local-volumes.js'
 import type { ExpectedData, Stamp } from './objects.js'
 import { argv, inline } from './shell.js'
@@ -17,6 +18,8 @@ export interface DataFacts {
   readonly isPlain?: boolean
   /** Absent for a single file, and if skepd cannot see the folder. */
   readonly hasFiles?: boolean
+  /** Set for a folder without a stamp: whether it has nothing but `lost+found`, dot files and empty folders. */
+  readonly isBlank?: boolean
   /** The stamp on the folder. */
   readonly stamp?: Omit<Stamp, 'hasFiles'> & { readonly id: string }
   /** A running container that mounts it writable, and is not a task of this node. */
@@ -52,10 +55,28 @@ export function mismatchText(
   const use = inline(argv('skep volume use', volume.source, hostname))
   if (expected.oldSinceMs !== undefined && mayHaveData(facts))
     return `${subject} is an old copy from ${secondOf(expected.oldSinceMs)}: run ${use} to start on it, or move its files away to start empty`
-  const fault = faultOf(facts, expected.stamp)
+  const fault = obstacleOf(facts, expected.stamp)
   if (fault === undefined) return undefined
   const forget = inline(argv('skep volume forget', volume.source, { '--node': hostname }))
   return `${subject} ${fault}: put the right data back, or run ${use} to accept what is there, or ${forget} to start without the data`
+}
+
+/**
+ * Like `faultOf`, but returns only the differences that keep a task from starting. Files without a stamp are the user's
+ * will, such as a fresh clone or an unpacked archive. A folder that had no files has lost none.
+ */
+export function obstacleOf(facts: DataFacts, stamp: Stamp | undefined): string | undefined {
+  if (facts.stamp === undefined && (facts.isBlank === false || stamp?.hasFiles === false)) return undefined
+  const isReplaced = stamp?.id !== undefined && facts.stamp?.id === replacementId(stamp.id)
+  return faultOf(facts, isReplaced ? { ...stamp, id: replacementId(stamp.id) } : stamp)
+}
+
+/**
+ * Returns the stamp ID for a folder that has taken the place of another. Tasks that still expect the former folder
+ * recognise it, so neither a second replica nor a crash before the node's report leads to a wait.
+ */
+export function replacementId(formerId: string): string {
+  return createHash('sha256').update(formerId).digest('hex').slice(0, 25)
 }
 
 /** Says how the data differs from its record, such as `no longer exists`. */

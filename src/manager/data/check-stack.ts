@@ -104,12 +104,7 @@ function judgeKnown(
     // The record of a running task may be newer than the answer.
     const isInUse = tasksUsing(view, volume, node.id).some(isRunning)
     if (facts === undefined || stamp === undefined || hold !== undefined || isInUse) return []
-    const text = mismatchText(volume, hostnameOf(node), facts, { stamp })
-    if (text === undefined) return []
-    const mayBeClone = volume.type === 'bind' && facts.hasFiles === true && facts.stamp === undefined
-    return mayBeClone
-      ? `${text}. If it comes from a fresh clone, and containers only read it, add :ro to its mounts`
-      : text
+    return mismatchText(volume, hostnameOf(node), facts, { stamp }) ?? []
   })
   const twins = uses
     .filter(({ isFirstStart }) => isFirstStart)

@@ -1,4 +1,4 @@
-import { faultOf } from '../../model/data-check.js'
+import { obstacleOf } from '../../model/data-check.js'
 import type { LocalVolume } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
@@ -35,7 +35,7 @@ export function idleDataLoop(inspect: InspectData): LoopFactory {
       const [facts] = (await inspect(node, [copy])) ?? []
       return facts === undefined
         ? copy.isMismatched
-        : facts.isLocal && faultOf(facts, copy.stamp) !== undefined
+        : facts.isLocal && obstacleOf(facts, copy.stamp) !== undefined
     }
 
     async function checkCopy(id: string): Promise<void> {

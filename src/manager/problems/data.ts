@@ -1,8 +1,10 @@
 import { groupBy } from '../../env/group-by.js'
+import { replacementId } from '../../model/data-check.js'
 import {
   dataIdOf,
   isSameData,
   localMountsIn,
+  localMountsOf,
   parseVolumeName,
   replicaOf,
   serviceNameIn,
@@ -30,10 +32,11 @@ import { hasReturned } from '../data/leases.js'
 import { dataMountsOf, declaringSpec, mayMount } from '../data/mounts.js'
 import { droppedMounts } from '../data/services.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { copiesOf, hostnameOfCopy, readyNodeWithHostname, serviceOfReplica } from '../data/copies.js'
+import { statusTimeMs } from '../orchestrator/spec.js'
+import { copiesOf, copyOn, hostnameOfCopy, readyNodeWithHostname, serviceOfReplica } from '../data/copies.js'
 import { describeWait, fromBackup, useCommand, wayText, type WayOut } from '../data/waits.js'
 import type { View } from '../../store/schema.js'
-import { problemId, type Advice, type Problem, type Warning } from './problem.js'
+import { problemId, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
 
 /** Finds the data that a service has lost by an update of its mounts, for example because a volume was renamed. */
 export function droppedDataProblems(view: View): readonly Problem[] {
@@ -143,6 +146,32 @@ export function keptDataWarnings(view: View): readonly Warning[] {
   })
 }
 
+/** How long the status notes that a task has started on a replaced folder. */
+const replacedNoteMs = 24 * 3600_000
+
+/** Notes the tasks that have started on files without a stamp, in case the user has not put them there. */
+export function replacedDataWarnings(
+  { view, nowMs }: ProblemFacts,
+  { id, spec }: Service,
+): readonly Warning[] {
+  if (localMountsIn(spec).length === 0) return []
+  return view.tasks
+    .by('service', id)
+    .filter((task) => isRunning(task) && nowMs - statusTimeMs(task) < replacedNoteMs)
+    .flatMap((task) =>
+      localMountsOf(task).flatMap((mount): Warning | readonly [] => {
+        const [former, now] = [task.data?.expected, task.status.data?.stamps].map(
+          (list) => list?.find(({ index }) => index === mount.index)?.stamp,
+        )
+        const copy = copyOn(view, mount, task.nodeId ?? '')
+        if (!copy || !former?.hasFiles || former.id === undefined || now?.id !== replacementId(former.id))
+          return []
+        const text = `${replicaName(task)} has started on files that somebody has put in the place of its ${volumeKey(copy)} on ${hostnameOfCopy(view, copy)}`
+        return { text, services: [spec.Name] }
+      }),
+    )
+}
+
 /** Finds the data of an idle service that is gone, or on a dead or removed node. No waiting task reveals it. */
 export function unreachableDataProblems(view: View, { spec }: Service): readonly Problem[] {
   const { Name: name } = spec
@@ -234,7 +263,9 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
   if (expected !== undefined && expected.stamp === undefined)
     return [accept(view, copy), { text: `To start empty, move these files away on ${node}.` }]
   return [
-    { text: `Put the right data back on ${node}. The task then starts by itself.` },
+    {
+      text: `Put the right data back on ${node}. The task starts as soon as it finds a file, so stop the service while you copy.`,
+    },
     ...fromBackup(view, copy).map(adviceOf),
     accept(view, copy),
     forget(view, copy),

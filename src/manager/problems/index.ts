@@ -9,6 +9,7 @@ import {
   keptDataWarnings,
   moveProblems,
   newerDataProblems,
+  replacedDataWarnings,
 } from './data.js'
 import { withDeployment } from './deployments.js'
 import { harmFindings } from './harms.js'
@@ -74,6 +75,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
   ]
   const warnings = [
     ...findings.flatMap((one) => one.warnings ?? []),
+    ...services.flatMap((service) => check(service.id, () => replacedDataWarnings(facts, service))),
     ...[stoppingWarnings, keptDataWarnings].flatMap((find) => check(wholeCluster, () => find(view))),
     ...[expiryWarnings, unfinishedJoinWarnings].flatMap((find) => check(wholeCluster, () => find(facts))),
   ]

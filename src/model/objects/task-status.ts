@@ -106,7 +106,7 @@ export interface MountStamp {
   readonly index: number
   readonly stamp: Stamp
   /**
-   * Tracks the first start on empty data, for `skep.start.protect`. `begun`: the mount was empty when the task started.
+   * Tracks the first start in a database's folder, for `skep.start.protect`. `begun`: it was empty when the task started.
    * `failed`: the task then wrote files, and failed before it accepted connections.
    */
   readonly init?: 'begun' | 'failed'

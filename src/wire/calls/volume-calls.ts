@@ -32,6 +32,7 @@ const DataFactsSchema = Type.Object({
   exists: Type.Boolean(),
   isPlain: Type.Optional(Type.Boolean()),
   hasFiles: Type.Optional(Type.Boolean()),
+  isBlank: Type.Optional(Type.Boolean()),
   stamp: Type.Optional(Type.Object({ id: Id, ...stampFields })),
   writer: Type.Optional(ContainerName),
 })

@@ -54,6 +54,8 @@ export class DataGuard {
   readonly #mounts: readonly LocalMount[]
   /** The facts about each mount, from a time when the task was using it. Empty until then. */
   #used: readonly InspectedData[] = []
+  /** The facts from before the container was created. Empty if this process has not seen them. */
+  #unprepared: readonly InspectedData[] = []
   readonly #assignedAtMs: number
   #cancelTimer: (() => void) | undefined
   /** The expected data at the last call of `watch`. */
@@ -88,7 +90,8 @@ export class DataGuard {
    * @throws {DataError} with the way out; a temporary `TaskError` if the node cannot look.
    */
   async checkBeforePrepare(signal: AbortSignal): Promise<void> {
-    this.#check(await this.#inspect(signal), { isPrepared: false })
+    this.#unprepared = await this.#inspect(signal)
+    this.#check(this.#unprepared, { isPrepared: false })
   }
 
   /** Refuses any other writer. A move or a backup needs only that, because it checks the files itself. */
@@ -228,10 +231,15 @@ export class DataGuard {
       const oldSinceMs = this.#oldSinceMs(data, expected)
       // The engine has filled an empty volume from the image by now.
       if (isPrepared && oldSinceMs !== undefined) continue
+      // So files count as the user's will only if they were there before. A prune may have struck during the pull.
+      const mayBeFromImage =
+        isPrepared &&
+        mount.type === 'volume' &&
+        this.#unprepared[this.#mounts.indexOf(mount)]?.isBlank !== false
       const text = mismatchText(
         mount,
         this.#node.hostname,
-        data,
+        mayBeFromImage ? { ...data, isBlank: true } : data,
         oldSinceMs === undefined ? expected : { oldSinceMs },
       )
       if (text !== undefined) throw new DataError(text, { index: mount.index })
@@ -282,7 +290,8 @@ export class DataGuard {
     const blank = new Set<number>()
     if (protectsStart(this.#task.serviceAnnotations.labels))
       for (const { mount, data } of this.#data(found))
-        if (!mount.isReadOnly && (await this.#inspector.isBlank(data))) blank.add(mount.index)
+        if (!mount.isReadOnly && isDatabaseFolder(mount.target) && (await this.#inspector.isBlank(data)))
+          blank.add(mount.index)
     const stamps = await this.#stamps(found, [])
     return stamps.map((one) => (blank.has(one.index) ? { ...one, init: 'begun' } : one))
   }
@@ -295,14 +304,13 @@ export class DataGuard {
     const isStarting = state < TaskState.Running || portWait?.kind === 'starting'
     // Init scripts may outlast the agent's wait for a port.
     const mayRunScripts = portWait?.kind === 'timed-out' && this.#env.nowMs() - timestampMs < longestInitMs
+    if (!isStarting && !mayRunScripts) return this.#lastStamps(known)
     const written = new Set<number>()
     // A reboot may have ended the start.
     const found =
       this.#used.length > 0 || !isStarting ? this.#used : await this.#inspect(new AbortController().signal)
-    for (const { mount, data } of this.#data(found)) {
-      const isEarly = isStarting || (mayRunScripts && isDatabaseFolder(mount.target))
-      if (isEarly && (await this.#inspector.isBlank(data)) === false) written.add(mount.index)
-    }
+    for (const { mount, data } of this.#data(found))
+      if ((await this.#inspector.isBlank(data)) === false) written.add(mount.index)
     const stamps = await this.#lastStamps(known)
     return stamps.map((one) => (one.init && written.has(one.index) ? { ...one, init: 'failed' } : one))
   }

@@ -4,7 +4,7 @@ import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { fileSystemOf, missingFileSystemOf, readFstab, readMountInfo } from '../../env/mount-table.js'
 import type { AskDeployerFiles } from '../../model/access.js'
-import type { DataFacts } from '../../model/data-check.js'
+import { replacementId, type DataFacts } from '../../model/data-check.js'
 import {
   isPlainVolume,
   isNetworkFileSystem,
@@ -118,9 +118,9 @@ export class DataInspector {
       await chown(path, owner.uid, owner.gid)
   }
 
-  /** Whether the data has no file, but at most a few empty folders. Undefined if skepd cannot see it. */
+  /** Looks again whether the folder is blank (see `DataFacts.isBlank`). Undefined if skepd cannot see it. */
   async isBlank({ folder }: InspectedData): Promise<boolean | undefined> {
-    return folder === undefined ? undefined : ifVisible(hasOnlyFolders(folder))
+    return folder === undefined ? undefined : ifVisible(isBlankFolder(folder))
   }
 
   /** Writes into the stamp of a folder with files that it is an old copy. The next start on it removes that. */
@@ -134,7 +134,7 @@ export class DataInspector {
 
   /**
    * Stamps the data as in use now.
-   * @param after a stamp that the new one must be newer than.
+   * @param after the recorded stamp, which the new one must be newer than.
    * @returns the new stamp, which is on disk by then.
    */
   stamp({ folder }: InspectedData, after?: Stamp): Promise<Stamp> {
@@ -142,7 +142,7 @@ export class DataInspector {
     if (folder === undefined) return Promise.resolve({ atMs })
     return this.#serially(folder, async () => {
       const known = await readStamp(folder)
-      const id = known?.id ?? newId(this.#env)
+      const id = known?.id ?? (after?.id === undefined ? newId(this.#env) : replacementId(after.id))
       return this.#write(folder, { id, atMs: Math.max(atMs, (known?.atMs ?? 0) + 1), nodeId: this.#nodeId })
     })
   }
@@ -253,16 +253,19 @@ async function inspectFolder(path: string): Promise<Partial<InspectedData>> {
   const isEmpty = folder === undefined ? undefined : await ifVisible(hostFiles.isEmpty(folder))
   if (folder === undefined || isEmpty === undefined) return {}
   const stamp = await readStamp(folder)
-  return { folder, hasFiles: !isEmpty, ...(stamp !== undefined && { stamp }) }
+  if (stamp !== undefined) return { folder, hasFiles: !isEmpty, stamp }
+  return { folder, hasFiles: !isEmpty, isBlank: (await ifVisible(isBlankFolder(folder))) ?? true }
 }
 
 /** Bounds the search in a tree that a container has made. */
 const maxBlankFolders = 32
 
-async function hasOnlyFolders(root: string): Promise<boolean> {
+/** A new disk has `lost+found`, and a clone may have `.gitkeep`. Neither is data. */
+async function isBlankFolder(root: string): Promise<boolean> {
   const folders = [root]
   for (const folder of folders)
     for await (const entry of await opendir(folder)) {
+      if (entry.name.startsWith('.') || entry.name === 'lost+found') continue
       if (!entry.isDirectory() || folders.length > maxBlankFolders) return false
       folders.push(join(folder, entry.name))
     }

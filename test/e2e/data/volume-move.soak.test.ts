@@ -270,6 +270,10 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
       const [, use] = await adviceAfter(swap, /has data from/)
       assert.equal(await filesAfter(follow(use)), 'old')
 
+      await stop()
+      await shell(`cd ${path}/..; tar -cf a.tar _data; rm -r _data; tar -xf a.tar; rm a.tar`)
+      assert.equal(await filesAfter(on(manager, `service scale -d ${data}=1`)), 'old')
+
       const box = `run -d --name rival --network none --stop-signal KILL -v ${data}:/d whoami`
       const { advice } = await problemAfter(() => on(node, box), /container rival both write to volume/)
       assert.equal(await on(node, `exec ${await task()} ls /d`), 'old', 'another writer delays no restart')

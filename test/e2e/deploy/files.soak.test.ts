@@ -156,7 +156,7 @@ describe(
     })
 
     test('a writable folder with files is refused from a laptop, and used on a manager', async () => {
-      const server = new Laptop(hosts.host(2))
+      const server = new Laptop(hosts.host(2), '/mnt/dev')
       server.manager = hosts.host(2).address
       laptop.manager = server.manager
       for (const machine of [laptop, server]) {
@@ -176,6 +176,14 @@ describe(
       )
       assert.deepEqual(await inside('dev_a', 'cat /app/main; echo new >/app/main'), ['code'])
       assert.equal(await server.ok('cat src/main'), 'new\n')
+
+      await server.ok('rm -r src; mkdir src; touch src/.gitkeep')
+      await server.ok('docker service update --detach --force dev_a')
+      const status = async () => (await server.run('skep status dev')).stdout
+      await eventually('the wait', async () => (await status()).includes('is not the folder'))
+      await server.ok('rm -r src; mkdir src; echo cloned >src/main; skep deploy dev')
+      assert.deepEqual(await inside('dev_a', 'cat /app/main'), ['cloned'])
+      assert.match(await server.ok('skep status dev'), /dev_a.1 has started on files that somebody has put/)
     })
 
     const appends = (volumes: string) =>

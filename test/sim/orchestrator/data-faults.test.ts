@@ -56,6 +56,13 @@ test('the status fails while a service without replicas lacks its volume', async
   assert.deepEqual(problems(), [])
 })
 
+test('unpacked files end the problem of a service without replicas', async () => {
+  const { world, home, problems } = await pruned(true)
+  world.disks.set(`${home} data`, { isLocal: true, exists: true, hasFiles: true, isBlank: false })
+  await world.run(20_000)
+  assert.deepEqual(problems(), [])
+})
+
 test('a pruned volume is no problem if it was empty, or once it is forgotten', async () => {
   assert.deepEqual((await pruned(false)).problems(), [])
   const { world, problems } = await pruned(true)

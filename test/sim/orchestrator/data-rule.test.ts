@@ -5,6 +5,7 @@ import { stackLabel } from '../../../src/model/stack.js'
 import { isRunning } from '../../../src/model/task-predicates.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { checkStackData } from '../../../src/manager/data/check-stack.js'
+import type { DataFacts } from '../../../src/model/data-check.js'
 import { copyOn, ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
 import { composed, data, database, on, required, specOf, World } from './data-world.js'
 import { withImage } from './harness.js'
@@ -100,7 +101,7 @@ test('a task tells its node the newest stamp, and only the first one looks for o
 
 test('use never gives two replicas one copy, and refuses an empty one', async () => {
   const world = await World.create()
-  const db = await world.deploy('db', { replicas: 2 })
+  const db = await world.deploy('db', { replicas: 2, Labels: required })
   const [first = '', second = ''] = world.where(db).split(',')
   const [free = ''] = othersThan(first, second)
   await assert.rejects(use(world, 'data', second, first), /db.2 has its own data/)
@@ -124,7 +125,7 @@ test('a new replica avoids the copy of a replica that is not running', async () 
     (tx) => void tx.update('localVolumes', ensureCopy(tx, data, 'node002').id, { users: ['db.1'] }),
   )
   await world.loadNode('node003')
-  assert.equal(world.where(await world.deploy('db', { replicas: 2 })), 'node002,node003')
+  assert.equal(world.where(await world.deploy('db', { replicas: 2, Labels: required })), 'node002,node003')
 })
 
 for (const source of ['data', '/mnt/x']) {
@@ -150,7 +151,10 @@ test('replicas take one found copy each, and spread if all nodes have the path',
   for (const node of ['node002', 'node003']) world.disks.set(`${node} data`, files)
   for (const node of othersThan()) world.disks.set(`${node} /var/log`, files)
   const nodesOf = (id: string) => world.where(id).split(',').toSorted()
-  assert.deepEqual(nodesOf(await world.deploy('db', { replicas: 2 })), ['node002', 'node003'])
+  assert.deepEqual(nodesOf(await world.deploy('db', { replicas: 2, Labels: required })), [
+    'node002',
+    'node003',
+  ])
   assert.deepEqual(
     nodesOf(await world.deploy('web', { replicas: 6, sources: ['/var/log'], Labels: required })),
     [...othersThan(), ...othersThan()].toSorted(),
@@ -441,7 +445,7 @@ test('a run of a cron job that its node holds back is a problem, and forget give
 test('replicas with a copy each get their nodes before any of them has started', async () => {
   const world = await World.create()
   for (const node of othersThan()) world.silent.add(node)
-  const db = await world.deploy('db', { replicas: 3 })
+  const db = await world.deploy('db', { replicas: 3, Labels: required })
   const further = world.live(db).filter(({ slot }) => slot > 1)
   assert.equal(new Set(further.flatMap(({ nodeId }) => nodeId ?? [])).size, 2, world.describe())
 })
@@ -541,7 +545,7 @@ test('a record goes once both its service and its volume are removed', async () 
   }
 })
 
-test('the refusal of a folder from a fresh clone suggests :ro, but not that of an empty one', async () => {
+test('a deployment accepts a fresh clone in place of its folder, but not an empty folder', async () => {
   const { world, home } = await database()
   const path = { type: 'bind', source: '/srv/web' } as const
   await world.write((tx) =>
@@ -549,14 +553,9 @@ test('the refusal of a folder from a fresh clone suggests :ro, but not that of a
   )
   const Mounts = [{ Type: 'bind', Source: path.source, Target: '/html' }] as const
   const web = { Name: 'web', Labels: { 'skep.data': 'all' }, TaskTemplate: { ContainerSpec: { Mounts } } }
-  for (const [facts, ending] of [
-    [files, /add :ro to its mounts$/],
-    [emptyFolder, /without the data$/],
-  ] as const)
-    await assert.rejects(
-      checkStackData(world.store.view, [web], [], async () => [facts]),
-      ending,
-    )
+  const check = (facts: DataFacts) => checkStackData(world.store.view, [web], [], async () => [facts])
+  assert.deepEqual(await check({ ...files, isBlank: false }), [])
+  await assert.rejects(check({ ...emptyFolder, isBlank: true }), /without the data$/)
 })
 
 test('a task with the restart condition none returns after Skep has stopped it for its data', async () => {

@@ -1,29 +1,39 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mismatchText, type DataFacts } from '../../../src/model/data-check.js'
+import { mismatchText, replacementId, type DataFacts } from '../../../src/model/data-check.js'
 import type { ExpectedData } from '../../../src/model/objects.js'
 
 const day = 86_400_000
 const stamp = { id: 'a', atMs: 7 * day, hasFiles: true }
 const same: DataFacts = { isLocal: true, exists: true, hasFiles: true, stamp: { id: 'a', atMs: 7 * day } }
+const withStamp = (id: string, atMs: number): DataFacts => ({ ...same, stamp: { id, atMs } })
 const retired: DataFacts = { ...same, stamp: { id: 'a', atMs: 7 * day, retiredAtMs: 8 * day } }
 const unstamped: DataFacts = { isLocal: true, exists: true, hasFiles: true }
 const missing: DataFacts = { isLocal: true, exists: false }
 
 const cases: Readonly<Record<string, readonly [DataFacts, ExpectedData, RegExp?]>> = {
   'the recorded data': [same, { stamp }],
-  'data that is newer than the record': [{ ...same, stamp: { id: 'a', atMs: 8 * day } }, { stamp }],
+  'data that is newer than the record': [withStamp('a', 8 * day), { stamp }],
   'a new volume': [missing, {}],
   'a path that has moved to NFS': [{ isLocal: false, exists: true }, { stamp }],
   'a folder that could not be stamped': [unstamped, { stamp: { atMs: day, hasFiles: true } }],
   'a pruned volume': [missing, { stamp: { atMs: 0 } }, /no longer exists/],
   "last week's snapshot": [
-    { ...same, stamp: { id: 'a', atMs: 1500 } },
+    withStamp('a', 1500),
     { stamp },
     /has data from 1970-01-01T00:00:01Z, but was in use until 1970-01-08T00:00:00Z/,
   ],
-  'another folder': [unstamped, { stamp }, /is not the folder that was used before/],
-  "another task's folder": [{ ...same, stamp: { id: 'b', atMs: 9 * day } }, { stamp }, /is not the folder/],
+  'a fresh clone, or an unpacked archive': [{ ...unstamped, isBlank: false }, { stamp }],
+  'a clone that another task has just stamped': [withStamp(replacementId('a'), 8 * day), { stamp }],
+  'a clone from before the recorded use': [withStamp(replacementId('a'), day), { stamp }, /has data from/],
+  'a clone with only .gitkeep': [
+    { ...unstamped, isBlank: true },
+    { stamp },
+    /is not the folder that was used/,
+  ],
+  'a folder that skepd cannot see': [{ isLocal: true, exists: true }, { stamp }, /is not the folder/],
+  'a pruned volume that had no files': [missing, { stamp: { ...stamp, hasFiles: false } }],
+  "another task's folder": [withStamp('b', 9 * day), { stamp }, /is not the folder/],
   'an emptied folder with the right stamp': [{ ...same, hasFiles: false }, { stamp }],
   'a copy that says it is old': [retired, { stamp }, /is an old copy from 1970-01-09/],
   'an old copy that the user has chosen': [retired, { stamp: { ...stamp, retiredAtMs: 8 * day } }],

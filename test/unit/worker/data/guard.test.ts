@@ -178,6 +178,22 @@ test('a task checks its data again after it has waited to start', async () => {
   await manager.close()
 })
 
+test('files without a stamp start a task, unless the engine may have copied them from the image', async () => {
+  const unpacked = { isLocal: true, exists: true, hasFiles: true, isBlank: false }
+  for (const [beforeCreation, state] of [
+    [unpacked, TaskState.Running],
+    [right, TaskState.Starting],
+  ] as const) {
+    const { env, disk, task, manager } = setUp(beforeCreation, { desiredState: TaskState.Ready })
+    await runFor(env, 1000)
+    disk.data = unpacked
+    manager.update({ ...task, desiredState: TaskState.Running })
+    await runFor(env, 1000)
+    assert.equal(manager.status.state, state)
+    await manager.close()
+  }
+})
+
 test('a running task reports a writer that starts later, for as long as it runs', async () => {
   const { env, disk, manager } = setUp(right)
   await runFor(env, 3_600_000)
@@ -236,7 +252,7 @@ test('an init has failed only if the task has written the first files, and has f
     hasFiles = true,
     listenMs = 1e9,
     afterMs = 6000,
-    Target = '/srv',
+    Target = '/var/lib/mysql',
   }) => {
     const Mounts = [
       { Type: 'bind', Source: '/nfs' },
@@ -261,8 +277,8 @@ test('an init has failed only if the task has written the first files, and has f
   assert.equal(await initAfter({ hadFiles: true }), undefined)
   assert.equal(await initAfter({ hasFiles: false }), 'begun')
   assert.equal(await initAfter({ listenMs: 2000 }), 'begun')
-  assert.equal(await initAfter({ afterMs: 600_000 }), 'begun')
-  assert.equal(await initAfter({ afterMs: 600_000, Target: '/var/lib/mysql' }), 'failed')
+  assert.equal(await initAfter({ afterMs: 600_000 }), 'failed')
+  assert.equal(await initAfter({ Target: '/srv' }), undefined)
 })
 
 test('a folder on a tmpfs ties its task to the node, but does not hold it back after a reboot', async () => {
@@ -325,7 +341,8 @@ test('a reboot fails an init only if the task had written files, and did not lis
 
 test('a first start that a user ends is no failed init', async () => {
   const serviceAnnotations = { name: 'db', labels: { 'skep.start.protect': 'true' } }
-  const spec = { ContainerSpec: { Image: 'db', Mounts: [{ Source: '/nfs' }, { Source: '/srv/db' }] } }
+  const Mounts = [{ Source: '/nfs' }, { Source: '/srv/db', Target: '/var/lib/mysql' }]
+  const spec = { ContainerSpec: { Image: 'db', Mounts } }
   const { env, disk, task, manager } = setUp(
     { ...right, hasFiles: false },
     { spec, serviceAnnotations },

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { fileSystemOf, isMountPoint, mountAliases } from '../../../../src/env/mount-table.js'
 import { keepsLocalData, parseVolumeName } from '../../../../src/model/local-volumes.js'
@@ -130,6 +130,19 @@ test('the actual volumes and files decide what is local, exists and has files', 
       false,
     ],
   )
+})
+
+test('lost+found, dot files and empty folders leave a folder blank', async (t) => {
+  const { folder, inspect } = setUp(t)
+  const isBlankWith = async (...files: string[]) => {
+    for (const file of files) {
+      mkdirSync(dirname(join(folder, file)), { recursive: true })
+      writeFileSync(join(folder, file), '')
+    }
+    return (await inspect(folder))[0]?.isBlank
+  }
+  assert.equal(await isBlankWith('lost+found/#12', '.gitkeep', 'pg/.gitkeep', '.git/HEAD'), true)
+  assert.equal(await isBlankWith('pg/PG_VERSION'), false)
 })
 
 test('a running container counts as a writer under any name of the folder, unless it is a live task of this node', async (t) => {
