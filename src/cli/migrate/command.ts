@@ -22,10 +22,12 @@ const pollMs = 200
 const reconnectTimeoutMs = 10_000
 
 export const migrateCommand = new Command('migrate')
-  .summary("Take over Docker's swarm, or give it back")
+  .summary("Take over Docker's swarm, or give it back (experimental)")
   .description(
     `Switches all hosts of a running swarm from Docker's swarm mode to Skep. All objects keep their IDs. Each task restarts
 once, on its node. Run it as root on a manager, with Skep installed on all hosts.
+
+This command is experimental, so back up your data first.
 
 It first shows what will happen, and asks. The hosts then continue even without this command. After a crash or a lost
 terminal, the same command shows the progress again.`,

@@ -280,7 +280,7 @@ export const labelTable = {
   'skep.update.errors': {
     ...ofService,
     value: fraction,
-    doc: '[How many more requests a new version may fail than the old one](updates.md#judge-an-update-by-its-traffic)',
+    doc: 'Experimental. [How many more requests a new version may fail than the old one](updates.md#judge-an-update-by-its-traffic)',
   },
 
   'skep.backup': {
@@ -312,7 +312,7 @@ export const labelTable = {
   'skep.failover': {
     ...ofService,
     value: duration('1m', '24h'),
-    doc: "[Starts the service elsewhere from its last backup](failover.md), when its data's node has been down this long",
+    doc: "Experimental. [Starts the service elsewhere from its last backup](failover.md), when its data's node has been down this long",
   },
 
   'skep.cron': {
