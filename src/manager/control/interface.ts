@@ -8,6 +8,7 @@ import type {
   BackupTarget,
   Cluster,
   NodeRef,
+  Service,
   Stamp,
   VolumeRestore,
 } from '../../model/objects.js'
@@ -125,6 +126,7 @@ export interface Control {
   }): Promise<Preview>
   /**
    * Rolls a service back to the spec with the given revision number. Docker has no such call.
+   * @returns the resulting spec, which may have stricter guards than the revision.
    * @throws {SwarmError} NotFound if the revision is not kept; FailedPrecondition if it is the current one, or needs
    *   the missing ingress network; InvalidArgument if its ports are in use, or its secrets or configs are gone;
    *   PermissionDenied for a container option that the swarm forbids; FailedPrecondition if the service would lose
@@ -136,7 +138,7 @@ export interface Control {
     readonly request?: RequestKey
     readonly leaveData?: readonly string[]
     readonly dryRun?: boolean
-  }): Promise<Preview>
+  }): Promise<Preview & Pick<Service, 'spec'>>
   /**
    * Runs a cron job now, regardless of its schedule. Docker has no such call.
    * @returns the `JobIteration` of the new tasks.

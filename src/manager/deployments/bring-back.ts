@@ -15,7 +15,7 @@ import { findNetwork } from '../control/lookup.js'
 import { addService } from '../control/services/create.js'
 import { deleteService } from '../control/services/remove.js'
 import { neededOf } from '../control/stacks/prune.js'
-import { protectionObstacle, siteSpecsIn, withGuardsOf } from '../orchestrator/update/rollback-spec.js'
+import { protectionObstacle, withCommonGuards } from '../orchestrator/update/rollback-spec.js'
 import { mayHaveStarted } from '../policy/admission.js'
 import { deployedServices, rollbackTarget, type Attempted } from '../policy/deployments.js'
 
@@ -47,7 +47,7 @@ export async function settleDisplaced(
  * Recreates each displaced service whose successors, the new services that replaced it, have all failed or are blocked.
  * A successor loses its ports and routes, but stays for its logs. If it also conflicts otherwise, such as over data, it
  * is removed. If such a successor has already started, the old service is not recreated. As in a rollback, a site
- * returns only if it can keep the newest password and allow list.
+ * returns only if it can be as strict as both versions.
  * @throws {SwarmError} if a user could not create such a service now either.
  */
 function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: Attempted): void {
@@ -64,13 +64,13 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
     const rivals = successors.filter((one) => neededOf(tx, { spec }, unpublished(one.spec)))
     if (!successors.every(isLost) || rivals.some(({ id }) => tx.tasks.by('service', id).some(mayHaveStarted)))
       continue
-    if (successors.some((one) => protectionObstacle(one.spec, spec, siteSpecsIn(tx)))) continue
+    if (successors.some((one) => protectionObstacle(tx, one.spec, spec))) continue
     for (const successor of successors) {
       if (rivals.includes(successor)) deleteService(tx, successor.id)
       else unpublishSuccessor(tx, successor)
     }
     const id = newId(env)
-    const guarded = successors.reduce((old, one) => withGuardsOf(one.spec, old), spec)
+    const guarded = successors.reduce((old, one) => withCommonGuards(tx, one.spec, old), spec)
     create(tx, id, guarded, good, deployed)
     admitService(parts, tx, id)
   }

@@ -7,7 +7,6 @@ import { historyOperations as operations } from '../schema/history.js'
 import { revisionEntries } from './revision-entries.js'
 import { serve } from '../serve.js'
 import { writeOnce } from '../repeats.js'
-import { revisionsOf } from '../../manager/policy/revisions.js'
 import { namedChanges } from './named-changes.js'
 
 /** Skep's own routes that list a service's earlier specs, preview a change, and roll back to one of them. */
@@ -43,14 +42,13 @@ export function historyRoutes(app: FastifyInstance): void {
   serve(app, operations.planRollback, async ({ access, params, query: { revision, leaveData } }, reply) => {
     const { view, control } = await access.manager()
     const { id, spec } = findService(view, params.id)
-    const wanted = revisionsOf(view, id).find(({ number }) => number === revision)
-    const { effects = [] } = await control.rollbackService({
+    const { spec: after, effects = [] } = await control.rollbackService({
       id,
       revision,
       leaveData: lines(leaveData),
       dryRun: true,
     })
-    return sendJson(reply, { changes: namedChanges(view, spec, wanted?.spec ?? spec), effects })
+    return sendJson(reply, { changes: namedChanges(view, spec, after), effects })
   })
 
   serve(app, operations.rollback, async (request, reply) => {

@@ -85,6 +85,24 @@ describe('the protections of sites', { skip: needs(...siteNeeds) }, () => {
     assert.match(await get('office.test', host(2).address), /^ 10\.201\.0\.1 http/)
   })
 
+  test('a rollback shuts out the strangers that a mistaken release has let in', async (t) => {
+    t.after(() => bed.docker('stack rm oops'))
+    const release = (allow: string) =>
+      deploy('oops', { web: site('oops.test:8080', { 'skep.http.allow': allow }) })
+    const answers = (status: string) =>
+      eventually(`the status ${status}`, async () => (await statuses(1, 'http://oops.test/')) === status)
+    succeeded(await release('192.0.2.7,198.51.100.1'))
+    await answers('403')
+    succeeded(await release('10.0.0.0/8,192.0.2.0/24'))
+    await answers('200')
+    for (const name of ['oops', 'oops_web']) {
+      const { stdout } = await bed.skep('history', name, '--rollback', '1', '--dry-run')
+      assert.match(stdout, /skep\.http\.allow\]: \S+ -> 192\.0\.2\.7$/m)
+    }
+    succeeded(await bed.skep('history', 'oops', '--rollback', '1'))
+    assert.equal(await statuses(1, 'http://oops.test/'), '403')
+  })
+
   test('the proxy trusts no subnet with a node in it', async () => {
     for (const option of ['--trust', '--proxy-protocol']) {
       const { code, stderr } = await bed.skep('http', 'on', option, '10.201.0.0/24')

@@ -1,5 +1,6 @@
 import { memoize } from '../../../env/memoize.js'
 import { goodSpecInUse } from '../../../manager/policy/good-release.js'
+import { usersInSecret } from '../../../manager/policy/password-secret.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import { hostnameOf, type Node, type Service, type Task } from '../../../model/objects.js'
 import { authSecretOf, guardsOf, type Guard } from '../../../model/sites.js'
@@ -7,7 +8,6 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import { isDesired, isRunning } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
-import { usersInSecret } from './password-secret.js'
 
 /**
  * Returns the labels that define a site's password or allow list. Such a guard applies from the spec that adds it until

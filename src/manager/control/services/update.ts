@@ -8,9 +8,9 @@ import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
 import {
   checkKeepsProtection,
+  guardsText,
   removedNetwork,
-  siteSpecsIn,
-  withGuardsOf,
+  withCommonGuards,
 } from '../../orchestrator/update/rollback-spec.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, revisionsOf } from '../../policy/revisions.js'
@@ -28,7 +28,7 @@ import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } fro
 import { checkReferencesExist } from './validate-references.js'
 import { checkDeclaredData, validateServiceSpec } from './validate-spec.js'
 import { isPaused } from '../../../model/update-state.js'
-import { changeOrPreview } from '../dry-run.js'
+import { changeOrPreview, writeOrPreview } from '../dry-run.js'
 
 type Args = Parameters<Control['updateService']>[0]
 type RollbackArgs = Parameters<Control['rollbackService']>[0]
@@ -86,8 +86,11 @@ export function changeService(
 }
 
 /** Implements `Control.rollbackService`. See `src/manager/policy/revisions.ts` for revision numbers. */
-export function rollbackService(context: ControlContext, args: RollbackArgs): Promise<Preview> {
-  return changeOrPreview(context, args.dryRun, (tx) => {
+export function rollbackService(
+  context: ControlContext,
+  args: RollbackArgs,
+): ReturnType<Control['rollbackService']> {
+  return writeOrPreview(context, args.dryRun, (tx) => {
     const service = findService(tx, args.id)
     const kept = revisionsOf(tx, service.id)
     const current = currentRevision(tx, service).number
@@ -108,11 +111,11 @@ export function rollbackService(context: ControlContext, args: RollbackArgs): Pr
     // A repeat must neither run a job again, nor make this spec the previous one.
     if (
       kept.at(-1)?.replacedBy === 'rollback' &&
-      isDeepStrictEqual(withGuardsOf(service.spec, spec), service.spec) &&
+      isDeepStrictEqual(withCommonGuards(tx, service.spec, spec), service.spec) &&
       !isPaused(service) &&
       !service.isStopped
     )
-      return
+      return { spec: service.spec }
     checkCanReturn(tx, service, spec)
     checkIngressPresent(tx, spec)
     mustAllowOptions(tx, spec, service.spec)
@@ -123,6 +126,7 @@ export function rollbackService(context: ControlContext, args: RollbackArgs): Pr
     replace(tx, service, rollBackGuarded(tx, service, next, message), 'rollback')
     admitService(context.parts, tx, service.id, service.spec)
     leaveDroppedData(tx, args.leaveData ?? [])
+    return { spec: findService(tx, service.id).spec }
   })
 }
 
@@ -190,15 +194,17 @@ function checkCanReturn(tx: Tx, { id, spec }: Service, earlier: ServiceSpec): vo
   )
 }
 
-/** Keeps a site's protection, unless the rollback undoes an update that has changed nothing else. */
+/** Rolls a service back, and keeps a site as protected as both specs have it. */
 const rollBackGuarded: typeof rollBackTo = (tx, service, next, message) => {
-  checkKeepsProtection(service.spec, next.spec, siteSpecsIn(tx))
-  const spec = withGuardsOf(service.spec, next.spec)
-  const isUndo =
-    isDeepStrictEqual(spec, service.spec) && revisionsOf(tx, service.id).at(-1)?.replacedBy === 'update'
-  if (spec === next.spec || isUndo) return rollBackTo(tx, service, next, message)
+  checkKeepsProtection(tx, service.spec, next.spec)
+  const spec = withCommonGuards(tx, service.spec, next.spec)
+  if (spec === next.spec) return rollBackTo(tx, service, next, message)
+  if (isDeepStrictEqual(spec, service.spec))
+    throw wrongState(
+      `a rollback of ${spec.Name} would change nothing, because it keeps ${guardsText(spec)}: to admit more clients, update or remove that label`,
+    )
   const guarded = { ...next, spec, specVersion: service.version }
-  return rollBackTo(tx, service, guarded, `${message}; the site keeps its protection`)
+  return rollBackTo(tx, service, guarded, `${message}; the site stays protected by ${guardsText(spec)}`)
 }
 
 /** Starts a job's next iteration. Updating a job runs it again, unless it is a cron job. */

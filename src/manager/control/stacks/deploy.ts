@@ -7,7 +7,12 @@ import { siteSecrets } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stack.js'
 import { recordHomes } from '../../data/choices.js'
-import { checkKeepsProtection, siteSpecsIn, withGuardsOf } from '../../orchestrator/update/rollback-spec.js'
+import {
+  checkKeepsProtection,
+  guardsText,
+  siteSpecsIn,
+  withCommonGuards,
+} from '../../orchestrator/update/rollback-spec.js'
 import { deploymentsOf } from '../../policy/deployments.js'
 import { recordImages } from '../../policy/local-images.js'
 import { leaveDroppedData } from '../../data/services.js'
@@ -63,7 +68,9 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const specs = args.rollbackTo === undefined ? sent : keepProtections(tx, name, sent)
   const dropped = [...dropServices(tx, name, specs, prune)]
   const listed = applyServices(context, tx, args, specs).map((change, at) =>
-    specs[at] === sent[at] ? change : { ...change, note: 'keeps its current protection' },
+    specs[at] === sent[at]
+      ? change
+      : { ...change, note: `stays protected by ${guardsText(specs[at] ?? {})}` },
   )
   leaveDroppedData(tx, leaveData)
   recordHomes(tx, tx.services.by('stack', name), stack.homes ?? [])
@@ -74,14 +81,14 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   yield* dropUnusedFiles(tx, 'secret', name, secrets)
 }
 
-/** Gives the specs of a rollback their services' current guards. @throws as `checkKeepsProtection`. */
+/** Makes the specs of a rollback as strict as their services are now. @throws as `checkKeepsProtection`. */
 function keepProtections(tx: Tx, stack: string, earlier: readonly ServiceSpec[]): readonly ServiceSpec[] {
   const current = tx.services.by('stack', stack).map(({ spec }) => spec)
   const twin = (spec: ServiceSpec, all: readonly ServiceSpec[]) =>
     all.find(({ Name }) => Name === spec.Name) ?? {}
-  const specs = earlier.map((spec) => withGuardsOf(twin(spec, current), spec))
+  const specs = earlier.map((spec) => withCommonGuards(tx, twin(spec, current), spec))
   const sites = [...specs, ...siteSpecsIn(tx).filter(({ Labels }) => Labels?.[stackLabel] !== stack)]
-  for (const spec of current) checkKeepsProtection(spec, twin(spec, earlier), sites)
+  for (const spec of current) checkKeepsProtection(tx, spec, twin(spec, earlier), sites)
   return specs
 }
 

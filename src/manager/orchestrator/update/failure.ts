@@ -9,7 +9,7 @@ import { TaskState } from '../../../model/task-state.js'
 import { isJudgedByTraffic, isPaused, isRollingBack, isUpdating } from '../../../model/update-state.js'
 import { hasEndedRound } from '../restart-policy.js'
 import { updateRules } from '../spec.js'
-import { protectionObstacle, removedNetwork, siteSpecsIn, withGuardsOf } from './rollback-spec.js'
+import { protectionObstacle, removedNetwork, withCommonGuards } from './rollback-spec.js'
 import { extraWatchMs } from '../status/trial.js'
 
 /**
@@ -73,7 +73,7 @@ export function stopUpdate(
     return { updateStatus: { ...status, state: 'rollback_paused', message } }
   }
   if (failureAction === 'rollback' && service.previousSpec !== undefined) {
-    const spec = withGuardsOf(service.spec, service.previousSpec)
+    const spec = withCommonGuards(view, service.spec, service.previousSpec)
     const obstacle = obstacleToRollback(view, service, service.previousSpec)
     if (obstacle === undefined)
       return rollback(service, spec, { ...kept, message: `update rolled back ${reason}` })
@@ -86,8 +86,7 @@ export function stopUpdate(
 function obstacleToRollback(view: View, service: Service, previous: Service['spec']): string | undefined {
   const isProtected = (task: Task) => task.specVersion === service.specVersion && isInProtectedStart(task)
   if (view.tasks.by('service', service.id).some(isProtected)) return 'a new task is still starting'
-  if (protectionObstacle(service.spec, previous, siteSpecsIn(view)))
-    return "that would remove the site's new protection"
+  if (protectionObstacle(view, service.spec, previous)) return "that would remove the site's new protection"
   if (removedNetwork(view, previous)) return 'a network of the previous spec was removed'
   const removed = (['secret', 'config'] as const).find((kind) =>
     referencesOf[kind](previous).some((id) => view[`${kind}s`].get(id) === undefined),

@@ -1,22 +1,78 @@
 // A rollback must not open a site, bring a revoked password back, or return to a removed network. Pure.
-import { ownValue } from '../../../env/own.js'
 import { foreignService } from '../../../model/audience.js'
 import { wrongState } from '../../../model/errors.js'
+import { isSubnetWithin, parseIpOrSubnet } from '../../../model/ip.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
-import { guardsOf, hasRoute, matchesHost, publishedRoute, routesOf } from '../../../model/sites.js'
+import { secretName, subnets } from '../../../model/labels/http.js'
+import {
+  guardsOf,
+  hasRoute,
+  matchesHost,
+  publishedRoute,
+  routesOf,
+  type Guard,
+} from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import type { View } from '../../../store/schema.js'
+import { usersInSecret } from '../../policy/password-secret.js'
 
-/** Returns an earlier spec with the current password and allow list. It is the same object if it has them already. */
-export function withGuardsOf<S extends ServiceSpec>({ Labels = {} }: ServiceSpec, earlier: S): S {
-  const names = new Set(guardsOf(Labels).map((guard) => `skep.http.${guard}`))
-  const changed = Object.entries(Labels).filter(
-    ([name, value]) => names.has(name) && value !== ownValue(earlier.Labels, name),
-  )
+const labelOf = (guard: Guard) => `skep.http.${guard}`
+const valueOf = (guard: Guard, { Labels }: ServiceSpec) => Labels?.[labelOf(guard)]
+
+/**
+ * Returns the value of a guard's label that admits only clients whom both specs admit. Prefers that of `earlier`.
+ * @returns undefined if there is no such value.
+ */
+function commonGuard(view: View, guard: Guard, current: ServiceSpec, earlier: ServiceSpec) {
+  const [now, then] = [valueOf(guard, current), valueOf(guard, earlier)]
+  if (now === undefined || then === undefined || now === then) return now ?? then
+  return guard === 'allow' ? commonAddresses(now, then) : commonUsers(view, now, then)
+}
+
+function commonAddresses(now: string, then: string): string | undefined {
+  /** Lists the items of `list` that `other` admits entirely. Two subnets never overlap in any other way. */
+  const within = (list: string, other: string) => {
+    const admitted = (subnets.parse(other) ?? []).flatMap((item) => parseIpOrSubnet(item) ?? [])
+    return (subnets.parse(list) ?? []).filter((item) => {
+      const subnet = parseIpOrSubnet(item)
+      return subnet !== undefined && admitted.some((one) => isSubnetWithin(one, subnet))
+    })
+  }
+  const [ofThen, ofNow] = [within(then, now), within(now, then)]
+  if (ofThen.length === subnets.parse(then)?.length) return then
+  if (ofNow.length === subnets.parse(now)?.length) return now
+  return subnets.parse([...ofThen, ...ofNow].join())?.join()
+}
+
+/** Users keep their current passwords. A secret that somebody has removed no longer counts. */
+function commonUsers(view: View, now: string, then: string): string | undefined {
+  const [current, earlier] = [now, then].map((value) => usersInSecret(view, secretName.parse(value) ?? ''))
+  if (typeof current !== 'object' || typeof earlier !== 'object') return now
+  if (earlier.every((line) => current.includes(line))) return then
+  const nameIn = (line: string) => line.split(':')[0]
+  const names = new Set(earlier.map(nameIn))
+  return current.every((line) => names.has(nameIn(line))) ? now : undefined
+}
+
+/**
+ * Returns an earlier spec whose guards admit only clients whom the current ones admit too, unless there is a
+ * `protectionObstacle`. It is the same object if its own guards do so.
+ */
+export function withCommonGuards<S extends ServiceSpec>(view: View, current: ServiceSpec, earlier: S): S {
+  const changed = guardsOf(current.Labels).flatMap((guard) => {
+    const value = commonGuard(view, guard, current, earlier)
+    return value === undefined || value === valueOf(guard, earlier) ? [] : [[labelOf(guard), value] as const]
+  })
   if (changed.length === 0 || routesOf(earlier.Labels).length === 0) return earlier
   return { ...earlier, Labels: { ...earlier.Labels, ...Object.fromEntries(changed) } }
 }
+
+/** Lists a spec's guards for people, such as `skep.http.allow=192.0.2.7`. */
+export const guardsText = (spec: ServiceSpec): string =>
+  guardsOf(spec.Labels)
+    .map((guard) => `${labelOf(guard)}=${valueOf(guard, spec)}`)
+    .join(' and ')
 
 /** Returns the ID of a network that an earlier spec joins, but that is gone. Its tasks would start without it. */
 export function removedNetwork(view: View, earlier: ServiceSpec): string | undefined {
@@ -32,18 +88,25 @@ export const siteSpecsIn = (view: View): readonly ServiceSpec[] =>
  * @param sites the specs that the other sites have afterwards. This service's own is ignored.
  */
 export function protectionObstacle(
+  view: View,
   current: ServiceSpec,
   earlier: ServiceSpec,
-  sites: readonly ServiceSpec[],
+  sites = siteSpecsIn(view),
 ): string | undefined {
   if (!isGuarded(current)) return undefined
+  const guards = guardsOf(current.Labels)
+  const apart = guards.find((guard) => commonGuard(view, guard, current, earlier) === undefined)
+  if (apart !== undefined) return `${labelOf(apart)} of each version admits clients that the other refuses`
   const routes = routesOf(current.Labels)
   const published = publishedRoute(earlier)
   if (published !== undefined) return `the earlier version publishes port ${published.port}`
   const further = !isGuarded(earlier) && routesOf(earlier.Labels).find((route) => !hasRoute(routes, route))
   if (further) return `the earlier version also serves ${further.host}${further.path}, which is public`
   // A public route may lead to the same program, as it does beside a protected `/wp-admin`.
-  const longestFirst = [withGuardsOf(current, earlier), ...sites.filter(({ Name }) => Name !== current.Name)]
+  const longestFirst = [
+    withCommonGuards(view, current, earlier),
+    ...sites.filter(({ Name }) => Name !== current.Name),
+  ]
     .flatMap((site) => routesOf(site.Labels).map((route) => ({ ...route, site })))
     .sort((a, b) => b.path.length - a.path.length)
   for (const { host, path } of routes.filter((route) => !hasRoute(routesOf(earlier.Labels), route))) {
@@ -51,7 +114,8 @@ export function protectionObstacle(
       (one) =>
         `${path}/`.startsWith(`${one.path}/`) && (matchesHost(one.host, host) || matchesHost(host, one.host)),
     )?.site
-    if (heir === undefined || isGuarded(heir)) continue
+    if (heir === undefined) continue
+    if (guards.every((guard) => commonGuard(view, guard, current, heir) === valueOf(guard, heir))) continue
     const isOwn = stackOf({ spec: heir }) === stackOf({ spec: current })
     return `${host}${path} would lead to ${isOwn ? heir.Name : foreignService}`
   }
@@ -60,13 +124,14 @@ export function protectionObstacle(
 
 /** @throws {SwarmError} FailedPrecondition for a `protectionObstacle`. */
 export function checkKeepsProtection(
+  view: View,
   current: ServiceSpec,
   earlier: ServiceSpec,
-  sites: readonly ServiceSpec[],
+  sites?: readonly ServiceSpec[],
 ): void {
-  const obstacle = protectionObstacle(current, earlier, sites)
+  const obstacle = protectionObstacle(view, current, earlier, sites)
   if (obstacle === undefined) return
-  const labels = guardsOf(current.Labels).map((guard) => `skep.http.${guard}`)
+  const labels = guardsOf(current.Labels).map(labelOf)
   throw wrongState(
     `a rollback cannot keep the protection of ${current.Name}, because ${obstacle}: deploy the earlier version with the labels that you want, or first remove ${labels.join(' and ')}`,
   )

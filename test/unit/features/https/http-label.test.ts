@@ -5,8 +5,8 @@ import { guardedControl } from '../../../../src/manager/access/index.js'
 import { siteProblems } from '../../../../src/features/https/manager/problems.js'
 import { sitesOf } from '../../../../src/features/https/manager/proxy-state.js'
 import { stopUpdate } from '../../../../src/manager/orchestrator/update/failure.js'
-import { predefinedNetworkLabel } from '../../../../src/model/objects.js'
-import { proxyNetwork } from '../../../../src/model/sites.js'
+import { predefinedNetworkLabel, type Service } from '../../../../src/model/objects.js'
+import { proxyNetwork, type Guard } from '../../../../src/model/sites.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stack.js'
 import { newImportedRoot, newServerPem } from '../../../lib/fakes/certificates.js'
@@ -332,7 +332,7 @@ test('a guard lasts as long as a task has it, and admits nobody without its secr
   assert.deepEqual(guards(), [undefined, undefined])
 })
 
-test('an automatic rollback keeps the guards of the update, and pauses if they do not fit', () => {
+test('an automatic rollback keeps the guards of both releases, and pauses if they do not fit', () => {
   const { view } = new Fixture().store
   const fail = (previousSpec: ServiceSpec) => {
     const spec = { ...labelled(allow), UpdateConfig: { FailureAction: 'rollback' } }
@@ -367,25 +367,87 @@ test('an automatic rollback pauses if a public service would get a protected rou
     assert.equal(afterAdding(route), 'rollback_started')
 })
 
-test("a user's rollback keeps the protection, unless it undoes only that", async () => {
-  const { f } = await swarm()
-  const web = await f.addService(labelled({ release: '1' }))
-  const state = () => ['release', 'skep.http.allow'].map((name) => f.service(web.id).spec.Labels?.[name])
-  const rollBack = () => f.update(web, f.service(web.id).spec, { rollback: 'previous' })
-  await f.update(web, labelled({ release: '1', ...allow }))
-  await rollBack()
-  assert.deepEqual(state(), ['1', undefined])
+/** The htpasswd files of `rollbacks`, by the names of their secrets. */
+const files = {
+  ann: [ann],
+  both: [ann, ann.replace('ann', 'bob')],
+  changed: [`ann:{SHA}${'a'.repeat(27)}=`],
+  other: [ann, ann.replace('ann', 'eve')],
+}
 
-  await f.update(web, labelled({ release: '2', ...allow }))
-  for (const release of ['1', '2']) {
-    await rollBack()
-    assert.deepEqual(state(), [release, allow['skep.http.allow']])
-  }
-  for (const attempt of ['first', 'repeated']) {
-    await f.control.rollbackService({ id: web.id, revision: 1 })
-    assert.deepEqual(state(), ['1', allow['skep.http.allow']], attempt)
-  }
-  assert.match(f.service(web.id).updateStatus?.message ?? '', /the site keeps its protection$/)
+/** A guard's value in releases 1 and 2, and after a rollback. */
+const rollbacks: readonly (readonly [Guard, string, string, string])[] = [
+  ['allow', '192.0.2.7', '0.0.0.0/0', '192.0.2.7'],
+  ['allow', '0.0.0.0/0', '192.0.2.7', '192.0.2.7'],
+  ['allow', '10.0.0.0/8,192.0.2.7', '10.1.0.0/16,192.0.2.0/24,::/0', '192.0.2.7,10.1.0.0/16'],
+  ['allow', '192.0.2.7', '', '192.0.2.7'],
+  ['allow', '', '192.0.2.7', '192.0.2.7'],
+  ['allow', '192.0.2.7', '192.0.2.8', 'refused'],
+  ['auth', 'secret:ann', 'secret:both', 'secret:ann'],
+  ['auth', 'secret:both', 'secret:ann', 'secret:ann'],
+  ['auth', 'secret:both', 'secret:changed', 'secret:changed'],
+  ['auth', 'secret:ann', '', 'secret:ann'],
+  ['auth', 'secret:both', 'secret:other', 'refused'],
+  ['auth', 'secret:changed', 'secret:both', 'refused'],
+]
+
+for (const [guard, first, second, expected] of rollbacks)
+  test(`each kind of rollback from ${guard}=${second} to ${guard}=${first} gives ${expected}`, async () => {
+    const label = `skep.http.${guard}`
+    const release = (number: string, value: string) => ({
+      ...labelled({ release: number, ...(value !== '' && { [label]: value }) }),
+      UpdateConfig: { FailureAction: 'rollback' },
+    })
+    const ways: Readonly<Record<string, (f: Fixture, web: Service) => Promise<ServiceSpec | undefined>>> = {
+      'docker service rollback': (f, web) =>
+        f.update(web, web.spec, { rollback: 'previous' }).then(() => f.service(web.id).spec),
+      'the plan for a revision': async (f, { id }) =>
+        (await f.control.rollbackService({ id, revision: 1, dryRun: true })).spec,
+      'a revision, twice': async (f, { id }) => {
+        for (const _ of [1, 2]) await f.control.rollbackService({ id, revision: 1 })
+        return f.service(id).spec
+      },
+      'a deployment': async (f, { id }) => {
+        const stack = {
+          services: [release('1', first)],
+          secrets: [],
+          networks: [],
+          configs: [],
+          dependencies: [],
+        }
+        await f.control.deployStack({ name: 'shop', stack, prune: true, dryRun: false, rollbackTo: 1 })
+        return f.service(id).spec
+      },
+      'a failed update': (f, web) => {
+        const failed = { ...web, previousSpec: { ...release('1', first), Name: 'shop_web' } }
+        return Promise.resolve(stopUpdate(f.store.view, failed, { state: 'updating', message: '' }, '').spec)
+      },
+    }
+    for (const [way, rollBack] of Object.entries(ways)) {
+      const { f } = await swarm()
+      for (const [Name, lines] of Object.entries(files))
+        await f.control.createSecret({ spec: { Name, Data: btoa(lines.join('\n')) } })
+      const web = await f.addService(release('1', first))
+      await f.update(web, release('2', second))
+      const spec = await rollBack(f, f.service(web.id)).catch((error: Error) => {
+        assert.match(
+          error.message,
+          /of each version admits clients that the other refuses: deploy the earlier/,
+        )
+      })
+      const result = spec ? [spec.Labels?.['release'], spec.Labels?.[label]] : ['2', 'refused']
+      assert.deepEqual(result, [expected === 'refused' ? '2' : '1', expected], way)
+    }
+  })
+
+test('a rollback that would only weaken a guard is refused', async () => {
+  const { f } = await swarm()
+  const web = await f.addService(labelled({}))
+  await f.update(web, labelled(allow))
+  await assert.rejects(
+    f.update(web, f.service(web.id).spec, { rollback: 'previous' }),
+    /would change nothing, because it keeps skep.http.allow=10.1.2.3\/8: to admit more/,
+  )
 })
 
 test("a stack's rollback keeps the protection, and gives no protected path to a public service", async () => {
@@ -397,7 +459,7 @@ test("a stack's rollback keeps the protection, and gives no protected path to a 
   await deploy([labelled({ release: '2', ...allow })])
   const [change] = (await rollBack()).changes
   assert.deepEqual(change?.after?.Labels, labelled({ release: '1', ...allow }).Labels)
-  assert.equal(change?.note, 'keeps its current protection')
+  assert.equal(change?.note, 'stays protected by skep.http.allow=10.1.2.3/8')
 
   const admin = (route: string) => ({ ...labelled({ ...allow, 'skep.http': route }), Name: 'shop_admin' })
   await deploy([...first, admin('a.test/admin:80')])
@@ -405,6 +467,13 @@ test("a stack's rollback keeps the protection, and gives no protected path to a 
   await deploy([...first, admin('admin.test:80')])
   await rollBack()
 
+  await deploy([site('shop_web', 'c.test:80'), admin('a.test:80')])
+  stack.services = [labelled({ 'skep.http.allow': '0.0.0.0/0' })]
+  await assert.rejects(rollBack(), /protection of shop_admin, because a.test would lead to shop_web/)
+  stack.services = [labelled({ 'skep.http.allow': '10.1.0.0/16' })]
+  await rollBack()
+
+  stack.services = first
   await f.addService(site('blog_web', 'b.test:80'))
   await deploy([...first, admin('b.test/admin:80')])
   await assert.rejects(rollBack(), /b.test\/admin would lead to a service outside the stack:/)

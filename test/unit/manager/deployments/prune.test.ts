@@ -93,14 +93,20 @@ test('a renamed site returns after a failed migration, and the next deployment r
   assert.deepEqual([await renameAfter('migrate:2'), running()], ['done', ['new:1']])
 })
 
-test('a renamed site returns with the protection that the failed deployment has added', async (t) => {
-  const { h, deploy, named } = await openStack(t, { 'new:1': { refuses: 'failed' } })
-  const guarded = { Labels: { ...site.Labels, 'skep.http.allow': '192.0.2.1' } }
-  await deploy([service('old:1', site)])
-  await deploy([service('new:1', guarded)])
-  await h.run(7000)
-  assert.equal(named('old').spec.Labels?.['skep.http.allow'], '192.0.2.1')
-})
+for (const [before, after] of [
+  [undefined, '192.0.2.1'],
+  ['192.0.2.1', '0.0.0.0/0'],
+])
+  test(`a renamed site returns with the stricter of the allow lists ${before} and ${after}`, async (t) => {
+    const { h, deploy, named } = await openStack(t, { 'new:1': { refuses: 'failed' } })
+    const allowing = (list?: string) => ({
+      Labels: { ...site.Labels, ...(list && { 'skep.http.allow': list }) },
+    })
+    await deploy([service('old:1', allowing(before))])
+    await deploy([service('new:1', allowing(after))])
+    await h.run(7000)
+    assert.equal(named('old').spec.Labels?.['skep.http.allow'], '192.0.2.1')
+  })
 
 for (const [obstacle, old, routes] of [
   ['a further public route', { Labels: { 'skep.http': 'a.test:80,b.test:80' } }, 'a.test:80'],

@@ -1,6 +1,6 @@
-import { memoize } from '../../../env/memoize.js'
-import type { Secret } from '../../../model/objects.js'
-import type { View } from '../../../store/schema.js'
+import { memoize } from '../../env/memoize.js'
+import type { Secret } from '../../model/objects.js'
+import type { View } from '../../store/schema.js'
 
 const maxUsers = 100
 /** The hashes that Traefik knows. It computes one for each request, so the cost of bcrypt has a limit. */
