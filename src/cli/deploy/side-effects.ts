@@ -64,15 +64,16 @@ export async function sideEffects(
   }
 }
 
-/** Returns the tasks of any stack that ran before `created`, on the same nodes, and have run out of memory since. */
+/** Returns the tasks of any stack that ran before `created`, on the same nodes, and were killed when those ran out of memory. */
 async function killedBeside(api: Api, created: readonly TaskResponse[]): Promise<readonly TaskResponse[]> {
   const nodes = new Set(created.map(({ NodeID }) => NodeID))
   if (nodes.size === 0) return []
   const sinceMs = created.reduce((first, { CreatedAt }) => Math.min(first, Date.parse(CreatedAt)), Infinity)
   return (await listTasks(api, { 'desired-state': ['shutdown'] })).filter(
-    ({ Status, CreatedAt, NodeID }) =>
+    ({ Status, Spec, CreatedAt, NodeID }) =>
       nodes.has(NodeID) &&
       Status.Failure === 'memory' &&
+      !Spec.Resources?.Limits?.MemoryBytes &&
       Date.parse(CreatedAt) < sinceMs &&
       Date.parse(Status.Timestamp) >= sinceMs,
   )

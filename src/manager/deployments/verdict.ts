@@ -1,3 +1,4 @@
+import { groupBy } from '../../env/group-by.js'
 import { foreignService } from '../../model/audience.js'
 import type { DeploymentCause } from '../../model/deployment.js'
 import { createdClusterMs, type Task } from '../../model/objects.js'
@@ -58,27 +59,31 @@ export function worstOf(verdicts: readonly ReleaseVerdict[]): ReleaseVerdict {
   )
 }
 
-/** Blames the deployment if a healthy task of any stack was OOM-killed on a node with one of its new tasks. */
+/**
+ * Blames the deployment if a node with one of its new tasks has run out of memory, and the kernel has killed a healthy
+ * task of any stack. A task with a memory limit does not count, because it may just have exceeded that.
+ */
 function memoryCause(view: View, deployment: Attempted): DeploymentCause | undefined {
   const { services, startedAtMs } = deployment.attempt
   const changed = new Set(services.flatMap(({ name, isChanged }) => (isChanged ? name : [])))
   const isVictim = (task: Task) =>
     task.status.failure === 'memory' &&
+    !task.spec.Resources?.Limits?.MemoryBytes &&
     createdClusterMs(task) < startedAtMs &&
-    statusTimeMs(task) >= startedAtMs &&
     !task.restart?.quickFailures &&
     !changed.has(task.serviceAnnotations.name)
   const newcomers = deployedServices(view, deployment)
     .flatMap(({ id }) => view.tasks.by('service', id))
     .filter((task) => createdClusterMs(task) >= startedAtMs && changed.has(task.serviceAnnotations.name))
-  for (const [nodeId, { name: serviceName }] of new Map(
-    newcomers.map((one) => [one.nodeId, one.serviceAnnotations]),
-  )) {
-    const victim = view.tasks.by('node', nodeId).find(isVictim)?.serviceAnnotations
-    if (victim === undefined) continue
-    // A deployer must not learn the names in other stacks.
-    const whom = victim.labels[stackLabel] === deployment.stack ? victim.name : foreignService
-    return { kind: 'memory', serviceName, text: `the kernel killed ${whom} for memory beside its new task` }
-  }
+  for (const [nodeId, own] of groupBy(newcomers, (task) => task.nodeId))
+    for (const victim of view.tasks.by('node', nodeId).filter(isVictim)) {
+      const culprit = own.find((task) => createdClusterMs(task) <= statusTimeMs(victim))
+      if (culprit === undefined) continue
+      const serviceName = culprit.serviceAnnotations.name
+      const { name, labels } = victim.serviceAnnotations
+      // A deployer must not learn the names in other stacks.
+      const whom = labels[stackLabel] === deployment.stack ? name : foreignService
+      return { kind: 'memory', serviceName, text: `the kernel killed ${whom} for memory beside its new task` }
+    }
   return undefined
 }

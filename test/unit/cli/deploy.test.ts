@@ -143,6 +143,11 @@ test('each task that dies during a deployment is reported', async () => {
   assert.deepEqual(await effects([], [], [task('db', killed)]), report)
   assert.deepEqual(await effects([], [], [task('db', { ...killed, Timestamp: at(1) })]), nothing)
   assert.deepEqual(await effects([], [], [task('db', crashed)]), nothing)
+  const limited = {
+    ...task('db', killed),
+    Spec: { ...task('db', killed).Spec, Resources: { Limits: { MemoryBytes: 2 ** 26 } } },
+  }
+  assert.deepEqual(await effects([], [], [limited]), nothing)
   const restart = { ...task('next', running, at(2)), ServiceID: 'db' }
   const repair = { ...restart, Spec: { ...restart.Spec, ForceUpdate: 7 } }
   assert.deepEqual(await effects([task('db', running)], [task('db', crashed), restart]), report)

@@ -222,14 +222,16 @@ test('another deployment or release supersedes a running one, but scaling does n
   assert.deepEqual(problems(), [])
 })
 
-for (const [victim, expected] of [
-  ['db', 'failed memory web'],
-  ['web', 'done'],
+for (const [victim, MemoryBytes, expected] of [
+  ['db', 0, 'failed memory web'],
+  ['db', 2 ** 26, 'done'],
+  ['web', 0, 'done'],
 ] as const) {
-  test(`a deployment of web during which ${victim} is killed for memory is ${expected}`, async (t) => {
+  test(`a deployment of web is ${expected} if ${victim} with the limit ${MemoryBytes} is killed for memory`, async (t) => {
     const shop = await openStack(t)
-    await shop.deploy([service('db:1')])
-    await shop.begin([service('db:1'), service('web:1')])
+    const db = service('db:1', { TaskTemplate: { Resources: { Limits: { MemoryBytes } } } })
+    await shop.deploy([db])
+    await shop.begin([db, service('web:1')])
     await shop.h.run(2000)
     await endTask(shop, victim, { state: TaskState.Failed, failure: 'memory' })
     assert.equal(await shop.verdict(), expected)
