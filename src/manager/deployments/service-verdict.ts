@@ -1,7 +1,7 @@
 import type { DeploymentCause } from '../../model/deployment.js'
 import type { Service, Task } from '../../model/objects.js'
 import { registryFailure } from '../../model/registry-failure.js'
-import { hasCompleted, hasFailed, isDesired, isLive, newestTask } from '../../model/task-predicates.js'
+import { hasCompleted, isDesired, isLive, newestTask } from '../../model/task-predicates.js'
 import { stackOf } from '../../model/stack.js'
 import { TaskState } from '../../model/task-state.js'
 import { isPaused, isRollback } from '../../model/update-state.js'
@@ -117,23 +117,15 @@ function whyRestartsFail(
   sinceMs: number,
 ): DeploymentCause['kind'] | undefined {
   const { restart, specVersion } = newestTask(tasks.filter(isDesired)) ?? {}
-  const ended = tasks.filter(
-    (task) => !isDesired(task) && task.specVersion === specVersion && statusTimeMs(task) >= sinceMs,
+  const last = newestTask(
+    tasks.filter(
+      (task) => !isDesired(task) && task.specVersion === specVersion && statusTimeMs(task) >= sinceMs,
+    ),
   )
-  const last = newestTask(ended)
-  // The task that has failed was of an earlier release. This one may just be slow to pull.
-  if (
-    restart?.attempts === 1 &&
-    !tasks.some((task) => task.specVersion === specVersion && hasFailed(task)) &&
-    last === undefined
-  )
-    return undefined
   // A single exit may be a server that somebody has stopped.
   if (last !== undefined && hasCompleted(last) && (restart?.quickFailures ?? 0) > 1) return 'exiting'
   const isRejected = last?.status.state === TaskState.Rejected && last.registryAuth === registryAuth
   if (isRejected && registryFailure(last.status.err ?? '').kind === 'denied') return 'image-denied'
-  const row = ended.filter((task) => hasFailed(task) || task.id === restart?.firstFailureId)
-  const hasFirst = row.some(({ id }) => id === restart?.firstFailureId)
-  const firstMs = hasFirst ? Math.min(...row.map(statusTimeMs)) : sinceMs
-  return nowMs - firstMs >= graceMs ? 'crashing' : undefined
+  const first = tasks.find(({ id }) => id === restart?.firstFailureId)
+  return nowMs - Math.max(first ? statusTimeMs(first) : 0, sinceMs) >= graceMs ? 'crashing' : undefined
 }

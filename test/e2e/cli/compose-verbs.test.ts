@@ -227,6 +227,22 @@ configs: { b: { file: b.conf } }`,
     assert.match(text, /"serviceName":"linked_web"[^}]*"state":"converged"/)
   })
 
+  await t.test('a restart succeeds after a crashing release and its rollback', async () => {
+    const other = { COMPOSE_FILE: join(node.skepd.dir, 'crash.yaml'), COMPOSE_PROJECT_NAME: 'crash' }
+    const release = (command: string) =>
+      writeFileSync(
+        other.COMPOSE_FILE,
+        `services: { web: { image: web, command: '${command}', labels: { skep.sim.pull: 300ms },
+  deploy: { update_config: { monitor: 500ms, order: stop-first, failure_action: rollback } } } }`,
+      )
+    release('serve')
+    await run('deploy', 0, other)
+    release('false')
+    await run('deploy', 2, other)
+    await run('history crash --rollback 1', 0, other)
+    await run('restart web', 0, other)
+  })
+
   await t.test('a verb names the variable that replaces --env-file', async () => {
     assert.match(await run('logs --env-file /dev/null', 1), /COMPOSE_ENV_FILES=FILE skep logs/)
   })

@@ -62,8 +62,18 @@ export function slotStability(tasks: readonly Task[], facts: SlotFacts): Stabili
   }
   const isRestart =
     !followsRound(tasks, task) && (task.restart?.attempts ?? 0) > 0 && !hasPlacementError(task)
+  const isDue = task.status.state < TaskState.Starting && followsOwnEnd(tasks, task)
   // A task that is rejected at once stays in its slot for the whole restart delay.
-  return isRestart && (task.status.state < TaskState.Starting || hasFailed(task)) ? 'restarting' : 'starting'
+  return isRestart && (isDue || hasFailed(task)) ? 'restarting' : 'starting'
+}
+
+/**
+ * Whether the task replaces one of its own release that has ended by itself, or one that is no longer in the history.
+ * A moved task and the first task of a rollback have `restart.attempts` too.
+ */
+function followsOwnEnd(tasks: readonly Task[], task: Task): boolean {
+  const last = newestTask(tasks.filter((other) => other !== task))
+  return last === undefined || (endedByItself(last) && last.specVersion === task.specVersion)
 }
 
 /** If `task` replaced a task that failed soon after starting, returns how long the failed task lasted. Otherwise 0. */

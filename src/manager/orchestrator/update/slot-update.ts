@@ -202,7 +202,8 @@ export function planSlotUpdate(
   const neverListened = !isServer && live.length > 0 && live.every(isPortless)
   const past: Omit<NewTaskOptions, 'desiredState'> = {
     ...(predecessor ? { predecessor } : neverListened && { predecessor: { kind: 'portless' } }),
-    ...(moved !== undefined && movedRestart(release, moved)),
+    // A user's restart forgets earlier failures.
+    ...(moved !== undefined && !moved.requested?.restart && movedRestart(release, moved)),
     ...originOfNext(service, tasks, release),
     ...(nodeId !== undefined && { nodeId }),
   }

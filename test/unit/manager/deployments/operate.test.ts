@@ -4,6 +4,7 @@ import { judgeReplicas } from '../../../../src/manager/deployments/service-verdi
 import { worstOf } from '../../../../src/manager/deployments/verdict.js'
 import type { Dependency } from '../../../../src/model/dependencies.js'
 import { isRunning, mayRun } from '../../../../src/model/task-predicates.js'
+import { TaskState } from '../../../../src/model/task-state.js'
 import { fails, once, succeeds } from '../orchestrator/shop.js'
 import { openStack, service } from './stack.js'
 
@@ -264,3 +265,48 @@ test('a restart replaces replicas without a restart policy one at a time', async
     () => assert.ok(stack.running().length >= 2),
   )
 })
+
+/** Ends the running tasks of `web` with an error. */
+async function crash(stack: Stack): Promise<void> {
+  for (const id of runningIds(stack, 'web')) await stack.h.report(id, TaskState.Failed)
+}
+
+const pasts: Readonly<Record<string, (stack: Stack) => Promise<unknown>>> = {
+  'a crashing release and its rollback': async ({ deploy }) => {
+    assert.match(await deploy([service('web:2', { UpdateConfig: { FailureAction: 'rollback' } })]), /^failed/)
+    assert.equal(await deploy([service('web:1')]), 'done')
+  },
+  'a crash': crash,
+}
+
+const commands: Readonly<Record<string, (stack: Stack) => Promise<unknown>>> = {
+  'a restart': ({ operate }) => operate('restart', 'web'),
+  'a restart whose first task crashes': async (stack) => {
+    const [old] = runningIds(stack, 'web')
+    await stack.operate('restart', 'web')
+    await stack.h.until('a new task', () => runningIds(stack, 'web').some((id) => id !== old))
+    await crash(stack)
+  },
+  'a stop and a start': async ({ h, operate }) => {
+    await operate('stop')
+    await h.run(10_000)
+    await operate('start')
+  },
+  'a move to another node': async ({ h }) => {
+    const [node] = h.store.view.nodes.list()
+    await h.addNodes(1)
+    await h.setAvailability(node?.id ?? '', 'drain')
+  },
+}
+
+for (const [past, happen] of Object.entries(pasts))
+  for (const [command, run] of Object.entries(commands))
+    test(`the verdict on ${command} ignores ${past}`, async (t) => {
+      const stack = await openStack(t, { 'web:1': { pullMs: 1000 }, 'web:2': fails })
+      await stack.deploy([service('web:1')])
+      await happen(stack)
+      await stack.h.run(3_600_000)
+      await run(stack)
+      const verdicts = await seen(stack, () => verdictOn(stack))
+      assert.deepEqual([verdicts.filter((one) => one !== 'done'), verdictOn(stack)], [['running'], 'done'])
+    })
