@@ -21,6 +21,8 @@ const replaced = new PathRules<true>({
   'services.*.build.args.*': true,
 })
 
+const subnetLists = new PathRules<true>({ 'networks.*.ipam.config': true })
+
 /**
  * For each list, a function that returns an item's key, such as a volume's target path. If two items have the same key,
  * the later one takes the place of the earlier one.
@@ -38,7 +40,6 @@ const itemKeys = new PathRules<(item: Mapping, text?: string) => Value | undefin
   'services.*.secrets': ({ source, target }) => target ?? `/run/secrets/${textOf(source)}`,
   'services.*.env_file': ({ path }) => path,
   'services.*.tmpfs': (_, text) => text?.split('=', 1),
-  'networks.*.ipam.config': ({ subnet }) => subnet,
 })
 
 /**
@@ -56,12 +57,24 @@ export function merge(earlier: Value, later: Value, path: Path = []): Value {
     })
     return { ...earlier, ...merged }
   }
-  if (isList(earlier) && isList(later)) return [...earlier, ...later]
+  if (isList(earlier) && isList(later))
+    return subnetLists.at(path) ? mergeSubnets(earlier, later, path) : [...earlier, ...later]
   const isUlimit = path.at(-2) === 'ulimits'
   if (!isUlimit && (typeof earlier === 'object' || typeof later === 'object')) {
     throw new Error(`cannot be merged with an earlier value of another kind`)
   }
   return later
+}
+
+/**
+ * Keeps only the later subnets of a network. One that is repeated keeps its earlier settings, such as its gateway.
+ * Behaviour: compose-go override/merge.go.
+ */
+function mergeSubnets(earlier: readonly Value[], later: readonly Value[], path: Path): Value {
+  return later.map((item) => {
+    const same = earlier.find((one) => asMapping(one)['subnet'] === asMapping(item)['subnet'])
+    return merge(same ?? null, item, [...path, '*'])
+  })
 }
 
 /** False if both values are `logging` sections with different drivers. Their options must not be merged then. */

@@ -108,6 +108,12 @@ const forms = Object.entries({
   extra_hosts: `['a:10.0.0.1'] | [a=10.0.0.2] | { b: '::1' } | { constructor: [10.0.0.3] }`,
   dns: `a | [a, b] | ['']`,
   cap_add: '[A] | [B, A]',
+  dns_opt: `['ndots:1'] | ['ndots:2', rotate]`,
+  dns_search: 'a | [b, a]',
+  security_opt: '[a=b] | [a=c]',
+  group_add: '[a] | [b]',
+  links: `[db] | ['db:a']`,
+  post_start: '[{ command: a }] | [{ command: [b, b] }]',
   env_file: 'b.env | [b.env, .env] | [{ path: absent.env, required: false }]',
 })
 
@@ -162,6 +168,14 @@ function mergedProject(choose: Choose): ProjectFiles {
   ])
 }
 
+const subnetLists = `[{ subnet: 10.5.0.0/24 }] | [{ subnet: 10.6.0.0/24 }] | [{ subnet: 10.5.0.0/24, gateway: 10.5.0.9 }]
+  [{ subnet: 10.5.0.0/24, ip_range: 10.5.0.0/25 }] | [{ subnet: 10.6.0.0/24 }, { subnet: 'fd00::/64' }]`
+
+function networkProject(choose: Choose): ProjectFiles {
+  const network = () => `networks: { default: { ipam: { config: ${choose(oneOf(subnetLists))} } } }\n`
+  return { 'compose.yaml': services({ web: [image] }) + network(), 'override.yaml': network() }
+}
+
 export function generateProject(seed: number): ProjectFiles {
   const random = seededRandom(seed)
   const choose: Choose = (items) => {
@@ -175,6 +189,6 @@ export function generateProject(seed: number): ProjectFiles {
     'b.env': 'SET=file\nUNSET=file\n',
     'sub/.env': 'SET=sub\n',
     'sub/b.env': 'B=sub\n',
-    ...choose([...kinds, ...kinds, ...kinds, envFileProject])(choose),
+    ...choose([...kinds, ...kinds, ...kinds, envFileProject, networkProject])(choose),
   }
 }

@@ -161,8 +161,13 @@ test('a later item replaces an earlier one only if both mean the same thing', ()
   ]
   for (const [key, earlier, same, other] of lists)
     assert.deepEqual(uniqueItems([earlier, other, same], ['services', 'a', key]), [same, other], key)
-  const pools = [{ subnet: 'a' }, { subnet: 'b' }, { subnet: 'a', gateway: 'c' }] as const
-  assert.deepEqual(uniqueItems(pools, ['networks', 'a', 'ipam', 'config']), [pools[2], pools[1]])
+})
+
+test('a later file replaces the subnets of a network, and a repeated one keeps its settings', () => {
+  const merged = (later: Mapping) =>
+    merge([{ subnet: 'a', gateway: 'g' }], [later], ['networks', 'a', 'ipam', 'config'])
+  assert.deepEqual(merged({ subnet: 'b' }), [{ subnet: 'b' }])
+  assert.deepEqual(merged({ subnet: 'a', ip_range: 'r' }), [{ subnet: 'a', gateway: 'g', ip_range: 'r' }])
 })
 
 test('a command is replaced whole and may repeat a word, and a number replaces a ulimit', () => {
