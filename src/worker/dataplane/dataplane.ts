@@ -716,7 +716,7 @@ export class KernelDataPath implements DataPath {
     const held = await reservation.held
     if (input?.tables !== undefined) await this.#ports.keepRefused()
     if (this.#isUnused) return undefined
-    const host = planHost({ ...reservation, tables, underlay, held })
+    const host = planHost({ ...reservation, tables, underlay, held, idleTimeouts: this.#facts.idleTimeouts })
     return { ...this.#tunnel.plan(host), isIncomplete }
   }
 

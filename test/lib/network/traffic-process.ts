@@ -42,6 +42,17 @@ const calls = {
     )
     await new Promise<void>((resolve) => udp.bind(port, host, resolve))
   },
+  /** Responds with this process's name `delayMs` after a client has closed its sending side. */
+  async listenLate(port: number, delayMs: number): Promise<void> {
+    const server = createServer({ allowHalfOpen: true }, (socket) => {
+      socket.on('error', () => socket.destroy()).resume()
+      socket.on('end', () => setTimeout(() => socket.end(`${name}\n`), delayMs))
+    })
+    await once(server.listen(port), 'listening')
+  },
+  /** Sends a line, and closes its sending side. @returns the line that came back, or the error's code. */
+  halfClose: (address: string, port: number, timeoutMs: number) =>
+    nextLine(connect(port, address).end('hello\n'), timeoutMs).catch(codeOf),
   ask,
   /** @returns the line that came back, or the error's code. */
   request,

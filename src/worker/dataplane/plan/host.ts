@@ -8,13 +8,13 @@ import { loopbackRules } from './loopback.js'
 import { routeTo } from './mesh-nodes.js'
 import { routersFor, type MeshInput } from './mesh.js'
 import { nftChain } from './nft.js'
-import { publishedRules, publishedTimeouts, publishedUdp } from './published-rules.js'
+import { publishedRules, publishedUdp } from './published-rules.js'
 import { claimKey, type HeldPorts, type PublishedPort } from './published.js'
 import { memoize } from '../../../env/memoize.js'
 import { uplinkMac } from './uplink.js'
 import { vxlanSenderRules } from './vxlan-senders.js'
 
-export interface HostInput extends Pick<MeshInput, 'tables' | 'underlay'> {
+export interface HostInput extends Pick<MeshInput, 'tables' | 'underlay' | 'idleTimeouts'> {
   /** Undefined until the engine has a gateway network. */
   readonly gateway: Gateway | undefined
   readonly ports: readonly PublishedPort[]
@@ -25,7 +25,14 @@ export interface HostInput extends Pick<MeshInput, 'tables' | 'underlay'> {
  * Returns the desired state of the host's namespace. The host's firewall and servers see the same interface, addresses
  * and ports as in Docker's swarm mode.
  */
-export function planHost({ tables, underlay, gateway, ports, held }: HostInput): DesiredNamespace {
+export function planHost({
+  tables,
+  underlay,
+  gateway,
+  ports,
+  held,
+  idleTimeouts,
+}: HostInput): DesiredNamespace {
   const betweenNodes = [tunnelFirewall, ...(tables === undefined ? [] : vxlanSenderRules(tables, underlay))]
   if (gateway === undefined)
     return { ...emptyNamespace, nftables: betweenNodes.join(''), iptables: tunnelRules }
@@ -53,7 +60,11 @@ export function planHost({ tables, underlay, gateway, ports, held }: HostInput):
     ),
     neighbours: subnets.map(({ router }) => ({ device, address: router, mac: uplinkMac })),
     addressUse: { subnets: subnets.map(({ subnet }) => subnet), holders },
-    nftables: [portRules(translated, held, gateway), translationRules(gateway), ...betweenNodes].join(''),
+    nftables: [
+      portRules(translated, held, gateway, idleTimeouts),
+      translationRules(gateway),
+      ...betweenNodes,
+    ].join(''),
     udpDestinations: publishedUdp(translated, held),
     iptables: [
       ...tunnelRules,
@@ -73,9 +84,7 @@ const hostViewOf = memoize((ports: readonly PublishedPort[], gateway: Gateway) =
   ports.map((port) => (port.isHostMode ? port : towardsRouter(port, gateway))),
 )
 
-const portRules = memoize((ports: readonly PublishedPort[], held: HeldPorts, gateway: Gateway) =>
-  [...new Set(publishedTimeouts(ports)), publishedRules(ports, held, gateway)].join(''),
-)
+const portRules = memoize(publishedRules)
 
 /** Returns the host's view of a port of the routing mesh: it leads to the same port of the gateway namespace. */
 const towardsRouter = memoize(

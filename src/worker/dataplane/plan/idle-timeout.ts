@@ -14,7 +14,7 @@ export interface IdleTimeout {
 
 /** By protocol, the conntrack states that an idle timeout applies to. nftables has no timeouts for SCTP. */
 const silentStates = new Map([
-  ['tcp', ['established']],
+  ['tcp', ['established', 'close_wait']],
   ['udp', ['unreplied', 'replied']],
 ])
 
@@ -27,7 +27,28 @@ export function idleTimeout(
   const states = silentStates.get(protocol)
   if (idleMs === undefined || states === undefined) return undefined
   const seconds = Math.max(1, Math.ceil(idleMs / 1000))
-  const name: NftName = `sk_idle-${seconds}-${protocol}-${family}`
+  return timeoutOf(`sk_idle-${seconds}-${protocol}-${family}`, protocol, family, states, seconds)
+}
+
+/**
+ * How long a connection that one side has closed may wait for the other side's data. With conntrack's default of a
+ * minute, a later answer is not translated. A longer time would fill the table with clients that have vanished.
+ */
+export const halfClosedSeconds = 3600
+
+/** For the host's namespace, whose own settings Skep leaves alone. */
+export const halfClosedTimeout = (protocol: string, family: 'ip' | 'ip6'): IdleTimeout | undefined =>
+  protocol === 'tcp'
+    ? timeoutOf(`sk_half-closed-${family}`, protocol, family, ['close_wait'], halfClosedSeconds)
+    : undefined
+
+function timeoutOf(
+  name: NftName,
+  protocol: string,
+  family: string,
+  states: readonly string[],
+  seconds: number,
+): IdleTimeout {
   const policy = states.map((state) => `${state} : ${seconds}`).join(', ')
   return {
     name,

@@ -6,7 +6,6 @@ import { idleRules, idleTimeout } from './idle-timeout.js'
 import { entryMark, isEntryMark } from './mesh-replies.js'
 import { isLocalTask, type Mesh, type MeshPeer, type MeshTask } from './mesh-nodes.js'
 import { nftChain, nftMap } from './nft.js'
-import { publishedTimeouts } from './published-rules.js'
 import type { PublishedPort } from './published.js'
 import { memoize } from '../../../env/memoize.js'
 import { uplinkDevice } from './uplink.js'
@@ -21,8 +20,13 @@ export function meshRules(gateway: Gateway, mesh: Mesh | undefined, ports: reado
   const serves = here.some(({ ip, ip6 }) => ip.length + ip6.length > 0)
   // The `Map` removes duplicate ports, because `nft` rejects a map with two values for one key.
   const balancers = new Map(ports.filter(({ targets }) => targets.length > 0).map((port) => balancerOf(port)))
+  const timeouts = ports
+    .filter(({ idleMs }) => idleMs !== undefined)
+    .flatMap(({ protocol, idleMs }) =>
+      families.flatMap(({ ip }) => idleTimeout(idleMs, protocol, ip)?.object ?? []),
+    )
   return [
-    ...new Set([...publishedTimeouts(ports), ...idleTasks(mesh).map(({ object }) => object)]),
+    ...new Set([...timeouts, ...idleTasks(mesh).map(({ object }) => object)]),
     nftMap('sk_published', 'inet_proto . inet_service : verdict', [...balancers.keys()]),
     ...balancers.values(),
     ...families.map(({ ip, name, type }) =>

@@ -5,6 +5,7 @@ import { proxyNetwork } from '../../../model/sites.js'
 import { isGone } from './balancing.js'
 import { broadcastRules } from './broadcast.js'
 import { dropForgedSource } from './firewall.js'
+import { halfClosedSeconds } from './idle-timeout.js'
 import { routeTo, type MeshPeer } from './mesh-nodes.js'
 import { nftChain } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
@@ -103,6 +104,7 @@ const noContainer = nftChain('sk_no-container', [
 ])
 
 export const routing4 = {
+  'net.netfilter.nf_conntrack_tcp_timeout_close_wait': String(halfClosedSeconds),
   'net.ipv4.ip_forward': '1',
   'net.ipv4.conf.all.rp_filter': '0',
   'net.ipv4.conf.default.rp_filter': '0',

@@ -4,7 +4,7 @@ import { isInterfaceName } from '../../../model/labels/publish-addr.js'
 import { balance } from './balancing.js'
 import { families, type Family } from './families.js'
 import { groupBy } from '../../../env/group-by.js'
-import { idleTimeout } from './idle-timeout.js'
+import { halfClosedTimeout, idleTimeout } from './idle-timeout.js'
 import { leaveLoopback } from './loopback.js'
 import { nftChain, nftMap } from './nft.js'
 import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from './published.js'
@@ -15,11 +15,17 @@ import type { UdpDestination } from './desired.js'
  * Returns the host's rules for published ports, as two verdict maps and their chains. `sk_published` DNATs
  * connections to their targets. `sk_refused` rejects connections to ports that have no container behind them.
  * @param held the host ports that skepd has reserved. Other ports get no rules.
+ * @param hasTimeouts whether the kernel supports `ct timeout` objects.
  */
-export function publishedRules(ports: readonly PublishedPort[], held: HeldPorts, gateway: Gateway): string {
+export function publishedRules(
+  ports: readonly PublishedPort[],
+  held: HeldPorts,
+  gateway: Gateway,
+  hasTimeouts: boolean,
+): string {
   const rules = ports.flatMap((port) => {
     const addresses = held.get(claimKey(port))
-    return addresses === undefined ? [] : rulesOf(port, addresses, gateway)
+    return addresses === undefined ? [] : rulesOf(port, addresses, gateway, hasTimeouts)
   })
   const chains = [...groupBy(rules, ({ name }) => name).values()].flatMap(([first, ...others]) =>
     first === undefined ? [] : chainsOf(first, ...others),
@@ -28,17 +34,24 @@ export function publishedRules(ports: readonly PublishedPort[], held: HeldPorts,
   const refused = chains.flatMap(({ refuse }) => refuse)
   const verdicts = (of: typeof refused) => of.map(({ verdict }) => verdict)
   return [
+    ...new Set(rules.flatMap(({ timeouts }) => timeouts)),
     nftMap('sk_published', 'inet_proto . inet_service : verdict', verdicts(translated)),
     nftMap('sk_refused', 'inet_proto . inet_service : verdict', verdicts(refused)),
     ...[...translated, ...refused].map(({ text }) => text),
   ].join('')
 }
 
-const rulesOf = memoize((port: PublishedPort, held: HeldAddresses, gateway: Gateway) => ({
-  name: `${port.protocol}-${port.port}`,
-  translate: translations(port, held, gateway),
-  refuse: refusals(port, held),
-}))
+const rulesOf = memoize(
+  (port: PublishedPort, held: HeldAddresses, gateway: Gateway, hasTimeouts: boolean) => ({
+    name: `${port.protocol}-${port.port}`,
+    translate: translations(port, held, gateway, hasTimeouts),
+    refuse: refusals(port, held),
+    timeouts: families.flatMap(({ ip }) => timeoutOf(port, ip, hasTimeouts)?.object ?? []),
+  }),
+)
+
+const timeoutOf = ({ idleMs, protocol }: PublishedPort, ip: Family['ip'], hasTimeouts: boolean) =>
+  idleTimeout(idleMs, protocol, ip) ?? (hasTimeouts ? halfClosedTimeout(protocol, ip) : undefined)
 
 type PortRules = ReturnType<typeof rulesOf>
 
@@ -67,15 +80,17 @@ function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | und
 }
 
 function translations(
-  { protocol, at, targetPort, targets, idleMs }: PublishedPort,
+  port: PublishedPort,
   held: HeldAddresses,
   gateway: Gateway,
+  hasTimeouts: boolean,
 ): readonly string[] {
+  const { protocol, at, targetPort, targets } = port
   return families.flatMap((family) => {
     const condition = reaches(family, held)
     if (condition === undefined) return []
     const address = targets.find(family.is)
-    const timeout = idleTimeout(idleMs, protocol, family.ip)
+    const timeout = timeoutOf(port, family.ip, hasTimeouts)
     // Without an IPv6 target, the packet stays on the host, where the IPv6 proxy gets it.
     const translation =
       address === undefined
@@ -112,14 +127,6 @@ function refusals({ protocol, targets }: PublishedPort, held: HeldAddresses): re
     if (condition === undefined || targets.length > 0) return []
     return [`${condition} meta l4proto ${protocol} reject${protocol === 'tcp' ? ' with tcp reset' : ''}`]
   })
-}
-
-/** Returns the nftables `ct timeout` objects for published ports that have an idle timeout. May contain duplicates. */
-export function publishedTimeouts(ports: readonly PublishedPort[]): readonly string[] {
-  return ports
-    .filter(({ idleMs }) => idleMs !== undefined)
-    .flatMap(({ protocol, idleMs }) => families.map(({ ip }) => idleTimeout(idleMs, protocol, ip)?.object))
-    .filter((object) => object !== undefined)
 }
 
 /** Returns the published UDP ports for which `publishedRules` generates DNAT rules. */

@@ -443,8 +443,12 @@ test('the host sends a port of the mesh to the same port of the gateway namespac
     hostOf(swarm)
       .rules('sk_to-tcp-8080')
       ?.map((rule) => rule.replace(/meta nfproto \S+ meta l4proto tcp /, ''))
-  const ipv4 = ['ip saddr 127.0.0.0/8 ip saddr set 172.18.0.1', 'dnat ip to 172.18.0.2:8080']
-  assert.deepEqual(rules({}), [...ipv4, 'dnat ip6 to [fd18::2]:8080'])
+  const ipv4 = [
+    'ip saddr 127.0.0.0/8 ip saddr set 172.18.0.1',
+    'ct timeout set "sk_half-closed-ip"',
+    'dnat ip to 172.18.0.2:8080',
+  ]
+  assert.deepEqual(rules({}), [...ipv4, 'ct timeout set "sk_half-closed-ip6"', 'dnat ip6 to [fd18::2]:8080'])
   assert.equal(hostOf({ tasks: [task(2)] }).nftables, hostOf().nftables)
   const only = 'meta iif != 0 iifname != { "docker_gwbridge", "wg0" } drop'
   assert.deepEqual(rules({ gateway: ipv4Gateway, options: { publishAddr: ['wg0'] } }), [only, ...ipv4, only])

@@ -253,11 +253,16 @@ test('a host without IPv6 gets no IPv6 entry', () => {
   assert.doesNotMatch(desired.nftables, /fd00/)
 })
 
+// `contract/half-closed.soak` shows the effect with real packets.
+test('a half-closed connection keeps its translation for an hour', () => {
+  assert.equal(planOverlay(input).sysctls['net.netfilter.nf_conntrack_tcp_timeout_close_wait'], '3600')
+})
+
 test('a service can shorten the idle timeout of its connections', () => {
   const services = byId({ ...web, options: { ...web.options, idleMs: 90_000 } })
   const { nftables } = planOverlay({ ...input, services })
   assert.match(nftables, /ip daddr 10\.0\.2\.2 meta l4proto tcp ct timeout set "sk_idle-90-tcp-ip"/)
-  assert.match(nftables, /ct timeout sk_idle-90-tcp-ip {[^}]*established : 90/)
+  assert.match(nftables, /ct timeout sk_idle-90-tcp-ip {[^}]*established : 90, close_wait : 90/)
   assert.doesNotMatch(planOverlay({ ...input, services, idleTimeouts: false }).nftables, /ct timeout/)
 })
 
