@@ -34,6 +34,7 @@ export function hostNetwork(
     },
     setTables: (tables) => network.setTables(tables),
     watchSilentPeers: (listener) => network.watchSilentPeers(listener),
+    watchHost: (listener) => network.dataPath.watchHost?.(listener),
     remove: () => network.remove(),
   }
 }

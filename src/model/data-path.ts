@@ -20,6 +20,8 @@ export interface DataPathDescription {
   readonly gateway?: string
   /** The host's own addresses, including `gateway`. A server sees one of them in place of a container's. */
   readonly hostAddresses?: readonly string[]
+  /** The IPv4 subnets to which the host has a route, widest first. New networks avoid them. */
+  readonly routedSubnets?: readonly string[]
   /** Why the node cannot carry overlay networks. Absent if it can. */
   readonly problem?: string
   /** Set for two kinds of `problem`: skepd runs as a plain user, or a slow engine has not tried its driver yet. */

@@ -30,6 +30,9 @@ export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
     addr: Type.Union([Type.Literal(''), AddressSchema]),
     gateway: Type.Optional(Type.String({ format: 'ipv4' })),
     hostAddresses: Type.Optional(Type.Array(AddressSchema, { maxItems: maxHostAddresses })),
+    routedSubnets: Type.Optional(
+      Type.Array(Type.String({ pattern: '^[0-9./]{9,18}$' }), { maxItems: maxHostAddresses }),
+    ),
     problem: Type.Optional(Lines(maxDataPathTextLength)),
     cause: Type.Optional(Type.Enum(['not-root', 'untried'])),
     ipv6: FlagSchema,

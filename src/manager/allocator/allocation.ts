@@ -103,9 +103,9 @@ export class Allocation {
   }
 
   /** @throws {AllocationError} if a subnet, gateway or VXLAN ID is unavailable. */
-  allocateNetwork(network: Network, cluster: Cluster | undefined): NetworkPatch {
+  allocateNetwork(network: Network, cluster: Cluster | undefined, nodes?: readonly Node[]): NetworkPatch {
     if (network.spec.Ingress === true) this.#ingressId = network.id
-    return this.#networks.allocate(network, defaultPoolsOf(cluster))
+    return this.#networks.allocate(network, defaultPoolsOf(cluster, nodes))
   }
 
   removeNetwork(networkId: string): void {

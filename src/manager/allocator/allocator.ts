@@ -391,7 +391,11 @@ class Allocator implements Loop {
 
   #allocateNetwork(tx: Tx, network: Network | undefined): void {
     if (network === undefined || network.driverState !== undefined) return
-    tx.update('networks', network.id, this.#allocation.allocateNetwork(network, clusterOf(tx)))
+    tx.update(
+      'networks',
+      network.id,
+      this.#allocation.allocateNetwork(network, clusterOf(tx), tx.nodes.unsorted()),
+    )
     this.#onAllocated(network.id)
     if (network.id === this.#allocation.ingressId) this.#markServices(tx)
   }

@@ -1,20 +1,37 @@
 import { createHash } from 'node:crypto'
 import { defaultAddressPools, defaultSubnetSize } from '../../model/cluster-defaults.js'
 import { parseIpSubnet, type IpFamily, type IpSubnet } from '../../model/ip.js'
-import type { Cluster } from '../../model/objects.js'
+import type { Cluster, Node } from '../../model/objects.js'
 
 /** The pools that supply subnets to networks that specify none, by IP family. */
 export type DefaultPools = Readonly<
-  Record<IpFamily, { readonly pools: readonly IpSubnet[]; readonly prefixLength: number }>
+  Record<
+    IpFamily,
+    {
+      readonly pools: readonly IpSubnet[]
+      readonly prefixLength: number
+      readonly routed?: readonly IpSubnet[]
+    }
+  >
 >
 
+/** Follows Docker's default pool, for hosts that route all of that. It is private, and Docker gives it to no bridge. */
+const sparePool = '172.16.0.0/16'
+
+/** @param nodes new subnets avoid their routes, because containers could not reach the addresses there. */
 export function defaultPoolsOf(
   cluster: Pick<Cluster, 'id' | 'defaultAddressPools' | 'subnetSize'> | undefined,
+  nodes: readonly Pick<Node, 'dataPath'>[] = [],
 ): DefaultPools {
   const given = cluster?.defaultAddressPools ?? []
-  const pools = given.length === 0 ? defaultAddressPools : given
+  const isDefault = given.every((pool) => defaultAddressPools.includes(pool))
+  const routed = new Set(nodes.flatMap(({ dataPath }) => dataPath?.routedSubnets ?? []))
   return {
-    4: { pools: pools.flatMap(subnetOf), prefixLength: cluster?.subnetSize || defaultSubnetSize },
+    4: {
+      pools: (isDefault ? [...defaultAddressPools, sparePool] : given).flatMap(subnetOf),
+      prefixLength: cluster?.subnetSize || defaultSubnetSize,
+      routed: [...routed].flatMap(subnetOf),
+    },
     6: { pools: subnetOf(uniqueLocalPrefix(cluster?.id ?? '')), prefixLength: 64 },
   }
 }

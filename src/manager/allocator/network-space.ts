@@ -219,8 +219,8 @@ export class NetworkSpaces {
   ): IpSubnet {
     const requested = parseIpSubnet(config.Subnet ?? '')
     if (requested === undefined || requested.base === 0n) {
-      const { pools, prefixLength } = defaults[family]
-      const subnet = this.#subnets.next(pools, requested?.prefixLength ?? prefixLength)
+      const { pools, prefixLength, routed } = defaults[family]
+      const subnet = this.#subnets.next(pools, requested?.prefixLength ?? prefixLength, routed)
       if (subnet === undefined)
         throw new AllocationError(
           `network ${network.spec.Name}: could not find an available, non-overlapping IPv${family} address ` +

@@ -23,13 +23,26 @@ export class SubnetSpace {
     return true
   }
 
-  /** Allocates the lowest free subnet with this prefix length, from the first pool that has one. */
-  next(pools: readonly IpSubnet[], prefixLength: number): IpSubnet | undefined {
-    for (const pool of pools) {
-      const subnet = prefixLength < pool.prefixLength ? undefined : this.#firstGap(pool, prefixLength)
+  /**
+   * Allocates the lowest free subnet with this prefix length, from the first pool that has one.
+   * @param routed subnets to avoid. If they leave no room, the widest are ignored first.
+   */
+  next(
+    pools: readonly IpSubnet[],
+    prefixLength: number,
+    routed: readonly IpSubnet[] = [],
+  ): IpSubnet | undefined {
+    for (const pool of pools.filter((one) => one.prefixLength <= prefixLength)) {
+      const subnet = firstGap(pool, prefixLength, [...this.#taken[pool.family], ...routed])
       if (subnet !== undefined && this.take(subnet)) return subnet
     }
-    return undefined
+    if (routed.length === 0) return undefined
+    const widest = routed.reduce((length, one) => Math.min(length, one.prefixLength), Infinity)
+    return this.next(
+      pools,
+      prefixLength,
+      routed.filter((one) => one.prefixLength > widest),
+    )
   }
 
   free(subnet: IpSubnet): void {
@@ -38,17 +51,18 @@ export class SubnetSpace {
     const found = taken[at]
     if (found?.base === subnet.base && found.prefixLength === subnet.prefixLength) taken.splice(at, 1)
   }
+}
 
-  #firstGap({ family, ...pool }: IpSubnet, prefixLength: number): IpSubnet | undefined {
-    let candidate = subnetAround({ family, value: pool.base }, prefixLength)
-    const size = sizeOf(candidate)
-    for (const taken of this.#taken[family]) {
-      if (!doSubnetsOverlap(taken, candidate)) continue
-      // Skips to the first aligned subnet after the overlapping one.
-      candidate = subnetAround({ family, value: lastValueOf(taken) + size }, prefixLength)
-    }
-    return candidate.base <= lastValueOf({ family, ...pool }) ? candidate : undefined
+function firstGap(pool: IpSubnet, prefixLength: number, used: readonly IpSubnet[]): IpSubnet | undefined {
+  const { family, base } = pool
+  let candidate = subnetAround({ family, value: base }, prefixLength)
+  const size = sizeOf(candidate)
+  for (const one of used.toSorted((a, b) => Number(a.base - b.base))) {
+    if (!doSubnetsOverlap(one, candidate)) continue
+    // Skips to the first aligned subnet after the overlapping one.
+    candidate = subnetAround({ family, value: lastValueOf(one) + size }, prefixLength)
   }
+  return candidate.base <= lastValueOf(pool) ? candidate : undefined
 }
 
 /** Position of the first subnet that does not start before `base`. */

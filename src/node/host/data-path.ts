@@ -33,5 +33,6 @@ export function addressedDataPath(
     },
     setTables: (tables) => dataPath.setTables(tables),
     watchSilentPeers: (listener) => dataPath.watchSilentPeers?.(listener),
+    watchHost: (listener) => dataPath.watchHost?.(listener),
   }
 }

@@ -333,6 +333,9 @@ export class Agent {
           else void this.#reportNewHarms()
         },
       })
+    network?.watchHost?.(() => {
+      if (!isDeepStrictEqual(network.description, this.#networkFacts)) this.redescribe()
+    })
     network?.watchSilentPeers?.((nodeIds) => proxies?.setSilent(nodeIds))
     const session = new SessionClient(this.#env, dial, this.#facts, {
       onSession: (message) => {

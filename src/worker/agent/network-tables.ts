@@ -18,6 +18,8 @@ export interface NetworkConsumer {
   setTables(tables: NetworkTables): Promise<void>
   /** Reports the nodes that do not respond on the data path, now and after each change. */
   watchSilentPeers?(listener: (nodeIds: ReadonlySet<string>) => void): void
+  /** Calls `listener` when the host's addresses or routes may have changed. */
+  watchHost?(listener: () => void): void
 }
 
 /** A data path that does nothing, for simulated containers, which send no packets. */
@@ -212,11 +214,12 @@ function changedRows<T extends { readonly id: string }>(
 
 /** Truncates the texts and lists in this node's data path description to the sizes that managers accept. */
 export function boundedDescription(description: DataPathDescription): DataPathDescription {
-  const { problem, warnings, faults, hostAddresses } = description
+  const { problem, warnings, faults, hostAddresses, routedSubnets } = description
   return {
     ...description,
     ...(problem !== undefined && { problem: problem.slice(0, maxDataPathTextLength) }),
     ...(hostAddresses !== undefined && { hostAddresses: hostAddresses.slice(0, maxHostAddresses) }),
+    ...(routedSubnets !== undefined && { routedSubnets: routedSubnets.slice(0, maxHostAddresses) }),
     ...(faults !== undefined && {
       faults: faults
         .slice(0, maxDataPathWarnings)

@@ -15,7 +15,7 @@ import type { Harm } from '../../model/harm.js'
 import { proxyNetwork } from '../../model/sites.js'
 import { forgetUnaccepted, resetConnections } from './apply/connections.js'
 import { Firewalld } from './apply/firewalld.js'
-import { findUnderlay, isIpv6Enabled } from './apply/host-addresses.js'
+import { findUnderlay, isIpv6Enabled, routedSubnets } from './apply/host-addresses.js'
 import type { HostFacts } from './apply/probe.js'
 import type { Kernel } from './apply/kernel.js'
 import { firstError } from './apply/programs.js'
@@ -115,6 +115,8 @@ export class KernelDataPath implements DataPath {
   #zoneJoin: Promise<void> | undefined
   #underlay: Underlay
   #sources: readonly string[] = []
+  #routedSubnets: readonly string[] = []
+  #onHostRead: () => void = () => undefined
   #hostIpv6 = false
   /** The arguments of the `findUnderlay` call that produced `#underlay`. */
   #lastQuery: HostQuery | undefined
@@ -203,10 +205,15 @@ export class KernelDataPath implements DataPath {
           ...new Set([...this.gateway.subnets.map(({ gateway }) => gateway), ...this.#sources]),
         ],
       }),
+      ...(this.#routedSubnets.length > 0 && { routedSubnets: this.#routedSubnets }),
       ...(this.#hasIpv6Mesh && { ipv6: true }),
       ...(publicKeys !== undefined && { publicKeys }),
       ...(warnings.length > 0 && { warnings }),
     }
+  }
+
+  watchHost(listener: () => void): void {
+    this.#onHostRead = listener
   }
 
   get harms(): readonly Harm[] {
@@ -610,12 +617,13 @@ export class KernelDataPath implements DataPath {
   }
 
   /**
-   * Rereads the host's addresses.
+   * Rereads the host's addresses and routes.
    * @param next new network state from the managers. It takes effect together with the new addresses, because an update
    * that combined it with a stale address would delete the VXLAN devices.
    */
   #readHost(next?: NetworkTables): Promise<void> {
     return this.#hostReads.run(async () => {
+      this.#routedSubnets = await routedSubnets(this.#kernel)
       const query = this.#hostQuery(next ?? this.#tables)
       this.#underlay = await findUnderlay(this.#kernel, query.own, query.peer)
       this.#hostIpv6 = this.#facts.ipv6 && isIpv6Enabled()
@@ -623,6 +631,7 @@ export class KernelDataPath implements DataPath {
       this.#lastQuery = query
       this.#reservation = undefined
       this.#tables = next ?? this.#tables
+      this.#onHostRead()
     })
   }
 

@@ -30,6 +30,9 @@ export interface DataPath {
   /** The ports that this node should publish. */
   readonly publishedPorts: readonly MappedPort[]
 
+  /** Calls `listener` when the host's addresses or routes may have changed. Replaces the last listener. */
+  watchHost?(listener: () => void): void
+
   /** Replaces the desired overlay state (nodes, networks, endpoints). Resolves once the kernel matches it. */
   setTables(tables: NetworkTables): Promise<void>
 

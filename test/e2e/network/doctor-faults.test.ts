@@ -11,6 +11,7 @@ import type { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 import { assertShows, commandsOf } from '../../lib/clients/page-commands.js'
 import { skep } from '../../lib/clients/skep-cli.js'
+import { TrafficClient } from '../../lib/network/traffic.js'
 import type { Facts } from '../../../src/worker/doctor/facts.js'
 
 type Finding = Examination['nodes'][number]['findings'][number]
@@ -144,6 +145,39 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     assert.match(way, /`apt-get install -y conntrack && systemctl restart skepd`/)
     host.run(`umount ${path}`)
     await isHealthy(host)
+  })
+
+  test('a new network avoids the routes of the hosts, so that its containers reach a private network', async (t) => {
+    const [host, { docker }] = [hosts.host(2), cluster.node(1)]
+    // One address is in the subnet of the ingress network, and one in the next free subnet.
+    const databases = ['10.0.0.5', '10.0.2.5']
+    for (const address of databases) hosts.outside.run(`ip addr add ${address}/32 dev lo`)
+    const database = new TrafficClient(hosts.outside.wrap, 'db')
+    t.after(() => database.stop())
+    await database.call('listen', 5432)
+    const version = () => docker.ok('node inspect node-2 --format {{.Version.Index}}')
+    const before = await version()
+    // VPNs add routes for half of all addresses, or use a table of their own.
+    const routes = ['0.0.0.0/1', '10.0.0.0/24', '10.0.2.0/23 table 52'].map((to) => `${to} via 10.201.0.254`)
+    const change = (verb: string) =>
+      host.run(
+        'ip -batch -',
+        `${routes.map((route) => `route ${verb} ${route}\n`).join('')}rule ${verb} lookup 52\n`,
+      )
+    change('add')
+    await eventually('the node to report its routes', async () => (await version()) !== before)
+    await docker.ok('network create -d overlay back')
+    const where = '--constraint node.hostname==node-2 --stop-grace-period 0s --network back -p 8081:80'
+    await docker.ok(`service create -q -d --name api ${where} whoami`)
+    const client = await host.clientIn(
+      await eventually('a task', async () => (await host.containersOf('api'))[0]),
+    )
+    t.after(() => client.stop())
+    for (const address of databases)
+      assert.equal(await client.call('request', address, 5432), 'db 10.201.0.2')
+    await isHealthy(host)
+    await docker.ok('service rm api')
+    change('del')
   })
 
   test('a network of the swarm has the addresses of a network of the host', async () => {

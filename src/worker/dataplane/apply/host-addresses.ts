@@ -1,4 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs'
+import { formatIpSubnet, parseIpOrSubnet, type IpSubnet } from '../../../model/ip.js'
 import type { Underlay } from '../plan/underlay.js'
 import type { Programs } from './programs.js'
 
@@ -11,7 +12,9 @@ interface Interface {
 }
 
 interface Route {
+  readonly dst: string
   readonly dev?: string
+  readonly flags?: readonly string[]
   readonly prefsrc?: string
 }
 
@@ -38,6 +41,33 @@ export async function findUnderlay(
     ...(owner !== undefined && owner.ifname !== 'lo' && { device: owner.ifname }),
     mtu: mtuOf(owner ?? leaving),
   }
+}
+
+interface HostRoute {
+  readonly subnet: IpSubnet
+  readonly device: string
+  readonly isDown: boolean
+}
+
+/** Shorter prefixes stand for a default route, as the 0.0.0.0/1 of a VPN does. */
+const minRoutePrefix = 8
+
+/** Lists the subnets to which this host has a route, in any table. Omits default routes and Skep's own devices. */
+export async function hostRoutes(programs: Programs): Promise<readonly HostRoute[]> {
+  const routes = await ask<Route>(programs, 'route', 'show', 'table', 'all', 'type', 'unicast')
+  return routes.flatMap(({ dst, dev: device = '', flags }) => {
+    const subnet = parseIpOrSubnet(dst)
+    if (subnet === undefined || subnet.prefixLength < minRoutePrefix || device.startsWith('sk')) return []
+    return { subnet, device, isDown: flags?.includes('linkdown') === true }
+  })
+}
+
+/** Lists the IPv4 routes, widest first. Omits Docker's bridges, which change often and lead to no other host. */
+export async function routedSubnets(programs: Programs): Promise<readonly string[]> {
+  const subnets = (await hostRoutes(programs))
+    .flatMap(({ subnet, device }) => (subnet.family === 4 && !/^br-[\da-f]{12}$/.test(device) ? subnet : []))
+    .sort((a, b) => a.prefixLength - b.prefixLength || Number(a.base - b.base))
+  return [...new Set(subnets.map(formatIpSubnet))]
 }
 
 /** Whether new devices in the host's namespace get IPv6. Many administrators disable it, also while skepd runs. */

@@ -1,7 +1,8 @@
+import { hostRoutes } from '../../dataplane/apply/host-addresses.js'
 import type { Programs } from '../../dataplane/apply/programs.js'
 import { addressesOverlap } from '../../dataplane/addresses.js'
 import { hostListeners } from '../../dataplane/ports/host-listeners.js'
-import { doSubnetsOverlap, parseIpSubnet } from '../../../model/ip.js'
+import { doSubnetsOverlap, formatIpSubnet, parseIpSubnet } from '../../../model/ip.js'
 import type { Clash, PortState } from '../facts.js'
 import type { Address } from './managers.js'
 
@@ -23,15 +24,6 @@ export async function portHolder(
   )
 }
 
-interface Route {
-  readonly dst: string
-  readonly dev?: string
-  readonly flags?: readonly string[]
-}
-
-/** Matches the names of Skep's own network devices. */
-const ownDevice = /^sk/
-
 /**
  * Finds networks whose subnet overlaps a host route. Containers on such a network cannot reach the routed addresses.
  */
@@ -45,26 +37,21 @@ export async function findClashes(
   }[],
 ): Promise<readonly Clash[]> {
   if (networks.length === 0) return []
-  const responses = await Promise.all(
-    ['-4', '-6'].map((family) => programs.run('ip', [family, '-j', 'route', 'show'])),
+  // Nothing is behind an empty bridge, such as a former fallback network.
+  const routes = (await hostRoutes(programs)).filter(
+    ({ device, isDown }) => !(isDown && device.startsWith('br-')),
   )
-  const routes = responses
-    .flatMap((text) => (text.trim() === '' ? [] : (JSON.parse(text) as readonly Route[])))
-    .filter(({ dst, dev = '' }) => dst !== 'default' && !ownDevice.test(dev))
-    // Nothing is behind an empty bridge, such as a former fallback network.
-    .filter(({ dev = '', flags }) => !(dev.startsWith('br-') && flags?.includes('linkdown')))
-  return networks.flatMap(({ name, device, subnets }) =>
-    subnets.flatMap(({ subnet }) =>
-      routes
-        .filter(({ dst, dev = '' }) => dev !== device && overlap(subnet, dst))
-        .map(({ dst, dev = '' }) => ({ network: name, subnet, route: dst, device: dev })),
-    ),
+  return networks.flatMap(({ name, device: own, subnets }) =>
+    subnets.flatMap(({ subnet }) => {
+      const parsed = parseIpSubnet(subnet)
+      return routes
+        .filter((route) => route.device !== own && parsed && doSubnetsOverlap(parsed, route.subnet))
+        .map((route) => ({
+          network: name,
+          subnet,
+          route: formatIpSubnet(route.subnet),
+          device: route.device,
+        }))
+    }),
   )
-}
-
-/** Whether a subnet overlaps a route's destination, which is either a CIDR or a single address. */
-function overlap(subnet: string, route: string): boolean {
-  const a = parseIpSubnet(subnet)
-  const b = parseIpSubnet(route.includes('/') ? route : `${route}/${route.includes(':') ? 128 : 32}`)
-  return a !== undefined && b !== undefined && doSubnetsOverlap(a, b)
 }

@@ -10,7 +10,7 @@ import { errorText, hasCode, wrongState } from '../../../model/errors.js'
 import { withoutPrefix } from '../../../model/ip.js'
 import type { EngineApi } from '../../engine/api.js'
 import { isUnavailable } from './engine-errors.js'
-import { doOverlap, routesOfHost, subnetsOfHost } from './host-subnets.js'
+import { doOverlap } from './host-subnets.js'
 
 /**
  * How long to wait before trying again after the engine rejects Skep's network driver. Each failed attempt blocks for
@@ -236,16 +236,17 @@ const dockerPools = [
 /**
  * Returns the settings of the gateway network for Podman: those of the user's `docker_gwbridge`, or the subnet that
  * Docker would choose. Podman's own pool is in 10.0.0.0/8, where the swarm's networks are.
+ * @param ofHost the subnets to which the host has a route.
  * @throws {SwarmError} FailedPrecondition if no subnet is free.
  */
 export function namespaceGateway(
   networks: readonly NetworkSummary[],
-  ofHost = [...subnetsOfHost(), ...routesOfHost()],
+  ofHost: readonly string[],
 ): GatewaySettings {
   const own = networks.find(({ Name }) => Name === gatewayNetworkName)
   if (own !== undefined) return settingsOf(own)
   const used = [
-    ...ofHost.map(({ subnet }) => subnet),
+    ...ofHost,
     ...networks.flatMap(({ IPAM }) => (IPAM?.Config ?? []).map(({ Subnet = '' }) => Subnet)),
   ]
   const Subnet = dockerPools.find((subnet) => !used.some((other) => doOverlap(subnet, other)))

@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { doSubnetsOverlap, parseIpSubnet } from '../../../model/ip.js'
 
@@ -21,19 +20,4 @@ export function subnetsOfHost(): readonly SubnetHolder[] {
       cidr === null || internal ? [] : [{ subnet: cidr, what: `interface ${name}` }],
     ),
   )
-}
-
-/** Shorter prefixes stand for a default route, as the 0.0.0.0/1 of a VPN does. */
-const minRoutePrefix = 8
-
-/** Returns the IPv4 subnets to which the host's main table has a route. */
-export function routesOfHost(): readonly SubnetHolder[] {
-  // The columns are: Iface Destination Gateway Flags RefCnt Use Metric Mask. Addresses are little-endian.
-  const lines = readFileSync('/proc/thread-self/net/route', 'utf8').trim().split('\n').slice(1)
-  return lines.flatMap((line) => {
-    const [device = '', destination = '', , , , , , mask = ''] = line.split('\t')
-    const prefix = parseInt(mask, 16).toString(2).replaceAll('0', '').length
-    const subnet = `${Buffer.from(destination, 'hex').reverse().join('.')}/${prefix}`
-    return prefix < minRoutePrefix ? [] : [{ subnet, what: `a route through ${device}` }]
-  })
 }

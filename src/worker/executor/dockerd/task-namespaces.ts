@@ -1,6 +1,7 @@
-import { withoutPrefix } from '../../../model/ip.js'
+import { formatIpSubnet, withoutPrefix } from '../../../model/ip.js'
 import { proxyNetwork } from '../../../model/sites.js'
 import { resolverAddress } from '../../dataplane/addresses.js'
+import { hostRoutes } from '../../dataplane/apply/host-addresses.js'
 import { hostKernel } from '../../dataplane/apply/host-kernel.js'
 import { NamedNamespaces, namespacePath, type DesiredHostPort } from '../../dataplane/attach/index.js'
 import type { GatewaySettings } from '../../dataplane/gateway.js'
@@ -167,7 +168,9 @@ export class TaskNamespaces implements Attacher {
   }
 
   async #gatewaySettings(): Promise<GatewaySettings> {
-    return this.#dataPath.gateway?.settings ?? namespaceGateway(await this.#api.listNetworks())
+    if (this.#dataPath.gateway !== undefined) return this.#dataPath.gateway.settings
+    const routed = (await hostRoutes(hostKernel)).map(({ subnet }) => formatIpSubnet(subnet))
+    return namespaceGateway(await this.#api.listNetworks(), routed)
   }
 
   #isRootlessEngine(signal: AbortSignal): Promise<boolean> {

@@ -8,7 +8,7 @@ import { PortSpace, type PortsOutcome } from '../../../../src/manager/allocator/
 import { SubnetSpace } from '../../../../src/manager/allocator/subnet-space.js'
 import { WaitingList } from '../../../../src/manager/allocator/waiting-list.js'
 import { formatIp, formatIpSubnet, parseIp, parseIpSubnet, type IpAddress } from '../../../../src/model/ip.js'
-import { vxlanIdsOption } from '../../../../src/model/objects.js'
+import { vxlanIdsOption, type Network } from '../../../../src/model/objects.js'
 import type { IPAMConfig, NetworkSpec, PortConfig } from '../../../../src/model/spec/index.js'
 import { aNetwork } from '../../../lib/fakes/builders.js'
 
@@ -244,9 +244,30 @@ test('networks get /24 subnets of 10.0.0.0/8 unless the swarm has other default 
     const given = defaultPoolsOf({ id: 'c', defaultAddressPools: pools, subnetSize })[4]
     return [...given.pools.map(formatIpSubnet), given.prefixLength]
   }
-  assert.deepEqual(four([], 0), ['10.0.0.0/8', 24])
+  assert.deepEqual(four([], 0), ['10.0.0.0/8', '172.16.0.0/16', 24])
   assert.deepEqual(four(['10.8.0.0/16', '10.9.0.0/16'], 26), ['10.8.0.0/16', '10.9.0.0/16', 26])
 })
+
+for (const [what, routes, expected, pools = []] of [
+  ['a private network', ['10.0.0.0/16'], '10.1.0.0/24'],
+  ['single addresses', ['10.0.0.5/32', '10.0.1.5/32'], '10.0.2.0/24'],
+  ['all of the default pool', ['10.0.0.0/8'], '172.16.0.0/24'],
+  ['all private addresses', ['10.0.0.0/8', '172.16.0.0/12', '10.0.0.0/16'], '10.1.0.0/24'],
+  [
+    'everything, as a hostile worker may claim',
+    ['0.0.0.0/1', '128.0.0.0/1', '10.0.0.0/16', '999.0.0.0/8'],
+    '10.1.0.0/24',
+  ],
+  ["all of the user's pool", ['10.0.0.0/8'], '10.8.0.0/24', ['10.8.0.0/16']],
+] as const)
+  test(`a network gets ${expected} if the nodes route ${what}`, () => {
+    const nodes = routes.map((route) => ({ dataPath: { addr: '', routedSubnets: [route] } }))
+    const avoiding = defaultPoolsOf({ id: 'c', defaultAddressPools: pools, subnetSize: 0 }, nodes)
+    const spaces = new NetworkSpaces()
+    const subnetOf = (network: Network) => spaces.allocate(network, avoiding).ipam?.configs[0]?.subnet
+    assert.equal(subnetOf(aNetwork({ id: 'a' })), expected)
+    assert.equal(subnetOf(withIpam('b', { Subnet: '10.0.1.0/24' })), '10.0.1.0/24')
+  })
 
 test('the IPv6 subnets of two swarms differ', () => {
   const prefixes = ['a', 'b'].map((id) =>

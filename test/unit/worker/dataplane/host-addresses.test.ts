@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findUnderlay } from '../../../../src/worker/dataplane/apply/host-addresses.js'
+import { findUnderlay, routedSubnets } from '../../../../src/worker/dataplane/apply/host-addresses.js'
 import type { Programs } from '../../../../src/worker/dataplane/apply/programs.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
@@ -51,4 +51,15 @@ test('the loopback device is no uplink, and its MTU is too large for UDP', async
     'route get': new Error('Network is unreachable'),
   })
   assert.deepEqual(await findUnderlay(programs, '10.9.9.9', '10.3.0.1'), { address: '10.9.9.9', mtu: 1500 })
+})
+
+test('a host reports its routes, widest first, without default routes and those of containers', async () => {
+  const routes = [
+    ...['default', '0.0.0.0/1', '10.0.1.5', '10.0.0.0/16', 'fd00::/64'].map((dst) => ({ dst, dev: 'eth0' })),
+    { dst: '10.0.0.0/16', dev: 'tailscale0', table: '52' },
+    { dst: '172.19.0.0/16', dev: 'br-0123456789ab' },
+    { dst: '240.1.0.0/16', dev: 'skwg0' },
+  ]
+  const programs = new ScriptedPrograms({ 'route show table all': JSON.stringify(routes) })
+  assert.deepEqual(await routedSubnets(programs), ['10.0.0.0/16', '10.0.1.5/32'])
 })

@@ -23,7 +23,6 @@ import type { SocketServer } from '../../../lib/engines/socket-server.js'
 import { eventually } from '../../../lib/eventually.js'
 import { dualStackNetwork } from '../../../lib/fakes/network-tables.js'
 import { MemoryDataPath } from '../../../lib/fakes/memory-data-path.js'
-import { fakeRoot } from '../dataplane/fake-root.js'
 
 const never = new AbortController().signal
 // Many tasks listen to this one signal, so disable the listener limit.
@@ -357,25 +356,10 @@ describe('networks of the swarm on an engine', () => {
   it('get on Podman the first subnet of Docker’s pools that neither the host nor the engine uses', () => {
     const other = { Id: 'a', Name: 'a', IPAM: { Config: [{ Subnet: '172.19.3.0/24' }] } }
     const subnetOf = (networks: readonly NetworkSummary[], ...ofHost: string[]) =>
-      namespaceGateway(
-        networks,
-        ofHost.map((subnet) => ({ subnet, what: '' })),
-      ).Config[0]?.Subnet
+      namespaceGateway(networks, ofHost).Config[0]?.Subnet
     assert.equal(subnetOf([other], '172.18.0.7/24'), '172.20.0.0/16')
     assert.equal(subnetOf([{ ...other, Name: 'docker_gwbridge' }]), '172.19.3.0/24')
     assert.throws(() => subnetOf([], '172.16.0.1/12', '192.168.0.1/16'), /podman network create --subnet/)
-  })
-
-  it('get on Podman no subnet that the host routes elsewhere, except by a default route', (t) => {
-    const route = (destination: string, mask: string) => `eth0\t${destination}\t0\t3\t0\t0\t0\t${mask}\t0`
-    // 0.0.0.0/0, 128.0.0.0/1 and 172.16.0.0/12.
-    const routes = [
-      route('00000000', '00000000'),
-      route('00000080', '00000080'),
-      route('000010AC', '0000F0FF'),
-    ]
-    fakeRoot(t).write('/proc/thread-self/net/route', ['Iface', ...routes, ''].join('\n'))
-    assert.match(namespaceGateway([]).Config[0]?.Subnet ?? '', /^192\.168\./)
   })
 
   it('get another gateway subnet if theirs was taken after a prune, unless the user chose it', async (t) => {
