@@ -103,7 +103,7 @@ export async function allCalls(): Promise<readonly Call[]> {
     .filter((file) => /\bdefine(Node)?Call\(/.test(readFileSync(join('src', file), 'utf8')))
   const calls: Call[] = []
   for (const file of files.sort()) {
-    const exported = Object.values((await import(`../../src/${file.replace(/\.ts$/, '.js')}`)) as object)
+    const exported = Object.values((await import(`../../../src/${file.replace(/\.ts$/, '.js')}`)) as object)
     const found = exported
       .flatMap((value: unknown) => (isCall(value) ? value : Object.values(value ?? {})))
       .filter(isCall)
