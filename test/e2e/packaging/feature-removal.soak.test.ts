@@ -55,7 +55,8 @@ for (const name of names) {
 // The core's tests import no feature (unit/architecture), so one run without any of them stands for all.
 test("the core's unit tests pass without any feature", async (t) => {
   // These describe or simulate the whole product.
-  const needsAll = /^(features|schema|documents|architecture|own-texts|flushes|sockets|node\/life-cycle)\b/
+  const needsAll =
+    /^(features|schema|documents|architecture|own-texts|flushes|sockets|lib\/tiers|node\/life-cycle)\b/
   const parts = readdirSync('test/unit', { recursive: true, encoding: 'utf8' }).filter(
     (name) => name.endsWith('.test.ts') && !needsAll.test(name),
   )
