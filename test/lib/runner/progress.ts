@@ -23,12 +23,13 @@ export class Progress {
   onEvent(batch: Batch, event: JudgedEvent): void {
     let output = this.#running.get(batch) ?? ''
     if (event.type === 'test:stdout' || event.type === 'test:stderr') output += event.data.message
+    // Node.js reports an error that follows its test's end only in this way.
+    if (event.type === 'test:diagnostic') output += `${event.data.message}\n`
     if (event.verdict === 'passed' || event.verdict === 'failed') this.#counts[event.verdict]++
     if (event.verdict === 'failed' && event.type === 'test:fail') {
       const { error } = event.data.details
-      this.#write(
-        `${erase}✖ ${batch.name}: ${event.data.name}\n${output}${inspect(error.cause ?? error)}\n\n`,
-      )
+      const title = [...new Set([batch.name, event.data.name])].join(': ')
+      this.#write(`${erase}✖ ${title}\n${output}${reasonOf(error)}\n\n`)
       output = ''
     }
     this.#running.set(batch, output.slice(-keptOutput))
@@ -50,4 +51,10 @@ export class Progress {
   erase(): void {
     this.#write(erase)
   }
+}
+
+function reasonOf(error: Error): string {
+  if ('signal' in error && typeof error.signal === 'string')
+    return `The process was killed by ${error.signal}.`
+  return typeof error.cause === 'string' ? error.cause : inspect(error.cause ?? error)
 }

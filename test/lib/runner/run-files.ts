@@ -99,7 +99,10 @@ async function* judgeFile(stream: AsyncIterable<TestEvent>, file: string): Async
 function isSummary({ type, data }: TestEvent): boolean {
   // Node.js 20 lacks this event, and so do its types.
   const name: string = type
-  return name === 'test:summary' || (type === 'test:diagnostic' && data.file === undefined)
+  return (
+    name === 'test:summary' ||
+    (type === 'test:diagnostic' && data.file === undefined && /^\w+ [\d.]+$/.test(data.message))
+  )
 }
 
 const failureType = (error: object) => ('failureType' in error ? error.failureType : undefined)

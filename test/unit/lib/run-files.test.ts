@@ -104,13 +104,17 @@ test('a terminal shows the failures, what a crashed file printed, and one line t
   const sources = {
     'mixed.mjs': "test('good', () => {}); test('bad', fail)",
     'dies.mjs': "throw Error('no such module')",
+    'late.mjs': "test('ends', () => void setTimeout(() => { throw Error('too late') }, 100))",
+    'killed.mjs': "process.kill(process.pid, 'SIGKILL')",
   }
   let screen = ''
   const progress = new Progress([{ name: 'all', paths: Object.keys(sources) }], (text) => (screen += text))
   await verdicts(sources, { observer: progress })
   progress.draw(3, 80)
   assert.match(screen, /✖ mixed\.mjs: bad\nError\n +at /)
-  assert.match(screen, /✖ dies\.mjs: dies\.mjs\n[^✖]*Error: no such module/)
+  assert.match(screen, /✖ dies\.mjs\n[^✖]*Error: no such module/)
+  assert.match(screen, /✖ late\.mjs\n[^✖]*Error: too late/)
+  assert.match(screen, /✖ killed\.mjs\nThe process was killed by SIGKILL/)
   assert.doesNotMatch(screen, /good/)
-  assert.match(screen, /3 s {2}2\/2 files {2}1 passed, 2 failed *$/)
+  assert.match(screen, /3 s {2}4\/4 files {2}2 passed, 4 failed *$/)
 })
