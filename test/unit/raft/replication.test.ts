@@ -129,6 +129,17 @@ test('repeated and outdated appends change nothing', () => {
   assert.equal(net.core('b').log.lastIndex, net.core('a').log.lastIndex)
 })
 
+test('a follower commits no entry beyond those that the append has confirmed', () => {
+  const core = coreOf('b', ['a', 'b', 'c'].map(voter), {
+    entries: [entry(1, 1, 'shared'), entry(2, 1, 'stale')],
+    term: 1,
+  })
+  // The leader has committed another entry 2, which did not fit into this message.
+  const entries = [entry(1, 1, 'shared')]
+  core.step({ type: 'append', from: 'a', to: 'b', term: 2, prevIndex: 0, prevTerm: 0, entries, commit: 2 })
+  assert.equal(core.log.committed, 1)
+})
+
 test('entries that were replaced while they were being written do not count as written', () => {
   const core = coreOf('b', ['a', 'b', 'c'].map(voter))
   const append = { from: 'a', to: 'b', prevIndex: 0, prevTerm: 0, commit: 0, type: 'append' } as const
