@@ -48,6 +48,10 @@ async function soak(): Promise<void> {
   const obstacle = sandboxObstacle()
   if (obstacle !== undefined) fail(`long tests run as root in their own namespaces, but ${obstacle}`)
   console.log(`Running ${due.length} of ${files.length} files, ${jobs} at a time.`)
+  if (changesSince('HEAD')?.length !== 0)
+    console.log(
+      'The working tree has uncommitted changes, so a later run or a release will repeat these tests.',
+    )
   // Otherwise, the first files would all build the same things at once.
   execFileSync(process.execPath, ['scripts/test.mjs', '--soak', '--build-only'], { stdio: 'inherit' })
 
@@ -100,13 +104,14 @@ async function play(file: string, seed: number): Promise<Row> {
 /** Returns the paths in which the working tree differs from a commit, or undefined if that is no ancestor of HEAD. */
 function changesSince(commit: string): readonly string[] | undefined {
   if (spawnSync('git', ['merge-base', '--is-ancestor', commit, 'HEAD']).status !== 0) return undefined
-  // `npm version` changes the lock file too, but a new npm package also changes its checksum.
-  const hasSamePackages = () =>
-    git('diff', '--unified=0', '-I^ *"version":', commit, '--', 'package-lock.json').length === 0
+  // `npm version` changes these files too. A new npm package also changes its checksum.
+  const hasOnlyNewVersion = (path: string) =>
+    ['package-lock.json', 'openapi/openapi.json'].includes(path) &&
+    git('diff', '--unified=0', '-I^ *"version":', commit, '--', path).length === 0
   return [
     ...git('diff', '--name-only', '--no-renames', commit, '--'),
     ...git('ls-files', '--others', '--exclude-standard'),
-  ].filter((path) => path !== 'package-lock.json' || !hasSamePackages())
+  ].filter((path) => !hasOnlyNewVersion(path))
 }
 
 /** Returns the lines of the output. */
