@@ -22,7 +22,6 @@ import { measureSimulatedNodes } from './simulated-nodes.js'
 import { measureStart } from './start.js'
 import { measureThroughput } from './throughput.js'
 import { measurePauses } from './pauses.js'
-import { measureUsers } from './users.js'
 import { measureWorkers, workerRows } from './workers.js'
 
 const env = systemEnv(silentLog)
@@ -65,7 +64,6 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
   https: () => measureHttps(onRow),
   backups: () => measureBackups(values, onRow),
   pauses: () => measurePauses(onRow),
-  users: () => measureUsers(onRow),
   migrate: () => measureMigration(onRow),
   // These suites print their own tables.
   rivals: async () => {

@@ -3,6 +3,7 @@ import type { EngineResponse } from '../client/transport.js'
 import { ComposeError } from '../compose/positions.js'
 import { errorText, SwarmError } from '../model/errors.js'
 import type {
+  Translation,
   TranslationJob,
   TranslatorAnswer,
   TranslatorMessage,
@@ -18,18 +19,45 @@ function ask(question: TranslatorQuestion): Promise<EngineResponse> {
   return new Promise((resolve) => send({ id: resolvers.push(resolve) - 1, question }))
 }
 
+/** Remarks quote the model's keys, so a short model could make skepd hold megabytes for a client that does not read. */
+const most = { remarks: 200, characters: 2000 }
+
+/** Leaves out the middle, because a remark starts with its key and ends with its reason. */
+function clipped(text: string): string {
+  const half = most.characters / 2
+  return text.length <= most.characters ? text : `${text.slice(0, half)}…${text.slice(-half)}`
+}
+
+function withShortRemarks({ specs, notes, warnings }: Translation): Translation {
+  const omitted = Math.max(0, warnings.length - most.remarks)
+  return {
+    specs,
+    notes: notes
+      .slice(0, most.remarks)
+      .map(({ serviceName, text }) => ({ serviceName: clipped(serviceName), text: clipped(text) })),
+    warnings: [
+      ...warnings.slice(0, most.remarks).map(clipped),
+      ...(omitted > 0 ? [`${omitted} more warnings are left out`] : []),
+    ],
+  }
+}
+
 function refusalOf(error: unknown): Pick<SwarmError, 'code' | 'message' | 'details'> {
-  const message = errorText(error)
+  const message = clipped(errorText(error))
   if (error instanceof SwarmError) return { code: error.code, message, details: error.details }
   if (!(error instanceof ComposeError)) return { code: 'Internal', message, details: {} }
-  return { code: 'InvalidArgument', message, details: { reason: error.reason, field: error.path.join('.') } }
+  return {
+    code: 'InvalidArgument',
+    message,
+    details: { reason: error.reason, field: clipped(error.path.join('.')) },
+  }
 }
 
 process.on('message', (message: TranslationJob | TranslatorAnswer) => {
   if ('id' in message) resolvers[message.id]?.(message)
   else
     translate(message, ask).then(
-      (translation) => send({ translation }),
+      (translation) => send({ translation: withShortRemarks(translation) }),
       (error: unknown) => send({ refusal: refusalOf(error) }),
     )
 })

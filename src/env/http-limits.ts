@@ -2,7 +2,6 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { PacedSocket } from './paced-socket.js'
-import type { TimeShare } from './time-shares.js'
 
 /** The limit of pipelined requests per connection. Docker's clients and browsers send one request at a time. */
 const maxPipelined = 16
@@ -27,25 +26,16 @@ interface RequestLimits {
    * server neither times out nor closes a connection that has sent nothing.
    */
   readonly isTrusted?: (firstBytes: Buffer) => boolean
-  /** Called once for each new connection. Returns the share of its client, if that client has one. */
-  readonly shareOf?: (socket: Socket) => TimeShare | undefined
 }
 
 /**
  * Protects the server from floods: it reads each connection through a `PacedSocket`, and applies `limitPipelining`.
  * Call this after adding the server's handlers for requests and upgrades, and before adding those for `connection`.
  */
-export function limitRequests(
-  server: Server,
-  { allowHalfOpen, isTrusted, shareOf }: RequestLimits = {},
-): void {
+export function limitRequests(server: Server, { allowHalfOpen, isTrusted }: RequestLimits = {}): void {
   const accept = takeListeners(server, 'connection')
   const pace = (socket: Socket) => {
-    const paced: Duplex = new PacedSocket(
-      socket,
-      () => (allowHalfOpen ? lastResponse(paced) : undefined),
-      shareOf?.(socket),
-    )
+    const paced: Duplex = new PacedSocket(socket, () => (allowHalfOpen ? lastResponse(paced) : undefined))
     return paced
   }
   server.on('connection', (socket: Socket | PacedSocket) => {

@@ -1,5 +1,4 @@
 import { readFile } from 'node:fs/promises'
-import { join, relative } from 'node:path'
 
 /** Returns an empty table on systems without `/proc`, where every path then counts as local. */
 export const readMountInfo = (): Promise<string> => readTable('/proc/self/mountinfo')
@@ -25,31 +24,14 @@ export function isMountPoint(path: string, mountInfo: string): boolean {
 /** Returns the type of the file system that should contain a path, but is not mounted. Empty if there is none. */
 export function missingFileSystemOf(path: string, mountInfo: string, fstab: string): string {
   const wanted = Array.from(
-    fstab.matchAll(/^[ \t]*([^#\s]\S*)[ \t]+(\/\S*?)\/*[ \t]+(\S+)/gm),
-    ([, device = '', folder, type = '']) => ({ device, root: '/', mountPoint: unescaped(folder), type }),
+    fstab.matchAll(/^[ \t]*[^#\s]\S*[ \t]+(\/\S*?)\/*[ \t]+(\S+)/gm),
+    ([, folder, type = '']) => ({ mountPoint: unescaped(folder), type }),
   )
   const { mountPoint, type } = mountOf(path, wanted)
   return mountPoint.length > mountOf(path, mountsIn(mountInfo)).mountPoint.length ? type : ''
 }
 
-/** Returns the other paths at which these folders, or parts of them, are mounted. @param folders contain no links. */
-export function mountAliases(folders: readonly string[], mountInfo: string): readonly string[] {
-  const mounts = mountsIn(mountInfo)
-  return folders.flatMap((folder) => {
-    const own = mountOf(folder, mounts)
-    const onDevice = join(own.root, relative(own.mountPoint, folder))
-    return mounts
-      .filter(({ device }) => device === own.device)
-      .flatMap(({ root, mountPoint }) => {
-        if (contains(root, onDevice)) return join(mountPoint, relative(root, onDevice))
-        return contains(onDevice, root) ? mountPoint : []
-      })
-      .filter((alias) => !contains(folder, alias))
-  })
-}
-
-/** `root` is the folder of the device that appears at `mountPoint`. */
-type Mount = Readonly<Record<'device' | 'root' | 'mountPoint' | 'type', string>>
+type Mount = Readonly<Record<'mountPoint' | 'type', string>>
 
 const contains = (folder: string, path: string) => folder === '/' || `${path}/`.startsWith(`${folder}/`)
 const unescaped = (path = '') =>
@@ -57,10 +39,8 @@ const unescaped = (path = '') =>
 
 function mountsIn(mountInfo: string): readonly Mount[] {
   return Array.from(
-    mountInfo.matchAll(/^\S+ \S+ (\S+) (\S+) (\S+) .*? - (\S+)/gm),
-    ([, device = '', root, mountPoint, type = '']) => ({
-      device,
-      root: unescaped(root),
+    mountInfo.matchAll(/^\S+ \S+ \S+ \S+ (\S+) .*? - (\S+)/gm),
+    ([, mountPoint, type = '']) => ({
       mountPoint: unescaped(mountPoint),
       type,
     }),
@@ -68,7 +48,7 @@ function mountsIn(mountInfo: string): readonly Mount[] {
 }
 
 function mountOf(path: string, mounts: readonly Mount[]): Mount {
-  let best = { device: '', root: '', mountPoint: '', type: '' }
+  let best = { mountPoint: '', type: '' }
   // A later mount hides an earlier one at the same mount point.
   for (const mount of mounts)
     if (contains(mount.mountPoint, path) && mount.mountPoint.length >= best.mountPoint.length) best = mount

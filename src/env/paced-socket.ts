@@ -1,15 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
-import type { TimeShare } from './time-shares.js'
 
 /** The most bytes that the HTTP parser gets at once. It cannot be interrupted, and they may hold hundreds of requests. */
 const sliceBytes = 16 * 1024
 /** After this many bytes, a connection waits for the next turn of the event loop. */
 const maxBytesPerTurn = 4 * sliceBytes
-
-/** Estimates in ms for producing and encrypting output, which may happen outside the client's turns. */
-const outputCosts = { chunk: 0.02, byte: 0.000_005 }
 
 type Written = (error?: Error | null) => void
 
@@ -20,21 +16,16 @@ type Written = (error?: Error | null) => void
 export class PacedSocket extends Duplex {
   readonly socket: Socket
   readonly #awaitedResponse: () => ServerResponse | undefined
-  readonly #share: TimeShare | undefined
   #unpausedBytes = 0
-  /** The number of slices that wait for the client's turn. */
-  #deferred = 0
 
   /**
    * @param awaitedResponse returns the last response that the client still expects after it has stopped writing. The
    * server learns of that end only afterwards, because it would close the connection.
-   * @param share if set, the client pays for its input and output, and both wait for its turns.
    */
-  constructor(socket: Socket, awaitedResponse: () => ServerResponse | undefined, share?: TimeShare) {
+  constructor(socket: Socket, awaitedResponse: () => ServerResponse | undefined) {
     // Never read ahead of the server, so that at most one slice waits here.
     super({ readableHighWaterMark: 0, decodeStrings: false })
     this.socket = socket
-    this.#share = share
     this.#awaitedResponse = awaitedResponse
     socket.on('data', (chunk: Buffer) => this.#passOn(chunk))
     socket.on('end', () => this.#passOnEnd())
@@ -64,14 +55,9 @@ export class PacedSocket extends Duplex {
   }
 
   override _writev(chunks: { chunk: Buffer | string; encoding: BufferEncoding }[], written: Written): void {
-    const share = this.#share
-    const done: Written = share === undefined ? written : (error) => share.defer(() => written(error))
-    share?.spend(
-      chunks.reduce((ms, { chunk }) => ms + outputCosts.chunk + chunk.length * outputCosts.byte, 0),
-    )
     this.socket.cork()
     for (const [index, { chunk, encoding }] of chunks.entries())
-      this.socket.write(chunk, encoding, index === chunks.length - 1 ? done : undefined)
+      this.socket.write(chunk, encoding, index === chunks.length - 1 ? written : undefined)
     this.socket.uncork()
   }
 
@@ -90,22 +76,12 @@ export class PacedSocket extends Duplex {
     this.#unpausedBytes += slice.length
     if (slice.length < chunk.length || this.#unpausedBytes >= maxBytesPerTurn) this.socket.pause()
     if (slice.length < chunk.length) this.socket.unshift(chunk.subarray(sliceBytes))
-    if (this.#share !== undefined) this.#pushInTurn(slice, this.#share)
-    else if (!this.push(slice)) this.socket.pause()
-  }
-
-  #pushInTurn(slice: Buffer, share: TimeShare): void {
-    this.socket.pause()
-    this.#deferred++
-    share.defer(() => {
-      this.#deferred--
-      if (!this.destroyed) this.push(slice)
-    })
+    if (!this.push(slice)) this.socket.pause()
   }
 
   #passOnEnd(): void {
     // The server has yet to parse the last slice. It calls `_read` when it does.
-    if (this.readableLength > 0 || this.#deferred > 0) return
+    if (this.readableLength > 0) return
     const response = this.#awaitedResponse()
     // A request that is still incomplete was cut off, and the server must refuse it.
     if (response?.req.complete === true) response.once('close', () => this.#passOnEnd())

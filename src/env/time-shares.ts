@@ -1,14 +1,10 @@
 import { Budget, type BudgetLimits } from './budget.js'
 import type { Env } from './env.js'
 
-/** One client's share of the event loop. Pass it to `inSlices` in place of the `Env`. */
-export interface TimeShare extends Pick<Env, 'monotonicMs' | 'nowMs'> {
+/** One client's share of the event loop. */
+interface TimeShare {
   /** Runs `fn` in the client's next turn. The client pays for it, and for all that follows without a wait for I/O. */
   readonly defer: (fn: () => void) => void
-  /** Like `defer`, for the code after an `await`. */
-  readonly turn: () => Promise<void>
-  /** Settles as `work` does, but in the client's next turn. */
-  readonly resume: <T>(work: Promise<T>) => Promise<T>
   /** Charges an estimate in ms, for work that runs outside the client's turns. */
   readonly spend: (ms: number) => void
 }
@@ -24,18 +20,18 @@ interface Account {
  */
 export class TimeShares {
   readonly #env: Env
-  readonly #each: BudgetLimits
+  readonly #limits: BudgetLimits
   readonly #all: Budget
   /** The clients that wait, or whose budget has yet to refill. The last one to have had a turn comes last. */
   readonly #accounts = new Map<string, Account>()
   #isScheduled = false
   #cancelTimer: (() => void) | undefined
 
-  /** @param limits the milliseconds of each client, and of all together. */
-  constructor(env: Env, limits: { readonly each: BudgetLimits; readonly all: BudgetLimits }) {
+  /** @param limits the milliseconds of all clients together. */
+  constructor(env: Env, limits: BudgetLimits) {
     this.#env = env
-    this.#each = limits.each
-    this.#all = new Budget(env, limits.all)
+    this.#limits = limits
+    this.#all = new Budget(env, limits)
   }
 
   of(client: string): TimeShare {
@@ -44,18 +40,13 @@ export class TimeShares {
       this.#schedule()
     }
     return {
-      monotonicMs: () => this.#env.monotonicMs(),
-      nowMs: () => this.#env.nowMs(),
       defer,
-      turn: () => new Promise(defer),
-      resume: (work) =>
-        Promise.allSettled([work]).then(() => new Promise((resolve) => defer(() => resolve(work)))),
       spend: (ms) => this.#spend(client, ms),
     }
   }
 
   #accountOf(client: string): Account {
-    const account = this.#accounts.get(client) ?? { budget: new Budget(this.#env, this.#each), waiting: [] }
+    const account = this.#accounts.get(client) ?? { budget: new Budget(this.#env, this.#limits), waiting: [] }
     this.#accounts.set(client, account)
     return account
   }

@@ -22,15 +22,12 @@ export function ownTurn({ defer }: Turns): Promise<void> {
   })
 }
 
-/** Decides when the next slice of some work runs: the `Env`, or a user's `TimeShare`. */
-export type Pacer = Pick<Env, 'defer' | 'monotonicMs'>
-
 /** How long one slice of work may block the event loop. */
 const sliceMs = 4
 
 /** Calls `fn` for each item, yielding to the event loop every few ms. Stops silently when `signal` aborts. */
 export async function inSlices<T>(
-  env: Pacer,
+  env: Pick<Env, 'defer' | 'monotonicMs'>,
   items: Iterable<T>,
   fn: (item: T) => void,
   signal?: AbortSignal,

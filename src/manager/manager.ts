@@ -1,7 +1,7 @@
 import { overlapCall } from '../wire/calls/overlap-call.js'
 import type { VolumeRemoval } from '../wire/calls/volume-calls.js'
 import { allocatorLoop } from './allocator/allocator.js'
-import { AccessControl, guardedControl, UserShares } from './access/index.js'
+import { AccessControl, guardedControl } from './access/index.js'
 import type { Certificate, NodeCredentials, NodeIdentity, NodeRole } from '../ca/index.js'
 import { createControl } from './control/index.js'
 import { Attachments } from './control/attachments.js'
@@ -75,7 +75,6 @@ export class Manager implements ManagerContext {
   readonly control: Control
   /** The write API and the limits of each caller of this node's API. */
   readonly access: AccessControl
-  readonly shares: UserShares
   /**
    * Writes directly to this manager's store, which works only on the leader. `findLocalNetwork` looks up engine networks
    * on the host that has received the request.
@@ -158,7 +157,6 @@ export class Manager implements ManagerContext {
     this.calleeOf = options.calleeOf
     this.changes = new ChangeFeed(store)
     this.members = new ManagerMembers(options.raft, store)
-    this.shares = new UserShares(env, store)
     this.controlFor = (findLocalNetwork, caller) => {
       const context = {
         findLocalNetwork,
@@ -167,7 +165,7 @@ export class Manager implements ManagerContext {
         parts: this.parts,
       }
       const control = caller
-        ? this.shares.limit(caller, (limited) => guardedControl(env, limited, context, caller))
+        ? guardedControl(env, store, context, caller)
         : createControl(env, store, context)
       return gatedControl(control, store.view)
     }
@@ -306,13 +304,13 @@ export class Manager implements ManagerContext {
     selector: LogSelector,
     options: LogOptions,
     signal: AbortSignal,
-    user?: string,
+    isRestricted = false,
   ): AsyncIterable<LogBatch> {
     const host: LogReaderHost = {
       view: this.view,
       read: (request, until) =>
         (this.members.leads ? this.dispatcher : this.#relay).logs(
-          { ...request, ...(user !== undefined && { user }) },
+          { ...request, ...(isRestricted && { isRestricted }) },
           until,
         ),
       leaderChanged: () => this.#leaderChange.signal,

@@ -41,8 +41,8 @@ export const grantForms = {
   port: /^\d{1,5}(-\d{1,5})?(\/(tcp|udp|sctp))?$/,
   host: /^(\*\.)?[a-z\d-]+(\.[a-z\d-]+)*$/,
   label: /^[\w.-]+$/,
-  /** `SERVICE:PATH` or `SERVICE:PATH:ro`. The path is normalised, and is neither `/` nor a socket. */
-  mount: /^[\w-]+:(\/(?!\.\.?([/:]|$))[^/,:"'\\{\p{C}]+)+(?<!\.sock)(:ro)?$/u,
+  /** `SERVICE:PATH:ro`. The path is normalised, and is neither `/` nor a socket. */
+  mount: /^[\w-]+:(\/(?!\.\.?([/:]|$))[^/,:"'\\{\p{C}]+)+(?<!\.sock):ro$/u,
   tasks: /^\d{1,6}$/,
 } as const
 export type GrantKind = keyof typeof grantForms
@@ -53,28 +53,29 @@ export function isValidGrant(grant: string): boolean {
   )
 }
 
-/** These lead to the host and to other containers. */
-export const forbiddenGrants: readonly string[] = ['network=host', 'network=bridge']
+/** Whether a valid grant would lead to the host, or to the containers of other stacks. */
+export function isForbiddenGrant(grant: string): boolean {
+  const paths = grantsOfKind([grant], 'mount').map((mount) => parseMountGrant(mount).path)
+  return ['network=host', 'network=bridge'].includes(grant) || paths.some(isSystemPath)
+}
+
+/**
+ * Whether a normalised path is, holds or lies in a folder with the engine's sockets, the kernel's files or other stacks' data.
+ * A read-only mount protects none of them.
+ */
+function isSystemPath(path: string): boolean {
+  return systemFolders.some((folder) => `${path}/`.startsWith(`${folder}/`) || folder.startsWith(`${path}/`))
+}
+
+const systemFolders = ['/dev', '/proc', '/run', '/sys', '/var/run'].concat(
+  ['containerd', 'containers', 'docker', 'skep'].map((name) => `/var/lib/${name}`),
+)
 
 /** Parses the value of a valid grant `mount`. */
 export function parseMountGrant(value: string) {
-  const [service = '', path = '', mode] = value.split(':')
-  return { service, path, isReadOnly: mode === 'ro' }
+  const [service = '', path = ''] = value.split(':')
+  return { service, path }
 }
-
-/** Whether a grant lets a deployer write to files that other services can mount. */
-export const opensFiles = (grant: string): boolean => /^(volume=|mount=(?!.*:ro$))/.test(grant)
-
-/** The host paths and volumes that deployers can write to, and that may therefore contain hostile symlinks. */
-export interface DeployerFiles {
-  readonly paths: readonly string[]
-  readonly volumes: readonly string[]
-  /** All volumes that are named after these stacks count too. */
-  readonly stacks: readonly string[]
-}
-
-/** Waits until a manager has sent the `DeployerFiles`. Resolves with undefined if the swarm has none. */
-export type AskDeployerFiles = () => Promise<DeployerFiles | undefined>
 
 /** Returns the values of one kind among grants such as `port=443`. */
 export function grantsOfKind(grants: readonly string[] = [], kind: GrantKind): readonly string[] {

@@ -56,6 +56,8 @@ export interface Attempt {
   readonly displaced?: readonly string[]
   /** The number of the last deployment that had worked when this attempt began. Its own if that had the same specs. */
   readonly lastGood?: number
+  /** Set if a deployer has begun it. The writes that follow from it must then pass `obstacleToDeployer`. */
+  readonly byDeployer?: true
   /** Set if its failure keeps the waiting services from starting, even once their dependencies are met. */
   readonly isHalted?: true
   /** Set once the stack works again after a failure, by whatever means. */

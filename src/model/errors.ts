@@ -7,6 +7,7 @@ export const errorCodes = [
   'PermissionDenied',
   'NotFound',
   'AlreadyExists',
+  'ResourceExhausted',
   'Unimplemented',
   'Unavailable',
   'DeadlineExceeded',

@@ -79,8 +79,8 @@ export interface LogRequest {
   readonly selector: LogSelector
   readonly options: Omit<LogOptions, 'tail'>
   readonly starts: LogStarts
-  /** The fingerprint of the reader's key, if it is a viewer or deployer. The leader then keeps it within its share. */
-  readonly user?: string
+  /** Set for a viewer or deployer. The managers buffer less for such a reader. */
+  readonly isRestricted?: boolean
 }
 
 /** A batch of messages from several logs, delivered to the reader at once. */

@@ -1,10 +1,12 @@
 import { posix } from 'node:path'
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import rateLimit from '@fastify/rate-limit'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Env } from '../env/env.js'
 import { limitRequests } from '../env/http-limits.js'
 import { connectionPair } from '../env/connection-pair.js'
 import { AccessCheck, type Callers } from './access/access-check.js'
+import { rateLimitOptions } from './access/user-limits.js'
 import type { Backend } from './backend.js'
 import type { RouteContext, Routes } from './context.js'
 import { docsRoutes } from './docs/index.js'
@@ -103,8 +105,9 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
     webSockets,
     guard: options.guard,
   })
-  limitRequests(app.server, { allowHalfOpen: true, shareOf: (socket) => accessCheck.connect(socket) })
+  limitRequests(app.server, { allowHalfOpen: true })
 
+  app.register(rateLimit, rateLimitOptions(options.callers))
   app.decorateRequest('apiVersion', maxApiVersion)
   app.decorateRequest('rawBody', undefined)
   app.decorateRequest('access')

@@ -1,4 +1,4 @@
-import type { AccessControl, UserShares } from '../manager/access/index.js'
+import type { AccessControl } from '../manager/access/index.js'
 import type { ManagerPart } from '../manager/part.js'
 import type { DiskKeeper } from '../worker/agent/index.js'
 import type { PartHost, WorkerPart } from '../worker/agent/part.js'
@@ -136,21 +136,23 @@ export interface ManagerBackend extends ManagerReader {
     readonly CertIssuerPublicKey: string
   }
   /** Routes use it through `request.access`. */
-  readonly access: Pick<AccessControl, 'restrictionOf' | 'controlAs' | 'note' | 'tryToNote' | 'noteFailure'>
-  readonly shares: Pick<UserShares, 'of'>
+  readonly access: Pick<
+    AccessControl,
+    'isAdministrator' | 'restrictionOf' | 'controlAs' | 'note' | 'tryToNote' | 'noteFailure'
+  >
   /**
    * Streams the log messages of all matching tasks from all nodes. Works on any manager. Ends at the end of the logs
    * or, when following, when `signal` aborts.
    *
    * If some logs are missing, it may throw midway with `warning: incomplete log stream. …`. When following, it reports
    * unavailable nodes in the stream instead.
-   * @param user see `LogRequest`.
+   * @param isRestricted see `LogRequest`.
    */
   logs(
     selector: LogSelector,
     options: LogOptions,
     signal: AbortSignal,
-    user?: string,
+    isRestricted?: boolean,
   ): AsyncIterable<LogBatch>
 }
 

@@ -16,7 +16,7 @@ export interface RouteContext {
   readonly remote: RemoteContainers
   readonly execs: LocalExecs
   readonly featureRoutes: readonly Routes[]
-  /** Opens a connection to this API in memory, whose requests have the rights and shares of the same caller. */
+  /** Opens a connection to this API in memory, whose requests have the rights and limits of the same caller. */
   readonly connectAs: (access: RequestAccess) => Duplex
   /** Aborts when the server closes, which ends all streaming responses. */
   readonly closing: AbortSignal

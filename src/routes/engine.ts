@@ -8,6 +8,7 @@ import { nodeCredentials } from '../worker/executor/registry/docker-config.js'
 import type { RouteContext } from './context.js'
 import { withBody } from './http/body.js'
 import { relay } from './http/engine.js'
+import { closingOf } from './http/stream.js'
 import { strictBoolean } from './http/query.js'
 import { takeOver } from './http/take-over.js'
 import type { Method } from './schema/route-name.js'
@@ -110,6 +111,6 @@ async function inspectDistribution(
   const headers = { 'X-Registry-Auth': login }
   return engine.call(
     { method: 'GET', path: `/distribution/${name}/json`, headers },
-    request.access.allowance?.signal,
+    closingOf(request.socket),
   )
 }

@@ -1,5 +1,4 @@
 import type { Env } from '../env/env.js'
-import type { Pacer } from '../env/turns.js'
 import type { EventListener, EventQuery } from '../manager/events/event-log.js'
 import type { SwarmEvent } from '../manager/events/event.js'
 import type { EventSource, SwarmBackend } from './backend.js'
@@ -22,9 +21,9 @@ export class EventHub {
   }
 
   /** Returns past events, oldest first. Returns none if this node is not a manager. */
-  async past(query: EventQuery, pace: Pacer): Promise<readonly SwarmEvent[]> {
+  async past(query: EventQuery): Promise<readonly SwarmEvent[]> {
     this.attach()
-    return (await this.#source?.range(query, pace)) ?? []
+    return (await this.#source?.range(query)) ?? []
   }
 
   /** Calls `listener` for every future event. Returns a function that unsubscribes. */

@@ -3,7 +3,6 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { ownTurn } from '../env/turns.js'
 import { isOlderThan } from '../model/api-version.js'
 import { badRequest } from '../model/errors.js'
-import { checkMembers } from './access/request-bounds.js'
 import type { RouteContext } from './context.js'
 import { diskUsageRoute } from './disk-usage.js'
 import { doctorRoute } from './doctor.js'
@@ -76,15 +75,14 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
       if (definition.takesArchive && headers['content-type']?.startsWith(archiveType))
         return Promise.resolve(payload)
       const { bytes = routeOptions.bodyLimit, values = definition.takesPorts && maxValuesWithPorts } =
-        access.allowance?.body ?? {}
+        access.bodyBound ?? {}
       return readBody(context.env, payload, bytes, values)
     },
   )
-  app.addHook('preHandler', ({ access: { allowance }, body, rawBody }, _reply, done) => {
-    if (allowance !== undefined) checkMembers(allowance.body, body)
+  app.addHook('preHandler', ({ rawBody }, _reply, done) => {
     // A large body is slow both to decode and to handle, so yield to the event loop between the two steps.
     if (rawBody === undefined || rawBody.length < longBodyBytes) done()
-    else void ownTurn(allowance?.time ?? context.env).then(() => done())
+    else void ownTurn(context.env).then(() => done())
   })
   serve(app, { route: 'OPTIONS /*', role: 'admin' }, (_request, reply) => reply.send())
 

@@ -16,8 +16,8 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     const { view, wholeView, clock } = await access.manager()
     const task = findTask(view, params.id)
     const { explainTask } = await import('../manager/scheduler/index.js')
-    const { allowance, audience } = access
-    const explanation = await explainTask(allowance?.time ?? env, { view: wholeView, clock }, task, closing, {
+    const { audience } = access
+    const explanation = await explainTask(env, { view: wholeView, clock }, task, closing, {
       audience,
     })
     return sendJson(reply, {

@@ -17,7 +17,6 @@ import { formatTime } from '../model/time.js'
 import type { View, TimedView } from '../store/store.js'
 import { registryAuthHeader } from '../worker/executor/registry/credentials.js'
 import type { CallerManager, RequestAccess } from './access/request-access.js'
-import { checkServices } from './access/request-bounds.js'
 import type { RouteContext } from './context.js'
 import { stringifyExact } from './convert/json.js'
 import { localNetworks } from './local-networks.js'
@@ -72,7 +71,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     if (history.length === 0) throw stackNotFound(params.id)
     // Each deployment may have a megabyte of specs to compare and to encode.
     const deployments: string[] = []
-    await inSlices(access.allowance?.time ?? env, history.entries(), ([at, state]) => {
+    await inSlices(env, history.entries(), ([at, state]) => {
       // A viewer's specs lack their values, so different ones may look alike.
       const twin = history
         .slice(0, at)
@@ -277,7 +276,6 @@ function specsOf({ networks, services, dependencies, composeServices = [] }: Sta
 
 async function checkData(env: Env, access: RequestAccess, view: View, { services, homes = [] }: StackSpec) {
   const { checkStackData } = await import('../manager/data/check-stack.js')
-  await access.turn()
   return checkStackData(view, services, homes, inspectorOf(env, access))
 }
 
@@ -323,10 +321,7 @@ async function deploymentOf(
   { stack, prune, leaveData, rollbackTo }: WantedStack,
 ) {
   const args = { name: params.id, stack, prune, leaveData, rollbackTo }
-  if (access.restriction !== undefined) {
-    checkServices(args.stack.services)
-    await control.deployStack({ ...args, dryRun: true })
-  }
+  if (access.restriction !== undefined) await control.deployStack({ ...args, dryRun: true })
   checkPortsCanAnswer(view, args.stack.services)
   await checkPortsAreFree(context.env, access, wholeView, args.name, args.stack.services)
   return { ...args, networkPlugins: await checkNewNetworks(context, view, stack.networks) }
@@ -380,14 +375,9 @@ async function findUnplaced(
   const unplaced = []
   for (const { name, after } of changes) {
     if (after === undefined) continue
-    await access.turn()
-    const { nodes } = await explainTask(
-      access.allowance?.time ?? env,
-      store,
-      nextTask(store.view, name, after),
-      closing,
-      { audience: access.audience },
-    )
+    const { nodes } = await explainTask(env, store, nextTask(store.view, name, after), closing, {
+      audience: access.audience,
+    })
     if (nodes.some(({ fits }) => fits)) continue
     unplaced.push({
       serviceName: name,

@@ -27,6 +27,8 @@ export interface Tx extends View {
   readonly changes: readonly Change[]
   /** The reader of this transaction's error or result. Access control narrows it for a deployer's write. */
   audience: Audience
+  /** Whether a deployer has asked for this write. Access control sets it. */
+  byDeployer: boolean
   /**
    * @returns the object; its version is filled in when the transaction ends.
    * @throws {SwarmError} AlreadyExists when ID or name is taken.
@@ -67,6 +69,7 @@ export class Draft implements Tx {
   readonly actions: Action[] = []
   readonly changes: Change[] = []
   audience = administrators
+  byDeployer = false
   readonly clusters: View['clusters']
   readonly nodes: View['nodes']
   readonly networks: View['networks']

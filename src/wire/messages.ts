@@ -196,14 +196,6 @@ const SessionSchema = Type.Object({
   rootCaPem: Type.String(),
   /** The use of its disk above which the node removes images. Absent if it must not. */
   cleanAbovePercent: Type.Optional(Type.Number()),
-  /** See `DeployerFiles`. */
-  deployerFiles: Type.Optional(
-    Type.Object({
-      paths: Type.Array(Type.String()),
-      volumes: Type.Array(Type.String()),
-      stacks: Type.Array(Type.String()),
-    }),
-  ),
 })
 export type SessionMessage = Static<typeof SessionSchema>
 

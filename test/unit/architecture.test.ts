@@ -14,7 +14,7 @@ const layers: readonly (readonly string[])[] = [
   ['client'],
   ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'compose', 'systemd'],
   ['manager/loop', 'manager/policy'],
-  ['manager/data'],
+  ['manager/data', 'manager/deployer-rules'],
   [
     ...['events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer'].map(
       (name) => `manager/${name}`,

@@ -22,7 +22,10 @@ export function UsersPage() {
       {isAdministrator ? <AllUsers /> : <Users users={[self]} />}
       {mayAdminister && (
         <Section title="Add a user">
-          <p>This needs a terminal, because the swarm must never see the user’s key.</p>
+          <p>
+            This needs a terminal, because the swarm must never see the user’s key. The role deploy is
+            experimental.
+          </p>
           <Command
             words={argv('skep user add NAME --role deploy --stack STACK --output NAME.dockercontext')}
           />

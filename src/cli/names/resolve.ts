@@ -174,7 +174,7 @@ export function fullGrant(all: readonly NamedObject[], stack: string, grant: str
   const mount = fullMount(all, stack, wanted)
   if (isNamedAfter(stack, mount) && parseMountGrant(mount).path.startsWith('/')) return `mount=${mount}`
   throw new UnknownName(
-    `${grant} names no service and folder of stack ${stack}. If they are not deployed yet, write mount=${stack}_SERVICE:/PATH`,
+    `${grant} names no service and folder of stack ${stack}. If they are not deployed yet, write mount=${stack}_SERVICE:/PATH:ro`,
   )
 }
 

@@ -1,12 +1,12 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
+import { grantsOfKind, parseMountGrant } from '../../model/access.js'
 import { nearest } from '../../model/nearest.js'
 import { call, type Api } from '../../routes/call.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 import { listServices } from '../names/index.js'
 import { didYouMean, fullGrant, namedObjectsIn } from '../names/resolve.js'
 import { table } from '../table.js'
-import { warnOfMounts } from './offer.js'
 
 export const grantCommand = new Command('grant')
   .summary('Open a port, a network or a host name to a stack')
@@ -17,7 +17,7 @@ export const grantCommand = new Command('grant')
   network=NAME, secret=NAME, config=NAME, volume=NAME
   host=shop.example.org   in the rules of a proxy
   label=traefik           all labels of a proxy that start so
-  mount=db:./data         a path of the host, for one service. Add :ro if it only reads
+  mount=web:/srv/www:ro   a path of the host that one service may read
   tasks=500               the number of tasks`,
   )
   .argument('[STACK]')
@@ -50,7 +50,10 @@ async function changeGrants(api: Api, stack: string, added: readonly string[], r
   const add = added.map((grant) => fullGrant(all, stack, grant))
   const remove = removed.map((grant) => (grants.includes(grant) ? grant : fullGrant(all, stack, grant)))
   await call(api, 'POST /skep/v1/stacks/{id}/grants', { id: stack, json: { add, remove } })
-  warnOfMounts(add)
+  for (const { path } of grantsOfKind(add, 'mount').map(parseMountGrant))
+    console.error(
+      `! A deployer can then read ${path} as root, on every node. It can take over a host that has keys or sockets there.`,
+    )
   const known = [...all.flatMap((one) => one.stack ?? []), ...users.flatMap((user) => user.stacks)]
   if (add.length > 0 && !known.includes(stack))
     console.error(

@@ -1,4 +1,3 @@
-import { grantsOfKind, parseMountGrant } from '../../model/access.js'
 import { argv, commandLine } from '../../model/shell.js'
 import type { CredentialResponse } from '../../routes/schema/access.js'
 import { call, type Api } from '../../routes/call.js'
@@ -13,12 +12,11 @@ export async function offerGrants(api: Api, needs: CredentialResponse['needs'][n
   const show = (title: string, lines: readonly string[]) => console.error([title, ...lines].join('\n  '))
   if (obstacles.length > 0)
     show(
-      `! No grant allows these settings of ${stack}. Remove them, or move them to another stack:`,
+      `! Only an administrator can change these parts of ${stack}. The user can deploy it while they stay as they are:`,
       obstacles,
     )
   if (grants.length === 0) return needs
   show(`To deploy ${stack} as it runs now, the user needs these grants:`, grants)
-  warnOfMounts(grants)
   if (!yes && !(process.stdin.isTTY && (await agrees('Grant them?')))) {
     show('Nothing was granted. To grant them, run:', [commandLine(argv('skep user grant', stack, ...grants))])
     return needs
@@ -26,17 +24,4 @@ export async function offerGrants(api: Api, needs: CredentialResponse['needs'][n
   await call(api, 'POST /skep/v1/stacks/{id}/grants', { id: stack, json: { add: grants } })
   console.error('Granted.')
   return { ...needs, grants: [] }
-}
-
-/** Tells the administrator what the grants of host paths allow. */
-export function warnOfMounts(grants: readonly string[]): void {
-  const mounts = grantsOfKind(grants, 'mount').map(parseMountGrant)
-  for (const { path, isReadOnly } of mounts)
-    console.error(
-      `! A deployer can then ${isReadOnly ? 'read' : 'read and change'} ${path} as root, on every node.`,
-    )
-  if (mounts.length > 0)
-    console.error(
-      "! It can take over a host that has keys or an engine's socket there, or that runs or mounts files from there.",
-    )
 }

@@ -20,8 +20,8 @@ const addCommand = new Command('add')
   .description(
     `Creates a user, and writes its credential. The private key is made on this machine, and the swarm never sees it.
 
-The role view reads state and logs. deploy also changes its stacks, and runs commands in them. admin may do everything.
-If a deployer's stack already runs, the command offers the grants that its services need.`,
+The role view reads state and logs. deploy (experimental) also changes its stacks, and runs commands in them.
+admin may do everything. If a deployer's stack already runs, the command offers the grants that its services need.`,
   )
   .argument('<NAME>')
   .addOption(
@@ -58,6 +58,8 @@ If a deployer's stack already runs, the command offers the grants that its servi
     await writeCredential(output, credential)
     const failure = await probe(credential)
     if (failure !== undefined) console.error(`! This machine cannot reach ${added.host}: ${failure}`)
+    if (role === 'deploy')
+      console.error('! The role deploy is experimental. Give it only to people and programs that you know.')
     for (const line of inheritanceLines(added)) console.error(line)
     const needs = []
     for (const ofStack of added.needs) needs.push(await offerGrants(client, ofStack, yes))

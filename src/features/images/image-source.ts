@@ -28,10 +28,10 @@ export abstract class ImageSource {
   /**
    * Stores the image in an untrusted archive of `docker save` as `stage` does, and returns its digest. The engine gets
    * none of the archive's tags.
-   * @param stack the stack whose quota the upload uses. An administrator's upload has none.
-   * @throws {SwarmError} InvalidArgument unless the archive has the whole image; as `find` and `UploadQuotas.run`.
+   * @param isLimited whether `imageLimit` applies, as for a deployer.
+   * @throws {SwarmError} InvalidArgument unless the archive has the whole image; as `find` and `imageLimit`.
    */
-  abstract receive(archive: AsyncIterable<Buffer>, stack?: string): Promise<string>
+  abstract receive(archive: AsyncIterable<Buffer>, isLimited?: boolean): Promise<string>
   /** Like `receive`, for a pinned image from another node. The engine does not get it. @throws also what `verify` throws. */
   abstract receivePinned(archive: AsyncIterable<Buffer>, options: PinnedOptions): Promise<EngineImage>
   /**

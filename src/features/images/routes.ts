@@ -10,8 +10,6 @@ import { imagesOf } from './image-source.js'
 import { serve } from '../../routes/serve.js'
 
 const progressEveryMs = 2000
-/** A deployer's upload is cut off after this time, so that it gives back its room. */
-const maxUploadMs = 3600_000
 
 export const imageRoutes: Routes = (app, context) => {
   storeImageRoute(app, context)
@@ -41,17 +39,14 @@ function storeImageRoute(app: FastifyInstance, { env, backend, closing }: RouteC
 }
 
 /** The only way in which a deployer's image gets into the swarm. */
-function uploadImageRoute(app: FastifyInstance, { env, backend }: RouteContext): void {
+function uploadImageRoute(app: FastifyInstance, { backend }: RouteContext): void {
   serve(app, uploadImageOperation, async ({ access, body, params: { id: stack } }, reply) => {
     const { control } = await access.manager()
     access.attempt = { action: `upload image ${stack}`, stack }
     await access.check(() => access.restriction?.mustDeploy(stack))
-    const isLimited = access.restriction !== undefined
-    const cutOff = () => body.destroy()
-    if (isLimited) body.once('close', env.after(maxUploadMs, cutOff))
     // Read what is left before the response, because a client that still sends would get EPIPE.
     const digest = await imagesOf(backend.swarm)
-      .receive(body.iterator({ destroyOnReturn: false }), isLimited ? stack : undefined)
+      .receive(body.iterator({ destroyOnReturn: false }), access.restriction !== undefined)
       .finally(() => body.resume())
     await control.uploadImage({ stack, digest })
     return sendJson(reply, { digest })

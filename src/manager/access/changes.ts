@@ -9,8 +9,8 @@ import { stackLabel, stackOf } from '../../model/stack.js'
 import type { Change, Tx, View } from '../../store/store.js'
 import { originOf } from '../control/services/create.js'
 import { checkNoOverlap, stacksOfUsers } from '../control/users.js'
-import { mustAllowSpec, mustDeploy, mustOwnService, type SpecKind } from './admission.js'
-import { exceededQuota, isSpecChange } from './quotas.js'
+import { mustAllowSpec, mustDeploy, mustOwnService, type SpecKind } from '../deployer-rules/admission.js'
+import { tooManyTasks } from '../deployer-rules/task-quota.js'
 
 /** A deployer's transaction. */
 export interface UserWrite {
@@ -42,13 +42,21 @@ export function checkChanges(write: UserWrite): void {
     if (after.spec !== before.spec && after.spec.Labels?.[confinedLabel] === undefined)
       tx.update('services', after.id, { spec: confined(after.spec) })
   }
-  const byStack = groupBy(changes.filter(isSpecChange), ({ after, before }) =>
-    stackOf(after ?? before ?? { spec: {} }),
-  )
-  for (const [stack, ofStack] of byStack) {
-    const refusal = stack === undefined ? undefined : exceededQuota({ view: tx, stack }, ofStack)
-    if (refusal !== undefined) throw refusalError(user.id, refusal)
-  }
+  for (const stack of user.stacks) checkTasks(write, stack, changes)
+}
+
+function checkTasks({ tx, user }: UserWrite, stack: string, changes: readonly Change[]): void {
+  // A transaction may change one service several times.
+  const ofServices = changes.filter((change) => change.table === 'services')
+  const byId = [...groupBy(ofServices, ({ id }) => id).values()]
+  const specsOf = (services: readonly (Service | undefined)[]) =>
+    services.flatMap((service) => (service !== undefined && stackOf(service) === stack ? service.spec : []))
+  const before = specsOf(byId.map((ofService) => ofService[0]?.before))
+  const after = specsOf(byId.map((ofService) => ofService.at(-1)?.after))
+  const objection = tooManyTasks({ view: tx, stack }, before, after)
+  if (objection === undefined) return
+  const text = `${objection.reason}. ${objection.wayOut}`
+  throw refusalError(user.id, { kind: 'stack', name: stack, field: 'Mode', text })
 }
 
 function isAllowed(write: UserWrite, change: Change): boolean {

@@ -5,7 +5,7 @@ import type { Store, Tx } from '../../store/store.js'
 import { createControl, type ControlOptions } from '../control/control.js'
 import type { Control } from '../control/interface.js'
 import { controlOf, writeOf } from '../forwarding-control.js'
-import { userOf } from './admission.js'
+import { userOf } from '../deployer-rules/admission.js'
 import { checkChanges, checkNewStacks } from './changes.js'
 import { describeWrite } from './describe.js'
 import { SwarmError } from '../../model/errors.js'
@@ -46,7 +46,10 @@ export function guardedControl(
     const update: Store['update'] = (write) =>
       store.update((tx) => {
         const user = userOf(tx, caller, tx.nowMs)
-        if (user !== undefined && user.role !== 'admin') tx.audience = audienceOf(user)
+        if (user !== undefined && user.role !== 'admin') {
+          tx.audience = audienceOf(user)
+          tx.byDeployer = true
+        }
         // The route handles repeated requests itself. This catches one that raced with the first request.
         if (request !== undefined && tx.audit.get(request.id) !== undefined)
           throw new SwarmError(

@@ -11,13 +11,12 @@ import type { View } from '../../store/store.js'
 import type { Control } from '../control/interface.js'
 import type { SwarmEvent } from '../events/event.js'
 import { controlOf, writeOf } from '../forwarding-control.js'
-import { mustAllowExec, mustDeploy, userOf } from './admission.js'
+import { mustAllowExec, mustDeploy, userOf } from '../deployer-rules/admission.js'
 import { describeWrite } from './describe.js'
 import { confineRequest } from './requests.js'
 import { audienceOf, restrictedView, seesName, seesEvent } from './restricted-view.js'
 
 export { guardedControl } from './guard.js'
-export { UserShares } from './shares.js'
 
 /** The rights of a viewer or deployer. */
 export interface Restriction {
@@ -54,6 +53,12 @@ export class AccessControl {
     this.#controlOf = memoize(controlAs)
   }
 
+  /** Answers from this manager's copy of the store, which may be behind. False for a credential that was removed. */
+  isAdministrator({ name, fingerprint }: ApiCaller): boolean {
+    const user = this.#view.users.get(name)
+    return fingerprint === undefined || (user?.fingerprint === fingerprint && user.role === 'admin')
+  }
+
   /**
    * Returns the limits of a caller, or undefined for an administrator.
    * @throws {SwarmError} Unauthenticated if the user was removed, or has expired.
@@ -70,7 +75,7 @@ export class AccessControl {
       const restriction = this.restrictionOf(caller)
       const view = restriction?.view ?? this.#view
       try {
-        return await write(restriction ? confineRequest(restriction.user, view, name, args) : args)
+        return await write(restriction ? confineRequest(restriction.user, this.#view, name, args) : args)
       } catch (error) {
         const note = () => this.noteFailure(caller, describeWrite(view, name, args), error)
         if (hasCode(error, 'PermissionDenied')) await note()

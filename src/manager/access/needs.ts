@@ -1,8 +1,18 @@
+import { grantsOfKind, parseMountGrant } from '../../model/access.js'
 import { liveReleases } from '../../model/releases.js'
 import type { View } from '../../store/store.js'
-import { grantsFor, objectionsTo, objectionsToStored } from './admission.js'
+import { grantsFor, objectionsTo, objectionsToStored } from '../deployer-rules/admission.js'
 
-/** Returns the grants that a deployer needs to manage an existing stack, and the obstacles that no grant removes. */
+/** Only an administrator can know what any other path holds on each node, so it must grant that by name. */
+const harmlessPath = /^\/(etc\/(localtime|timezone|ssl\/certs)|usr\/share\/zoneinfo)(\/|$)/
+
+const isOffered = (grant: string) =>
+  grantsOfKind([grant], 'mount').every((mount) => harmlessPath.test(parseMountGrant(mount).path))
+
+/**
+ * Returns the grants that a deployer needs to manage an existing stack, and the settings that still leave a service to
+ * administrators.
+ */
 export function stackNeeds(view: View, stack: string) {
   const judge = (assumed: readonly string[]) => {
     const scope = { view, stack, assumed }
@@ -17,10 +27,11 @@ export function stackNeeds(view: View, stack: string) {
   // Repeat until no grant is added, because assuming one grant can expose further objections.
   for (let grants: readonly string[] = []; ;) {
     const objections = judge(grants)
-    const more = grantsFor(objections).filter((grant) => !grants.includes(grant))
+    const more = grantsFor(objections).filter((grant) => isOffered(grant) && !grants.includes(grant))
     if (more.length === 0) {
       const obstacles = objections.map(
-        ({ kind, name, field, reason }) => `${kind} ${name}: ${field}: ${reason}`,
+        ({ kind, name, field, reason, grant, wayOut }) =>
+          `${kind} ${name}: ${field}: ${reason}${grant === undefined ? '' : `. ${wayOut}`}`,
       )
       return { stackName: stack, grants: grants.toSorted(), obstacles }
     }

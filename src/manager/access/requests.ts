@@ -1,10 +1,10 @@
-import { confined, isNamedAfter, refusalError } from '../../model/access.js'
-import { SwarmError } from '../../model/errors.js'
+import { confined, confinedLabel, isNamedAfter, refusalError } from '../../model/access.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 import type { User } from '../../model/objects.js'
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
 import type { View } from '../../store/store.js'
-import type { Control } from '../control/interface.js'
+import type { Control, StackSpec } from '../control/interface.js'
 import { findConfig, findNetwork, findSecret, findService } from '../control/lookup.js'
 import {
   mustAllowSpec,
@@ -12,11 +12,13 @@ import {
   mustHaveNoObjection,
   mustOwnService,
   objectionsTo,
+  objectionsToStored,
   type SpecKind,
   type SpecObjection,
-} from './admission.js'
-import { maxObjections } from './rule.js'
-import { withoutAutomaticNames } from './spec-rules.js'
+} from '../deployer-rules/admission.js'
+import { restrictedView } from './restricted-view.js'
+import { maxObjections } from '../deployer-rules/rule.js'
+import { withoutAutomaticNames } from '../deployer-rules/spec-rules.js'
 
 type Args<Name extends keyof Control> = Parameters<Control[Name]>[0]
 type Confiners = { readonly [Name in keyof Control]?: (args: Args<Name>) => Args<Name> }
@@ -25,17 +27,17 @@ type Confiners = { readonly [Name in keyof Control]?: (args: Args<Name>) => Args
  * Prepares a deployer's write on the manager that receives it. It resolves names among the objects that the user sees,
  * and refuses a spec before anything looks up what the spec names. So no error tells what other stacks have. The leader
  * has the last word, in `changes.ts`.
- * @param view the user's restricted view.
  * @throws {SwarmError} PermissionDenied, also for a write that is not listed here; NotFound.
  */
-export function confineRequest(user: User, view: View, name: keyof Control, args: unknown): unknown {
-  const confine = confinersOf(user, view)[name] as ((args: unknown) => unknown) | undefined
+export function confineRequest(user: User, whole: View, name: keyof Control, args: unknown): unknown {
+  const confine = confinersOf(user, whole)[name] as ((args: unknown) => unknown) | undefined
   if (confine === undefined)
     throw new SwarmError('PermissionDenied', `${user.id} needs the role admin for this`)
   return confine(args)
 }
 
-function confinersOf(user: User, view: View): Confiners {
+function confinersOf(user: User, whole: View): Confiners {
+  const view = restrictedView(user, whole)
   const scopeOf = (kind: SpecKind, spec: SecretSpec | ServiceSpec, declared = new Set<string>()) => ({
     view,
     stack: mustDeploy(user, kind, spec.Name ?? '', stackOf({ spec })),
@@ -93,6 +95,7 @@ function confinersOf(user: User, view: View): Confiners {
     deployStack(args) {
       const { name, stack, leaveData } = args
       mustDeploy(user, 'stack', name, name)
+      checkSize(stack)
       mustBeNamed([name], 'leaveData', leaveData)
       const related = stack.dependencies.flatMap(({ serviceName, dependsOn }) => [serviceName, dependsOn])
       mustBeNamed([name], 'dependencies', related)
@@ -100,14 +103,57 @@ function confinersOf(user: User, view: View): Confiners {
       const declared = new Set(
         kinds.flatMap((kind) => stack[`${kind}s`].map(({ Name }) => `${kind} ${Name}`)),
       )
-      const wanted = { ...stack, services: stack.services.map((spec) => prepared(spec, declared)) }
+      const services = stack.services.map((sent) => {
+        const kept = administratorsService(whole, name, sent)
+        const spec = kept === undefined || kept.isConfined ? prepared(sent, declared) : sent
+        return { spec, tolerated: kept?.reasons ?? [] }
+      })
       const objections: SpecObjection[] = []
-      for (const kind of [...kinds, 'service'] as const)
-        for (const spec of wanted[`${kind}s`])
-          if (objections.length < maxObjections)
-            objections.push(...objectionsTo(scopeOf(kind, spec, declared), kind, spec, isNew(kind, spec)))
+      const judge = (kind: SpecKind, spec: SecretSpec | ServiceSpec, tolerated: readonly string[] = []) => {
+        if (objections.length >= maxObjections) return
+        const found = objectionsTo(scopeOf(kind, spec, declared), kind, spec, isNew(kind, spec))
+        objections.push(...found.filter(({ reason }) => !tolerated.includes(reason)))
+      }
+      for (const kind of kinds) for (const spec of stack[`${kind}s`]) judge(kind, spec)
+      for (const { spec, tolerated } of services) judge('service', spec, tolerated)
       mustHaveNoObjection(user, name, objections)
-      return { ...args, stack: wanted }
+      return { ...args, stack: { ...stack, services: services.map(({ spec }) => spec) } }
     },
   }
+}
+
+/**
+ * Finds the stack's service with this name, if it has settings that only an administrator may give it. A deployment may
+ * repeat these. The leader refuses it unless the whole spec stays as it is.
+ */
+function administratorsService(view: View, stack: string, { Name }: ServiceSpec) {
+  const { spec } = view.services.by('stack', stack).find((one) => one.spec.Name === Name) ?? {}
+  const objections = spec === undefined ? [] : objectionsToStored({ view, stack }, spec)
+  if (objections.length === 0) return undefined
+  return {
+    reasons: objections.map(({ reason }) => reason),
+    isConfined: spec?.Labels?.[confinedLabel] !== undefined,
+  }
+}
+
+/**
+ * One transaction validates a whole stack, and compares its objects in pairs.
+ * @throws {SwarmError} InvalidArgument if that could block the leader.
+ */
+function checkSize({ services, networks, secrets, configs, dependencies, homes = [] }: StackSpec): void {
+  const json = JSON.stringify(services)
+  const sizes = [
+    ['services', services.length, 200],
+    ['networks', networks.length, 200],
+    ['secrets and configs', secrets.length + configs.length, 1000],
+    ['dependencies', dependencies.length, 1000],
+    ['homes', homes.length, 1000],
+    ['characters in its services', json.length, 2 ** 20],
+    ['placeholders', json.split('{{').length - 1, 5000],
+  ] as const
+  for (const [what, size, most] of sizes)
+    if (size > most)
+      throw badRequest(
+        `the stack has ${size} ${what}, but a deployer may send ${most}: split it into several stacks`,
+      )
 }

@@ -87,6 +87,7 @@ export function beginDeployment(
       isChanged: after !== undefined || unproven.includes(name),
     })),
     pruned,
+    ...(tx.byDeployer && { byDeployer: true }),
     ...(displaced.length > 0 && { displaced }),
     ...(good && { lastGood: (hasSameServices(good, own) ? own : good).number }),
   }

@@ -1,13 +1,12 @@
 import { createRootCa, createSigner, fingerprintOf, issueApiCertificate, parseCsr } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
 import {
-  forbiddenGrants,
   grantForms,
   grantsOfKind,
+  isForbiddenGrant,
   isHostCaller,
   isNamedAfter,
   isValidGrant,
-  opensFiles,
   localCallerName,
 } from '../../model/access.js'
 import { existingCluster } from '../../model/cluster-of.js'
@@ -59,8 +58,6 @@ export async function addUser(
     const expiresAtMs = tx.nowMs + lifetimeMs
     tx.create('users', { id: name, role, stacks, expiresAtMs, fingerprint: fingerprintOf(publicKeyDer) })
     for (const stack of stacks) checkStackName(tx, stack)
-    if (role === 'deploy')
-      for (const stack of stacks) tx.update('stacks', stackAccessOf(tx, stack).id, { hadDeployer: true })
     forgetFormerUsers(tx)
     const { certPem, keyPem } = accessCaOf(env, tx)
     const request = { commonName: name, publicKeyDer, expiryMs: lifetimeMs }
@@ -84,20 +81,14 @@ export function changeGrants(
   return store.update((tx) => {
     checkStackName(tx, stack)
     for (const grant of add) checkGrant(stack, grant)
-    const { grants: before, revoked: former = [], images, hadDeployer } = stackAccessOf(tx, stack)
-    const missing = remove.find((grant) => ![...before, ...former].includes(grant))
+    const { grants: before, images } = stackAccessOf(tx, stack)
+    const missing = remove.find((grant) => !before.includes(grant))
     if (missing !== undefined) throw notFound('grant', missing, `stack ${stack} has no grant ${missing}`)
     const isReplaced = (grant: string) => [[grant], add].every((list) => list.some(isTaskLimit))
     const kept = before.filter((grant) => !remove.includes(grant) && !isReplaced(grant))
     const grants = [...new Set([...kept, ...add])].sort()
-    // Remember revoked file grants, because the deployer may have left symlinks there. Removing such a grant a second
-    // time confirms that an administrator has checked.
-    const revoked = [
-      ...before.filter(opensFiles),
-      ...former.filter((grant) => !remove.includes(grant)),
-    ].filter((grant) => !grants.includes(grant))
-    if (grants.length + revoked.length + images.length === 0 && !hadDeployer) tx.remove('stacks', stack)
-    else tx.update('stacks', stack, { grants, revoked })
+    if (grants.length + images.length === 0) tx.remove('stacks', stack)
+    else tx.update('stacks', stack, { grants })
     return { grants }
   })
 }
@@ -150,12 +141,16 @@ function checkStackName(tx: Tx, stack: string): void {
 const isTaskLimit = (grant: string) => grant.startsWith('tasks=')
 
 function checkGrant(stack: string, grant: string): void {
+  if (grant.startsWith('mount=') && !grant.endsWith(':ro'))
+    throw invalid(
+      `${grant} cannot be granted, because a deployer may not write to a folder of the host: add :ro, or move the files into a volume`,
+    )
   if (!isValidGrant(grant))
     throw invalid(`invalid grant "${grant}": want KIND=VALUE, of ${Object.keys(grantForms).join(', ')}`)
-  if (forbiddenGrants.includes(grant))
+  if (isForbiddenGrant(grant))
     throw invalid(`${grant} cannot be granted, because it leads to the host and to other containers`)
   if (grantsOfKind([grant], 'mount').some((mount) => !isNamedAfter(stack, mount)))
-    throw invalid(`${grant} names no service of stack ${stack}: write mount=${stack}_SERVICE:/PATH`)
+    throw invalid(`${grant} names no service of stack ${stack}: write mount=${stack}_SERVICE:/PATH:ro`)
 }
 
 function stackAccessOf(tx: Tx, id: string): StackAccess {

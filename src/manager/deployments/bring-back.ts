@@ -1,15 +1,13 @@
 // Brings back the services that a failed deployment has removed first, as for a rename that keeps its port.
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
-import { confinedLabel } from '../../model/access.js'
 import { readersOfStack } from '../../model/audience.js'
 import { SwarmError, wrongState } from '../../model/errors.js'
 import { repositoryOfImage } from '../../model/image-reference.js'
 import type { Deployment, Service } from '../../model/objects.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import type { Tx } from '../../store/store.js'
-import { objectionsToStored } from '../access/admission.js'
-import { exceededQuota, isSpecChange } from '../access/quotas.js'
+import { obstacleToDeployer } from '../deployer-rules/stored-intent.js'
 import { admitService, type ControlPart } from '../control/context.js'
 import { findNetwork } from '../control/lookup.js'
 import { addService } from '../control/services/create.js'
@@ -51,13 +49,15 @@ export async function settleDisplaced(
  * @throws {SwarmError} if a user could not create such a service now either.
  */
 function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: Attempted): void {
-  const { cause, displaced = [] } = deployment.attempt
+  const { cause, displaced = [], byDeployer } = deployment.attempt
   const good = rollbackTarget(tx, deployment)
   if (good === undefined) return
   const isLost = ({ spec, waitsFor }: Service) =>
     (spec.Name === cause?.serviceName || waitsFor !== undefined) &&
     good.services.every(({ Name }) => Name !== spec.Name)
   const deployed = deployedServices(tx, deployment)
+  // The features' checks must not take this write for an administrator's.
+  if (byDeployer) tx.audience = readersOfStack(good.stack)
   for (const stored of good.services.filter(({ Name }) => displaced.includes(Name))) {
     const spec = withNetworkIds(tx, stored)
     const successors = deployed.filter((one) => neededOf(tx, { spec }, one.spec))
@@ -65,15 +65,21 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
     if (!successors.every(isLost) || rivals.some(({ id }) => tx.tasks.by('service', id).some(mayHaveStarted)))
       continue
     if (successors.some((one) => protectionObstacle(tx, one.spec, spec))) continue
+    if (byDeployer) for (const { spec: old } of successors) mustAllow(obstacleToDeployer(tx, old))
     for (const successor of successors) {
       if (rivals.includes(successor)) deleteService(tx, successor.id)
       else unpublishSuccessor(tx, successor)
     }
     const id = newId(env)
     const guarded = successors.reduce((old, one) => withCommonGuards(tx, one.spec, old), spec)
+    if (byDeployer) mustAllow(obstacleToDeployer(tx, undefined, guarded))
     create(tx, id, guarded, good, deployed)
     admitService(parts, tx, id)
   }
+}
+
+function mustAllow(obstacle: string | undefined): void {
+  if (obstacle !== undefined) throw wrongState(obstacle)
 }
 
 function withNetworkIds(tx: Tx, spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
@@ -124,11 +130,4 @@ function create(
     compose: good.composeServices?.find(isOwn),
     dependsOn: good.dependencies.filter(isOwn),
   })
-  if (deployed.every((one) => one.spec.Labels?.[confinedLabel] === undefined)) return
-  // The features' checks must not take this write for an administrator's.
-  tx.audience = readersOfStack(good.stack)
-  const scope = { view: tx, stack: good.stack }
-  const refusal =
-    objectionsToStored(scope, spec)[0]?.reason ?? exceededQuota(scope, tx.changes.filter(isSpecChange))?.text
-  if (refusal !== undefined) throw wrongState(refusal)
 }

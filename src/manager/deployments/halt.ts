@@ -2,6 +2,7 @@ import type { Service } from '../../model/objects.js'
 import { isLive } from '../../model/task-predicates.js'
 import { isRollback, isUpdating } from '../../model/update-state.js'
 import type { Tx, View } from '../../store/store.js'
+import { obstacleToDeployer } from '../deployer-rules/stored-intent.js'
 import { isTaskDirty } from '../orchestrator/dirty.js'
 import { slotsOf } from '../orchestrator/status/service-state.js'
 import { deployedServices, rollbackTarget, type Attempted } from '../policy/deployments.js'
@@ -19,6 +20,7 @@ export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
   if (rollbackTarget(tx, deployment) === undefined || isOptional || !isNew) return false
   const message = `update paused because ${culprit} failed in deployment ${number}`
   for (const service of deployedServices(tx, deployment)) {
+    if (attempt.byDeployer && obstacleToDeployer(tx, service.spec) !== undefined) continue
     if (service.spec.Name !== culprit && hasSlotsToAdmit(tx, service))
       tx.update('services', service.id, {
         updateStatus: { ...service.updateStatus, state: 'paused', message },

@@ -1,9 +1,7 @@
-import { isDeepStrictEqual } from 'node:util'
 import { cleanAbovePercent } from '../../model/disk.js'
 import type { Cluster, Node } from '../../model/objects.js'
 import type { Commit, View } from '../../store/store.js'
 import type { SessionMessage } from '../../wire/index.js'
-import { deployerFilesOf } from './deployer-files.js'
 
 /** Docker's default. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
 const defaultHeartbeatMs = 5000
@@ -27,7 +25,6 @@ export class SessionFacts {
   #heartbeatPeriodMs = defaultHeartbeatMs
   #rootCaPem = ''
   #cleanAbovePercent: number | undefined
-  #deployerFiles: SessionMessage['deployerFiles']
   readonly #view: View
   readonly #leaderId: string
 
@@ -38,7 +35,6 @@ export class SessionFacts {
     for (const node of view.nodes.list()) this.#learnNode(node.id, node)
     for (const cluster of view.clusters.list()) this.#learnCluster(cluster)
     this.#listManagers()
-    this.#learnDeployers()
   }
 
   /** The heartbeat period before jitter. It comes from the cluster's spec, but is longer in large clusters. */
@@ -61,8 +57,6 @@ export class SessionFacts {
         }
       } else if (change.table === 'clusters' && change.after !== undefined) {
         if (this.#learnCluster(change.after)) changed = true
-      } else if (change.table === 'stacks') {
-        if (this.#learnDeployers()) changed = true
       }
     }
     return changed
@@ -89,7 +83,6 @@ export class SessionFacts {
       reconnectSpreadMs: Math.min(this.#view.nodes.size / sessionsPerMs, maxReconnectSpreadMs),
       rootCaPem: this.#rootCaPem,
       ...(this.#cleanAbovePercent !== undefined && { cleanAbovePercent: this.#cleanAbovePercent }),
-      ...(this.#deployerFiles && { deployerFiles: this.#deployerFiles }),
     }
   }
 
@@ -113,12 +106,6 @@ export class SessionFacts {
     this.#heartbeatPeriodMs = periodMs
     this.#rootCaPem = rootCa.certPem
     return changed
-  }
-
-  #learnDeployers(): boolean {
-    const known = this.#deployerFiles
-    this.#deployerFiles = deployerFilesOf(this.#view)
-    return !isDeepStrictEqual(known, this.#deployerFiles)
   }
 
   #listManagers(): void {

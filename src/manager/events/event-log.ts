@@ -15,7 +15,7 @@ import {
 import { chunksOf } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
 import type { KeyGuard } from '../../env/error-boundary.js'
-import { inSlices, type Pacer } from '../../env/turns.js'
+import { inSlices } from '../../env/turns.js'
 import type { Companion } from '../../store/persistence.js'
 import type { Commit } from '../../store/store.js'
 import { toEvent, type SwarmEvent } from './event.js'
@@ -160,7 +160,7 @@ export class EventLog implements Companion {
    * Returns the events in a time range that happened before this call, oldest first.
    * @throws {SealError} if a row cannot be decrypted.
    */
-  async range(query: EventQuery, pace: Pacer = this.#env): Promise<readonly SwarmEvent[]> {
+  async range(query: EventQuery): Promise<readonly SwarmEvent[]> {
     const pending = this.#pending
     const pendingCount = pending.length
     const rows = await this.#db.read(
@@ -169,7 +169,7 @@ export class EventLog implements Companion {
     )
     const stored: SwarmEvent[] = []
     const wanted = rows.filter((row) => query.tasks || textColumn(row, 'kind') === 'objects')
-    await inSlices(pace, wanted, (row) => stored.push(...this.#decode(row)))
+    await inSlices(this.#env, wanted, (row) => stored.push(...this.#decode(row)))
     return [...stored, ...pending.slice(0, pendingCount)].filter(
       (event) => (query.tasks || event.type !== 'task') && isWithin(event, query),
     )

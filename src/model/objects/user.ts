@@ -16,12 +16,6 @@ export interface User extends Meta {
 export interface StackAccess extends Meta {
   /** From `skep user grant`, such as `port=443`. */
   readonly grants: readonly string[]
-  /**
-   * Revoked grants of writable paths and volumes. They are kept because a deployer's symbolic links may remain there.
-   */
-  readonly revoked?: readonly string[]
-  /** Set by the stack's first deployer, whose links in the stack's volumes may outlast it. */
-  readonly hadDeployer?: true
   /** The digests of the images that were uploaded for the stack, oldest first. */
   readonly images: readonly string[]
 }

@@ -1,6 +1,5 @@
 import { nodeTlsOptions, type KeyReadWriter, type NodeIdentity } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
-import type { TimeShare } from '../../env/time-shares.js'
 import { taskAssignment } from '../../manager/dispatcher/assignment-set.js'
 import { applyForwarded } from '../../manager/forwarding-control.js'
 import { noLeaderError, repeatable } from '../../manager/leader-access.js'
@@ -71,10 +70,8 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly 
     }),
     onLeader(reachabilityCall, (_request, { members }) => members.reachabilities()),
     handleStream(logsCall, async ({ starts, ...request }, { signal }) => {
-      const manager = started()
-      const batches = manager.dispatcher.logs({ ...request, starts: decodeLogStarts(starts) }, signal)
-      const share = request.user === undefined ? undefined : manager.shares.time.of(request.user)
-      return { reply: null, output: logFrames(batches, share) }
+      const batches = started().dispatcher.logs({ ...request, starts: decodeLogStarts(starts) }, signal)
+      return { reply: null, output: logFrames(batches) }
     }),
     onLeader(volumeRemovedCall, async (removal, manager, caller) => {
       await repeatable(() => manager.noteRemoval(nodeOf(caller).nodeId, removal))
@@ -128,14 +125,8 @@ export function nodeOf({ identity }: Caller): NodeIdentity {
   return identity
 }
 
-async function* logFrames(
-  batches: AsyncIterable<LogBatch>,
-  share: TimeShare | undefined,
-): AsyncIterable<Buffer> {
-  for await (const batch of batches) {
-    await share?.turn()
-    yield encodeLogFrame(batch)
-  }
+async function* logFrames(batches: AsyncIterable<LogBatch>): AsyncIterable<Buffer> {
+  for await (const batch of batches) yield encodeLogFrame(batch)
 }
 
 /** Rejects unless the node `nodeId` responds at `addr`. */

@@ -49,13 +49,12 @@ export class WorkerRole {
       env,
       managers: membership.managers,
       stopping: this.#stopping.signal,
-      deployerFiles: () => this.agent.deployerFiles(),
       sink: { add: (one) => this.agent.sink.add(one), delete: (one) => this.agent.sink.delete(one) },
       tasks: () => this.agent.tasks,
       requireUnused: (...args) => this.agent.requireUnused(...args),
     }
     this.parts = options.parts.map((newPart) => newPart(context))
-    this.#inspector = new DataInspector(env, options.engine, membership.nodeId, context.deployerFiles)
+    this.#inspector = new DataInspector(env, options.engine, membership.nodeId)
     this.agent = new Agent(env, {
       nodeId: membership.nodeId,
       inspector: this.#inspector,
@@ -117,7 +116,7 @@ export class WorkerRole {
   /** Returns the server of all calls that managers may make to this node. */
   #callServer(): CallServer {
     const { engine, examine, findTakenPorts, onVolumeRemoved, managerHandlers = [] } = this.#options
-    const volumes = new NodeVolumes(this.#env, engine, this.agent.deployerFiles)
+    const volumes = new NodeVolumes(this.#env, engine)
     return new CallServer(this.#env, [
       ...new EngineProxy(this.#env, engine, (containerId) => this.agent.taskOfContainer(containerId))
         .handlers,

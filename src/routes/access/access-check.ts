@@ -3,19 +3,18 @@ import type { Duplex } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
 import { socketOf } from '../../env/paced-socket.js'
-import type { TimeShare } from '../../env/time-shares.js'
 import { localCallerName, type ApiCaller } from '../../model/access.js'
 import { hasCode, SwarmError } from '../../model/errors.js'
 import type { AuditOutcome } from '../../store/audit.js'
 import type { SwarmBackend } from '../backend.js'
+import { BodyTooLargeError } from '../http/body.js'
 import { describeRequest } from './describe-request.js'
 import { isInspectGuess } from './inspect-guess.js'
 import { OpenRequests } from './open-requests.js'
 import { RequestAccess } from './request-access.js'
-import { checkHead, checkUpgrade } from './request-bounds.js'
 import { mayCall } from './roles.js'
 import { refusalOfTask, TaskRequests, type TaskCaller } from './task-requests.js'
-import { UserRequests } from './user-requests.js'
+import { UserLimits } from './user-limits.js'
 import type { RouteDefinition } from '../schema/operation.js'
 
 export type ConnectionCaller = ApiCaller | TaskCaller
@@ -40,7 +39,7 @@ export class AccessCheck {
   readonly #swarm: SwarmBackend
   readonly #callers: Callers | undefined
   readonly #open: OpenRequests
-  readonly #users: UserRequests
+  readonly #limits = new UserLimits()
   #tasks: TaskRequests | undefined
   #lastBuild: { readonly caller: ApiCaller; readonly atMs: number } | undefined
 
@@ -50,23 +49,13 @@ export class AccessCheck {
     this.#swarm = swarm
     this.#callers = callers
     this.#open = new OpenRequests(env, swarm)
-    this.#users = new UserRequests(env)
-  }
-
-  /** Counts a new connection of a viewer or deployer, and returns its share. Other callers have none. */
-  connect(socket: Duplex): TimeShare | undefined {
-    const caller = this.#callers?.get(socket)
-    if (caller === undefined || 'taskId' in caller) return undefined
-    const time = this.#swarm.localManager()?.shares.of(caller)
-    if (time !== undefined) this.#users.connect(caller, time, socket)
-    return time
   }
 
   /**
    * Admits a request. An administrator of the host passes at once, so that it needs no quorum.
    * @param reply undefined for an upgrade. If that is refused, serve it as a plain request, which gets the record.
-   * @throws {SwarmError} Unauthenticated; PermissionDenied; NotFound for `isInspectGuess`; the errors of `checkHead`,
-   * `UserRequests.admit` and `SwarmBackend.manager`.
+   * @throws {SwarmError} Unauthenticated; PermissionDenied; NotFound for `isInspectGuess`; the errors of
+   * `UserLimits.admit` and `SwarmBackend.manager`.
    */
   enter(
     request: IncomingMessage,
@@ -136,21 +125,17 @@ export class AccessCheck {
     definition: RouteDefinition,
     reply: FastifyReply | undefined,
   ): Promise<RequestAccess> {
-    const time = (this.#swarm.localManager() ?? (await this.#swarm.manager())).shares.of(caller)
-    const allowance = time && (await this.#users.admit(caller, time, definition, request, reply?.raw))
-    const manager = await (time?.resume(this.#swarm.manager()) ?? this.#swarm.manager())
-    // An administrator may have lost its role meanwhile. No restricted request runs without an allowance.
-    if (time === undefined && manager.shares.of(caller) !== undefined)
-      return this.#enterAsUser(caller, request, definition, reply)
+    const local = this.#swarm.localManager() ?? (await this.#swarm.manager())
+    if (!local.access.isAdministrator(caller)) await this.#limits.admit(caller, request, reply)
+    const manager = await this.#swarm.manager()
     try {
-      const access = new RequestAccess(this.#swarm, caller, manager, allowance)
+      const access = new RequestAccess(this.#swarm, caller, manager)
       if (!mayCall(access.role, definition)) {
         const text = `${caller.name} may not call ${actionOf(request)}: that needs the role ${definition.role}, not ${access.role}`
         const isGuess = access.restriction && isInspectGuess(access.restriction.view, actionOf(request))
         throw new SwarmError(isGuess ? 'NotFound' : 'PermissionDenied', text)
       }
-      if (access.restriction !== undefined) checkHead(request)
-      if (access.allowance !== undefined && reply === undefined) checkUpgrade(access.allowance.body, request)
+      if (access.bodyBound !== undefined && reply === undefined) checkUpgrade(access.bodyBound.bytes, request)
       this.#open.add({ access, socket: request.socket, response: reply?.raw })
       return access.role === 'admin' ? this.#recorded(access, reply) : access
     } catch (error) {
@@ -174,6 +159,15 @@ export class AccessCheck {
     })
     return access
   }
+}
+
+/**
+ * An upgrade bypasses `readBody`, so its body must announce its length.
+ * @throws {BodyTooLargeError}
+ */
+function checkUpgrade(maxBytes: number, { headers }: IncomingMessage): void {
+  if (headers['transfer-encoding'] !== undefined || Number(headers['content-length']) > maxBytes)
+    throw new BodyTooLargeError(maxBytes)
 }
 
 /** Leaves out the query, which may have secrets, such as the arguments of a build. */

@@ -5,10 +5,9 @@ import type { ApiCaller } from '../../model/access.js'
 import { administrators, type Audience } from '../../model/audience.js'
 import type { AuditAttempt } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
-import type { Callee } from '../../wire/rpc/index.js'
+import { megabytes, type Callee } from '../../wire/rpc/index.js'
 import type { ManagerBackend, ManagerReader, SwarmBackend } from '../backend.js'
 import { refusalOfTask, type Discovered } from './task-requests.js'
-import type { Allowance } from './user-requests.js'
 import type { ApiRole } from '../schema/operation.js'
 
 /** A manager as one caller may use it. For a viewer or deployer, `view` lacks the other stacks. */
@@ -18,6 +17,9 @@ export interface CallerManager extends ManagerReader, Pick<ManagerBackend, 'logs
   /** The whole store, for the scheduler. A text from it may name only what `RequestAccess.audience` sees. */
   readonly wholeView: View
 }
+
+/** The largest body of a viewer or deployer. Decoding it must not block a manager. `JsonValueCounter` counts the values. */
+export const userBodyBound = { bytes: 4 * megabytes, values: 15_000 } as const
 
 type Managers = Pick<SwarmBackend, 'manager' | 'localManager' | 'calleeOf'>
 const noManagers: Managers = {
@@ -33,8 +35,6 @@ export class RequestAccess {
   readonly caller: ApiCaller
   /** Set for a viewer or deployer. */
   readonly restriction: Restriction | undefined
-  /** Set for a viewer or deployer. */
-  readonly allowance: Allowance | undefined
   /** Describes the request in its audit record, if the route knows more than the URL shows. */
   attempt: AuditAttempt | undefined
   /** Whether `control` or `check` has taken care of the audit record. */
@@ -44,12 +44,11 @@ export class RequestAccess {
   #discovered: Discovered | undefined
 
   /** @param current the manager, if `AccessCheck` has just waited for it to catch up. */
-  constructor(swarm: Managers, caller: ApiCaller, current?: ManagerBackend, allowance?: Allowance) {
+  constructor(swarm: Managers, caller: ApiCaller, current?: ManagerBackend) {
     this.#swarm = swarm
     this.caller = caller
     this.#current = current
     this.restriction = current?.access.restrictionOf(caller)
-    this.allowance = this.restriction && allowance
   }
 
   /** A task reaches no manager, even if it runs on one. */
@@ -61,6 +60,11 @@ export class RequestAccess {
 
   get role(): ApiRole {
     return this.#swarm === noManagers ? 'discover' : (this.restriction?.user.role ?? 'admin')
+  }
+
+  /** Undefined for an administrator. */
+  get bodyBound(): typeof userBodyBound | undefined {
+    return this.restriction && userBodyBound
   }
 
   get audience(): Audience {
@@ -80,26 +84,12 @@ export class RequestAccess {
   async manager(): Promise<CallerManager> {
     const current = this.#current
     this.#current = undefined
-    if (current !== undefined) return this.#forCaller(current)
-    const manager = await this.#swarm.manager()
-    await this.turn()
-    return this.#forCaller(manager)
+    return this.#forCaller(current ?? (await this.#swarm.manager()))
   }
 
-  /**
-   * Waits for a user's next turn, so that it pays for the work that follows. Call it before costly work that follows a
-   * wait. The other methods of this class already do.
-   * @throws {SwarmError} Aborted if the user has gone.
-   */
-  async turn(): Promise<void> {
-    await this.allowance?.time.turn()
-    this.allowance?.signal.throwIfAborted()
-  }
-
-  /** See `SwarmBackend.calleeOf`. A user's calls stay within its share of that node. */
+  /** See `SwarmBackend.calleeOf`. */
   calleeOf(nodeId: string): Callee {
-    const callee = this.#swarm.calleeOf(nodeId)
-    return this.allowance?.limit(nodeId, callee) ?? callee
+    return this.#swarm.calleeOf(nodeId)
   }
 
   /** See `SwarmBackend.localManager`. */
@@ -122,8 +112,7 @@ export class RequestAccess {
   #forCaller(manager: ManagerBackend): CallerManager {
     const write = (name: keyof Control, args: unknown) => {
       this.isRecorded = true
-      const run = () => writeOf(manager.access.controlAs(this.caller), name)(args)
-      return this.allowance?.write(run) ?? run()
+      return writeOf(manager.access.controlAs(this.caller), name)(args)
     }
     return {
       view: this.restriction?.view ?? manager.view,
@@ -132,7 +121,8 @@ export class RequestAccess {
       changes: manager.changes,
       parts: manager.parts,
       managerStatus: (node) => manager.managerStatus(node),
-      logs: (selector, options, signal) => manager.logs(selector, options, signal, this.allowance?.user),
+      logs: (selector, options, signal) =>
+        manager.logs(selector, options, signal, this.restriction !== undefined),
       get control() {
         return controlOf(write)
       },

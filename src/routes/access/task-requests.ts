@@ -62,7 +62,7 @@ export class TaskRequests {
   readonly #waiting = new Map<string, number>()
 
   constructor(env: Env) {
-    this.#shares = new TimeShares(env, { each: timeShare, all: timeShare })
+    this.#shares = new TimeShares(env, timeShare)
   }
 
   /**

@@ -1,7 +1,6 @@
 import { newNotes } from '../../compose/service-note.js'
 import { memoize } from '../../env/memoize.js'
 import { ownTurn } from '../../env/turns.js'
-import { checkMembers } from '../access/request-bounds.js'
 import type { RouteContext } from '../context.js'
 import { decodeBody } from '../decode/body.js'
 import { decodeStrictly } from '../decode/strict.js'
@@ -18,7 +17,7 @@ const maxValues = 25_000
 const translatorOf = memoize((context: RouteContext) => new Translator(context))
 
 /**
- * Translates the Compose model in a request's body. The specs pass the same decoder and bounds as those of a client.
+ * Translates the Compose model in a request's body. The specs pass the same decoder and checks as those of a client.
  * @throws {SwarmError} those of `Translator.translate`; PermissionDenied for another user's stack.
  */
 export async function translateModel(
@@ -32,7 +31,7 @@ export async function translateModel(
     params: { id: stack },
     query: { prune, pull, leaveData },
   } = request
-  const { restriction, allowance } = access
+  const { restriction } = access
   access.attempt = { action: `deploy stack ${stack}`, stack }
   await access.check(() => restriction?.mustDeploy(stack))
   const job: TranslationJob = {
@@ -41,7 +40,7 @@ export async function translateModel(
     options: { dryRun: definition.isReadOnly === true, prune, pull, leaveData: lines(leaveData) },
     isDeployer: restriction !== undefined,
     logins,
-    limits: allowance?.body ?? { bytes: request.routeOptions.bodyLimit, values: maxValues },
+    limits: access.bodyBound ?? { bytes: request.routeOptions.bodyLimit, values: maxValues },
   }
   const { specs, notes, warnings } = await translatorOf(context).translate(
     access,
@@ -49,10 +48,7 @@ export async function translateModel(
     closingOf(request.socket),
   )
 
-  const { body: schema, bounds } = stackOperations.deploySpecs
-  await access.turn()
-  const body = decodeBody(schema, specs, decodeStrictly) as StackBody
-  if (restriction !== undefined) checkMembers(bounds, body)
-  await ownTurn(allowance?.time ?? context.env)
+  const body = decodeBody(stackOperations.deploySpecs.body, specs, decodeStrictly) as StackBody
+  await ownTurn(context.env)
   return { body, warnings, notesOn: newNotes.bind(undefined, notes) }
 }

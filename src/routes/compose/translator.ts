@@ -3,7 +3,7 @@ import { Readable } from 'node:stream'
 import { DaemonConnection } from '../../client/connection.js'
 import type { EngineResponse } from '../../client/transport.js'
 import { withAnySignal } from '../../env/any-signal.js'
-import { FairSemaphore } from '../../env/fair-semaphore.js'
+import { Condition } from '../../env/condition.js'
 import { ownTurn } from '../../env/turns.js'
 import { pressureText } from '../../model/disk.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
@@ -20,10 +20,9 @@ const longestMinutes = 15
 /** Turns the Compose models of a manager's callers into specs. */
 export class Translator {
   readonly #context: RouteContext
-  /** Each deployer gets one process. Administrators share two, and never wait for deployers. */
-  readonly #processes = { deployers: new FairSemaphore(4), administrators: new FairSemaphore(10) }
-  /** Limits queued translations, so that a deployer has request permits left for the API calls of the running one. */
-  readonly #requests = new FairSemaphore(40)
+  /** The caller of each running process: a deployer's name, or undefined for an administrator. */
+  readonly #running = new Map<TranslationJob, string | undefined>()
+  readonly #ended = new Condition()
 
   constructor(context: RouteContext) {
     this.#context = context
@@ -31,28 +30,18 @@ export class Translator {
 
   /**
    * @param gone aborts when the client has gone.
-   * @throws {SwarmError} those of `runTranslator`; Unavailable if it takes too long, or a deployer sends too many.
+   * @throws {SwarmError} those of `runTranslator`; Unavailable if it takes too long.
    */
   async translate(access: RequestAccess, job: TranslationJob, gone: AbortSignal): Promise<Translation> {
     const { env, backend, closing } = this.#context
-    const user = access.allowance?.user
-    const leave = user === undefined ? () => undefined : this.#requests.tryTake(user)
-    if (leave === undefined)
-      throw new SwarmError(
-        'Unavailable',
-        `${access.caller.name} has too many models in progress on this manager: wait for their answers`,
-      )
+    const user = access.restriction?.user.id
     const ended = new AbortController()
     const late = `stack ${job.stack} was not ready to deploy in ${longestMinutes} minutes, and has not changed: check its registries`
     const cancel = env.after(longestMinutes * 60_000, () => ended.abort(new SwarmError('Unavailable', late)))
     return withAnySignal([gone, closing, ended.signal], async (signal) => {
       setMaxListeners(0, signal)
-      let release: (() => void) | undefined
       try {
-        release = await this.#processes[user === undefined ? 'administrators' : 'deployers'].take(
-          user ?? '',
-          signal,
-        )
+        await this.#occupy(job, user, signal)
         return await runTranslator(
           backend.translatorProgram,
           job,
@@ -62,9 +51,22 @@ export class Translator {
       } finally {
         // This also ends the questions that are still open.
         ended.abort()
-        for (const end of [cancel, release, leave]) end?.()
+        cancel()
+        this.#running.delete(job)
+        this.#ended.notify()
       }
     })
+  }
+
+  /** Waits until the job may start its process. Each deployer gets one process, and administrators share two. */
+  async #occupy(job: TranslationJob, user: string | undefined, signal: AbortSignal): Promise<void> {
+    const most = user === undefined ? 2 : 1
+    const hasRoom = () => [...this.#running.values()].filter((other) => other === user).length < most
+    while (!hasRoom()) {
+      await this.#ended.until(hasRoom, signal)
+      signal.throwIfAborted()
+    }
+    this.#running.set(job, user)
   }
 
   async #answer(
@@ -73,7 +75,7 @@ export class Translator {
     signal: AbortSignal,
   ): Promise<EngineResponse> {
     const { env, connectAs } = this.#context
-    await ownTurn(access.allowance?.time ?? env)
+    await ownTurn(env)
     if ('image' in question) return this.#inspect(question, signal)
     const { json, ...request } = question
     const endpoint = { url: 'this manager', options: { createConnection: () => connectAs(access) } }

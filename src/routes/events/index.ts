@@ -40,7 +40,7 @@ async function streamEvents(
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const { query } = request
-  const { restriction, allowance } = request.access
+  const { restriction } = request.access
   const filters = Filters.parse(query)
   const range = parseRange(query)
   const engineQuery =
@@ -57,30 +57,26 @@ async function streamEvents(
     const isWanted = isVisible && isWithin(event, range) && matchesEventFilters(event, filters)
     return isWanted ? format.encode(encodeEvent(event)) : ''
   }
-  const time = allowance?.time ?? env
   // Filters run here, not when an event happens, so that a commit never waits for them.
   const send = async (items: readonly QueuedEvent[]) => {
     for (const chunk of chunksOf(items, eventsPerWrite)) {
-      await allowance?.time.turn()
       let text = ''
       const add = (item: QueuedEvent) =>
         (text += typeof item === 'string' ? format.encode(item) : lineOf(item))
-      await inSlices(time, chunk, add, stream.signal)
+      await inSlices(env, chunk, add, stream.signal)
       if (text !== '') await stream.write(text)
     }
   }
   const offer = (event: SwarmEvent) => (tasks || event.type !== 'task') && queue.push(event)
   // Past events are sent only if the request has `since` or `until`.
   const asksForPast = range.since !== undefined || range.until !== undefined
-  const endReplay = asksForPast ? await allowance?.startReplay() : undefined
   // Live events wait in the queue while the past ones are read, so that the client gets them in order.
   const unlisten = events.listen(offer)
   let past: readonly SwarmEvent[] = []
   try {
-    if (asksForPast) past = await events.past({ ...range, tasks }, time)
+    if (asksForPast) past = await events.past({ ...range, tasks })
   } catch (error) {
     unlisten()
-    endReplay?.()
     throw error
   }
 
@@ -102,7 +98,7 @@ async function streamEvents(
   if (stream.signal.aborted) end()
   else stream.signal.addEventListener('abort', end, { once: true })
 
-  await send(past).finally(endReplay)
+  await send(past)
   // The stream may last for days.
   past = []
   for (let items = await queue.take(); items !== undefined; items = await queue.take()) await send(items)

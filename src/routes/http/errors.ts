@@ -19,6 +19,7 @@ const statusOf: Partial<Record<ErrorCode, number>> = {
   AlreadyExists: 409,
   // `Aborted` means that a stack's deployment plan is out of date. Docker's API has no equivalent.
   Aborted: 409,
+  ResourceExhausted: 429,
   Unimplemented: 501,
   Unavailable: 503,
 }

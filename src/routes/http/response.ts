@@ -58,12 +58,11 @@ export function sendList<T>(
 ): FastifyReply {
   const first = slice(objects, 0, encode)
   if (first.end === objects.length) return sendEncoded(reply, Buffer.concat(first.parts))
-  const turn = reply.request.access.allowance?.time.turn ?? nextTurn
   async function* slices() {
     for (let { parts, end } = first; ; { parts, end } = slice(objects, end, encode)) {
       yield Buffer.concat(parts)
       if (end === objects.length) return
-      await turn()
+      await nextTurn()
     }
   }
   reply.raw.setHeader('Content-Type', 'application/json')

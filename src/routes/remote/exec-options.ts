@@ -1,7 +1,7 @@
 import { badRequest, SwarmError } from '../../model/errors.js'
 
 /** The options of an exec that give its process nothing that the container lacks, in lower case. */
-export const harmlessExecOptions = new Set(
+const harmlessExecOptions = new Set(
   'attachstderr attachstdin attachstdout cmd consolesize container detach detachkeys env tty user workingdir'.split(
     ' ',
   ),

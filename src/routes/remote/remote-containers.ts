@@ -20,7 +20,6 @@ import { jsonWeight } from '../../wire/index.js'
 import { megabytes, type CallOptions } from '../../wire/rpc/index.js'
 import { bodyOfUpgrade, refusedUpgrade } from '../../client/upgrade-request.js'
 import type { RequestAccess } from '../access/request-access.js'
-import { checkMembers } from '../access/request-bounds.js'
 import type { SwarmBackend } from '../backend.js'
 import { readBody } from '../http/body.js'
 import { contentOf, relay } from '../http/engine.js'
@@ -74,14 +73,14 @@ export class RemoteContainers {
    * @throws {SwarmError} NotFound if a deployer names another stack's container, or an exec that it has not created.
    */
   find(access: RequestAccess, method: string, path: string): RemoteCall | undefined {
-    const { restriction, allowance } = access
+    const { restriction } = access
     const absent = (text: string) => {
       if (restriction !== undefined) throw new SwarmError('NotFound', text)
       return undefined
     }
     const [, execId, execVerb = ''] = execPath.exec(path) ?? []
     if (execId !== undefined) {
-      const exec = this.#execs.find(allowance?.user, execId)
+      const exec = this.#execs.find(restriction?.user.fingerprint, execId)
       return exec !== undefined
         ? { access, container: exec.container, verb: execVerb, path, exec }
         : absent(`No such exec instance: ${execId}`)
@@ -151,7 +150,6 @@ export class RemoteContainers {
       const body = await readResponse(output).catch((error: unknown) => {
         throw unreachable(call, error)
       })
-      await call.access.allowance?.time.turn()
       return { status: head.status, headers: { 'content-type': head.mediaType ?? 'text/plain' }, body }
     })
   }
@@ -189,8 +187,9 @@ export class RemoteContainers {
     if (isFollowed(call.verb)) onHalfClose(raw, () => raw.destroy())
     else if (isProcess(call.verb)) closeWhenGone(this.#env, request.raw)
     const { signal } = anySignal([closingOf(raw), ...deadline])
-    const { bytes = maxRequestBytes, values } = call.access.allowance?.body ?? {}
-    const body = request.method === 'POST' ? await readBody(this.#env, request.raw, bytes, values) : ''
+    const { values } = call.access.bodyBound ?? {}
+    const body =
+      request.method === 'POST' ? await readBody(this.#env, request.raw, maxRequestBytes, values) : ''
     const json = call.verb === 'exec' ? await this.#admitExec(call, body.toString()) : body.toString()
     const relayed = { apiVersion: request.apiVersion, body: json, isUpgrade: false }
     const options = { signal, ...(request.method === 'PUT' && { input: inputOf(request.raw) }) }
@@ -202,16 +201,14 @@ export class RemoteContainers {
 
   /** Checks and records a deployer's exec before it exists. Returns the JSON for the engine. */
   async #admitExec({ access, container }: RemoteCall, json: string): Promise<string> {
-    const { caller, attempt, restriction, allowance } = access
-    if (restriction === undefined || allowance === undefined) return json
-    checkMembers(allowance.body, parseJsonInput(json))
-    this.#execs.mustHaveRoom(caller.name, allowance.user, restriction.view)
+    const { caller, attempt, restriction } = access
+    if (restriction === undefined) return json
     const confined = await access.check(() => {
       restriction.mustAllowExec(container.task)
       return confinedExecBody(caller.name, parseJsonInput(json))
     })
     const manager = await this.#swarm.manager()
-    await allowance.write(() => manager.access.note(caller, { action: 'exec', ...attempt, result: 'ok' }))
+    await manager.access.note(caller, { action: 'exec', ...attempt, result: 'ok' })
     return confined
   }
 
@@ -222,7 +219,7 @@ export class RemoteContainers {
     relayed: Omit<RelayedRequest, 'method' | 'path'>,
     options: CallOptions,
   ) {
-    const { container, verb, path, exec } = call
+    const { container, verb, path } = call
     let purpose = ''
     if (['exec', 'attach', 'archive'].includes(verb)) {
       const client = `${call.access.caller.name} (${call.access.caller.from})`
@@ -241,7 +238,6 @@ export class RemoteContainers {
           { ...relayed, method: request.method ?? 'GET', path },
           { ...options, purpose },
         )
-      if (exec !== undefined && verb === 'start' && opened.reply.status < 300) exec.isStarted = true
       return opened
     } catch (error) {
       throw hasCode(error, 'FailedPrecondition')
@@ -254,7 +250,7 @@ export class RemoteContainers {
     // A node must not take over the exec of another node.
     if (!createdExecShape.validate(created) || this.#execs.find(undefined, created.Id) !== undefined)
       throw new SwarmError('Unavailable', `node ${container.nodeId} returned an invalid exec ID`)
-    this.#execs.add(access.allowance?.user, created.Id, container)
+    this.#execs.add(access.restriction?.user.fingerprint, created.Id, container)
   }
 }
 

@@ -12,7 +12,10 @@ const UserSchema = responseStruct(
     name: text(
       'Name of the user. `local` for a client without a certificate, such as one of the unix socket.',
     ),
-    role: oneOf(userRoles, '`view` reads, `deploy` also changes its stacks, and `admin` may do everything.'),
+    role: oneOf(
+      userRoles,
+      '`view` reads, `deploy` (experimental) also changes its stacks, and `admin` may do everything.',
+    ),
     stacks,
     expiresAt: optional(time('Time at which the credential ends.')),
   },
@@ -24,7 +27,7 @@ const UserRequestSchema = requestStruct(
   'UserCreateRequest',
   {
     name: text('Up to 64 of `a-z`, `0-9` and `_.@-`.'),
-    role: oneOf(userRoles, 'What the user may do.'),
+    role: oneOf(userRoles, 'What the user may do. The role `deploy` is experimental.'),
     stacks: optional(stacks),
     lifetimeSeconds: int64('Time until the credential ends.'),
     csr: text('A certificate signing request in PEM. Only its public key counts.'),
@@ -51,7 +54,7 @@ const StackNeedsSchema = responseStruct(
   {
     stackName: text('Name of the stack.'),
     grants: example(['port=443'], texts('The grants that its services need, and that it lacks.')),
-    obstacles: texts('The settings that no grant allows, each with its object.'),
+    obstacles: texts('The settings that still leave an object to administrators, each with that object.'),
   },
   'What keeps a deployer from taking over a stack.',
 )

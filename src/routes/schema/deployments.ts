@@ -49,7 +49,6 @@ export const waitArguments = {
   ),
   timeoutSeconds,
 }
-export const isWaiting = ({ wait = 'false' }: { readonly wait?: string }): boolean => !/^[0f]/i.test(wait)
 
 export const idempotencyKey = {
   'Idempotency-Key': Type.String({

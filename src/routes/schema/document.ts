@@ -53,6 +53,7 @@ const errorTexts: Readonly<Record<number, string>> = {
   404: 'The object does not exist.',
   409: 'The object already exists, is in use, or is not in the required state.',
   413: 'The body is too large.',
+  429: 'A viewer or deployer has sent too many requests. `Retry-After` has the seconds to wait.',
   500: 'The operation failed, or the swarm has no leader.',
   501: 'This is not supported.',
   503: 'This node is not in the required state. For most operations, it must be a manager of a running swarm.',
@@ -91,7 +92,14 @@ function commonErrors({ route, role, body }: Operation): readonly number[] {
   const [method, path] = splitRoute(route)
   const isChecked = isOwnPath(path) || role !== 'admin'
   const readsBody = body !== undefined || (isChecked && method !== 'GET' && method !== 'HEAD')
-  return [401, 403, 500, ...(isChecked ? [400, 503] : []), ...(readsBody ? [400, 413] : [])]
+  return [
+    401,
+    403,
+    500,
+    ...(role === 'admin' ? [] : [429]),
+    ...(isChecked ? [400, 503] : []),
+    ...(readsBody ? [400, 413] : []),
+  ]
 }
 
 function responseOf(given: ResponseSpec): unknown {

@@ -6,7 +6,6 @@ import { serviceId } from './objects.js'
 import { idParams, operation } from './operation.js'
 import { idempotencyKey } from './deployments.js'
 import { effects } from './effects.js'
-import { bounds } from './services.js'
 
 const ImageReleaseSchema = responseStruct(
   'ImageRelease',
@@ -108,7 +107,6 @@ export const historyOperations = {
     summary: 'Preview the update of a service',
     description: 'Makes all checks of `ServiceUpdate`, and changes nothing.',
     body: ServiceSpecSchema,
-    bounds,
     takesPorts: true,
   }),
   planRollback: operation({

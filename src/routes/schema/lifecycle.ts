@@ -2,7 +2,7 @@
 import type { ServiceAction } from '../../manager/control/interface.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
 import { example, int64, list, text, type Spec } from '../../model/spec/schema.js'
-import { deploymentId, idempotencyKey, isWaiting, timeoutSeconds, waitArguments } from './deployments.js'
+import { deploymentId, idempotencyKey, timeoutSeconds, waitArguments } from './deployments.js'
 import { flagArgument, idParams, operation } from './operation.js'
 import { message, progressFields, ProgressSchema, stackName } from './progress.js'
 import { oneOf, optional, responseStruct } from './response.js'
@@ -35,7 +35,7 @@ const StackVolumeSchema = responseStruct(
 )
 export type StackVolume = Spec<typeof StackVolumeSchema>
 
-const waiting = { isStream: isWaiting, query: waitArguments, errors: [400, 404, 500, 503] } as const
+const waiting = { query: waitArguments, errors: [400, 404, 500, 503] } as const
 const inspectArguments = {
   ...waitArguments,
   anyRelease: flagArgument(
@@ -162,7 +162,6 @@ export const lifecycleOperations = {
   remove: operation({
     route: 'DELETE /skep/v1/stacks/{id}',
     role: 'deploy',
-    isStream: (query) => isWaiting(query) || query['volumes'] !== undefined,
     tag: 'Stack',
     id: 'StackDelete',
     summary: 'Remove a stack',

@@ -20,7 +20,6 @@ import {
 import { responseStruct, mapOf, nullable, oneOf, optional, time } from './response.js'
 import { EndpointSettingsSchema } from './engine/endpoint.js'
 import { filtersArgument, idParams, operation } from './operation.js'
-import { kilobytes } from '../../wire/rpc/call.js'
 
 export const NetworkIPAMConfigSchema = responseStruct(
   'NetworkIPAMConfig',
@@ -219,7 +218,6 @@ export const networkOperations = {
   create: operation({
     route: 'POST /networks/create',
     role: 'deploy',
-    bounds: { bytes: 256 * kilobytes, values: 2000 },
     tag: 'Network',
     id: 'NetworkCreate',
     summary: 'Create a network',

@@ -1,5 +1,4 @@
 import { Type, type TSchema } from 'typebox'
-import type { BodyBound } from './bounds.js'
 import type { userRoles } from '../../model/access.js'
 import type { RouteName } from './route-name.js'
 import type { Tag } from './tags.js'
@@ -15,10 +14,6 @@ export interface RouteDefinition {
    * `request.access`, and must not show the engine's objects. One of `discover` must read it through `access.read`.
    */
   readonly role: ApiRole
-  /** The largest body of a viewer or deployer. Without it, they can send none. */
-  readonly bounds?: BodyBound
-  /** The request lasts as long as its client likes, so it takes one of a user's streams. */
-  readonly isStream?: true | ((query: Readonly<Record<string, string | undefined>>) => boolean)
   /** It changes nothing although it is not a GET, so it gets no audit record. */
   readonly isReadOnly?: true
   /** The first API version that has it. */

@@ -4,7 +4,6 @@ import {
   CauseSchema,
   deploymentId,
   deploymentState,
-  isWaiting,
   outcome,
   timeoutSeconds,
   waitArguments,
@@ -64,7 +63,6 @@ export const deploymentOperations = {
   inspect: operation({
     route: 'GET /skep/v1/deployments/{id}',
     role: 'view',
-    isStream: isWaiting,
     tag: 'Stack',
     id: 'DeploymentInspect',
     summary: 'Get a deployment, or wait for its outcome',
@@ -77,7 +75,6 @@ export const deploymentOperations = {
   watch: operation({
     route: 'GET /skep/v1/deployments/{id}/watch',
     role: 'view',
-    isStream: true,
     tag: 'Stack',
     id: 'DeploymentWatch',
     summary: 'Follow the progress of a deployment',

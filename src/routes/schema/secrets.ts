@@ -2,10 +2,6 @@ import { Type } from 'typebox'
 import { ConfigSpecSchema, SecretSpecSchema } from '../../model/spec/index.js'
 import { ConfigSchema, IdResponseSchema, SecretSchema } from './objects.js'
 import { filtersArgument, idParams, listOrder, operation, versionArgument } from './operation.js'
-import { megabytes } from '../../wire/rpc/call.js'
-
-/** A config of 1 MB is 1.4 MB in base64. */
-const bounds = { bytes: 1.5 * megabytes, values: 2000 }
 
 const kinds = {
   secret: {
@@ -61,7 +57,6 @@ function dataOperations<Kind extends keyof typeof kinds>(kind: Kind) {
     create: operation({
       route: `POST /${kind}s/create`,
       role: 'deploy',
-      bounds,
       since,
       tag,
       id: `${tag}Create`,
@@ -74,7 +69,6 @@ function dataOperations<Kind extends keyof typeof kinds>(kind: Kind) {
     update: operation({
       route: `POST /${kind}s/{id}/update`,
       role: 'deploy',
-      bounds,
       since,
       tag,
       id: `${tag}Update`,

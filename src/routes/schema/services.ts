@@ -11,7 +11,6 @@ import {
   operation,
   versionArgument,
 } from './operation.js'
-import { megabytes } from '../../wire/rpc/call.js'
 
 const warnings = nullable(
   texts('What may not work as expected, one sentence each. null if there is nothing.'),
@@ -63,8 +62,6 @@ export const logResponse = {
   mediaTypes: ['application/vnd.docker.multiplexed-stream', 'application/vnd.docker.raw-stream'],
 }
 
-export const bounds = { bytes: megabytes, values: 10_000 }
-
 export const serviceOperations = {
   list: operation({
     route: 'GET /services',
@@ -95,7 +92,6 @@ export const serviceOperations = {
   create: operation({
     route: 'POST /services/create',
     role: 'deploy',
-    bounds,
     takesPorts: true,
     tag: 'Service',
     id: 'ServiceCreate',
@@ -109,7 +105,6 @@ export const serviceOperations = {
   update: operation({
     route: 'POST /services/{id}/update',
     role: 'deploy',
-    bounds,
     takesPorts: true,
     tag: 'Service',
     id: 'ServiceUpdate',
@@ -152,7 +147,6 @@ export const serviceOperations = {
   logs: operation({
     route: 'GET /services/{id}/logs',
     role: 'view',
-    isStream: true,
     tag: 'Service',
     id: 'ServiceLogs',
     summary: 'Get the logs of a service',

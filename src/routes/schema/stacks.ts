@@ -9,19 +9,10 @@ import {
 } from '../../model/spec/index.js'
 import { example, flag, int64, list, struct, text, word } from '../../model/spec/schema.js'
 import { responseStruct, oneOf, optional, time, requestStruct } from './response.js'
-import {
-  CauseSchema,
-  deploymentId,
-  deploymentState,
-  idempotencyKey,
-  isWaiting,
-  waitArguments,
-} from './deployments.js'
+import { CauseSchema, deploymentId, deploymentState, idempotencyKey, waitArguments } from './deployments.js'
 import { leaveData, SpecChangeSchema } from './history.js'
 import { flagArgument, operation } from './operation.js'
 import { logArguments, logResponse } from './services.js'
-import { each, nameLength, type BodyBound } from './bounds.js'
-import { megabytes } from '../../wire/rpc/call.js'
 import { DeploymentSchema, message } from './progress.js'
 import { effects } from './effects.js'
 
@@ -233,21 +224,6 @@ export const StackPlanSchema = responseStruct(
   'What a deployment would do.',
 )
 
-const bounds: BodyBound = {
-  bytes: 4 * megabytes,
-  values: 15_000,
-  members: {
-    ...each(200, 'networks services composeServices'),
-    ...each(500, 'configs secrets'),
-    dependencies: 1000,
-    ...each(nameLength, 'dependencies.*.serviceName dependencies.*.dependsOn'),
-    'composeServices.*.serviceName': nameLength,
-    homes: 1000,
-    ...each(nameLength, 'homes.*.serviceName homes.*.nodeId'),
-    'homes.*.target': 4096,
-  },
-}
-
 const deployment = Type.Integer({
   minimum: 1,
   description: 'Number of the deployment to go back to, such as `rollbackTo` of a failed one.',
@@ -281,14 +257,11 @@ const takingSpecs = {
   params: stackParams,
   takesPorts: true,
   body: StackSpecSchema,
-  bounds,
 } as const
-/** The bounds of members apply to the specs that come from the model. */
 const takingModel = {
   ...takingSpecs,
   body: ComposeModelSchema,
   isBodyRaw: true,
-  bounds: { ...bounds, members: {} },
 } as const
 const planning = {
   isReadOnly: true,
@@ -298,7 +271,6 @@ const planning = {
 
 /** The common fields of the operations that begin a deployment. */
 const deploying = {
-  isStream: isWaiting,
   headers: {
     ...idempotencyKey,
     ...registryConfig,
@@ -353,7 +325,6 @@ export const stackOperations = {
   logs: operation({
     route: 'GET /skep/v1/stacks/{id}/logs',
     role: 'view',
-    isStream: true,
     tag: 'Stack',
     id: 'StackLogs',
     summary: 'Get the logs of a stack',

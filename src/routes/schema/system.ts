@@ -109,7 +109,6 @@ export const systemOperations = {
   events: operation({
     route: 'GET /events',
     role: 'view',
-    isStream: true,
     tag: 'System',
     id: 'SystemEvents',
     summary: 'Monitor events',

@@ -33,7 +33,6 @@ export const taskOperations = {
   logs: operation({
     route: 'GET /tasks/{id}/logs',
     role: 'view',
-    isStream: true,
     tag: 'Task',
     id: 'TaskLogs',
     summary: 'Get the logs of a task',

@@ -35,12 +35,11 @@ export const WatchMessageSchema = responseStruct(
 )
 
 /** A WebSocket for the terminal of an exec. OpenAPI cannot describe it. */
-export const execSocket = { route: 'GET /skep/v1/exec/{id}/ws', role: 'deploy', isStream: true } as const
+export const execSocket = { route: 'GET /skep/v1/exec/{id}/ws', role: 'deploy' } as const
 
 export const watchOperation = operation({
   route: 'GET /skep/v1/watch',
   role: 'view',
-  isStream: true,
   tag: 'Status',
   id: 'SwarmWatch',
   summary: 'Watch the objects of the swarm',

@@ -31,8 +31,6 @@ type LogQuery = QueryOf<typeof serviceOperations.logs> | QueryOf<typeof stackOpe
 const multiplexedStream = 'application/vnd.docker.multiplexed-stream'
 const rawStream = 'application/vnd.docker.raw-stream'
 const multiplexedSince = '1.42'
-/** An estimate of the time that a node needs to open a task's log. A user pays for it here. */
-const taskLogCostMs = 1
 
 /**
  * Streams logs as they arrive. An error that occurs after the response headers is sent inside the stream.
@@ -61,17 +59,10 @@ export async function streamLogs(
   })
   const contentType =
     framed && !isOlderThan(request.apiVersion, multiplexedSince) ? multiplexedStream : rawStream
-  const time = request.access.allowance?.time
   const selector = selectorOf(target)
-  const tasks = selector.serviceIds.reduce(
-    (sum, id) => sum + manager.view.tasks.countBy('service', id),
-    selector.taskIds.length,
-  )
-  time?.spend(taskLogCostMs * tasks)
   const stream = new ResponseStream(request, reply, contentType, closing)
   try {
     for await (const { messages, absent = [] } of manager.logs(selector, options, stream.signal)) {
-      await time?.turn()
       if (stream.signal.aborted) break
       // Report unavailable nodes on stderr, but not in a raw TTY stream, where it would look like the task's output.
       if (framed && stderr && absent.length > 0) {

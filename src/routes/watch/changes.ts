@@ -1,6 +1,5 @@
 import { Condition } from '../../env/condition.js'
 import { sleep, type Env } from '../../env/env.js'
-import type { TimeShare } from '../../env/time-shares.js'
 import type { Changed, WatchedTable } from '../../manager/events/change-feed.js'
 import type { View } from '../../store/store.js'
 import type { ManagerReader } from '../backend.js'
@@ -37,8 +36,6 @@ export interface WatchRequest {
   readonly isCurrent: () => boolean
   /** Whether the manager's view hides objects. The stream must then not even name their IDs. */
   readonly isRestricted?: boolean
-  /** The share that pays for each line. */
-  readonly time?: TimeShare | undefined
 }
 
 /**
@@ -48,7 +45,7 @@ export interface WatchRequest {
 export async function* changeLines(
   env: Env,
   manager: ManagerReader,
-  { since, signal, isCurrent, isRestricted = false, time }: WatchRequest,
+  { since, signal, isCurrent, isRestricted = false }: WatchRequest,
 ): AsyncGenerator<string> {
   const feed = manager.changes
   /** The latest unsent change of each object, in version order. */
@@ -71,7 +68,6 @@ export async function* changeLines(
     for (;;) {
       if (pending.size === 0) await change.next(env, heartbeatMs, signal)
       if (pending.size > 0) await sleep(env, collectMs)
-      await time?.turn()
       if (signal.aborted || !isCurrent()) return
       const { changes, last } = takeFirst(pending, (changed) => encodeChange(manager, changed))
       yield encodeLine(pending.size === 0 ? feed.version : last, changes)

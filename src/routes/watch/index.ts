@@ -37,6 +37,5 @@ export async function prepareWatch(
   const manager = await access.manager()
   const isCurrent = () => access.localManager()?.changes === manager.changes
   const isRestricted = access.restriction !== undefined
-  return (signal) =>
-    changeLines(env, manager, { since, signal, isCurrent, isRestricted, time: access.allowance?.time })
+  return (signal) => changeLines(env, manager, { since, signal, isCurrent, isRestricted })
 }

@@ -170,7 +170,7 @@ export const logsCall = defineCall({
     selector: Type.Object({ serviceIds: Type.Array(Type.String()), taskIds: Type.Array(Type.String()) }),
     options: LogOptionsSchema,
     starts: LogStartsSchema,
-    user: Type.Optional(Type.String()),
+    isRestricted: Type.Optional(Type.Boolean()),
   }),
   reply: Nothing,
   // The time is short, because the leader may change after an election timeout.

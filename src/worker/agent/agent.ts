@@ -6,7 +6,6 @@ import type { FailureSink } from '../../env/error-boundary.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { LoopErrors } from '../../model/loop-errors.js'
 import type { Executor } from '../executor/interface.js'
-import type { AskDeployerFiles, DeployerFiles } from '../../model/access.js'
 import type { DataPathDescription } from '../../model/data-path.js'
 import type { Harm } from '../../model/harm.js'
 import { errorText, isTransient, SwarmError } from '../../model/errors.js'
@@ -131,10 +130,6 @@ export class Agent {
   #isAbandoned = false
   #stopNotice: StopNotice | undefined
   #stopped: Promise<void> | undefined
-  #deployerFiles: DeployerFiles | undefined
-  #onFirstSession: () => void = () => undefined
-  readonly #firstSession = new Promise<void>((resolve) => (this.#onFirstSession = resolve))
-  readonly deployerFiles: AskDeployerFiles = () => this.#firstSession.then(() => this.#deployerFiles)
 
   constructor(env: Env, options: AgentOptions) {
     this.#env = env
@@ -303,7 +298,6 @@ export class Agent {
       node: { id: nodeId, hostname, platform: { Architecture, OS } },
       executor,
       inspector: this.#options.inspector,
-      deployerFiles: this.deployerFiles,
       db,
       sink: this.sink,
       ...this.#helpers,
@@ -340,8 +334,6 @@ export class Agent {
     const session = new SessionClient(this.#env, dial, this.#facts, {
       onSession: (message) => {
         if (this.disk !== undefined) this.disk.cleanAbovePercent = message.cleanAbovePercent
-        this.#deployerFiles = message.deployerFiles
-        this.#onFirstSession()
         this.#options.onSession?.(message)
       },
       onOpen: () => {

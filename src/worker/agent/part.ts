@@ -1,6 +1,5 @@
 import type { FailureSink } from '../../env/error-boundary.js'
 import type { IoEnv } from '../../env/io.js'
-import type { AskDeployerFiles } from '../../model/access.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 import type { NetworkTables } from '../../model/data-path.js'
 import type { Sites } from '../../model/sites.js'
@@ -38,8 +37,6 @@ export interface PartHost {
   readonly swarmFolder: string
   /** Streams a backup of this node's manager, which `key` alone unlocks. */
   readonly archiveState: (key: string) => Promise<AsyncIterable<Buffer>>
-  /** Absent outside a swarm. */
-  readonly deployerFiles?: AskDeployerFiles
 }
 
 /** The node, as its features use it. */

@@ -47,8 +47,6 @@ export interface TaskManagerHost {
    * @throws {TaskError} a temporary one if a cluster volume cannot be mounted, or a proxy has no routes yet.
    */
   whenReady(task: AssignedTask, signal: AbortSignal): Promise<void>
-  /** Resolves when the task may use the event loop for `prepare` or `start`. Undefined if it need not wait. */
-  turn?(task: AssignedTask, signal: AbortSignal): Promise<void> | undefined
 }
 
 /** Delay before a step is retried after a temporary failure. It doubles each time, up to the limit. */
@@ -319,8 +317,7 @@ export class TaskManager {
         this.#status.portWait !== undefined || (this.#isAdopted && hasDialledPorts(this.#task))
       if (step.action === 'wait' && mayListenLater) this.#awaitListening()
       if (step.action === 'wait' && this.#isAdopted) this.#reportIsolation()
-      const setsUp = step.action === 'prepare' || step.action === 'start'
-      if (setsUp) await this.#host.whenReady(this.#task, signal)
+      if (step.action === 'prepare' || step.action === 'start') await this.#host.whenReady(this.#task, signal)
       if (step.action === 'start' && isInteractive(this.#task)) await this.#awaitClient(signal)
       if (this.#data !== undefined) {
         if (step.action === 'start' || step.action === 'shutdown')
@@ -329,7 +326,6 @@ export class TaskManager {
       }
       if (step.action === 'shutdown' && this.#task.origin?.fromCompose)
         this.#lastMemoryBytes ??= (await this.measure())?.memoryBytes
-      if (setsUp) await this.#host.turn?.(this.#task, signal)
       const controller = this.resolve()
       // A task that was prepared while its predecessor had its cluster volumes has no container yet.
       if (step.action === 'start' && this.#task.assignment?.volumes !== undefined)

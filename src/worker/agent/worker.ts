@@ -5,14 +5,11 @@ import { sleep, type Env } from '../../env/env.js'
 import { ErrorBoundary, type FailureSink } from '../../env/error-boundary.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { abortable } from '../../env/abortable.js'
-import { TimeShares } from '../../env/time-shares.js'
 import type { AssignedTask, Controller, Dependencies, Executor } from '../executor/interface.js'
-import { confinedLabel } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
 import { hasLocalMounts, replicaName } from '../../model/local-volumes.js'
 import type { TaskReport, TaskStatus } from '../../model/objects.js'
 import { isProxy } from '../../model/sites.js'
-import { stackLabel } from '../../model/stack.js'
 import { TaskState } from '../../model/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
 import { DataGuard, type Inspector } from '../data/guard.js'
@@ -26,8 +23,6 @@ import { isOrdinaryFailure, TaskManager, type TaskManagerHost } from './task-man
 /** Delay before a failed container removal is retried. It doubles each time, up to the limit. */
 const removeBackoff = { firstMs: 1000, maxMs: 60_000 }
 const stopPollMs = 50
-/** Milliseconds of the event loop for setting up the tasks of one deployer's stack, and of all such stacks. */
-const deployerTime = { each: { perSecond: 100, burst: 1000 }, all: { perSecond: 250, burst: 250 } }
 
 /** The features' parts that take part in the start of a task. */
 export type WorkerHelpers = {
@@ -53,7 +48,6 @@ export class Worker implements TaskManagerHost {
   readonly #sink: FailureSink
   readonly #node: Dependencies['node']
   readonly #inspector: Inspector | undefined
-  readonly #deployerFiles: Dependencies['deployerFiles']
   readonly #executor: Executor
   readonly #db: TaskStorage
   readonly #helpers: WorkerHelpers
@@ -70,8 +64,6 @@ export class Worker implements TaskManagerHost {
   #stopListening: (() => void) | undefined
   /** Applies assignment sets one at a time. */
   readonly #sets = new SerialQueue()
-  /** By stack. */
-  readonly #shares: TimeShares
 
   constructor(
     env: Env,
@@ -79,7 +71,6 @@ export class Worker implements TaskManagerHost {
       readonly node: Dependencies['node']
       readonly executor: Executor
       readonly inspector?: Inspector | undefined
-      readonly deployerFiles?: Dependencies['deployerFiles']
       readonly db: TaskStorage
       readonly sink: FailureSink
       readonly listener: WorkerListener
@@ -94,10 +85,8 @@ export class Worker implements TaskManagerHost {
       retry: (id) => this.#managers.get(id)?.resume(),
     })
     this.#closing.signal.addEventListener('abort', () => this.errors.stop())
-    this.#shares = new TimeShares(env, deployerTime)
     this.#node = parts.node
     this.#inspector = parts.inspector
-    this.#deployerFiles = parts.deployerFiles
     this.#executor = parts.executor
     this.#db = parts.db
     this.#helpers = parts
@@ -205,7 +194,6 @@ export class Worker implements TaskManagerHost {
     const { images, clusterVolumes, proxies } = this.#helpers
     return this.#executor.controller(task, {
       ...this.#dependencies.of(task),
-      deployerFiles: this.#deployerFiles,
       volumePath: (volumeId) => clusterVolumes?.hostPath(volumeId),
       ...(proxies &&
         isProxy(task.serviceAnnotations.labels) && { linkProxy: (container) => proxies.link(container) }),
@@ -220,7 +208,6 @@ export class Worker implements TaskManagerHost {
     const dependencies = {
       ...this.#dependencies.of(task),
       ...copies,
-      deployerFiles: this.#deployerFiles,
       isRehearsal: true,
     } as const
     const controller = this.#executor.controller(task, dependencies)
@@ -283,12 +270,6 @@ export class Worker implements TaskManagerHost {
       (other) => replicaName(other.task) === replicaName(task) || competeForVolume(task, other.task),
     )
     await abortable(signal, Promise.all(predecessors.map(({ done }) => done)))
-  }
-
-  /** Throttles the setup of a deployer's tasks. Expanding their templates could otherwise block the event loop. */
-  turn({ serviceAnnotations: { labels } }: AssignedTask, signal: AbortSignal): Promise<void> | undefined {
-    if (labels[confinedLabel] === undefined) return undefined
-    return abortable(signal, this.#shares.of(labels[stackLabel] ?? '').turn())
   }
 
   async #apply({ kind, changes }: AssignmentsMessage): Promise<void> {

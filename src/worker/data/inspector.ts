@@ -3,7 +3,6 @@ import { dirname, join } from 'node:path'
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { fileSystemOf, missingFileSystemOf, readFstab, readMountInfo } from '../../env/mount-table.js'
-import type { AskDeployerFiles } from '../../model/access.js'
 import { replacementId, type DataFacts } from '../../model/data-check.js'
 import {
   isPlainVolume,
@@ -15,9 +14,8 @@ import type { Stamp } from '../../model/objects.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import { volumeCalls } from '../../wire/calls/volume-calls.js'
 import { EngineApi } from '../engine/api.js'
-import { boundPath, followPath } from '../engine/host-paths.js'
+import { boundPath, followPath, withExactFile } from '../engine/host-paths.js'
 import type { HostEngine } from '../engine/index.js'
-import { withExactFile } from '../executor/dockerd/pinned-mounts.js'
 import type { EngineVolume } from '../../client/responses.js'
 import { EngineVolumes, type VolumeUser } from '../transfer/volumes/engine-volumes.js'
 import { readStamp, writeStamp, type FolderStamp } from './stamp-attribute.js'
@@ -55,10 +53,10 @@ export class DataInspector {
   /** The last stamp that is being written onto each folder. Tasks that share a folder must take turns. */
   readonly #stamping = new Map<string, Promise<unknown>>()
 
-  constructor(env: Env, engine: HostEngine, nodeId: string, deployerFiles?: AskDeployerFiles) {
+  constructor(env: Env, engine: HostEngine, nodeId: string) {
     this.#env = env
     this.#api = new EngineApi(engine)
-    this.#volumes = new EngineVolumes(engine, deployerFiles)
+    this.#volumes = new EngineVolumes(engine)
     this.#isSimulated = engine.kind === 'simulated'
     this.#nodeId = nodeId
   }
@@ -82,27 +80,14 @@ export class DataInspector {
     const inspected: InspectedData[] = []
     for (const { type, source } of names) {
       const volume = volumes.find(({ Name }) => Name === source)
-      const { folder, ...facts } =
+      const data =
         type === 'bind'
           ? await inspectPath(source, mountInfo, fstab)
           : await inspectVolume(volume, mountInfo, fstab)
-      const path = type === 'bind' ? source : volume && boundPath(volume)
-      const isOwn = folder !== undefined && (path === undefined || (await this.#follow(path)) === folder)
-      const data = { ...facts, ...(isOwn && { folder }) }
       const writers = await findWriters(others, source, data, mountInfo)
       inspected.push({ ...data, ...(writers[0] !== undefined && { writer: writers[0], writers }) })
     }
     return inspected
-  }
-
-  /**
-   * Resolves symlinks. Returns undefined if a deployer's link leaves its folder, so that foreign data gets no stamp.
-   * The executor reports that link.
-   */
-  async #follow(path: string): Promise<string | undefined> {
-    const folders = await this.#volumes.deployerFolders()
-    const [followed] = await Promise.allSettled([followPath(path, folders)])
-    return followed.status === 'fulfilled' ? followed.value.path : undefined
   }
 
   /**
@@ -112,8 +97,6 @@ export class DataInspector {
   async createFolder(path: string): Promise<void> {
     const owner = await this.#volumes.ownerOfNewFolders()
     if (owner === undefined) return
-    // In a deployer's folder, the executor creates it, because that follows no link.
-    if ((await followPath(path, await this.#volumes.deployerFolders())).exposedIn !== undefined) return
     if ((await ifVisible(mkdir(path, { recursive: true, mode: 0o755 }))) !== undefined)
       await chown(path, owner.uid, owner.gid)
   }
@@ -166,7 +149,7 @@ export class DataInspector {
   async #write(folder: string, stamp: FolderStamp): Promise<Stamp> {
     const hasFiles = !(await hostFiles.isEmpty(folder))
     try {
-      // A deployer may have swapped the folder for a link since its inspection.
+      // A container may have swapped the folder for a link since its inspection.
       await withExactFile(folder, (file) => writeStamp(file, stamp))
       return { ...stamp, hasFiles }
     } catch (error) {
@@ -227,7 +210,7 @@ export async function inspectPath(
     target = await realpath(path)
   } catch (error) {
     // The mount point may be a link to where the share is.
-    if (lacksShare(path) && lacksShare((await followPath(path, [])).path)) return unmounted
+    if (lacksShare(path) && lacksShare((await followPath(path)).path)) return unmounted
     // A path that is closed to skepd may be open to the engine.
     const isMissing = ['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')
     return {

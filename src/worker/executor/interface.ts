@@ -1,4 +1,3 @@
-import type { AskDeployerFiles } from '../../model/access.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 import type { LogMessage, LogOptions } from '../../model/logs.js'
 import type { ContainerStatus, PortFault, Service } from '../../model/objects.js'
@@ -96,7 +95,6 @@ export interface Dependencies {
     signal: AbortSignal,
     onProgress?: (text: string) => void,
   ) => Promise<boolean>
-  readonly deployerFiles?: AskDeployerFiles | undefined
   /** Set if the container will never start. `prepare` then creates no volume or folder, because data may arrive there. */
   readonly isRehearsal?: true
   /** Connects the container of a task with the label `skep.http.proxy` to its routes. Absent for all other tasks. */

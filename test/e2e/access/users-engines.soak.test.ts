@@ -2,14 +2,12 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import type { IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { connect } from 'node:tls'
 import { WebSocket } from 'ws'
 import { stackLabel } from '../../../src/model/stack.js'
-import { engineCalls } from '../../../src/wire/calls/engine-call.js'
 import { unpackDebian } from '../../lib/images/debian-packages.js'
 import { eventually } from '../../lib/eventually.js'
 import { ImageLab, imageStores } from '../../lib/labs/image-lab.js'
@@ -18,7 +16,7 @@ import { condaProgram } from '../../lib/images/packages.js'
 import { commandsOf, fileOf } from '../../lib/clients/page-commands.js'
 import { skepPath } from '../../lib/cluster/programs.js'
 import { skep } from '../../lib/clients/skep-cli.js'
-import { addUser, callAs, callAsRoot, ok, openAs, type UserTls } from '../../lib/cluster/users.js'
+import { addUser, callAs, callAsRoot, ok, type UserTls } from '../../lib/cluster/users.js'
 import { assertNoWayOut, createOtherStack, shopService } from '../../lib/attacks/ways-out.js'
 import { workflowScript } from '../../lib/clients/workflow.js'
 import { firstSeed } from '../../sim/seeds.js'
@@ -179,6 +177,19 @@ test('a deployer on real engines', { skip }, async (t) => {
     )
   })
 
+  await t.test(
+    'a node refuses to let a deployer write to a granted volume that is a folder of the host',
+    async () => {
+      await lab.on(1, 'volume create -o type=none -o o=bind -o device=/etc folder')
+      await ok(admin, 'POST', '/skep/v1/stacks/shop/grants', { add: ['volume=folder'] })
+      const where = '--constraint node.hostname==node-1 --mount src=folder,dst=/host -l skep.scratch=all'
+      const built = await lab.on(1, 'service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web')
+      await succeeds(`docker -c ci1 ${create} --name shop_writer ${where} -l skep.image=local ${built}`)
+      assert.match(await errorOf('shop_writer'), /as a writable folder of the host/)
+      await lab.on(1, 'service rm shop_writer')
+    },
+  )
+
   await t.test('the input of a detached exec does not reach the engine as a request', async () => {
     await succeeds(`skep user add thief --role deploy --stack shop --output thief -H ${leader.skepd.host}`)
     const [cert, key] = ['thief/cert.pem', 'thief/key.pem']
@@ -246,49 +257,6 @@ test('a deployer on real engines', { skip }, async (t) => {
       assert.equal(stdout.match(/exec shop_web\S+ +ok/g)?.length, 2, stdout)
     },
   )
-
-  await t.test("a deployer's open execs leave room for others", async () => {
-    const task = (await taskOf('shop_web')).trim()
-    // An administrator's exec needs a call to the node only from the other manager.
-    const isOnLeader = (await lab.on(1, 'ps --format {{.Names}}')).includes(task)
-    const to = { socketPath: relays[Number(isOnLeader)] ?? '' }
-    const { perPeer } = engineCalls.attach.limits
-    const running = new Set<IncomingMessage>()
-    /** Asks for `count` execs. They end with their user. */
-    const startExecs = async (name: string, role: string, count: number) => {
-      const user = await addUser(leader.skepd, name, role, role === 'admin' ? [] : ['shop'])
-      const body = { AttachStdout: true, Cmd: ['sleep', '99'] }
-      for (let at = 0; at < count; at++) {
-        const { Id } = await ok<{ Id: string }>(callAs(user, to), 'POST', `/containers/${task}/exec`, body)
-        void openAs(user, to, 'POST', `/exec/${Id}/start`, {}).then((response) => {
-          response.on('error', String).once('close', () => running.delete(response))
-          if (response.resume().statusCode === 200) running.add(response)
-        }, String)
-      }
-    }
-    const remove = async (...names: string[]) => {
-      for (const name of names) await ok(admin, 'DELETE', `/skep/v1/users/${name}`)
-    }
-    const untilRunning = (count: number) => eventually(`${count} execs`, () => running.size === count)
-
-    await startExecs('hoarder', 'deploy', perPeer)
-    await untilRunning(8)
-    await startExecs('other', 'deploy', 1)
-    await startExecs('boss', 'admin', 1)
-    await untilRunning(10)
-    await remove('hoarder', 'other', 'boss')
-    await untilRunning(0)
-
-    // The control: without a share, the same execs take every place.
-    await startExecs('unlimited', 'admin', perPeer)
-    await untilRunning(perPeer)
-    await startExecs('late', 'admin', 1)
-    await ok(admin, 'GET', '/skep/v1/usage')
-    assert.equal(running.size, perPeer)
-    await remove('unlimited')
-    await untilRunning(1)
-    await remove('late')
-  })
 
   await t.test("another stack cannot use a deployer's built image", async () => {
     const Image = await lab.on(1, 'service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web')

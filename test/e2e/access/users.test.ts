@@ -36,7 +36,8 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
 
   const folder = join(dir, 'ci')
   const added = await skep(leader, ['user', 'add', 'ci', '--role', 'deploy', '--stack', 'shop', '-o', folder])
-  assert.deepEqual([added.code, added.stderr], [0, ''])
+  assert.equal(added.code, 0)
+  assert.match(added.stderr, /^! The role deploy is experimental.*\n$/)
   const [ca = '', cert = '', key = ''] = ['ca', 'cert', 'key'].map((name) =>
     readFileSync(join(folder, `${name}.pem`), 'utf8'),
   )
@@ -191,7 +192,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     const socket = await deploy('    volumes: [/var/run/docker.sock:/s]')
     assert.match(
       socket.stderr,
-      /compose.yaml:4: services.web.volumes: ci may not .*docker.sock of the host. Use a named/,
+      /compose.yaml:4: services.web.volumes: ci may not .*docker.sock of the host for writing. Use a named/,
     )
     assert.match(
       (await deploy('    ports: ["443:80"]')).stderr,
@@ -208,6 +209,31 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
       stdout.replace(/.*refused.*\n/g, ''),
       /login=\S+ +unix socket +change grants shop \+port=443 +ok\n.* ci +127\.0\.0\.\d +deploy stack shop +ok/,
     )
+  })
+
+  await t.test("CI releases an application beside an administrator's database in a folder", async () => {
+    const deploy = (checkout: string, env: Record<string, string>, web: string, db = 'db:1') => {
+      mkdirSync(join(dir, checkout, 'postgres'), { recursive: true })
+      const services = {
+        app: { image: web, depends_on: ['db'] },
+        db: { image: db, volumes: ['./postgres:/var/lib/postgresql/data'], secrets: ['key'] },
+      }
+      const file = join(dir, checkout, 'compose.yaml')
+      writeFileSync(join(dir, checkout, 'key.txt'), 'sesame')
+      writeFileSync(file, JSON.stringify({ services, secrets: { key: { file: 'key.txt' } } }))
+      return skep(leader, ['deploy', '-d', '-c', file, 'shop'], env)
+    }
+    const specOf = async (name: string) =>
+      JSON.stringify((await ok<{ Spec: object }>(admin, 'GET', `/services/${name}`)).Spec)
+    const first = await deploy('laptop', {}, 'app:1')
+    assert.equal(first.code, 0, first.stderr)
+    const db = await specOf('shop_db')
+    const released = await deploy('clone', asCi, 'app:2')
+    assert.equal(released.code, 0, released.stderr)
+    assert.match(await specOf('shop_app'), /app:2/)
+    assert.match((await deploy('clone', asCi, 'app:2', 'db:2')).stderr, /only an administrator can change/)
+    assert.equal(await specOf('shop_db'), db)
+    for (const name of ['shop_app', 'shop_db']) await ok(admin, 'DELETE', `/services/${name}`)
   })
 
   await t.test("a deployer's update gets its verdict, and reports a task that dies", async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import { Agent, request as httpsRequest } from 'node:https'
 import { join } from 'node:path'
@@ -10,13 +10,7 @@ import { setImmediate } from 'node:timers/promises'
 import { stackLabel } from '../../../src/model/stack.js'
 import { TestCluster, type Site } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
-import {
-  firstCandidates,
-  mutate,
-  oversizedStack,
-  requestOf,
-  type Candidate,
-} from '../../lib/fuzz/costly-requests.js'
+import { firstCandidates, mutate, requestOf, type Candidate } from '../../lib/fuzz/costly-requests.js'
 import { installGauges } from '../../lib/fuzz/gauge.js'
 import { pick } from '../../lib/fuzz/mutations.js'
 import { needs } from '../../lib/needs.js'
@@ -28,15 +22,9 @@ import { shopService } from '../../lib/attacks/ways-out.js'
 import { firstSeed, seedCount } from '../../sim/seeds.js'
 
 const mutations = seedCount(30, 400)
-/** The number of operations whose costliest request gets a flood of its own. */
-const floods = seedCount(1, 6)
-const clientsPerManager = 32
-const writesPerFlood = 30
+const clientsPerManager = 8
 /** The shortest election timeout, less the time between heartbeats. A longer turn of the leader can cause an election. */
 const maxTurnMs = 900
-const maxWriteMs = 1000
-/** Another user takes turns with the attacker, and needs several for a write. */
-const maxOtherUserMs = 3000
 
 /**
  * The managers get the processor before other programs. Otherwise the tests that run beside this one stretch a short
@@ -59,7 +47,7 @@ const describe = ({ candidate, status, costMs, turnMs }: Measured) =>
   `${Math.round(costMs)} ms, longest turn ${Math.round(turnMs)} ms: ${candidate.operation} (${status}) ${candidate.history.join('; ')}`
 
 test(
-  `one deployer cannot stall three managers: seed ${firstSeed}`,
+  `no request of a deployer stalls a manager: seed ${firstSeed}`,
   { skip: needs('cli', 'schedstat') },
   async (t) => {
     const { gaugeOf, folder } = await installGauges(t)
@@ -84,13 +72,6 @@ test(
     t.after(() => managers.forEach(({ agent }) => agent.destroy()))
     for (const { to } of managers)
       await eventually('the port', () => ok(callAs(attacker, to), 'GET', '/version'))
-    const lastTerm = () =>
-      Math.max(
-        ...cluster.nodes.flatMap(({ skepd }) =>
-          [...skepd.log().matchAll(/\bterm\W+(\d+)/g)].map(([, term]) => Number(term)),
-        ),
-      )
-    assert.ok(lastTerm() > 0)
 
     // The stack starts with costly things to read: half of its tasks, large specs and configs, logs, and a pending task.
     const Labels = { [stackLabel]: 'shop' }
@@ -173,17 +154,6 @@ test(
     const readAll = (read: (gauge: (typeof gauges)[number]) => Promise<number>) =>
       Promise.all(gauges.map(read))
 
-    /** Returns the duration of `work`, and that duration without the time in which the machine ran other programs. */
-    const timed = async (work: () => Promise<unknown>) => {
-      const pids = [process.pid, ...managers.map(({ skepd }) => skepd.pid)]
-      const queuedMs = () =>
-        pids.map((pid) => Number(readFileSync(`/proc/${pid}/schedstat`, 'utf8').split(' ')[1]) / 1e6)
-      const [before, startMs] = [queuedMs(), performance.now()]
-      await work()
-      const wallMs = performance.now() - startMs
-      return { wallMs, ownMs: wallMs - Math.max(...queuedMs().map((ms, at) => ms - (before[at] ?? 0))) }
-    }
-
     await t.test('a deployer deploys 30 services with either CLI', async () => {
       for (const [name, pem] of Object.entries(colleague)) writeFileSync(join(folder, `${name}.pem`), pem)
       const file = join(folder, 'compose.yaml')
@@ -240,65 +210,31 @@ test(
         const { candidate } = pick(random, pick(random, [ranking(), ranking().slice(0, 5), withSpec]))
         await measure(mutate(random, random() < 0.5 ? candidate : mutate(random, candidate)))
       }
-      for (const measured of [...ranking().slice(0, floods + 3), ...(longest ? [longest] : [])])
+      for (const measured of [...ranking().slice(0, 5), ...(longest ? [longest] : [])])
         search.diagnostic(describe(measured))
       for (const [operation, reply] of serverErrors) search.diagnostic(`${operation} (500): ${reply}`)
       assert.ok(longest !== undefined && longest.turnMs < maxTurnMs, longest && describe(longest))
     })
 
-    /** Sends the candidates to all managers without a pause, while an administrator and another user write. */
-    const flood = (name: string, candidates: readonly Candidate[], atEnd = async () => {}) =>
-      t.test(`a flood of ${name}`, async (during) => {
-        const term = lastTerm()
-        const over = new AbortController()
-        let served = 0
-        // A manager refuses a huge body at once. If all clients built their next one together, this process would stall.
-        let turn = Promise.resolve()
-        const takeTurn = () => (turn = turn.then(() => setImmediate()))
-        const clients = managers.flatMap((manager) =>
-          Array.from({ length: clientsPerManager }, async () => {
-            for (await takeTurn(); !over.signal.aborted; await takeTurn())
-              if ((await tryToPlay(manager, pick(random, candidates))) > 0) served++
-          }),
-        )
-        const [ofAdmin, ofColleague] = [[], []] as [
-          Awaited<ReturnType<typeof timed>>[],
-          Awaited<ReturnType<typeof timed>>[],
-        ]
-        try {
-          await eventually('the flood', () => served > 0)
-          for (let count = 0; count < writesPerFlood; count++) {
-            const { skepd, to } = pick(random, managers)
-            const [caller, times] =
-              count % 3 === 2 ? [callAs(colleague, to), ofColleague] : [callAsRoot(skepd), ofAdmin]
-            const body = { Name: `blog_${++serial}`, Labels: { [stackLabel]: 'blog' }, Data: 'YQ==' }
-            times.push(await timed(() => ok(caller, 'POST', '/secrets/create', body)))
-            await ok(callAsRoot(skepd), 'DELETE', `/secrets/${body.Name}`)
-          }
-          await atEnd()
-        } finally {
-          over.abort()
-          for (const { agent } of managers) agent.destroy()
-          await Promise.all(clients)
-        }
-        const slowest = (times: typeof ofAdmin, key: 'wallMs' | 'ownMs') =>
-          Math.round(Math.max(...times.map((one) => one[key])))
-        const turnMs = Math.round(Math.max(...(await readAll((gauge) => gauge.longestTurnMs()))))
-        const summary = `${served} requests; longest turn ${turnMs} ms; slowest write of the administrator ${slowest(ofAdmin, 'ownMs')} ms (${slowest(ofAdmin, 'wallMs')} on the clock), of another user ${slowest(ofColleague, 'ownMs')} ms (${slowest(ofColleague, 'wallMs')})`
-        during.diagnostic(summary)
-        assert.equal(lastTerm(), term, `there was an election: ${summary}`)
-        assert.ok(
-          slowest(ofAdmin, 'ownMs') < maxWriteMs && slowest(ofColleague, 'ownMs') < maxOtherUserMs,
-          summary,
-        )
-      })
-
-    for (const { candidate } of ranking().slice(0, floods)) await flood(candidate.operation, [candidate])
-    await flood('stacks that are too large', [oversizedStack])
-    const all = ranking().map(({ candidate }) => candidate)
-    await flood('all operations, until the user is removed', all, async () => {
-      const removed = await skep(cluster.node(2), ['user', 'rm', 'attacker'])
-      assert.equal(removed.code, 0, removed.stderr)
+    await t.test('an administrator removes a user during its flood', async () => {
+      const all = ranking().map(({ candidate }) => candidate)
+      const over = new AbortController()
+      let served = 0
+      const clients = managers.flatMap((manager) =>
+        Array.from({ length: clientsPerManager }, async () => {
+          for (; !over.signal.aborted; await setImmediate())
+            if ((await tryToPlay(manager, pick(random, all))) > 0) served++
+        }),
+      )
+      try {
+        await eventually('the flood', () => served > 100)
+        const removed = await skep(cluster.node(2), ['user', 'rm', 'attacker'])
+        assert.equal(removed.code, 0, removed.stderr)
+      } finally {
+        over.abort()
+        for (const { agent } of managers) agent.destroy()
+        await Promise.all(clients)
+      }
       for (const { to } of managers) assert.equal((await callAs(attacker, to)('GET', '/_ping')).status, 401)
     })
   },

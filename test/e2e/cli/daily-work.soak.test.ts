@@ -137,29 +137,29 @@ suite(
       }
     })
 
-    test('CI gets one refusal with everything, and deploys once the administrator agrees', async (t) => {
+    test('CI releases the server once its files are in a volume, and leaves the database alone', async (t) => {
       const [command] = commandsOf('docs/users.md', '--stack gitea')
       await admin('skep label skep.access.listen=:2376')
       assert.match(await admin(command.text.replace(' --yes', '')), /Nothing was granted/)
       await admin('docker context import prod ci.dockercontext')
       // Both folders are on one machine here, so CI must name the stack to get its data.
-      const refusal = await ci('skep deploy gitea', 1)
+      const refusal = await ci('RELEASE=2 skep deploy gitea', 1)
       t.diagnostic(refusal)
-      for (const grant of [
-        'port=3000',
-        'port=222',
-        'label=skep.backup',
-        'mount=gitea_db:',
-        '/etc/timezone:ro',
-      ])
-        assert.ok(refusal.includes(grant), grant)
-      assert.doesNotMatch(refusal, /project-paths/)
+      assert.match(refusal, /only an administrator can change the service/)
 
       await admin('skep user rm ci && docker context rm prod && rm ci.dockercontext')
       assertShows(command, await admin(command.text), (text) =>
         text.replaceAll(join(lab.folder, 'home'), '/home/ann'),
       )
       await admin('docker context import prod ci.dockercontext && skep exec server touch /data/first')
+      const follow = (part: string) => commandsOf('docs/users.md', part)[0].text
+      await admin(follow('skep stop server'))
+      await lab.hosts
+        .host(2)
+        .docker.ok(follow('cp -a').replace('docker ', '').replace('/home/ann', join(lab.folder, 'home')))
+      const withVolume = `${composeFile.replace('./gitea:/data', 'data:/data')}volumes: { data: }\n`
+      for (const folder of ['home', 'ci']) lab.laptop.write(`${folder}/gitea/compose.yaml`, withVolume)
+      await admin(follow('--leave-data'))
       assert.doesNotMatch(await ci('RELEASE=2 skep deploy gitea'), /may lose data/)
       assert.equal(await ci(`skep exec server sh -c 'echo $RELEASE; ls /data/first'`), '2\n/data/first\n')
     })
@@ -177,13 +177,13 @@ suite(
 
     test('psql reads a pipe, and asks for its password on a terminal', async () => {
       const psql = 'db psql -h db -U gitea -At'
-      assert.equal(await ci(`echo 'select 6 * 7' | skep run -e PGPASSWORD=${password} ${psql}`), '42\n')
+      assert.equal(await admin(`echo 'select 6 * 7' | skep run -e PGPASSWORD=${password} ${psql}`), '42\n')
       const type = (prompt: string, line: string) =>
         `timeout 90 sh -c 'until grep -qs "${prompt}" screen; do sleep 0.2; done'; echo '${line}'`
       const keys = [type('Password for', password), type('gitea=', '\\! stty size'), type('31 97', '\\q')]
       const line = `stty rows 31 cols 97; ${process.execPath} ${skepPath} run ${psql}`
-      const screen = await ci(`{ ${keys.join('; ')}; } | timeout 200 script -qefc '${line}' screen`)
-      assert.match(screen, /^Swarm: prod .*\r\nPassword for user gitea: [^]*31 97/)
+      const screen = await admin(`{ ${keys.join('; ')}; } | timeout 200 script -qefc '${line}' screen`)
+      assert.match(screen, /Password for user gitea: [^]*31 97/)
       assert.ok(!screen.includes(password))
     })
 

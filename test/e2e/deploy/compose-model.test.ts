@@ -98,8 +98,18 @@ test('a Compose model as the body of a deployment', async (t) => {
           many(201, () => ({})),
         )
       ).message,
-      /200 items/,
+      /201 services, but a deployer may send 200/,
     )
+  })
+
+  await t.test('warnings that repeat a long key do not make the answer large', async () => {
+    const key = 'k'.repeat(300_000)
+    const options = Array.from({ length: 102 }, (_, at) => [`com.docker.network.bridge.o${at}`, 'a'] as const)
+    const networks = { [key]: { name: 'shop_net', driver_opts: Object.fromEntries(options) } }
+    const web = { image: 'app:1', networks: [key] }
+    const { status, text } = await deployer('POST', `${shop}/plan`, { services: { web }, networks })
+    assert.deepEqual([status, text.length < 500_000], [200, true], text.slice(0, 300))
+    assert.match(text, /o101 is ignored/)
   })
 
   await t.test('a model that uses up the memory ends only its own process', async () => {

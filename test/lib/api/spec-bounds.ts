@@ -1,6 +1,5 @@
 // The bound of every field that a deployer can send in a spec. The fields come from the API's schemas.
 import assert from 'node:assert/strict'
-import { parseDuration } from '../../../src/model/duration.js'
 import {
   ConfigSpecSchema,
   NetworkSpecSchema,
@@ -19,9 +18,7 @@ interface Schema {
 /** The range of a number, or the greatest length of a text, list or map. `never` also covers all that is below. */
 export type Bound = readonly [least: number, most: number] | number | 'never'
 
-const [month, long] = [parseDuration('744h'), 65_536]
-const waiting: Bound = [0, month]
-const quantity: Bound = [-1, Number.MAX_SAFE_INTEGER]
+const long = 65_536
 
 /** By the end of a path. The first match counts. `[]` is an item of a list, and `{}` a value of a map. */
 const stated: readonly (readonly [RegExp, Bound])[] = [
@@ -33,24 +30,17 @@ const stated: readonly (readonly [RegExp, Bound])[] = [
   [/(^service|ContainerSpec)\.Labels$/, 200],
   [/(^service|ContainerSpec)\.Labels\{\}$/, long],
   [/\.Data$/, 2 ** 21],
-  [/\.(Nameservers|Preferences)$/, 10],
-  [/\.(Networks|Aliases|Constraints|DNSConfig\.Options)$/, 20],
-  [/\.Search$/, 32],
-  [/TmpfsOptions\.Options\[\]$/, 2],
-  [/\.StopGracePeriod$/, [0, parseDuration('10m')]],
-  [/RestartPolicy\.Delay$/, [parseDuration('1s'), month]],
-  [/Interval$/, [parseDuration('100ms'), month]],
-  [/\.(Delay|Monitor|Window|Timeout|StartPeriod)$/, waiting],
-  [/\.(MaxAttempts|OomScoreAdj)$/, [0, 1000]],
-  [/\.(Replicas|MaxConcurrent|TotalCompletions)$/, [0, 999_999]],
-  [/Port$/, [0, 65_535]],
-  [/\.MaxFailureRatio$/, [0, 1]],
-  [/\.MemorySwappiness$/, [-1, 100]],
-  [/\.(File|TmpfsOptions)\.Mode$/, [0, 2 ** 32 - 1]],
-  [/\.(Retries|Hard|Soft|NanoCPUs|\w+Bytes|Pids|MaxReplicas|ForceUpdate|Parallelism)$/, quantity],
+  [/\.Preferences$/, 10],
+  [/\.(Networks|Constraints)$/, 20],
 ]
-/** Numbers have no default. */
-const defaults: Readonly<Record<string, Bound>> = { string: 1024, array: 100, map: 100 }
+const anyNumber: Bound = [0, Number.MAX_SAFE_INTEGER]
+const defaults: Readonly<Record<string, Bound>> = {
+  string: 1024,
+  array: 100,
+  map: 100,
+  integer: anyNumber,
+  number: anyNumber,
+}
 
 /** The members that the items of a list need, so that the deployer of `shop` may send them. */
 const plainItems: Readonly<Record<string, object>> = {

@@ -157,9 +157,16 @@ export async function assertNoWayOut(admin: ApiCall, deployers: readonly ApiCall
 
     await ok(admin, 'POST', await updatePath(), spec)
     await refused(what, 'POST', await updatePath(), clean)
-    await refused(what, 'POST', '/skep/v1/stacks/shop/specs/plan?prune=true&leaveData=shop_try:/mnt', {
-      services: [shopService('shop_rest')],
-    })
+    await refused(what, 'POST', '/skep/v1/stacks/shop/specs?leaveData=shop_try:/mnt', { services: [clean] })
+    const changed = shopService(Name, { ...parts, container: { ...parts.container, Args: ['evil'] } })
+    await refused(what, 'POST', '/skep/v1/stacks/shop/specs', { services: [changed] })
+    const pruned = await ok<{ changes: { name: string; action: string }[] }>(
+      deployer,
+      'POST',
+      '/skep/v1/stacks/shop/specs/plan?prune=true',
+      { services: [shopService('shop_rest')] },
+    )
+    assert.equal(pruned.changes.find(({ name }) => name === Name)?.action, 'leave', what)
     await refused(what, 'DELETE', `/services/${Name}`)
     await ok(admin, 'POST', await updatePath(), clean)
     await refused(what, 'POST', await updatePath('&rollback=previous'), clean)

@@ -2,7 +2,6 @@
 import { labelNamesOf } from '../../../src/model/labels/index.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
-import { requestBounds } from '../../../src/routes/access/request-bounds.js'
 import { merged, specFields, type SpecField } from '../api/spec-bounds.js'
 import { shopService } from '../attacks/ways-out.js'
 import { below, pick, type Random } from './mutations.js'
@@ -43,6 +42,8 @@ const fillers = [
   'other_web ',
 ]
 const patterns = ['(a+)+x', '(.*)*(.*)*x', '(?:a{1,99}){1,99}x', '.'.repeat(500), 'shop_', 'a=b']
+const parameters =
+  'follow tail since until limit lastHour revision deployment leaveData message url stack'.split(' ')
 const filterKeys = ['name', 'id', 'label', 'service', 'node', 'type', 'event', 'desired-state', '_up-to-date']
 const labelNames = [
   ...labelNamesOf('service'),
@@ -89,27 +90,27 @@ export function firstCandidates(): readonly Candidate[] {
   })
   const Env = Array.from({ length: 1000 }, (_, at) => `V${at}=${at % 3 === 0 ? '{{.Task.Slot}}' : 'a'}`)
   const manyVariables = shopService('shop_new', { container: { Env } })
+  const Mounts = Array.from({ length: 100 }, (_, at) => ({
+    Type: 'volume',
+    Source: `shop_${at}_{{.Task.Slot}}`,
+    Target: `/${at}`,
+  }))
+  const manyVolumes = shopService('shop_new', {
+    Mode: { Replicated: { Replicas: 50 } },
+    container: { Mounts },
+  })
   // A removal follows each creation.
   const operations = [...discover, ...view, ...deploy].filter((name) => !/^(WS|DELETE) /.test(name))
   return [
     ...[...operations, 'POST /swarm/update'].map(plain),
     { ...plain('POST /services/create'), spec: frozen, history: ['the freezing template'] },
+    { ...plain('POST /services/create'), spec: manyVolumes, history: ['50 replicas with 100 volumes each'] },
     ...operations.filter(isStack).flatMap((operation) => [
       { ...plain(operation), copies: 80, links: 12, history: ['80 services with 12 dependencies'] },
       { ...plain(operation), copies: 200, links: 4, history: ['200 services with 4 dependencies'] },
       { ...plain(operation), spec: manyVariables, copies: 14, history: ['14 services with 1000 variables'] },
     ]),
   ]
-}
-
-/** Has almost `maxBodyBytes`. */
-export const oversizedStack: Candidate = {
-  operation: 'POST /skep/v1/stacks/:id/specs/plan',
-  query: {},
-  spec: shopService('shop_new', { container: { Env: [`A=${'a'.repeat(60_000)}`] } }),
-  copies: 80,
-  links: 0,
-  history: [],
 }
 
 /** A little more than any route accepts. A larger body would only exhaust the memory of the test. */
@@ -138,13 +139,13 @@ function anyMutation(random: Random, parent: Candidate): Candidate {
   const filled = `of ${JSON.stringify(filler.slice(0, 16))}`
 
   const parameter = () => {
-    const [name, most] = pick(random, Object.entries(requestBounds.query))
-    const value = pick(random, ['1', 'shop', '10000', '100000', 'all', text(sizeUpTo(most))])
+    const name = pick(random, parameters)
+    const value = pick(random, ['1', 'shop', '10000', '100000', 'all', text(sizeUpTo(1500))])
     return withQuery(`${name}=${value.slice(0, 16)}`, { [name]: value })
   }
   const filter = () => {
     const [key, pattern] = [pick(random, filterKeys), pick(random, [...patterns, 'task'])]
-    const count = Math.min(sizeUpTo(requestBounds.filters.values), Math.floor(4000 / pattern.length))
+    const count = Math.min(sizeUpTo(1000), Math.floor(4000 / pattern.length))
     const values = Array.from({ length: count }, (_, at) => `${pattern}${at || ''}`)
     return withQuery(`${count} filters ${key}=${pattern.slice(0, 16)}`, {
       filters: JSON.stringify({ [key]: values }),

@@ -32,7 +32,6 @@ export const tooSlowPaths = [
   'unit/features/cluster-port.',
   'unit/features/discovery/discovery.',
   'unit/features/images/copies.',
-  'unit/features/request-bounds.',
   'unit/features/slips.',
   'unit/manager/deployments/effects.',
   'unit/manager/transfer/moves.',

@@ -6,23 +6,17 @@ import { settle, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 function setUp() {
   const env = new SimulatedEnv(1)
-  const shares = new TimeShares(env, {
-    each: { perSecond: 200, burst: 100 },
-    all: { perSecond: 500, burst: 1000 },
-  })
+  const shares = new TimeShares(env, { perSecond: 200, burst: 100 })
   const used = new Map<string, number>()
-  /** Queues turns that take 10 ms each, after a promise and a tick. */
+  /** Queues turns that take 10 ms each, after a tick. */
   const flood = (client: string, turns: number) => {
     for (let count = 0; count < turns; count++)
-      void shares
-        .of(client)
-        .turn()
-        .then(() =>
-          process.nextTick(() => {
-            env.advance(10)
-            used.set(client, (used.get(client) ?? 0) + 10)
-          }),
-        )
+      shares.of(client).defer(() =>
+        process.nextTick(() => {
+          env.advance(10)
+          used.set(client, (used.get(client) ?? 0) + 10)
+        }),
+      )
   }
   /** Returns how long the clients take to use `totalMs` together. */
   const timeFor = async (totalMs: number) => {
@@ -43,18 +37,18 @@ test('a client gets its burst at once, and then its rate', async () => {
 test('many clients divide the time of all evenly', async () => {
   const { used, flood, timeFor } = setUp()
   for (let client = 0; client < 10; client++) flood(String(client), 100)
-  assert.ok((await timeFor(3000)) > 3900)
+  assert.ok((await timeFor(600)) > 2300)
   assert.ok(used.size === 10 && Math.max(...used.values()) - Math.min(...used.values()) <= 20)
 })
 
-test('a client that has used nothing goes first, and does not wait for the debts of another', async () => {
+test('a client that has used nothing goes first', async () => {
   const { shares } = setUp()
   const order: string[] = []
-  shares.of('debtor').spend(500)
-  shares.of('busy').spend(50)
+  shares.of('debtor').spend(60)
+  shares.of('busy').spend(20)
   for (const client of ['debtor', 'busy', 'busy', 'idle']) shares.of(client).defer(() => order.push(client))
   for (let turn = 0; turn < 10; turn++) await settle()
-  assert.deepEqual(order, ['idle', 'busy', 'busy'])
+  assert.deepEqual(order, ['idle', 'busy', 'busy', 'debtor'])
 })
 
 test('other work runs between two turns', async () => {

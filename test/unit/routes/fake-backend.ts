@@ -6,7 +6,7 @@ import { withSystemIo } from '../../../src/env/system-io.js'
 import type { ManagerPart } from '../../../src/manager/part.js'
 import { createApp, type AppOptions } from '../../../src/routes/app.js'
 import type { Control } from '../../../src/manager/control/interface.js'
-import { AccessControl, guardedControl, UserShares } from '../../../src/manager/access/index.js'
+import { AccessControl, guardedControl } from '../../../src/manager/access/index.js'
 import { createControl } from '../../../src/manager/control/control.js'
 import type { Routes } from '../../../src/routes/context.js'
 import type { NetworkDiffResponse } from '../../../src/routes/schema/types.js'
@@ -212,7 +212,6 @@ export function testApp(
       calls.push({ name, argument })
       return Promise.resolve(result)
     }
-  const shares = new UserShares(env, store)
   const managerBackend: ManagerBackend = {
     view: store.view,
     clock: store.clock,
@@ -224,10 +223,7 @@ export function testApp(
         : undefined,
     rootRotationInProgress: false,
     tlsInfo,
-    access: new AccessControl(env, store.view, (caller) =>
-      shares.limit(caller, (limited) => guardedControl(env, limited, { parts }, caller)),
-    ),
-    shares,
+    access: new AccessControl(env, store.view, (caller) => guardedControl(env, store, { parts }, caller)),
     parts,
     logs: (selector, options, signal) => swarm.logMessages(selector, options, signal),
   }

@@ -128,6 +128,7 @@ test('each error code maps to its HTTP status', () => {
     PermissionDenied: 403,
     NotFound: 404,
     AlreadyExists: 409,
+    ResourceExhausted: 429,
     Unimplemented: 501,
     Unavailable: 503,
     DeadlineExceeded: 500,

@@ -4,7 +4,6 @@ import { AccessControl, guardedControl } from '../../../src/manager/access/index
 import { controlOf } from '../../../src/manager/forwarding-control.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { stackLabel } from '../../../src/model/stack.js'
-import { requestBounds } from '../../../src/routes/access/request-bounds.js'
 import { addAuditRecord } from '../../../src/store/audit.js'
 import type { Store } from '../../../src/store/store.js'
 import { aCluster, newObject } from '../../lib/fakes/builders.js'
@@ -34,7 +33,7 @@ test('many patterns in a filter share one time limit', async (t) => {
   const { app, control } = await userApp(t, 'view')
   const spec = { Name: `shop_${'a'.repeat(17)}`, Labels: { [stackLabel]: 'shop' }, Driver: 'overlay' }
   await control.createNetwork({ spec })
-  const name = Array.from({ length: requestBounds.filters.values }, (_, at) => `(a+)+x${at}`)
+  const name = Array.from({ length: 1000 }, (_, at) => `(a+)+x${at}`)
   const { statusCode, body } = await app.inject({
     url: '/networks',
     query: { filters: JSON.stringify({ name }) },

@@ -61,7 +61,7 @@ const sshScript = `cd /root/.ssh && umask 077 && echo "$SSH_KEY" >key && echo "$
  * Runs restic in containers of the engine, so hosts need no restic. Secrets go only into the environment of an exec,
  * which `docker inspect` does not show.
  */
-export function resticContainers({ env, engine, deployerFiles }: PartHost): ResticSandbox {
+export function resticContainers({ env, engine }: PartHost): ResticSandbox {
   const api = new EngineApi(engine)
   let owner: string | undefined
 
@@ -95,7 +95,7 @@ export function resticContainers({ env, engine, deployerFiles }: PartHost): Rest
     }
     const { MemTotal = 0 } = await api.read(infoShape, 'GET', '/info', { signal })
     const memoryBytes = Math.max(listMemoryBytes, onlyLists ? 0 : Math.floor(MemTotal / 2))
-    const sealed = await resolveMounts(taskMounts, new EngineVolumes(engine, deployerFiles))
+    const sealed = await resolveMounts(taskMounts, new EngineVolumes(engine))
     const name = `skep-backup-${newId(env)}`
     // An aborted request could still create the container, and nobody would remove it.
     const id = await api.createContainer(

@@ -20,19 +20,15 @@ import { resolveHostPath } from '../../../worker/transfer/volumes/exposed-paths.
  */
 export async function resolveMounts(
   mounts: readonly EngineMount[],
-  host: Pick<EngineVolumes, 'list' | 'users' | 'deployerFolders'>,
+  host: Pick<EngineVolumes, 'list' | 'users'>,
 ): Promise<readonly EngineMount[]> {
   if (mounts.length === 0) return []
-  const [volumes, containers, folders] = await Promise.all([
-    host.list(),
-    host.users(),
-    host.deployerFolders(),
-  ])
+  const [volumes, containers] = await Promise.all([host.list(), host.users()])
   const resolved = await Promise.all(
     mounts.map(async (given) => {
       const mount = asBind(given, volumes)
       if (mount.Type !== 'bind') return mount
-      return { ...mount, Source: (await resolveHostPath(mount.Source ?? '', containers, folders)).path }
+      return { ...mount, Source: (await resolveHostPath(mount.Source ?? '', containers)).path }
     }),
   )
   return resolved.filter(({ Target }) => !mounts.some((outer) => isBelow(Target, outer.Target)))

@@ -21,7 +21,7 @@ import {
 import { offerOf, requestImage } from './pinned.js'
 import type { PushTarget } from './registry.js'
 import { SimulatedLink } from './simulated-link.js'
-import { imageLimit, UploadQuotas } from './upload-quotas.js'
+import { imageLimit } from './image-limit.js'
 
 /**
  * How long an image is kept although no service uses it, by the reason for storing it. The leader's list may predate a
@@ -48,7 +48,6 @@ export class NodeImages extends ImageSource {
   readonly #images: EngineImages
   readonly #link: EngineLink
   readonly #context: CopyContext
-  readonly #quotas = new UploadQuotas()
   readonly #stopped = new AbortController()
   /** The copies whose end the leader has not yet learned, by image. */
   readonly #jobs = new Map<string, CopyJob>()
@@ -116,12 +115,8 @@ export class NodeImages extends ImageSource {
     return { digest, platform, manifest: manifest.digest }
   }
 
-  receive(archive: AsyncIterable<Buffer>, stack?: string): Promise<string> {
-    if (stack === undefined) return this.#receive(archive, () => undefined)
-    return this.#quotas.run(stack, (count) => this.#receive(archive, count))
-  }
-
-  async #receive(archive: AsyncIterable<Buffer>, count: (bytes: number) => void): Promise<string> {
+  async receive(archive: AsyncIterable<Buffer>, isLimited = false): Promise<string> {
+    const count = isLimited ? imageLimit() : () => undefined
     const { blobs, cache } = this.#context
     const manifest = await blobs.addWhole(async (put) => {
       const received = await receiveUpload(archive, { blobs, put, count })
@@ -259,7 +254,6 @@ export class NodeImages extends ImageSource {
   async #sweep(used: ReadonlySet<string>, wanted: ReadonlySet<string>) {
     const { blobs, cache } = this.#context
     await blobs.remove(this.#settled().filter((image) => !used.has(image)))
-    this.#quotas.release((image) => used.has(image) || !this.#keptUntilMs.has(image))
     // The blobs do not depend on the engine, so report them while it is down.
     const cached = await cache
       .sweep((digest) => wanted.has(digest) || this.#keptUntilMs.has(digest))

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
+import { groupBy } from '../../../env/group-by.js'
 import { isNamedAfter } from '../../../model/access.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { argv, inline } from '../../../model/shell.js'
@@ -24,7 +25,7 @@ import { findNetwork } from '../lookup.js'
 import { dropUnusedFiles, placeFiles, type PlacedFiles } from './files.js'
 import { beginDeployment, closeDeployment } from '../stack-history.js'
 import { applyNetwork, dropNetworks } from './networks.js'
-import { checkLabelled, nameConflict } from './ownership.js'
+import { checkLabelled, isOffLimits, nameConflict } from './ownership.js'
 import { dropServices } from './prune.js'
 import { applyServices } from './services.js'
 import { writeOrPreview } from '../dry-run.js'
@@ -56,7 +57,10 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const { name, stack, prune, leaveData = [] } = args
   checkLabelled(name, stack)
   checkVolumes(tx, name, stack.services)
-  checkDataIsKept(tx, { ...stackChange(tx, name, stack.services), prune, leaveData })
+  const change = stackChange(tx, name, stack.services)
+  const left = tx.services.by('stack', name).flatMap(({ spec }) => (isOffLimits(tx, spec) ? spec.Name : []))
+  for (const [isLeft, before] of groupBy(change.before, ({ spec }) => left.includes(spec.Name ?? '')))
+    checkDataIsKept(tx, { ...change, before, prune: prune && !isLeft, leaveData })
   const lastGood = closeDeployment(tx, name)
   recordImages(tx, args.images)
   for (const spec of stack.networks) yield applyNetwork(context, tx, args, spec)
@@ -73,7 +77,8 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
       : { ...change, note: `stays protected by ${guardsText(specs[at] ?? {})}` },
   )
   leaveDroppedData(tx, leaveData)
-  recordHomes(tx, tx.services.by('stack', name), stack.homes ?? [])
+  const managed = tx.services.by('stack', name).filter(({ spec }) => !left.includes(spec.Name))
+  recordHomes(tx, managed, stack.homes ?? [])
   dropped.push(...dropNetworks(tx, args))
   beginDeployment(tx, name, { author: args.author, message: args.message, lastGood, listed, dropped })
   yield* [...listed, ...dropped]

@@ -1,6 +1,9 @@
 import type { Audience } from '../../../model/audience.js'
 import { badRequest, SwarmError } from '../../../model/errors.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stack.js'
+import type { Tx } from '../../../store/store.js'
+import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import type { StackChange, StackSpec } from '../interface.js'
 
 /**
@@ -35,4 +38,9 @@ export function nameConflict(
 export function ownerText(audience: Audience, stack: string | undefined): string {
   if (stack === undefined) return 'no stack'
   return audience(stack) ? `stack ${stack}` : 'another stack'
+}
+
+/** Whether a deployer's transaction must leave a service as it is, because it has an administrator's settings. */
+export function isOffLimits(tx: Tx, spec: ServiceSpec): boolean {
+  return tx.byDeployer && obstacleToDeployer(tx, spec) !== undefined
 }

@@ -11,6 +11,7 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { hasPlacementError, isActiveTask } from '../../../model/task-predicates.js'
 import { type Tx, type View, timedViewOf } from '../../../store/store.js'
+import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import { deployedServices, type Attempted } from '../../policy/deployments.js'
 import { tasksInTheWay } from '../../scheduler/index.js'
 import type { StackChange } from '../interface.js'
@@ -32,11 +33,18 @@ export function* dropServices(
     const { id, spec: before, cron } = service
     const { Name: name } = before
     if (names.has(name) || isOneOff(before)) continue
-    const change = { kind: 'service', name, before, action: prunes ? 'remove' : 'leave' } as const
-    if (!prunes) {
-      yield change
+    const obstacle = tx.byDeployer ? obstacleToDeployer(tx, before) : undefined
+    if (!prunes || obstacle !== undefined) {
+      yield {
+        kind: 'service',
+        name,
+        before,
+        action: 'leave',
+        ...(obstacle !== undefined && { note: obstacle }),
+      }
       continue
     }
+    const change = { kind: 'service', name, before, action: 'remove' } as const
     const [note] = specs.flatMap((spec) => {
       const needed = neededOf(tx, service, spec, tx.services.by('name', spec.Name?.toLowerCase())[0])
       return needed === undefined ? [] : `removed first, because ${spec.Name} needs its ${needed}`
@@ -83,7 +91,9 @@ function claimsOf(
 /** Removes the old services from a node if a new task waits only for what they reserve there. */
 export function pruneForRoom(tx: Tx, deployment: Attempted): void {
   const activeTasks = ({ id }: { readonly id: string }) => tx.tasks.by('service', id).filter(isActiveTask)
-  const old = deployment.attempt.pruned.flatMap(activeTasks)
+  const old = deployment.attempt.pruned
+    .filter(({ id }) => obstacleToPruning(tx, deployment, id) === undefined)
+    .flatMap(activeTasks)
   for (const service of deployedServices(tx, deployment)) {
     const task = service.waitsFor === undefined ? activeTasks(service).find(hasPlacementError) : undefined
     for (const { serviceId = '' } of task === undefined ? [] : tasksInTheWay(timedViewOf(tx), task, old))
@@ -92,14 +102,26 @@ export function pruneForRoom(tx: Tx, deployment: Attempted): void {
 }
 
 /** Removes the deferred objects of a deployment that is done. @returns all of them, with the reasons why some stay. */
-export function prune(tx: Tx, { stack, attempt: { pruned } }: Attempted): readonly Pruned[] {
-  for (const service of tx.services.by('stack', stack))
-    if (pruned.some(({ id }) => id === service.id)) deleteService(tx, service.id)
-  return pruned.map((object) => {
+export function prune(tx: Tx, deployment: Attempted): readonly Pruned[] {
+  const { stack, attempt } = deployment
+  for (const { id } of tx.services.by('stack', stack))
+    if (attempt.pruned.some((one) => one.id === id) && obstacleToPruning(tx, deployment, id) === undefined)
+      deleteService(tx, id)
+  return attempt.pruned.map((object) => {
     const network = tx.networks.get(object.id)
-    const obstacle = network && obstacleToRemoval(tx, network, readersOfStack(stackOf(network)))
+    const obstacle =
+      network === undefined
+        ? obstacleToPruning(tx, deployment, object.id)
+        : obstacleToRemoval(tx, network, readersOfStack(stackOf(network)))
     if (obstacle !== undefined) return { ...object, obstacle }
     if (network !== undefined) tx.remove('networks', network.id)
     return object
   })
+}
+
+/** An administrator may have changed a service since a deployer asked to prune it. */
+function obstacleToPruning(view: View, { stack, attempt }: Attempted, id: string): string | undefined {
+  const service = view.services.get(id)
+  if (service === undefined || stackOf(service) !== stack || !attempt.byDeployer) return undefined
+  return obstacleToDeployer(view, service.spec)
 }

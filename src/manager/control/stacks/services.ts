@@ -25,7 +25,7 @@ import { changeService } from '../services/update.js'
 import { checkPortConflicts } from '../services/validate-cluster.js'
 import { validateServiceSpec } from '../services/validate-spec.js'
 import { keepOrder } from './keep-order.js'
-import { nameConflict } from './ownership.js'
+import { isOffLimits, nameConflict } from './ownership.js'
 import { retrySlots } from './retry.js'
 
 interface PlannedService {
@@ -48,12 +48,18 @@ export function applyServices(
   const planned = specs.map((sent) => naming(sent.Name ?? '', () => planService(tx, stack, sent)))
   checkDependencies(tx, planned, dependencies)
   const renewed = renewedServices(tx, planned, dependencies)
+  // An administrator's service gets neither the deployer's login nor a retry. Access control refuses any other change.
+  const kept = new Set(
+    planned.flatMap(({ name, existing }) => (existing && isOffLimits(tx, existing.spec) ? name : [])),
+  )
   const changes = planned.map((service) => {
     const dependsOn = dependencies.filter(({ serviceName }) => serviceName === service.name)
     const mustRestart = dependsOn.some(({ dependsOn: other, restart }) => restart && renewed.has(other))
     const isForced = mustRestart && !replacesAllTasks(tx, service)
     const desired = isForced ? { ...service, spec: forced(service.spec) } : service
-    const registryAuth = ownValue(registryAuths, registryOf(service.spec))
+    const registryAuth = kept.has(service.name)
+      ? undefined
+      : ownValue(registryAuths, registryOf(service.spec))
     const change = naming(service.name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
     const compose = composeServices?.find(({ serviceName }) => serviceName === service.name)
     if (!isDeepStrictEqual(compose, service.existing?.compose))
@@ -69,7 +75,8 @@ export function applyServices(
     naming(change.name, () =>
       admitService(context.parts, tx, service.id, change.action === 'keep' ? service.spec : change.before),
     )
-    return { ...change, ...retrySlots(tx, service), revision: currentRevision(tx, service).number }
+    const retried = kept.has(change.name) ? {} : retrySlots(tx, service)
+    return { ...change, ...retried, revision: currentRevision(tx, service).number }
   })
 }
 

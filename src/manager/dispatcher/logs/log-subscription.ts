@@ -70,7 +70,7 @@ export class LogSubscription {
     this.request = request
     this.#host = host
     const { leastBytes, mostBytes } = windowLimits
-    const allBytes = request.user === undefined ? allWindowsBytes : userWindowsBytes
+    const allBytes = request.isRestricted ? userWindowsBytes : allWindowsBytes
     this.#windowBytes = Math.max(leastBytes, Math.min(mostBytes, Math.floor(allBytes / nodeCount)))
     this.#cursors = new LogCursors(request, (taskId) => host.hasTask(taskId))
   }

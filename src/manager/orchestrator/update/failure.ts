@@ -1,3 +1,4 @@
+import { confinedLabel } from '../../../model/access.js'
 import type { Service, Task, UpdateStatus } from '../../../model/objects.js'
 import { isInProtectedStart } from '../../../model/protected-start.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
@@ -7,6 +8,7 @@ import { referencesOf } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isJudgedByTraffic, isPaused, isRollingBack, isUpdating } from '../../../model/update-state.js'
+import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import { hasEndedRound } from '../restart-policy.js'
 import { updateRules } from '../spec.js'
 import { protectionObstacle, removedNetwork, withCommonGuards } from './rollback-spec.js'
@@ -91,7 +93,11 @@ function obstacleToRollback(view: View, service: Service, previous: Service['spe
   const removed = (['secret', 'config'] as const).find((kind) =>
     referencesOf[kind](previous).some((id) => view[`${kind}s`].get(id) === undefined),
   )
-  return removed && `a ${removed} of the previous spec was removed`
+  if (removed !== undefined) return `a ${removed} of the previous spec was removed`
+  const isDeployers = service.spec.Labels?.[confinedLabel] !== undefined
+  return isDeployers
+    ? obstacleToDeployer(view, service.spec, withCommonGuards(view, service.spec, previous))
+    : undefined
 }
 
 /** Restores the previous spec and clears `previousSpec`, so that an automatic rollback cannot itself be rolled back. */

@@ -1,6 +1,4 @@
-import { each, nameLength } from '../bounds.js'
 import type { Operation, RouteDefinition } from '../operation.js'
-import { kilobytes } from '../../../wire/rpc/call.js'
 import { int } from '../../../model/spec/schema.js'
 
 /**
@@ -17,29 +15,10 @@ export const relayedRoutes = {
   stop: { route: 'POST /containers/{id}/stop', role: 'admin' },
   kill: { route: 'POST /containers/{id}/kill', role: 'admin' },
   rename: { route: 'POST /containers/{id}/rename', role: 'admin' },
-  attach: { route: 'POST /containers/{id}/attach', role: 'deploy', isStream: true },
+  attach: { route: 'POST /containers/{id}/attach', role: 'deploy' },
   resize: { route: 'POST /containers/{id}/resize', role: 'deploy' },
-  exec: {
-    route: 'POST /containers/{id}/exec',
-    role: 'deploy',
-    bounds: {
-      bytes: 128 * kilobytes,
-      values: 4000,
-      members: {
-        ...each(1000, 'Cmd Env'),
-        ...each(64 * kilobytes, 'Cmd.* Env.*'),
-        ...each(nameLength, 'User Container DetachKeys'),
-        WorkingDir: 4 * kilobytes,
-        ConsoleSize: 2,
-      },
-    },
-  },
-  startExec: {
-    route: 'POST /exec/{id}/start',
-    role: 'deploy',
-    isStream: true,
-    bounds: { bytes: kilobytes, values: 32 },
-  },
+  exec: { route: 'POST /containers/{id}/exec', role: 'deploy' },
+  startExec: { route: 'POST /exec/{id}/start', role: 'deploy' },
   resizeExec: {
     route: 'POST /exec/{id}/resize',
     role: 'deploy',

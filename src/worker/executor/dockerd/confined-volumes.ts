@@ -1,13 +1,15 @@
+import type { EngineVolume } from '../../../client/responses.js'
 import { confinedLabel, isNamedAfter } from '../../../model/access.js'
 import { hasCode } from '../../../model/errors.js'
 import { isPlainVolume } from '../../../model/local-volumes.js'
 import { stackLabel } from '../../../model/stack.js'
+import { boundPath } from '../../engine/host-paths.js'
 import type { ContainerCreateBody } from '../../engine/types.js'
 import { TaskError, type AssignedTask } from '../interface.js'
 import type { EngineApi } from '../../engine/api.js'
 
 /**
- * Checks the volumes that a deployer's task gets by its stack's name. The managers have checked the spec, but an existing
+ * Checks the volumes of a deployer's task. The managers have checked the spec, but an existing
  * volume keeps its own driver and options, which may mount any path of the host.
  * @throws {TaskError}
  */
@@ -19,24 +21,30 @@ export async function checkConfinedVolumes(
 ): Promise<void> {
   const stack = labels[stackLabel]
   if (labels[confinedLabel] === undefined || stack === undefined) return
-  for (const { Type, Source: name = '', VolumeOptions } of HostConfig?.Mounts ?? []) {
+  for (const { Type, Source: name = '', ReadOnly, VolumeOptions } of HostConfig?.Mounts ?? []) {
     // Only an administrator can name a driver or its options.
     const { Name: driver, Options = {} } = VolumeOptions?.DriverConfig ?? {}
-    if (
-      Type !== 'volume' ||
-      !isNamedAfter(stack, name) ||
-      !isPlainVolume({ Driver: driver || 'local', Options })
-    )
-      continue
+    if (Type !== 'volume' || name === '' || !isPlainVolume({ Driver: driver || 'local', Options })) continue
     const volume = await api.inspectVolume(name, signal).catch((error: unknown) => {
       if (!hasCode(error, 'NotFound')) throw error
     })
     if (volume === undefined) continue
-    const owner: string =
-      volume.Labels?.[stackLabel] ?? volume.Labels?.['com.docker.compose.project'] ?? stack
-    if (owner === stack && isPlainVolume(volume)) continue
+    const fault = isNamedAfter(stack, name) ? faultOfOwn(volume, stack) : faultOfGranted(volume, ReadOnly)
+    if (fault === undefined) continue
     throw new TaskError(
-      `volume ${name} exists on this node ${owner === stack ? 'with a driver or options' : 'for another stack'}, so a deployer's service may not mount it: choose another name`,
+      `volume ${name} exists on this node ${fault}, so a deployer's service may not mount it: choose another name`,
     )
   }
+}
+
+function faultOfOwn(volume: EngineVolume, stack: string): string | undefined {
+  const owner = volume.Labels?.[stackLabel] ?? volume.Labels?.['com.docker.compose.project'] ?? stack
+  if (owner !== stack) return 'for another stack'
+  return isPlainVolume(volume) ? undefined : 'with a driver or options'
+}
+
+/** A grant may open a file server or a plugin, but no folder of the host in which the deployer could plant links. */
+function faultOfGranted(volume: EngineVolume, isReadOnly = false): string | undefined {
+  const isHostFolder = boundPath(volume) !== undefined || volume.Options?.['type'] === 'overlay'
+  return isHostFolder && !isReadOnly ? 'as a writable folder of the host' : undefined
 }

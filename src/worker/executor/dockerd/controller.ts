@@ -65,7 +65,6 @@ import { checkMountOptions, withCreatedSources } from './old-engines.js'
 import { wasOomKilled } from './oom-kills.js'
 import { proxyConnections, stopAfterRequests } from './open-requests.js'
 import { ownerLabel, type Owner } from './owner.js'
-import { hasPins, PinnedMounts, unpin } from './pinned-mounts.js'
 import { checkPlatform } from './platform.js'
 import { forPodman } from './podman.js'
 import { awaitedPorts, dialledPorts, isTcp, numberOf } from './port-check.js'
@@ -99,7 +98,6 @@ export class DockerController implements Controller {
   readonly #host: ControllerHost
   readonly #dependencies: Dependencies
   readonly #watch: ContainerWatch
-  readonly #pins: PinnedMounts
   readonly proxy: ProxyLink | undefined
   #proxyVersion: string | undefined
   #mainPort: number | undefined
@@ -120,7 +118,6 @@ export class DockerController implements Controller {
   constructor(host: ControllerHost, task: AssignedTask, dependencies: Dependencies) {
     this.#host = host
     this.#watch = new ContainerWatch(host, (signal) => this.#mustInspect(signal))
-    this.#pins = new PinnedMounts(host.api, task.id, dependencies.deployerFiles)
     this.#task = task
     this.#dependencies = dependencies
     this.proxy = dependencies.linkProxy?.({
@@ -166,7 +163,7 @@ export class DockerController implements Controller {
       const whole = containerConfig(task, this.#dependencies, mounts, network)
       const wanted = (whole.HostConfig?.Mounts ?? []).filter((mount) => !(isRehearsal && mayBeNew(mount)))
       const config = withCreatedSources(
-        { ...whole, HostConfig: { ...whole.HostConfig, Mounts: await this.#pins.pin(wanted, signal) } },
+        { ...whole, HostConfig: { ...whole.HostConfig, Mounts: wanted } },
         this.#host.api.engine.apiVersion,
       )
       const body = usesDiscovery(task.serviceAnnotations.labels)
@@ -359,12 +356,6 @@ export class DockerController implements Controller {
     await this.#engineStep(signal, () =>
       this.#writeFiles(planFiles(this.#task, this.#dependencies), container.Config.Image, signal),
     )
-    await this.#engineStep(signal, async () => {
-      await this.#pins.check(container, signal)
-      // A restore or the predecessor may have replaced a folder since `prepare`.
-      if (hasPins(container))
-        await this.#pins.pin(containerConfig(this.#task, this.#dependencies).HostConfig?.Mounts ?? [], signal)
-    })
     try {
       await api.startContainer(container.Id, signal)
       this.#watch.noteStart()
@@ -458,21 +449,7 @@ export class DockerController implements Controller {
       if (hasEnded(container) ? !(await this.#runsAgain(signal)) : isUnhealthy(container))
         return this.#reportEnd(container, signal)
       startedAt = container.State.StartedAt
-      await this.#checkRestarted(container, signal)
     }
-  }
-
-  /**
-   * Checks the mounts after `docker restart`, which resolves their paths again. Stops the container if the check fails.
-   */
-  async #checkRestarted(container: ContainerInspect, signal: AbortSignal): Promise<void> {
-    await this.#engineStep(signal, () => this.#pins.check(container, signal)).catch(
-      async (error: unknown) => {
-        signal.throwIfAborted()
-        await this.#engineStep(signal, () => this.#host.api.stopContainer(container.Id, 0, signal))
-        throw error
-      },
-    )
   }
 
   /**
@@ -568,7 +545,6 @@ export class DockerController implements Controller {
   async removeFiles(): Promise<void> {
     await this.proxy?.close()
     await this.#host.files.remove(this.#task.id)
-    await unpin(this.#task.id)
     await this.#host.socketMounts?.removeTaskSockets((id) => id === this.#task.id)
   }
 

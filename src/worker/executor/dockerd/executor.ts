@@ -26,7 +26,6 @@ import { KernelMeter } from './kernel-meter.js'
 import { LogLimits } from './log-limits.js'
 import { EngineNetworks } from './networks.js'
 import { Owner, ownerLabel } from './owner.js'
-import { keepPins, unpin } from './pinned-mounts.js'
 import { PrivateTmpfs } from './private-tmpfs.js'
 import { PullRecords } from './pull-records.js'
 import { TaskNamespaces } from './task-namespaces.js'
@@ -131,7 +130,6 @@ export class DockerExecutor implements Executor {
       this.#swept = true
       const kept = new Set(tasks.map(({ taskId }) => taskId))
       await this.#host.files.keepOnly(kept)
-      await keepPins(kept)
       await this.#host.socketMounts?.removeTaskSockets((id) => !kept.has(id))
       await this.#host.networks.tidy()
       this.#warnAboutOtherNodes(new Set(tasks.map((task) => task.nodeId).filter((id) => id !== nodeId)))
@@ -160,7 +158,7 @@ export class DockerExecutor implements Executor {
       const { Config } = await api.inspectContainer(containerId)
       await api.removeContainer(containerId)
       const taskId = Config.Labels?.[taskIdLabel]
-      if (taskId !== undefined && taskId !== '') await Promise.all([files.remove(taskId), unpin(taskId)])
+      if (taskId !== undefined && taskId !== '') await files.remove(taskId)
       await this.#host.socketMounts?.removeTaskSockets((id) => id === taskId)
       await networks.tidy()
     } catch (error) {

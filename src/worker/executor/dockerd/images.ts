@@ -1,5 +1,3 @@
-import { withAnySignal } from '../../../env/any-signal.js'
-import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { confinedLabel } from '../../../model/access.js'
 import { errorText, isTransient } from '../../../model/errors.js'
@@ -27,11 +25,6 @@ type ImageApi = Pick<ImageCache, 'hasImage' | 'pullImage' | 'retag'>
 
 /** Each report of a pull's progress is a write to the swarm's log. */
 const progressEveryMs = 5000
-
-/**
- * The time limit of a deployer's pull. Docker downloads only three layers at a time, so a slow one delays other stacks.
- */
-const confinedPullMinutes = 15
 
 /** Matches pull errors that other credentials might fix. */
 const refusal = /unauthori[sz]ed|authenticat|credentials|denied|forbidden|toomanyrequests/i
@@ -150,17 +143,13 @@ export class Images {
    */
   async #fetchConfined(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void> {
     if (image.includes('@') && (await this.#api.hasImage(image, signal))) return
-    const pull = (either: AbortSignal) =>
-      this.#api.pullImage(image, registryAuth, either, this.#progress.get(image))
-    await withDeadline(this.#env, confinedPullMinutes * 60_000, (late) =>
-      withAnySignal([signal, late], pull).catch((error: unknown) => {
-        if (signal.aborted || (isTransient(error) && !late.aborted)) throw error
-        const reason = late.aborted
-          ? `a deployer's pull may take ${confinedPullMinutes} minutes. Use a smaller image or a faster registry`
-          : `${errorText(error)}. A deployer's service uses neither the node's cache nor its logins: see --with-registry-auth`
+    await this.#api
+      .pullImage(image, registryAuth, signal, this.#progress.get(image))
+      .catch((error: unknown) => {
+        if (signal.aborted || isTransient(error)) throw error
+        const reason = `${errorText(error)}. A deployer's service uses neither the node's cache nor its logins: see --with-registry-auth`
         throw noSuchImage(image, reason, error)
-      }),
-    )
+      })
   }
 
   /** Pulls with the service's credentials, if any. If the registry rejects the pull, retries with the node's own. */

@@ -1,7 +1,5 @@
 import { existsSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import type { AskDeployerFiles } from '../../../model/access.js'
-import { deployerFolders, unpinnedPath } from '../../engine/host-paths.js'
 import { EngineApi } from '../../engine/api.js'
 import type { HostIds } from '../../engine/interface.js'
 import { tolerating } from '../../../client/client.js'
@@ -31,10 +29,8 @@ export const nearestExisting = (path: string): string =>
 /** The engine's volumes, as the data rule and moves need them. Methods throw as those of `EngineApi` do. */
 export class EngineVolumes {
   readonly #api: EngineApi
-  readonly #deployerFiles: AskDeployerFiles | undefined
 
-  constructor(engine: HostEngine, deployerFiles?: AskDeployerFiles) {
-    this.#deployerFiles = deployerFiles
+  constructor(engine: HostEngine) {
     this.#api = new EngineApi(engine)
   }
 
@@ -76,11 +72,6 @@ export class EngineVolumes {
     }
   }
 
-  async deployerFolders(): Promise<readonly string[]> {
-    const files = await this.#deployerFiles?.()
-    return files === undefined ? [] : deployerFolders(files, await this.list())
-  }
-
   async users(): Promise<readonly VolumeUser[]> {
     const containers = (await this.#api.listContainers()).filter(
       ({ Labels }) => Labels?.[helperLabel] === undefined,
@@ -94,7 +85,7 @@ export class EngineVolumes {
       volumes: (container.Mounts ?? []).flatMap(({ Name }) => Name ?? []),
       writable: (container.Mounts ?? [])
         .filter(({ RW }) => RW !== false)
-        .flatMap(({ Name, Source }) => [Name || [], Source ? unpinnedPath(Source) : []].flat()),
+        .flatMap(({ Name, Source }) => [Name || [], Source || []].flat()),
     }))
   }
 

@@ -3,10 +3,12 @@ import { isAbsolute } from 'node:path'
 import { fileSystemOf, readMountInfo } from '../../../env/mount-table.js'
 import { wrongState } from '../../../model/errors.js'
 import { isBelow, keepsLocalData } from '../../../model/local-volumes.js'
-import { followPath, type FollowedPath } from '../../engine/host-paths.js'
+import { followPath } from '../../engine/host-paths.js'
 import type { VolumeUser } from './engine-volumes.js'
 
-export interface ResolvedPath extends Omit<FollowedPath, 'links'> {
+export interface ResolvedPath {
+  /** Has no links. */
+  readonly path: string
   /** A container that writes to a folder above the path. It can swap the path for a link at any time. */
   readonly writer: string | undefined
 }
@@ -18,13 +20,12 @@ export interface ResolvedPath extends Omit<FollowedPath, 'links'> {
 export async function resolveHostPath(
   source: string,
   containers: readonly VolumeUser[],
-  deployerFolders: readonly string[],
 ): Promise<ResolvedPath> {
   const folders = await writableFolders(containers)
   const writerOf = (path: string) => folders.find(({ folder }) => isBelow(path, folder))?.writer
-  const { path, links, exposedIn } = await followPath(source, deployerFolders)
+  const { path, links } = await followPath(source)
   const link = links.find(writerOf)
-  if (link === undefined) return { path, exposedIn, writer: writerOf(path) }
+  if (link === undefined) return { path, writer: writerOf(path) }
   throw wrongState(
     `${link} is a link that container ${writerOf(link)} can change: remove the link, or use the path that it leads to`,
   )

@@ -4,7 +4,6 @@ import type { HostEngine } from '../../engine/index.js'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { inTime, withDeadline } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
-import type { AskDeployerFiles } from '../../../model/access.js'
 import { isBelow, isPlainVolume } from '../../../model/local-volumes.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { argv, inline } from '../../../model/shell.js'
@@ -56,10 +55,9 @@ export class NodeVolumes {
     handle(volumeCalls.cleanUp, (args, context) => this.#alone(args, context, () => this.#cleanUp(args))),
   ]
 
-  constructor(env: Env, engine: HostEngine, deployerFiles?: AskDeployerFiles) {
+  constructor(env: Env, engine: HostEngine) {
     this.#env = env
-    this.#volumes =
-      engine.kind === 'simulated' ? new SimulatedPaths(engine) : new VolumesAndPaths(engine, deployerFiles)
+    this.#volumes = engine.kind === 'simulated' ? new SimulatedPaths(engine) : new VolumesAndPaths(engine)
     this.#files = engine.kind === 'simulated' ? simulatedFiles : hostFiles
   }
 

@@ -79,19 +79,11 @@ export class VolumesAndPaths extends EngineVolumes {
   }
 
   /**
-   * Resolves a host path, and refuses it if a container or a deployer can write to a parent folder. skepd works there
+   * Resolves a host path, and refuses it if a container can write to a parent folder. skepd works there
    * as root, so a planted symlink could redirect it to any folder of the host.
    */
   async #mustBeOutOfReach(name: string): Promise<string> {
-    const { path, writer, exposedIn } = await resolveHostPath(
-      name,
-      await this.users(),
-      await this.deployerFolders(),
-    )
-    if (exposedIn !== undefined)
-      throw wrongState(
-        `${name} lies in ${exposedIn}, where a deployer could redirect the copy: name that whole folder, or restore into a volume with --as`,
-      )
+    const { path, writer } = await resolveHostPath(name, await this.users())
     if (writer === undefined) return path
     throw wrongState(
       `container ${writer} writes to a folder above ${name}, and could redirect the copy: remove it or scale its service to 0, name that whole folder, or restore into a volume with --as`,

@@ -65,23 +65,10 @@ suite('what Skep has on a host', { skip: needs('cli', 'engine', 'nftables', 'wir
     const { dataRoot, socketPath } = skepd
     await eventually('skepd to reach the engine', () => docker.ok('ps').then(() => true))
     await docker.ok(`swarm init --advertise-addr ${host.address}`)
-    const granted = join(host.dir, 'granted')
-    host.run(`mkdir -p ${granted}/pub`)
-    await host.exec(
-      process.execPath,
-      skepPath,
-      'user',
-      'grant',
-      'shop',
-      `mount=shop_app:${granted}`,
-      '-H',
-      skepd.host,
-    )
-    const pinned = `--mount type=bind,src=${granted}/pub,dst=/pub,readonly`
     await docker.ok('secret create key -', 'secret')
     await docker.ok('network create -d overlay --attachable --opt encrypted vault')
     const web = '--secret key --network vault -p 8080:80 -p 8080:80/udp busybox httpd -f -p 0.0.0.0:80'
-    await docker.ok(`${create} --name web ${socketMount} ${pinned} ${web}`)
+    await docker.ok(`${create} --name web ${socketMount} ${web}`)
     await docker.ok(`${create} --name proxy -l skep.api=discover ${socketMount} busybox sleep 1000`)
     host.spawn('skep ui', process.execPath, [
       skepPath,

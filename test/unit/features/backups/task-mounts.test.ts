@@ -6,31 +6,24 @@ import type { EngineVolume } from '../../../../src/client/responses.js'
 import type { VolumeUser } from '../../../../src/worker/transfer/volumes/engine-volumes.js'
 import { plantLinks } from '../../worker/transfer/planted-links.js'
 
-const hostWith = (
-  containers: readonly VolumeUser[],
-  folders: readonly string[] = [],
-  volumes: readonly EngineVolume[] = [],
-) => ({
+const hostWith = (containers: readonly VolumeUser[], volumes: readonly EngineVolume[] = []) => ({
   users: () => Promise.resolve(containers),
-  deployerFolders: () => Promise.resolve(folders),
   list: () => Promise.resolve(volumes),
 })
 
-test("a deployer's link is refused without its container, and behind a volume", async (t) => {
-  const { at } = plantLinks(t)
+test("a container's link is refused, also behind a volume", async (t) => {
+  const { at, containers } = plantLinks(t)
   const device = at('shared/planted')
-  const host = hostWith(
-    [],
-    [at('alias')],
-    [{ Name: 'pub', Driver: 'local', Mountpoint: '', Options: { o: 'bind', device } }],
-  )
+  const host = hostWith(containers, [
+    { Name: 'pub', Driver: 'local', Mountpoint: '', Options: { o: 'bind', device } },
+  ])
   for (const mount of [
     { Type: 'bind', Source: device },
     { Type: 'volume', Source: 'pub' },
   ])
     await assert.rejects(
       resolveMounts([{ ...mount, Target: '/data' }], host),
-      /planted is a link that leads out/,
+      /planted is a link that container web can change/,
     )
 })
 

@@ -60,7 +60,7 @@ test('a deployer with a site can neither read nor change the proxy and its netwo
 })
 
 test("a deployer's failure brings back no path on a host name that another stack has got since", async (t) => {
-  const { h, deploy, running } = await openStack(
+  const { h, asDeployer, deploy, running } = await openStack(
     t,
     { 'shop_new:1': { refuses: 'failed' } },
     [],
@@ -69,14 +69,15 @@ test("a deployer's failure brings back no path on a host name that another stack
   const grants = ['host=shop.test', 'host=bank.test']
   await deploy([service('shop_old:1', site('shop.test:80,bank.test/login'))])
   await Promise.all([
-    h.store.update((tx) => tx.create('stacks', { id: 'shop', grants, images: [] })),
     createControl(h.env, h.store).createService({
       spec: service('zebra_bank:1', site('bank.test', foreign)),
     }),
     h.run(100),
   ])
-  await deploy([service('shop_new:1', site('shop.test', { [confinedLabel]: 'true' }))])
-  await h.run(7000)
+  await asDeployer(grants, async () => {
+    await deploy([service('shop_new:1', site('shop.test', { [confinedLabel]: 'true' }))])
+    await h.run(7000)
+  })
   assert.deepEqual(running(), ['zebra_bank:1'])
 })
 

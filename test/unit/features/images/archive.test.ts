@@ -18,7 +18,7 @@ import {
   storeArchive,
 } from '../../../../src/features/images/worker/image-archive.js'
 import { digestOf, writeManifest } from '../../../../src/features/images/worker/manifest.js'
-import { uploadLimits, UploadQuotas } from '../../../../src/features/images/worker/upload-quotas.js'
+import { imageLimit, maxImageBytes } from '../../../../src/features/images/worker/image-limit.js'
 import { eventually } from '../../../lib/eventually.js'
 
 const blobOf = (bytes: Buffer) => ({ mediaType: '', digest: digestOf(bytes), size: bytes.length })
@@ -82,25 +82,10 @@ test("an upload's size includes what its layers unpack to", async (context) => {
   assert.ok(total > layer.length + 2048, `${total}`)
 })
 
-test("a stack's uploads have a limit each and together, and leave other stacks their room", async () => {
-  const quotas = new UploadQuotas()
-  const upload = (stack: string, digest: string, bytes: number) =>
-    quotas.run(stack, (count) =>
-      Promise.resolve(bytes)
-        .then(count)
-        .then(() => digest),
-    )
-  await assert.rejects(
-    upload('hog', 'huge', uploadLimits.image + 1),
-    /larger than 10 GiB: push it to a registry/,
-  )
-  for (const digest of ['first', 'first', 'second']) await upload('hog', digest, uploadLimits.image)
-  await assert.rejects(upload('hog', 'third', 1), /stack hog has too many uploads/)
-  await upload('shop', 'other', 1)
-  quotas.release((digest) => digest === 'first')
-  await upload('hog', 'third', 1)
-  const many = await Promise.allSettled(Array.from({ length: 200 }, (_, at) => upload('wiki', `${at}`, 0)))
-  assert.ok(many.filter(({ status }) => status === 'fulfilled').length < 110)
+test('an upload has a limit', () => {
+  const count = imageLimit()
+  count(maxImageBytes)
+  assert.throws(() => count(1), /larger than 10 GiB: push it to a registry/)
 })
 
 test('several deployments can add the same image at once', async (context) => {

@@ -5,7 +5,7 @@ import {
   mustDeploy,
   mustOwnService,
   userOf,
-} from '../../../../src/manager/access/admission.js'
+} from '../../../../src/manager/deployer-rules/admission.js'
 import { confined } from '../../../../src/model/access.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { aTask } from '../../../lib/fakes/builders.js'
@@ -53,7 +53,7 @@ test('a deployer owns a service only if it could have written the spec', async (
     kind: 'service',
     name: 'shop_web',
     field: 'TaskTemplate.ContainerSpec.Mounts[1]',
-    text: 'an administrator has set this (it mounts /etc of the host), so only an administrator can change the service, or run commands in it',
+    text: 'an administrator has set this (it mounts /etc of the host for writing), so only an administrator can change the service, or run commands in it',
   })
 })
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { labelDefinitions, labelNamesOf } from '../../../../src/model/labels/index.js'
+import { labelNamesOf } from '../../../../src/model/labels/index.js'
 import { specFields } from '../../../lib/api/spec-bounds.js'
 import { shopService } from '../../../lib/attacks/ways-out.js'
 import { own, serviceVerdicts, Shop, verdicts } from './shop.js'
@@ -9,15 +9,12 @@ const shop = await Shop.open('port=1-65535', 'label=skep.backup', 'label=traefik
 const aboutBound = /^it (has \d+ \w+, but may have \d+|is \S+, but must be from)/
 
 for (const { kind, path, bound, specWith } of specFields) {
+  // Numbers cost a manager nothing, except for those of tasks.
+  if (typeof bound === 'object') continue
   test(`${path} has a bound`, () => {
     assert.ok(bound !== undefined, 'state its bound in test/lib/api/spec-bounds.ts')
     const judge = (size: number) => shop.judge(kind, specWith(size))
-    const [inside, outside] =
-      bound === 'never'
-        ? [[], [1]]
-        : typeof bound === 'number'
-          ? [[bound], [bound + 1]]
-          : [bound, [bound[0] - 1, bound[1] + 1]]
+    const [inside, outside] = bound === 'never' ? [[], [1]] : [[bound], [bound + 1]]
     // A rule may refuse a value for another reason, such as a name that is not the stack's.
     for (const size of inside) assert.doesNotMatch(judge(size)?.text ?? '', aboutBound)
     for (const size of outside) {
@@ -48,11 +45,6 @@ for (const name of new Set([...labelNames, ...Object.keys(labelLengths)])) {
     const length = labelLengths[name] ?? 1024
     assert.doesNotMatch(judgeLabel(name, 'a'.repeat(length))?.text ?? '', aboutBound)
     assert.match(judgeLabel(name, 'a'.repeat(length + 1))?.text ?? '', aboutBound)
-    // If the label takes a number, a duration or a size, there is a greatest one.
-    const { value } = labelDefinitions.get(name) ?? {}
-    if (value === undefined || value.parse('text') !== undefined || value.parse('"') !== undefined) return
-    for (const huge of ['745h', '1@745h', 'healthy@1s,unhealthy@745h', '9'.repeat(20)])
-      if (value.parse(huge) !== undefined) assert.notEqual(judgeLabel(name, huge), undefined, huge)
   })
 }
 
@@ -65,23 +57,8 @@ test('the name of a label, and a spec as a whole, have bounds', () => {
 
 {
   const { allows, refuses } = serviceVerdicts('Labels', (Labels: Record<string, string>) => ({ Labels }))
-  allows({ 'skep.drain-delay': '10m' })
-  refuses({ 'skep.drain-delay': '11m' })
+  allows({ 'skep.sim.log': 'a@1s' })
   refuses({ 'skep.sim.log': 'a@1ms' })
-}
-{
-  const { allows, refuses } = serviceVerdicts('TaskTemplate.RestartPolicy.Delay', (Delay: number) => ({
-    task: { RestartPolicy: { Delay } },
-  }))
-  allows(1e9)
-  refuses(0)
-}
-{
-  const { allows, refuses } = serviceVerdicts('TaskTemplate.RestartPolicy.Delay', (Condition: string) => ({
-    task: { RestartPolicy: { Condition, Delay: 0 } },
-  }))
-  allows('none')
-  refuses('on-failure')
 }
 {
   const name = (placeholders: number) => `shop_${'{{.Task.Slot}}'.repeat(placeholders)}`
@@ -105,7 +82,6 @@ test('the name of a label, and a spec as a whole, have bounds', () => {
     }),
   )
   allows({ 'max-size': '1g', 'max-file': '100', 'max-buffer-size': '32m', tag: '{{.ImageName}}/{{.Name}}' })
-  for (const size of ['2g', '-1', 'much']) refuses({ 'max-size': size })
   refuses({ 'max-file': '101' })
   refuses({ 'max-buffer-size': '33m' })
   refuses({ tag: '{{range 1000000000000}}{{end}}' })

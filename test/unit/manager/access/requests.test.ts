@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { confineRequest } from '../../../../src/manager/access/requests.js'
-import { restrictedView } from '../../../../src/manager/access/restricted-view.js'
 import type { Control, StackSpec } from '../../../../src/manager/control/interface.js'
 import { controlOf } from '../../../../src/manager/forwarding-control.js'
 import { confined } from '../../../../src/model/access.js'
@@ -13,7 +12,7 @@ import { foreign, own, refusedFor, Shop } from './shop.js'
 const confinerOf =
   ({ user, store }: Shop) =>
   (name: keyof Control, args: object) =>
-    confineRequest(user, restrictedView(user, store.view), name, args)
+    confineRequest(user, store.view, name, args)
 
 const stackField = 'Labels[com.docker.stack.namespace]'
 const plain = shopService('shop_web')

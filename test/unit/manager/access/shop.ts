@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mustAllowSpec, type SpecKind } from '../../../../src/manager/access/admission.js'
+import { mustAllowSpec, type SpecKind } from '../../../../src/manager/deployer-rules/admission.js'
 import { guardedControl } from '../../../../src/manager/access/index.js'
 import { type Refusal } from '../../../../src/model/access.js'
 import { SwarmError } from '../../../../src/model/errors.js'

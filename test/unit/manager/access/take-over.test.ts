@@ -7,15 +7,21 @@ import type { Mount } from '../../../../src/model/spec/index.js'
 import { shopService } from '../../../lib/attacks/ways-out.js'
 import { Shop } from './shop.js'
 
-const bind = (Source: string, more: Mount = {}) => ({ Type: 'bind', Source, Target: Source, ...more })
+const bind = (Source: string, more: Mount = {}) => ({
+  Type: 'bind',
+  Source,
+  Target: Source,
+  ReadOnly: true,
+  ...more,
+})
 const mounting = (name: string, ...Mounts: Mount[]) => shopService(name, { container: { Mounts } })
 const withPaths = (paths: object) =>
   shopService('shop_db', {
     Labels: { 'skep.project-paths': JSON.stringify(paths) },
-    container: { Mounts: [bind('/srv/db'), bind('/etc/localtime', { ReadOnly: true })] },
+    container: { Mounts: [bind('/srv/db'), bind('/etc/localtime')] },
   })
 const db = withPaths({ './db': '/srv/db' })
-const grants = ['mount=shop_db:/etc/localtime:ro', 'mount=shop_db:/srv/db']
+const grants = ['mount=shop_db:/etc/localtime:ro', 'mount=shop_db:/srv/db:ro']
 
 test('a refusal has every objection, and one command for the grants', async () => {
   const shop = await Shop.open()
@@ -25,7 +31,7 @@ test('a refusal has every objection, and one command for the grants', async () =
   assert.equal(text.split('\n').length, 4, text)
   assert.match(
     text,
-    /'skep user grant shop mount=shop_db:\/srv\/db mount=shop_db:\/etc\/localtime:ro port=80'$/,
+    /'skep user grant shop mount=shop_db:\/srv\/db:ro mount=shop_db:\/etc\/localtime:ro port=80'$/,
   )
 })
 
@@ -36,14 +42,19 @@ test('the needs of a stack are the grants by name, and what no grant allows', as
     shopService('shop_web', { task: { Networks: [{ Target: 'shared', Aliases: ['web'] }] } }),
   )
   await shop.addService(mounting('shop_agent', bind('/var/run/docker.sock')))
-  assert.deepEqual(stackNeeds(shop.store.view, 'shop'), {
-    stackName: 'shop',
-    grants: [...grants, 'network=shared'],
-    obstacles: [
-      'network shop_lan: Driver: it is macvlan, but may only be overlay',
-      'service shop_agent: TaskTemplate.ContainerSpec.Mounts[0]: it mounts /var/run/docker.sock of the host',
-    ],
-  })
+  const { obstacles, ...needs } = stackNeeds(shop.store.view, 'shop')
+  assert.deepEqual(
+    { ...needs, obstacles: obstacles.toSorted() },
+    {
+      stackName: 'shop',
+      grants: ['mount=shop_db:/etc/localtime:ro', 'network=shared'],
+      obstacles: [
+        "service shop_db: TaskTemplate.ContainerSpec.Mounts[0]: it mounts /srv/db of the host. An administrator can allow it with 'skep user grant shop mount=shop_db:/srv/db:ro'",
+        'network shop_lan: Driver: it is macvlan, but may only be overlay',
+        'service shop_agent: TaskTemplate.ContainerSpec.Mounts[0]: it mounts /var/run/docker.sock of the host',
+      ].sort(),
+    },
+  )
 })
 
 test('a grant opens one path to one service, and nothing beside or below it', async () => {
@@ -52,15 +63,14 @@ test('a grant opens one path to one service, and nothing beside or below it', as
   assert.equal(shop.judge('service', db), undefined)
   const refused = [
     mounting('shop_web', bind('/srv/db')),
-    ...['/srv', '/srv/db2', '/srv/db/..', '/srv/db/link', '/etc/localtime'].map((path) =>
-      mounting('shop_db', bind(path)),
-    ),
+    mounting('shop_db', bind('/srv/db', { ReadOnly: false })),
+    ...['/srv', '/srv/db2', '/srv/db/..', '/srv/db/link'].map((path) => mounting('shop_db', bind(path))),
     mounting('shop_db', bind('/srv/db', { BindOptions: { Propagation: 'rshared' } })),
     // The administrator's `./a` would then be `/srv`.
     withPaths({ './a/db': '/srv/db' }),
   ]
   for (const spec of refused) assert.ok(shop.judge('service', spec), JSON.stringify(spec))
-  for (const path of ['/', '/a/..', '/a/..:ro', '//a', 'a', '/run/docker.sock:ro'])
+  for (const path of ['/:ro', '/a', '/a/..:ro', '//a:ro', 'a:ro', '/run/docker.sock:ro'])
     assert.equal(isValidGrant(`mount=shop_db:${path}`), false, path)
 })
 
@@ -83,7 +93,33 @@ test("a one-off task gets its service's grants, and its login only for the same 
 test('a grant of a mount must name a service of its stack', async () => {
   const { admin } = await Shop.open()
   const grant = (service: string) =>
-    admin.changeGrants({ stack: 'shop', add: [`mount=${service}:/srv`], remove: [] })
+    admin.changeGrants({ stack: 'shop', add: [`mount=${service}:/srv:ro`], remove: [] })
   for (const service of ['db', 'zebra_db']) await assert.rejects(grant(service), { code: 'InvalidArgument' })
-  assert.deepEqual(await grant('shop_db'), { grants: ['mount=shop_db:/srv'] })
+  assert.deepEqual(await grant('shop_db'), { grants: ['mount=shop_db:/srv:ro'] })
+})
+
+for (const path of [
+  '/var/run',
+  '/run',
+  '/run/podman',
+  '/var',
+  '/var/lib/docker/volumes',
+  '/var/lib/skep',
+  '/proc/1',
+  '/dev',
+])
+  test(`${path} is neither offered nor granted`, async () => {
+    const shop = await Shop.open()
+    await shop.addService(mounting('shop_agent', bind(path)))
+    assert.deepEqual(stackNeeds(shop.store.view, 'shop').grants, [])
+    await assert.rejects(
+      shop.admin.changeGrants({ stack: 'shop', add: [`mount=shop_agent:${path}:ro`], remove: [] }),
+      /leads to the host/,
+    )
+  })
+
+test('a writable folder cannot be granted', async () => {
+  const { admin } = await Shop.open()
+  const granted = admin.changeGrants({ stack: 'shop', add: ['mount=shop_db:/srv/db'], remove: [] })
+  await assert.rejects(granted, /add :ro, or move the files into a volume/)
 })

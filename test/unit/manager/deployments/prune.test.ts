@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { confinedLabel } from '../../../../src/model/access.js'
 import { fails, succeeds } from '../orchestrator/shop.js'
 import { openStack, service } from './stack.js'
 
@@ -128,14 +127,6 @@ for (const [obstacle, old, routes] of [
     await h.run(7000)
     assert.deepEqual(running(), ['other:1'])
   })
-
-test("a deployer's failure brings back nothing that its stack may not have", async (t) => {
-  const { h, deploy, running, attempt } = await openStack(t, { 'new:1': { refuses: 'failed' } })
-  await deploy([service('old:1', { ...site, TaskTemplate: { ContainerSpec: { CapabilityAdd: ['ALL'] } } })])
-  await deploy([service('new:1', { Labels: { ...site.Labels, [confinedLabel]: 'true' } })])
-  await h.run(2000)
-  assert.deepEqual([running(), attempt().displaced], [[], undefined])
-})
 
 test('a service makes room for a new one only if that helps', async (t) => {
   const { h, begin, running } = await openStack(t)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
+import { guardedControl } from '../../../../src/manager/access/index.js'
 import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import type { ControlPart } from '../../../../src/manager/control/context.js'
 import { createControl } from '../../../../src/manager/control/index.js'
@@ -12,9 +13,11 @@ import { deploymentsOf } from '../../../../src/manager/policy/deployments.js'
 import { findProblems } from '../../../../src/manager/problems/index.js'
 import { leaderFacts } from '../../../../src/manager/problems/problem.js'
 import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import type { ApiCaller } from '../../../../src/model/access.js'
 import type { Dependency } from '../../../../src/model/dependencies.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stack.js'
+import type { Tx } from '../../../../src/store/store.js'
 import { Harness, type Behaviour } from '../../../sim/orchestrator/harness.js'
 import type { ServiceAction } from '../../../../src/manager/control/interface.js'
 
@@ -42,7 +45,8 @@ export async function openStack(
   t.after(() => h.stop())
   for (const [image, behaviour] of Object.entries(behaviours)) h.behaviours.set(image, behaviour)
   await h.addNodes(1)
-  const control = () => createControl(h.env, h.store)
+  let caller: ApiCaller | undefined
+  const control = () => (caller ? guardedControl(h.env, h.store, {}, caller) : createControl(h.env, h.store))
   const written = async <T>(write: Promise<T>) => (await Promise.all([write, h.run(5)]))[0]
   await written(control().createNetwork({ spec: { Name: 'ingress', Driver: 'overlay', Ingress: true } }))
   const named = (name: string) => h.store.view.services.by('name', name)[0] ?? assert.fail(name)
@@ -86,6 +90,31 @@ export async function openStack(
     history,
     problems,
     named,
+    /** Makes the writes of `work` as a deployer that has these grants. Removes the user and the grants afterwards. */
+    asDeployer: async <T>(grants: readonly string[], work: () => Promise<T>): Promise<T> => {
+      const user = {
+        id: 'ci',
+        role: 'deploy',
+        stacks: ['shop'],
+        expiresAtMs: 2 ** 50,
+        fingerprint: 'key',
+      } as const
+      const change = (write: (tx: Tx) => void) => written(h.store.update(write))
+      await change((tx) => {
+        tx.create('users', user)
+        tx.create('stacks', { id: 'shop', grants, images: [] })
+      })
+      caller = { name: user.id, from: '', fingerprint: user.fingerprint }
+      try {
+        return await work()
+      } finally {
+        caller = undefined
+        await change((tx) => {
+          tx.remove('users', user.id)
+          tx.remove('stacks', 'shop')
+        })
+      }
+    },
     /** Lists the images of all running tasks. */
     running: () =>
       h.store.view.services

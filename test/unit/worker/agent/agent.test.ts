@@ -20,37 +20,6 @@ test('an assigned task runs, with the secrets that it refers to and no others', 
   await node.stop()
 })
 
-test("a deployer's costly tasks take turns, and hold up no task of others", async () => {
-  const node = new Fixture()
-  const controller = node.engine.controller.bind(node.engine)
-  node.engine.controller = (task, dependencies) => {
-    const real = controller(task, dependencies)
-    const prepare = real.prepare.bind(real)
-    return Object.assign(real, {
-      prepare(signal: AbortSignal) {
-        if (task.id.startsWith('costly')) node.env.jump(200)
-        return prepare(signal)
-      },
-    })
-  }
-  const ofStack = (id: string, stack: string) =>
-    assignment(id, {
-      serviceAnnotations: {
-        name: id,
-        labels: { 'skep.confined': 'true', 'com.docker.stack.namespace': stack },
-      },
-    })
-  const costly = Array.from({ length: 30 }, (_, at) => ofStack(`costly${at}`, 'shop'))
-  const manager = await node.open([...costly, ofStack('other', 'blog'), assignment('t')])
-  const started = () => manager.reported.filter((one) => one.endsWith(` ${TaskState.Running}`))
-  await node.run(3000)
-  assert.ok(started().includes(running) && started().includes(`other ${TaskState.Running}`))
-  assert.ok(node.engine.calls.filter((call) => /^costly\d+ prepare$/.test(call)).length < 10)
-  await node.run(90_000)
-  assert.equal(new Set(started()).size, 32)
-  await node.stop()
-})
-
 test('the agent describes its node in the hello message, and again after a change', async () => {
   const node = new Fixture({
     describe: (description) => ({ ...description, Engine: { Labels: { a: 'b' } } }),

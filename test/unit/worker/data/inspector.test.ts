@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { fileSystemOf, isMountPoint, mountAliases } from '../../../../src/env/mount-table.js'
+import { fileSystemOf, isMountPoint } from '../../../../src/env/mount-table.js'
 import { keepsLocalData, parseVolumeName } from '../../../../src/model/local-volumes.js'
 import { DataInspector, inspectPath } from '../../../../src/worker/data/inspector.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -22,7 +22,6 @@ function setUp(t: TestContext) {
     new SimulatedEnv(),
     Object.assign(new FakeEngine(), { kind: 'docker', call } as const),
     'thisnode',
-    () => Promise.resolve({ paths: [join(folder, 'granted')], volumes: [], stacks: [] }),
   )
   return {
     folder,
@@ -171,37 +170,9 @@ test('a running container counts as a writer under any name of the folder, unles
   assert.equal(await writerWith({ Source: '/', RW: true }), '-,-')
 })
 
-test("a folder behind a deployer's link is not offered for a stamp", async (t) => {
-  const { folder, engine, inspect } = setUp(t)
-  const at = (path: string) => join(folder, path)
-  for (const path of ['granted/own', 'foreign']) mkdirSync(at(path), { recursive: true })
-  symlinkSync('own', at('granted/inside'))
-  for (const link of ['granted/planted', 'trusted']) symlinkSync(at('foreign'), at(link))
-  const Options = { o: 'bind', device: at('granted/planted') }
-  engine.Volumes.push({ Name: 'bound', Driver: 'local', Mountpoint: '/nowhere', Options })
-  const found = await inspect(...['granted/inside', 'trusted', 'granted/planted'].map(at), 'bound')
-  assert.deepEqual(
-    found.map((data) => data.folder),
-    [at('granted/own'), at('foreign'), undefined, undefined],
-  )
-})
-
-test('a folder is also where its device, its parent or its subfolder is mounted again', () => {
-  const mountInfo = [
-    '8:1 / /',
-    '8:2 /apps /srv',
-    '8:2 / /disk',
-    '8:2 /apps/shop/pub /www',
-    '8:2 /apps/shop2 /other',
-  ]
-    .map((mount) => `2 1 ${mount} rw - ext4 disk rw`)
-    .join('\n')
-  assert.deepEqual(mountAliases(['/srv/shop', '/home/ann'], mountInfo), ['/disk/apps/shop', '/www'])
-})
-
 test('a link that replaces an inspected folder leads the stamp nowhere', async (t) => {
   const { folder, inspect, inspector } = setUp(t)
-  const [own, foreign] = [join(folder, 'granted/db'), join(folder, 'foreign')]
+  const [own, foreign] = [join(folder, 'db'), join(folder, 'foreign')]
   for (const path of [own, foreign]) mkdirSync(path, { recursive: true })
   const [data = assert.fail()] = await inspect(own)
   rmSync(own, { recursive: true })

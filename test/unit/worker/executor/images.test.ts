@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
-import { abortable } from '../../../../src/env/abortable.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
@@ -11,7 +10,7 @@ import { Images, type ImagesOptions } from '../../../../src/worker/executor/dock
 import { TaskError } from '../../../../src/worker/executor/index.js'
 import { registryAuthHeader } from '../../../../src/worker/executor/registry/credentials.js'
 import { aTask } from '../../../contract/executor-suite.js'
-import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeEngine } from '../../routes/fake-backend.js'
 
 const never = new AbortController().signal
@@ -123,24 +122,6 @@ describe('images of tasks', () => {
     const api = new FakeApi(() => undefined)
     await ensure(api, { credentials: { find: () => assert.fail('asked') } })
     assert.deepEqual(api.logins, ['of the service'])
-  })
-
-  it("are given up after a while if a deployer's registry stalls", async () => {
-    const env = new SimulatedEnv(1)
-    const api = {
-      hasImage: () => Promise.resolve(false),
-      retag: () => Promise.resolve(false),
-      pullImage: (_image: string, _login: string | undefined, signal: AbortSignal) =>
-        abortable(signal, new Promise<void>(() => undefined)),
-    }
-    const task = {
-      ...aTask({ Image: image }),
-      serviceAnnotations: { name: 'a', labels: { 'skep.confined': 'true' } },
-    }
-    const failed = assert.rejects(new Images(env, api, {}).ensure(image, task, never), /may take 15 minutes/)
-    await settle()
-    env.advance(15 * 60_000 + 1000)
-    await failed
   })
 
   it('are pulled for a migrated task only if the engine lacks them', async () => {

@@ -9,8 +9,7 @@ import { plantLinks } from './planted-links.js'
 
 test("a path follows an administrator's links, but none that a container can change", async (t) => {
   const { at, containers } = plantLinks(t)
-  const resolve = (source: string) =>
-    resolveHostPath(at(source), containers, []).then(({ path, writer }) => ({ path, writer }))
+  const resolve = (source: string) => resolveHostPath(at(source), containers)
   assert.deepEqual(await resolve('data/new'), { path: at('disk/new'), writer: undefined })
   assert.deepEqual(await resolve('alias'), { path: at('shared'), writer: undefined })
   assert.deepEqual(await resolve('alias/inner'), { path: at('shared/inner'), writer: 'web' })
@@ -42,16 +41,4 @@ test('a restore creates and deletes nothing in a folder that a container writes 
   node.containers = [web]
   await assert.rejects(cleanUp(), /container web writes to a folder above/)
   assert.equal(existsSync(staging), true)
-})
-
-test("a move replaces a deployer's folder only as a whole, even if no container uses it", async (t) => {
-  const { at } = plantLinks(t)
-  const node = new FolderNode(realEnv, at('node'))
-  node.deployerPaths = [at('shared')]
-  const copy = { moveId: 'm1', labels: {}, replace: true, size: { bytes: 0, inodes: 0 } }
-  const check = (path: string) => node.callee.call(volumeCalls.checkTarget, { ...copy, name: at(path) })
-  for (const path of ['shared/inner', 'alias/new'])
-    await assert.rejects(check(path), /where a deployer could redirect the copy/)
-  await assert.rejects(check('shared/planted'), /is a link that leads out of/)
-  await check('shared')
 })

@@ -15,7 +15,6 @@ import { FakeEngine } from '../../routes/fake-backend.js'
 export class FolderNode {
   containers: readonly object[] = []
   hostPaths: readonly string[] = []
-  deployerPaths: readonly string[] = []
   securityOptions: readonly string[] = []
   /** Called after a call has done its work, but before the manager gets the response. */
   afterCall: (name: string) => unknown = () => undefined
@@ -42,7 +41,6 @@ export class FolderNode {
             body: Buffer.from(JSON.stringify(this.#respond(request))),
           }),
       }),
-      () => Promise.resolve({ paths: this.deployerPaths, volumes: [], stacks: [] }),
     )
     const inspect = handle(volumeCalls.inspect, (names) =>
       names.map(({ source }) => ({ isLocal: true, exists: this.hostPaths.includes(source) })),

@@ -1,12 +1,11 @@
 import { ownValue } from '../../env/own.js'
-import { parseMountGrant } from '../../model/access.js'
 import { oneOffLabel } from '../../model/one-off.js'
 import { parseProjectPaths, projectPathsLabel } from '../../model/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
 import { askAdministrator, granted, howToGrant, refuse, type Rule, type StackScope } from './rule.js'
 
-/** The rules by which a deployer keeps the host paths that an administrator has given a service. */
+/** The rules by which a deployer keeps the read-only host paths that an administrator has given a service. */
 
 /** A one-off task has the mounts of its service. */
 const serviceName = ({ service }: StackScope) => service?.Labels?.[oneOffLabel] ?? service?.Name ?? ''
@@ -24,18 +23,16 @@ function deployedSpec(scope: StackScope): ServiceSpec | undefined {
   return service && stackOf(service) === scope.stack ? service.spec : undefined
 }
 
+const useVolume = 'Use a named volume, or a read-only file of the project'
+
 export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scope) => {
   const [name, path] = [serviceName(scope), Source.replace(/(?<=.)\/$/, '')]
   const reason = `it mounts ${Source} of the host`
-  const mounts = granted(scope, 'mount').map(parseMountGrant)
-  if (mounts.some((one) => one.service === name && one.path === path && (ReadOnly || !one.isReadOnly)))
-    return undefined
-  const way = howToGrant(scope, 'mount', `${name}:${path}${ReadOnly ? ':ro' : ''}`)
-  const isKept = bindsOf(deployedSpec(scope), Source).some((one) => ReadOnly || one.ReadOnly !== true)
-  return refuse(
-    reason,
-    isKept && way.grant !== undefined ? way : 'Use a named volume, or a read-only file of the project',
-  )
+  if (!ReadOnly) return refuse(`${reason} for writing`, useVolume)
+  if (granted(scope, 'mount').includes(`${name}:${path}:ro`)) return undefined
+  const way = howToGrant(scope, 'mount', `${name}:${path}:ro`)
+  const isKept = bindsOf(deployedSpec(scope), Source).length > 0
+  return refuse(reason, isKept && way.grant !== undefined ? way : useVolume)
 }
 
 /**

@@ -29,6 +29,8 @@ interface Specs {
 }
 export type SpecKind = keyof Specs
 
+const longestName = 128
+
 const rules: { readonly [K in SpecKind]: Rule<Specs[K]> } = {
   service: serviceRule,
   network: networkRule,
@@ -81,7 +83,13 @@ export function objectionsTo<K extends SpecKind>(
   const { Name: name = '' } = spec
   // A name without the stack's could take the place of another object's name or short ID.
   const objection = (isNew ? below('.Name', ownName(name, scope)) : undefined) ?? rules[kind](spec, scope)
-  return listed(objection).map((one) => ({ ...one, kind, name, field: one.field.slice(1) }))
+  // Each objection repeats the name, which is not validated yet.
+  return listed(objection).map((one) => ({
+    ...one,
+    kind,
+    name: name.slice(0, longestName),
+    field: one.field.slice(1),
+  }))
 }
 
 export function grantsFor(objections: readonly Objection[]): readonly string[] {

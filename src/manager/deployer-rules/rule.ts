@@ -1,12 +1,11 @@
 import { memoize } from '../../env/memoize.js'
 import {
-  forbiddenGrants,
   grantsOfKind,
+  isForbiddenGrant,
   isNamedAfter,
   isValidGrant,
   type GrantKind,
 } from '../../model/access.js'
-import { formatDuration, parseDuration } from '../../model/duration.js'
 import { argv, inline } from '../../model/shell.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
@@ -15,8 +14,8 @@ import { byteText } from '../../model/units.js'
 import type { View } from '../../store/store.js'
 
 /**
- * The building blocks of the rules for a deployer's specs. No value is without a bound: `fields`, `each` and `entries`
- * limit each text and list before its rule sees it, and a number needs a rule with a range.
+ * The building blocks of the rules for a deployer's specs. `fields`, `each` and `entries` limit texts and lists, because
+ * the leader parses and copies them for each task and node, in one transaction.
  */
 
 const most = { characters: 1024, longCharacters: 65_536, items: 100, specBytes: 128 * 1024 }
@@ -76,8 +75,8 @@ export interface Rule<T> {
   readonly maxLength?: number
 }
 
-/** Allows any boolean or short string. Objects, lists and numbers need explicit rules. */
-export const free: Rule<string | boolean> = () => undefined
+/** Allows any boolean, number or short string. Objects and lists need explicit rules. */
+export const free: Rule<string | number | boolean> = () => undefined
 
 export const askAdministrator = 'Remove it, or have an administrator deploy this service'
 
@@ -111,20 +110,6 @@ export function between(
       ? undefined
       : tooMuch(show(value), `from ${show(least)} to ${show(greatest)}`)
 }
-
-/** Allows nanoseconds between two Go durations. */
-export function lasting(least: string, longest: string): Rule<number> {
-  return between(parseDuration(least), parseDuration(longest), formatDuration)
-}
-
-/** For numbers that cost nothing by themselves, such as the memory limit of a container. -1 means no limit. */
-export const quantity = between(-1, Number.MAX_SAFE_INTEGER)
-
-/** For the times that a service only waits, such as the delay of an update. */
-export const waitingTime = lasting('0s', '744h')
-
-/** For the times that a container lives on after its task was told to stop. */
-export const stoppingTime = lasting('0s', '10m')
 
 /** Judges the number in a text. @param parse returns undefined for a malformed text. */
 export function parsed(parse: (text: string) => number | undefined, rule: Rule<number>): Rule<string> {
@@ -229,7 +214,7 @@ export function granted({ view, stack, assumed }: StackScope, kind: GrantKind): 
 
 export function howToGrant({ stack }: StackScope, kind: GrantKind, value: string | number): WayOut {
   const grant = `${kind}=${value}`
-  const isPossible = isValidGrant(grant) && !forbiddenGrants.includes(grant)
+  const isPossible = isValidGrant(grant) && !isForbiddenGrant(grant)
   return { wayOut: grantAdvice(stack, [grant]), ...(isPossible && { grant }) }
 }
 

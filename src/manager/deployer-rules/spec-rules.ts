@@ -1,6 +1,5 @@
 import { isNamedAfter } from '../../model/access.js'
 import { mtuOption } from '../../model/data-path-network.js'
-import { second } from '../../model/duration.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import { joinedNetworks } from '../../model/joined-networks.js'
 import { localDigestOf, ownRegistry, usesLocalImage } from '../../model/local-images.js'
@@ -22,9 +21,9 @@ import type {
   UpdateConfig,
 } from '../../model/spec/index.js'
 import { byteText, parseBytes } from '../../model/units.js'
-import { revisionsOf } from '../../manager/policy/revisions.js'
+import { revisionsOf } from '../policy/revisions.js'
 import { objectLabels, workloadLabels } from './label-rules.js'
-import { fileMode, mountRule, plainPath } from './mount-rules.js'
+import { mountRule, plainPath } from './mount-rules.js'
 import {
   all,
   askAdministrator,
@@ -41,7 +40,6 @@ import {
   isOwn,
   judgeAll,
   keys,
-  lasting,
   long,
   never,
   only,
@@ -49,11 +47,8 @@ import {
   ownOrGranted,
   parsed,
   placeholdersOnly,
-  quantity,
   refuse,
   smallSpec,
-  stoppingTime,
-  waitingTime,
   type Rule,
   type StackScope,
 } from './rule.js'
@@ -69,7 +64,7 @@ const file = fields<Part<Item<ContainerSpec, 'Secrets'>, 'File'>>({
   Name: plainPath,
   UID: free,
   GID: free,
-  Mode: fileMode,
+  Mode: free,
 })
 
 const privileges = fields<Privileges>({
@@ -105,9 +100,6 @@ const image: Rule<string> = (name) =>
 const variableName: Rule<string> = (text) =>
   /^[^=]*\*/.test(text) ? refuse('its name has a *', 'Remove it') : undefined
 
-/** The engine starts a process for each health check. */
-const checkInterval = lasting('100ms', '744h')
-
 /** A reference has a name and an ID, and one objection is enough for both. */
 const perReference = 1
 
@@ -128,20 +120,20 @@ const container = fields<ContainerSpec>({
   OpenStdin: free,
   ReadOnly: free,
   Mounts: each(mountRule),
-  StopGracePeriod: stoppingTime,
+  StopGracePeriod: free,
   Healthcheck: fields<Part<ContainerSpec, 'Healthcheck'>>({
     Test: each(long()),
-    Interval: checkInterval,
-    Timeout: waitingTime,
-    StartPeriod: waitingTime,
-    StartInterval: checkInterval,
-    Retries: quantity,
+    Interval: free,
+    Timeout: free,
+    StartPeriod: free,
+    StartInterval: free,
+    Retries: free,
   }),
   Hosts: each(free),
   DNSConfig: fields<Part<ContainerSpec, 'DNSConfig'>>({
-    Nameservers: each(free, 10),
-    Search: each(free, 32),
-    Options: each(free, 20),
+    Nameservers: each(free),
+    Search: each(free),
+    Options: each(free),
   }),
   Secrets: each(
     fields<Item<ContainerSpec, 'Secrets'>>(
@@ -171,14 +163,12 @@ const container = fields<ContainerSpec>({
   Ulimits: each(
     fields<Item<ContainerSpec, 'Ulimits'>>({
       Name: only('core', 'memlock', 'nofile', 'nproc', 'stack'),
-      Hard: quantity,
-      Soft: quantity,
+      Hard: free,
+      Soft: free,
     }),
   ),
-  OomScoreAdj: (value, scope) =>
-    value < 0
-      ? refuse('it makes the kernel kill other processes first', askAdministrator)
-      : between(0, 1000)(value, scope),
+  OomScoreAdj: (value) =>
+    value < 0 ? refuse('it makes the kernel kill other processes first', askAdministrator) : undefined,
 })
 
 /** A network that does not exist yet is one of the same deployment, and so an overlay network. */
@@ -198,7 +188,7 @@ const network: Rule<string> = (ref, scope) => {
 const attachments = each(
   all<NetworkAttachmentConfig>(
     ({ Target = '' }, scope) => below('.Target', network(Target, scope)),
-    fields<NetworkAttachmentConfig>({ Target: free, Aliases: each(free, 20), DriverOpts: loosens }),
+    fields<NetworkAttachmentConfig>({ Target: free, Aliases: each(free), DriverOpts: loosens }),
     ({ Target = '', Aliases = [] }, scope) =>
       isOwn(scope, 'network', Target) ? undefined : below('.Aliases', each(ownName)(Aliases, scope)),
   ),
@@ -207,38 +197,26 @@ const attachments = each(
 
 type Resources = Part<TaskSpec, 'Resources'>
 
-/**
- * Requires a restart delay. Without one, a task that exits at once would keep its node and the leader busy. An explicit
- * 0 does not select the default.
- */
-const restartDelay: Rule<RestartPolicy> = ({ Condition, Delay = second }, scope) =>
-  Condition === 'none' ? undefined : below('.Delay', lasting('1s', '744h')(Delay, scope))
-
-const logSize = (maxBytes: number) => parsed(parseBytes, between(1, maxBytes, byteText))
-
 const task = fields<TaskSpec>({
   ContainerSpec: container,
   PluginSpec: never('installs a plugin of the engine'),
   NetworkAttachmentSpec: never('belongs to standalone containers'),
   Resources: fields<Resources>({
-    Limits: fields<Part<Resources, 'Limits'>>({ NanoCPUs: quantity, MemoryBytes: quantity, Pids: quantity }),
+    Limits: fields<Part<Resources, 'Limits'>>({ NanoCPUs: free, MemoryBytes: free, Pids: free }),
     Reservations: fields<Part<Resources, 'Reservations'>>({
-      NanoCPUs: quantity,
-      MemoryBytes: quantity,
+      NanoCPUs: free,
+      MemoryBytes: free,
       GenericResources: never('claims devices of the host'),
     }),
-    SwapBytes: quantity,
-    MemorySwappiness: between(-1, 100),
+    SwapBytes: free,
+    MemorySwappiness: free,
   }),
-  RestartPolicy: all(
-    restartDelay,
-    fields<RestartPolicy>({
-      Condition: free,
-      Delay: waitingTime,
-      MaxAttempts: between(0, 1000),
-      Window: waitingTime,
-    }),
-  ),
+  RestartPolicy: fields<RestartPolicy>({
+    Condition: free,
+    Delay: free,
+    MaxAttempts: free,
+    Window: free,
+  }),
   Placement: fields<Placement>({
     Constraints: each(free, 20),
     Preferences: each(
@@ -247,7 +225,7 @@ const task = fields<TaskSpec>({
       }),
       10,
     ),
-    MaxReplicas: quantity,
+    MaxReplicas: free,
     Platforms: each(fields<Item<Placement, 'Platforms'>>({ Architecture: free, OS: free })),
   }),
   Networks: attachments,
@@ -257,15 +235,16 @@ const task = fields<TaskSpec>({
     Options: keys({
       compress: free,
       labels: free,
-      'max-buffer-size': logSize(2 ** 25),
+      // The engine holds this buffer in memory, and tries to rename each of these files when it rotates.
+      'max-buffer-size': parsed(parseBytes, between(1, 2 ** 25, byteText)),
       'max-file': parsed(Number, between(1, 100)),
-      'max-size': logSize(2 ** 30),
+      'max-size': free,
       mode: free,
       // The engine runs this template, without any limit.
       tag: placeholdersOnly,
     }),
   }),
-  ForceUpdate: quantity,
+  ForceUpdate: free,
   Runtime: only('container'),
 })
 
@@ -282,16 +261,12 @@ const publishedPort: Rule<PortConfig> = ({ PublishedPort: port = 0, Protocol }, 
     : refuse(`it publishes port ${value}`, howToGrant(scope, 'port', value))
 }
 
-const portNumber = between(0, 65_535)
-/** `quotas.ts` limits the tasks of the whole stack. */
-const taskCount = between(0, 999_999)
-
 const rollout = fields<UpdateConfig>({
-  Parallelism: quantity,
-  Delay: waitingTime,
+  Parallelism: free,
+  Delay: free,
   FailureAction: free,
-  Monitor: waitingTime,
-  MaxFailureRatio: between(0, 1),
+  Monitor: free,
+  MaxFailureRatio: free,
   Order: free,
 })
 
@@ -363,10 +338,10 @@ const serviceRules = [
     TaskTemplate: task,
     Labels: workloadLabels,
     Mode: fields<ServiceMode>({
-      Replicated: fields<Part<ServiceMode, 'Replicated'>>({ Replicas: taskCount }),
+      Replicated: fields<Part<ServiceMode, 'Replicated'>>({ Replicas: free }),
       ReplicatedJob: fields<Part<ServiceMode, 'ReplicatedJob'>>({
-        MaxConcurrent: taskCount,
-        TotalCompletions: taskCount,
+        MaxConcurrent: free,
+        TotalCompletions: free,
       }),
       Global: fields<Part<ServiceMode, 'Global'>>({}),
       GlobalJob: fields<Part<ServiceMode, 'GlobalJob'>>({}),
@@ -382,8 +357,8 @@ const serviceRules = [
           fields<PortConfig>({
             Name: free,
             Protocol: free,
-            TargetPort: portNumber,
-            PublishedPort: portNumber,
+            TargetPort: free,
+            PublishedPort: free,
             PublishMode: free,
           }),
         ),

@@ -1,12 +1,10 @@
 import { isNamedAfter } from '../../model/access.js'
 import { backupLabel } from '../../model/backups.js'
-import { nanosPerMs } from '../../model/duration.js'
 import { affinityTerms } from '../../model/labels/affinity.js'
 import { redirectedNames, routes, secretName, tls } from '../../model/labels/http.js'
 import { durationMs } from '../../model/labels/parsers.js'
 import type { LabelName, labelTable } from '../../model/labels/table.js'
 import { stackImageLabel, stackLabel } from '../../model/stack.js'
-import { parseBytes } from '../../model/units.js'
 import { certificateInSecret } from '../policy/certificate-secret.js'
 import { keptProjectPaths } from './host-path-rules.js'
 import {
@@ -17,18 +15,13 @@ import {
   granted,
   howToGrant,
   judgeAll,
-  lasting,
   long,
   never,
   noVerdict,
   only,
   ownName,
   ownOrGranted,
-  parsed,
-  quantity,
   refuse,
-  stoppingTime,
-  waitingTime,
   type Rule,
 } from './rule.js'
 
@@ -82,18 +75,11 @@ const reachesHost = never('gives the container a part of the host')
 /** Backups fill the swarm's bucket, and delay those of other stacks. */
 const backsUp: Rule<string> = (_value, scope) => byGrant('label')(backupLabel, scope)
 
-/** Judges each duration in a label's value, such as `10m` or `healthy@1s,unhealthy@5s`. The label's parser checks the rest. */
-function durations(rule: Rule<number>): Rule<string> {
-  return (text, scope) =>
-    text
-      .split(',')
-      .flatMap((part) => durationMs(part.slice(part.lastIndexOf('@') + 1).trim()) ?? [])
-      .map((ms) => rule(ms * nanosPerMs, scope))
-      .find(Boolean)
-}
-
-const waits = durations(waitingTime)
-const stops = durations(stoppingTime)
+/** The simulated engine writes these lines within skepd. The label has the form `TEXT@1s`. */
+const simulatedLog: Rule<string> = (text) =>
+  text.split(',').some((part) => (durationMs(part.slice(part.lastIndexOf('@') + 1).trim()) ?? Infinity) < 100)
+    ? refuse('it writes more often than every 100ms', 'Choose a longer interval')
+    : undefined
 
 /** A deployer's rights for each `skep.*` label. The compiler demands a verdict for a new label. */
 const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
@@ -102,20 +88,20 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.api': never('shows the services of all stacks'),
   'skep.backup': backsUp,
   'skep.backup.before': long(backsUp),
-  'skep.backup.max-stop': all(backsUp, waits),
+  'skep.backup.max-stop': backsUp,
   'skep.backup.mode': backsUp,
   'skep.backup.paths': backsUp,
   'skep.confined': only('true'),
   // `spec-rules.ts` checks the name if the service joins a network of others.
   'skep.container-name': free,
   'skep.cron': free,
-  'skep.cron.catch-up': waits,
+  'skep.cron.catch-up': free,
   'skep.cron.overlap': free,
-  'skep.cron.timeout': waits,
+  'skep.cron.timeout': free,
   'skep.cron.timezone': free,
   'skep.data': free,
   'skep.devices': reachesHost,
-  'skep.drain-delay': stops,
+  'skep.drain-delay': free,
   'skep.files': long(),
   'skep.failover': backsUp,
   'skep.gpus': reachesHost,
@@ -130,7 +116,7 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.ingress': free,
   'skep.ipc': only('none', 'private'),
   'skep.lb': free,
-  'skep.lb.idle': waits,
+  'skep.lb.idle': free,
   // `changes.ts` checks that the deployer owns that service.
   'skep.one-off': ownName,
   'skep.pid': reachesHost,
@@ -141,16 +127,16 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.publish-addr': long(free, 4096),
   'skep.rebalance': free,
   'skep.security-opt': only('no-new-privileges', 'no-new-privileges=true'),
-  'skep.shm-size': parsed(parseBytes, quantity),
+  'skep.shm-size': free,
   'skep.scratch': free,
-  'skep.sim.exit': waits,
-  'skep.sim.health': waits,
-  'skep.sim.log': durations(lasting('100ms', '744h')),
-  'skep.sim.pull': waits,
-  'skep.sim.start': waits,
-  'skep.sim.stop': stops,
+  'skep.sim.exit': free,
+  'skep.sim.health': free,
+  'skep.sim.log': simulatedLog,
+  'skep.sim.pull': free,
+  'skep.sim.start': free,
+  'skep.sim.stop': free,
   'skep.start.protect': free,
-  'skep.update.deadline': waits,
+  'skep.update.deadline': free,
   'skep.update.errors': free,
   'skep.volume-copies': free,
 }

@@ -5,7 +5,6 @@ import { objectLabels } from './label-rules.js'
 import {
   all,
   below,
-  between,
   byGrant,
   each,
   entries,
@@ -15,7 +14,6 @@ import {
   never,
   only,
   placeholdersOnly,
-  quantity,
   refuse,
   type Rule,
 } from './rule.js'
@@ -27,8 +25,6 @@ export const plainPath: Rule<string> = (path) =>
   /[,:"'\\{\p{C}]|(^|\/)\.\.(\/|$)/u.test(path)
     ? refuse('it has a template, "..", or one of ,:"\'\\', 'Choose a plain path')
     : undefined
-
-export const fileMode = between(0, 2 ** 32 - 1)
 
 /** These placeholders expand to parts of a name. The start of the name is literal, so it decides the owner. */
 const placeholders = /\{\{ *\.(Task\.(Slot|ID)|Node\.(ID|Hostname)|Service\.Name) *\}\}/g
@@ -82,9 +78,9 @@ export const mountRule = all<Mount>(
     ImageOptions: never('belongs to a mount of an image'),
     ClusterOptions: fields<Part<'ClusterOptions'>>({}),
     TmpfsOptions: fields<Part<'TmpfsOptions'>>({
-      SizeBytes: quantity,
-      Mode: fileMode,
-      Options: each(all(each(free, 2), tmpfsOption)),
+      SizeBytes: free,
+      Mode: free,
+      Options: each(all(each(free), tmpfsOption)),
     }),
     VolumeOptions: fields<Part<'VolumeOptions'>>({
       NoCopy: free,

@@ -1,0 +1,28 @@
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { stackOf } from '../../model/stack.js'
+import type { View } from '../../store/store.js'
+import { objectionsToStored } from './admission.js'
+import { tooManyTasks } from './task-quota.js'
+
+/**
+ * Says why a deployer may not have a service replaced or removed now. The leader asks before each write that a deployer
+ * has ordered earlier: an automatic rollback, a prune, or the return of a removed service. Grants may have been revoked
+ * since then, and an administrator may have changed the service.
+ * @param before undefined for a new service.
+ * @param after undefined for a removal. It may keep what `before` has, because that gives the deployer nothing.
+ */
+export function obstacleToDeployer(
+  view: View,
+  before: ServiceSpec | undefined,
+  after?: ServiceSpec,
+): string | undefined {
+  const scope = { view, stack: stackOf({ spec: before ?? after ?? {} }) ?? '' }
+  const reasonsOf = (spec?: ServiceSpec) =>
+    spec === undefined ? [] : objectionsToStored(scope, spec).map(({ reason }) => reason)
+  const present = reasonsOf(before)
+  if (after === undefined) return present[0] && `only an administrator can change it (${present[0]})`
+  const gained =
+    reasonsOf(after).find((reason) => !present.includes(reason)) ??
+    tooManyTasks(scope, before === undefined ? [] : [before], [after])?.reason
+  return gained && `a deployer may not restore that spec (${gained})`
+}

@@ -1,0 +1,39 @@
+import type { ServiceSpec } from '../../model/spec/index.js'
+import type { View } from '../../store/store.js'
+import { granted, howToGrant, refuse, type Objection, type StackScope } from './rule.js'
+
+/** The tasks that a deployer's stack may have without the grant `tasks`. */
+const defaultTasks = 100
+
+/** Returns the most tasks that these specs ask for together. */
+function tasksOf(view: View, specs: readonly ServiceSpec[]): number {
+  const counts = specs.map(({ Mode: { Replicated, ReplicatedJob: job } = {} }) =>
+    job === undefined
+      ? (Replicated?.Replicas ?? view.nodes.size)
+      : Math.max(job.MaxConcurrent ?? 1, job.TotalCompletions ?? 1),
+  )
+  return counts.reduce((sum, count) => sum + count, 0)
+}
+
+/**
+ * Objects if replacing some of a stack's specs gives it too many tasks. A stack that is above its limit, because of an
+ * administrator or a lower grant, may still make the changes that add none.
+ * @param scope its view may have either the old or the new specs.
+ */
+export function tooManyTasks(
+  scope: StackScope,
+  before: readonly ServiceSpec[],
+  after: readonly ServiceSpec[],
+): Objection | undefined {
+  const { view, stack } = scope
+  if (tasksOf(view, after) <= tasksOf(view, before)) return undefined
+  const replaced = new Set([...before, ...after].map(({ Name }) => Name))
+  const others = view.services.by('stack', stack).flatMap(({ spec }) => (replaced.has(spec.Name) ? [] : spec))
+  const total = tasksOf(view, [...others, ...after])
+  const limit = Number(granted(scope, 'tasks')[0] ?? defaultTasks)
+  if (total <= limit) return undefined
+  return refuse(
+    `the stack would have ${total} tasks, but may have ${limit}`,
+    howToGrant(scope, 'tasks', total),
+  )
+}

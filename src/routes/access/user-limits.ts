@@ -1,0 +1,71 @@
+import type { IncomingMessage } from 'node:http'
+import type { Duplex } from 'node:stream'
+import type { RateLimitPluginOptions } from '@fastify/rate-limit'
+import type { FastifyReply } from 'fastify'
+import { anySignal } from '../../env/any-signal.js'
+import { socketOf } from '../../env/paced-socket.js'
+import type { ApiCaller } from '../../model/access.js'
+import { SwarmError } from '../../model/errors.js'
+import { closingOf } from '../http/stream.js'
+import type { TaskCaller } from './task-requests.js'
+
+/** For each viewer or deployer, on each manager. Docker's clients do not retry, so a large deployment must fit in. */
+export const userLimits = { requestsPerMinute: 6000, openRequests: 128 } as const
+
+/** Returns the options of `@fastify/rate-limit`. It counts only the requests that `UserLimits` passes to it. */
+export function rateLimitOptions(callers?: WeakMap<Duplex, ApiCaller | TaskCaller>): RateLimitPluginOptions {
+  return {
+    global: false,
+    max: userLimits.requestsPerMinute,
+    timeWindow: 60_000,
+    keyGenerator({ raw }) {
+      const caller = callers?.get(socketOf(raw))
+      return caller === undefined || 'taskId' in caller ? '' : keyOf(caller)
+    },
+  }
+}
+
+/** A replaced credential must not use up the limits of its successor, which has the same name. */
+const keyOf = ({ fingerprint = '' }: ApiCaller) => fingerprint
+
+/** Applies `userLimits`. */
+export class UserLimits {
+  /** The number of open requests of each credential that has any. */
+  readonly #open = new Map<string, number>()
+
+  /**
+   * Counts a request, which stays open until its response or connection closes.
+   * @param reply undefined for an upgrade. That bypasses Fastify, so it only counts as open.
+   * @throws {SwarmError} ResourceExhausted, after setting `Retry-After`.
+   */
+  async admit(
+    caller: ApiCaller,
+    { socket }: IncomingMessage,
+    reply: FastifyReply | undefined,
+  ): Promise<void> {
+    const refusal = (seconds: number, text: string) => {
+      reply?.raw.setHeader('Retry-After', seconds)
+      return new SwarmError('ResourceExhausted', `${caller.name} has ${text}`)
+    }
+    const rate = await reply?.server.createRateLimit()(reply.request)
+    if (rate?.isAllowed === false && rate.isExceeded)
+      throw refusal(
+        rate.ttlInSeconds,
+        `sent more than ${rate.max} requests in a minute: try again in ${rate.ttlInSeconds} seconds`,
+      )
+    const key = keyOf(caller)
+    if ((this.#open.get(key) ?? 0) >= userLimits.openRequests)
+      throw refusal(1, `${userLimits.openRequests} open requests on this manager: close some logs or shells`)
+    // A response that waits behind another one does not close with its connection.
+    const { signal } = anySignal([closingOf(reply?.raw ?? socket), closingOf(socket)])
+    signal.throwIfAborted()
+    this.#count(key, 1)
+    signal.addEventListener('abort', () => this.#count(key, -1))
+  }
+
+  #count(key: string, change: number): void {
+    const count = (this.#open.get(key) ?? 0) + change
+    if (count === 0) this.#open.delete(key)
+    else this.#open.set(key, count)
+  }
+}

@@ -1,0 +1,86 @@
+// The leader carries out a deployer's orders long after their request, and must still apply the deployer's rules.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { confined } from '../../../../src/model/access.js'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { fails } from '../orchestrator/shop.js'
+import { openStack, service } from './stack.js'
+
+const privileged = { TaskTemplate: { ContainerSpec: { CapabilityAdd: ['ALL'] } } }
+const published = { EndpointSpec: { Ports: [{ PublishedPort: 443, TargetPort: 80 }] } }
+const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } })
+const rollsBack = { UpdateConfig: { FailureAction: 'rollback', Monitor: 3600e9 } }
+const ofDeployer = (image: string, more: ServiceSpec = {}) => confined(service(image, more))
+
+for (const [what, grant, before, outcome] of [
+  ['nothing that needs a grant', 'port=443', {}, /^shop_web:1 .*roll/],
+  ['a revoked port', 'port=443', published, /^shop_web:2 .*not rolled back.*it publishes port 443/],
+  [
+    'tasks above the limit',
+    'tasks=101',
+    replicas(101),
+    /^shop_web:2 .*not rolled back.*would have 101 tasks/,
+  ],
+] as const)
+  test(`an automatic rollback to a spec with ${what}`, async (t) => {
+    const { h, asDeployer, deploy, begin, named } = await openStack(t, { 'shop_web:2': fails })
+    await asDeployer([grant], async () => {
+      await deploy([ofDeployer('shop_web:1', before)])
+      await begin([ofDeployer('shop_web:2', rollsBack)])
+    })
+    await h.run(30_000)
+    const { spec, updateStatus } = named('shop_web')
+    assert.match(`${spec.TaskTemplate?.ContainerSpec?.Image} ${updateStatus?.message}`, outcome)
+  })
+
+test("a prune leaves an administrator's service, even one with data", async (t) => {
+  const { asDeployer, deploy, begin, verdict, running } = await openStack(t)
+  const Mounts = [{ Type: 'bind', Source: '/srv/db', Target: '/data' }]
+  await deploy([service('shop_old:1'), service('shop_db:1', { TaskTemplate: { ContainerSpec: { Mounts } } })])
+  const { changes } = await asDeployer([], () => begin([ofDeployer('shop_web:1')]))
+  const { action, note = '' } = changes.find(({ name }) => name === 'shop_db') ?? assert.fail()
+  assert.match(`${action} ${note}`, /^leave only an administrator can change it/)
+  assert.deepEqual([await verdict(), running()], ['done', ['shop_db:1', 'shop_web:1']])
+})
+
+test("a new service does not get the data of an administrator's service that a prune leaves", async (t) => {
+  const { asDeployer, deploy, begin } = await openStack(t)
+  const Mounts = [{ Type: 'volume', Source: 'shop_data', Target: '/data' }]
+  await deploy([service('shop_db:1', { TaskTemplate: { ContainerSpec: { Mounts } }, ...published })])
+  const renamed = ofDeployer('shop_new:1', { TaskTemplate: { ContainerSpec: { Mounts } } })
+  await assert.rejects(
+    asDeployer([], () => begin([renamed])),
+    { code: 'FailedPrecondition' },
+  )
+})
+
+test('a prune leaves a service that an administrator has changed since the request', async (t) => {
+  const { asDeployer, deploy, begin, update, verdict, attempt, named } = await openStack(t)
+  await deploy([service('shop_old:1')])
+  await asDeployer([], () => begin([ofDeployer('shop_new:1')]))
+  await update(service('shop_old:1', privileged))
+  assert.equal(await verdict(), 'done')
+  assert.match(attempt().pruned[0]?.obstacle ?? '', /only an administrator can change it/)
+  assert.ok(named('shop_old'))
+})
+
+test('a failed deployment brings back no service whose grant was revoked', async (t) => {
+  const { h, asDeployer, deploy, begin, running, attempt } = await openStack(t, {
+    'shop_new:1': { refuses: 'failed' },
+  })
+  await asDeployer(['port=443'], async () => {
+    await deploy([ofDeployer('shop_old:1', published)])
+    await begin([ofDeployer('shop_new:1', published)])
+  })
+  await h.run(60_000)
+  assert.deepEqual([attempt().state, attempt().displaced, running()], ['failed', undefined, []])
+})
+
+test("a deployment does not start an administrator's service that is stopped", async (t) => {
+  const { asDeployer, deploy, begin, operate, named } = await openStack(t)
+  const db = service('shop_db:1', privileged)
+  await deploy([db])
+  await operate('stop', 'shop_db')
+  await asDeployer([], () => begin([db, ofDeployer('shop_web:1')]))
+  assert.equal(named('shop_db').isStopped, true)
+})
