@@ -12,11 +12,13 @@ import { expandHelp, loadProgram } from './cli/program.js'
 import { aimedText, splitLeadingFlag, useTargetOf } from './cli/target.js'
 
 const features = Object.values(featuresByName)
+let commandName = 'skep'
 
 async function main(line: readonly string[]): Promise<void> {
   const [flag, words] = splitLeadingFlag(line)
   const args = expandHelp(features, words)
   const [name = '', ...rest] = args
+  commandName = `skep ${name}`
   const program = await loadProgram(features, ...(name === '__complete' ? rest.slice(0, 1) : args))
   if (name === '__complete') {
     const { printCompletion } = await import('./cli/completion/complete.js')
@@ -28,17 +30,18 @@ async function main(line: readonly string[]): Promise<void> {
   // The error for an unknown command may advise one of `docker`.
   const isUnknown = command.commands.length > 0 && /^(?!help$)\w/.test(args[depth] ?? '')
   if (isUnknown) useTargetOf(line)
-  try {
-    await program.parseAsync(isUnknown ? args : args.toSpliced(depth, 0, ...flag), { from: 'user' })
-  } catch (error) {
-    const isBug = [TypeError, ReferenceError, RangeError].some((type) => error instanceof type)
-    // Commander has already printed its own errors.
-    if (!(error instanceof CommanderError))
-      console.error(
-        `skep ${name}: ${isBug ? stackTrace(error) : aimedText(withoutRpcPrefix(errorText(error)))}`,
-      )
-    process.exitCode = error instanceof CommanderError ? error.exitCode : 1
-  }
+  await program.parseAsync(isUnknown ? args : args.toSpliced(depth, 0, ...flag), { from: 'user' })
+}
+
+/** Prints why the command has failed. A bug gets its position in the source, but no stack trace. */
+function report(error: unknown): void {
+  process.exitCode = error instanceof CommanderError ? error.exitCode : 1
+  // Commander has already printed its own errors.
+  if (error instanceof CommanderError) return
+  const isBug = [TypeError, ReferenceError, RangeError].some((type) => error instanceof type)
+  const [position] = (isBug && /\bsrc\/\S+\.ts:\d+/.exec(stackTrace(error))) || []
+  const text = aimedText(withoutRpcPrefix(errorText(error)))
+  console.error(`${commandName}: ${text}${position === undefined ? '' : ` (a bug in Skep, at ${position})`}`)
 }
 
 /** Entry point for `docker skep …`, where Docker runs this program as a CLI plugin. */
@@ -49,11 +52,12 @@ async function mainOfPlugin(args: readonly string[]): Promise<void> {
   return main(call.args)
 }
 
+// A rejected promise that nobody awaits, and a stream's error that nobody listens for, arrive here too.
 process.on('uncaughtException', (error) => {
-  console.error(stackTrace(error))
+  report(error)
   process.exit(1)
 })
 escapeOutput()
 handleOutputErrors()
 const [, program = '', ...args] = process.argv
-await (basename(program) === 'docker-skep' ? mainOfPlugin(args) : main(args))
+await (basename(program) === 'docker-skep' ? mainOfPlugin(args) : main(args)).catch(report)
