@@ -19,9 +19,9 @@ export async function readLogs(
   signal: AbortSignal,
   onLines: (lines: readonly LogLine[]) => void,
 ): Promise<void> {
-  const query = { stdout: true, stderr: true, details: true, timestamps: true, tail: String(tail), follow }
+  const format = { details: true, timestamps: true, wholeLines: true }
+  const query = { ...format, stdout: true, stderr: true, tail: String(tail), follow }
   const response = await open(route, { id, query, signal })
-  const isFramed = response.headers.get('content-type')?.includes('multiplexed') === true
   const reader = response.body?.getReader()
   if (reader === undefined) return
   const text = new TextDecoder()
@@ -31,11 +31,8 @@ export async function readLogs(
     if (done) return
     rest = join(rest, value)
     const lines: LogLine[] = []
-    for (;;) {
-      const length = isFramed ? frameLength(rest) : rest.length
-      if (length === undefined || length === 0) break
-      const content = text.decode(rest.subarray(isFramed ? headerLength : 0, length))
-      lines.push(...linesOf(content, isFramed && rest[0] === stderr))
+    for (let length = frameLength(rest); length !== undefined; length = frameLength(rest)) {
+      lines.push(...linesOf(text.decode(rest.subarray(headerLength, length)), rest[0] === stderr))
       rest = rest.slice(length)
     }
     onLines(lines)

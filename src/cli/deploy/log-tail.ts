@@ -48,7 +48,7 @@ async function readTail(
   if (last === undefined) return []
   const response = await open(api, 'GET /tasks/{id}/logs', {
     id: last.ID,
-    query: { stdout: true, stderr: true, tail: String(tail) },
+    query: { stdout: true, stderr: true, wholeLines: true, tail: String(tail) },
     signal: AbortSignal.timeout(readTimeoutMs),
   })
   let text = ''

@@ -116,7 +116,7 @@ async function* readService(
   range: { readonly follow: boolean; readonly tail: string; readonly since: string },
   signal: AbortSignal,
 ): AsyncGenerator<ReplicaLine> {
-  const query = { stdout: true, stderr: true, timestamps: true, details: true, ...range }
+  const query = { stdout: true, stderr: true, timestamps: true, details: true, wholeLines: true, ...range }
   const replicas = new Map<string, string>()
   for await (const line of readLogLines(
     await open(api, 'GET /services/{id}/logs', { id: service, query, signal }),

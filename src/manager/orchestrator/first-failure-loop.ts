@@ -1,5 +1,6 @@
 import { stripVTControlCharacters } from 'node:util'
 import { withDeadline } from '../../env/deadline.js'
+import { wholeLines } from '../../model/log-lines.js'
 import type { LogBatch, LogOptions, LogSelector } from '../../model/logs.js'
 import type { Task } from '../../model/objects.js'
 import { printable } from '../../model/printable.js'
@@ -59,7 +60,8 @@ export function firstFailureLoop(readLogs: ReadLogs): LoopFactory {
 async function readTail(readLogs: ReadLogs, taskId: string, signal: AbortSignal): Promise<readonly string[]> {
   const options = { stdout: true, stderr: true, follow: false, tail: kept.lines }
   const lines: string[] = []
-  for await (const { messages } of readLogs({ serviceIds: [], taskIds: [taskId] }, options, signal)) {
+  const batches = readLogs({ serviceIds: [], taskIds: [taskId] }, options, signal)
+  for await (const { messages } of wholeLines(batches)) {
     for (const { data } of messages.slice(0, kept.lines - lines.length))
       lines.push(printable(stripVTControlCharacters(data.toString('utf8', 0, kept.lineBytes)), ' ').trimEnd())
     if (lines.length === kept.lines) break

@@ -49,6 +49,9 @@ export const logArguments = {
   noticeStream: flagArgument(
     'Only in Skep. Sends the notice that a node is absent as stream 4, instead of as stderr of its task.',
   ),
+  wholeLines: flagArgument(
+    'Only in Skep. Joins the parts into which an engine splits a long line. Each message then has a header, even one from a terminal, and ends with a newline.',
+  ),
   tail: Type.String({
     description: 'Number of messages of each task, counted from the end of its log, or `all`.',
     default: 'all',

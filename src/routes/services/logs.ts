@@ -2,6 +2,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
 import { isOlderThan } from '../../model/api-version.js'
 import { badRequest, errorText, SwarmError } from '../../model/errors.js'
+import { wholeLines } from '../../model/log-lines.js'
 import {
   noticeStream,
   type LogOptions,
@@ -51,7 +52,8 @@ export async function streamLogs(
   const manager = await request.access.manager()
   const target = find(manager.view)
   const options = { ...logOptions(query), stdout, stderr }
-  const framed = !hasTerminal(target)
+  const wantsLines = lenientBoolean(query, 'wholeLines')
+  const framed = !hasTerminal(target) || wantsLines
   const encoder = new LogEncoder({
     timestamps: lenientBoolean(query, 'timestamps'),
     details: lenientBoolean(query, 'details'),
@@ -62,7 +64,9 @@ export async function streamLogs(
   const selector = selectorOf(target)
   const stream = new ResponseStream(request, reply, contentType, closing)
   try {
-    for await (const { messages, absent = [] } of manager.logs(selector, options, stream.signal)) {
+    const batches = manager.logs(selector, options, stream.signal)
+    const wanted = wantsLines ? wholeLines(batches, options.follow ? env : undefined) : batches
+    for await (const { messages, absent = [] } of wanted) {
       if (stream.signal.aborted) break
       // Report unavailable nodes on stderr, but not in a raw TTY stream, where it would look like the task's output.
       if (framed && stderr && absent.length > 0) {

@@ -88,6 +88,15 @@ describe('logs', () => {
     assert.equal(response.body, 'out-line\n')
   })
 
+  test('have whole lines only on request, and then frames also for a terminal', async (t) => {
+    const { app, swarm } = await logApp(t, true)
+    swarm.logMessages = () => from([message({}, { data: Buffer.from('long-') }), message()])
+    const { body } = await app.inject(`${logPath}?stdout=1&details=1`)
+    assert.equal(body, `${detailsOfPlace} long-${detailsOfPlace} out-line\n`)
+    const whole = await app.inject(`${logPath}?stdout=1&wholeLines=1`)
+    assert.equal(whole.body, '\x01\0\0\0\0\0\0\x0elong-out-line\n')
+  })
+
   test('pass all options on', async (t) => {
     const { app, swarm } = await logApp(t)
     const asked: { selector: LogSelector; options: LogOptions }[] = []

@@ -11,7 +11,10 @@ for (const isLost of [false, true])
     const h = releaseHarness(1, [
       firstFailureLoop(async function* ({ taskIds }) {
         asked.push(...taskIds)
-        yield* []
+        const source = { nodeId: '', serviceId: '', taskId: '', stream: 'stdout', attrs: {} } as const
+        yield {
+          messages: ['one ', 'line\n'].map((text) => ({ source, timestampNs: 0n, data: Buffer.from(text) })),
+        }
       }),
     ])
     t.after(() => h.stop())
@@ -24,4 +27,5 @@ for (const isLost of [false, true])
     await h.write((tx) => void tx.update('tasks', task.id, { status }))
     await h.run(10_000)
     assert.deepEqual(asked, isLost ? [] : [task.id])
+    assert.deepEqual(h.store.view.tasks.get(task.id)?.lastLines, isLost ? undefined : ['one line'])
   })
