@@ -65,7 +65,15 @@ export class DaemonConnection implements ApiTransport {
         },
       })
       if (options.host !== undefined) limitConnect(outgoing, tls === undefined ? 'connect' : 'secureConnect')
-      const onAbort = () => outgoing.destroy(signal?.reason as Error)
+      const fail = (error: Error) => {
+        const isCancelled = signal?.aborted === true && error.name !== 'TimeoutError'
+        reject(isCancelled ? (signal.reason as Error) : this.#unreachable(error))
+      }
+      const onAbort = () => {
+        outgoing.destroy(signal?.reason as Error)
+        // A request that still waits for its connection reports nothing.
+        fail(signal?.reason as Error)
+      }
       signal?.addEventListener('abort', onAbort, { once: true })
       outgoing.once('close', () => {
         signal?.removeEventListener('abort', onAbort)
@@ -73,10 +81,7 @@ export class DaemonConnection implements ApiTransport {
         if (options.createConnection !== undefined && hijacked === undefined)
           outgoing.socket?.on('error', () => undefined).destroy()
       })
-      outgoing.on('error', (error) => {
-        const isCancelled = signal?.aborted === true && error.name !== 'TimeoutError'
-        reject(isCancelled ? (signal.reason as Error) : this.#unreachable(error))
-      })
+      outgoing.on('error', fail)
       outgoing.once('response', (incoming) => {
         // An error in a body that nobody reads must not crash the process. A reader still sees the error.
         incoming.on('error', () => undefined)

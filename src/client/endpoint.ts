@@ -104,7 +104,9 @@ export function dockerEnvironment(flag: string | undefined, environment: Process
   const endpoint = findEndpoint(flag, environment)
   const direct = { ...environment, DOCKER_CONTEXT: undefined, DOCKER_HOST: endpoint.url }
   if (endpoint instanceof SshEndpoint)
-    return { ...direct, PATH: pathWithSharedLogin(endpoint.url, environment['PATH']) }
+    return endpoint.socket === undefined
+      ? { ...direct, PATH: pathWithSharedLogin(endpoint.url, environment['PATH']) }
+      : { ...direct, DOCKER_HOST: `unix://${endpoint.socket}` }
   const DOCKER_CONTEXT = chosenContext(flag, environment)
   return DOCKER_CONTEXT === undefined ? direct : { ...environment, DOCKER_CONTEXT }
 }

@@ -1,10 +1,11 @@
-import { Duplex, PassThrough } from 'node:stream'
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { Duplex } from 'node:stream'
 import { Type, type Static } from 'typebox'
-import { SerialQueue } from '../env/serial-queue.js'
 import { Shape } from '../model/shape.js'
 import { DockerClient } from './client.js'
 import { connectTimeoutMs, DaemonConnection, type DaemonEndpoint } from './connection.js'
-import { logIn, needsFurtherLogin, sshFailure, startSession } from './ssh.js'
+import { forwardSocket, logIn, sshFailure, startSession } from './ssh.js'
 
 /** A manager that a context knows. */
 export interface KnownManager {
@@ -19,8 +20,17 @@ export interface KnownSwarm {
   readonly managers: readonly KnownManager[]
 }
 
+/** How requests reach a daemon. */
+interface Route {
+  readonly url: string
+  /** The local end of the forwarded socket. If sshd forbids that, each request needs a session, as with `docker`. */
+  readonly socket?: string
+  /** Absent if the daemon does not respond. */
+  readonly node?: NodeInfo | undefined
+}
+
 /** Further requests wait, so that a burst fits into one login. */
-const requestsAtOnce = 5
+const sessionsAtOnce = 5
 /** A response that lasts longer is a stream, for which no request waits. */
 const longestResponseMs = 1000
 
@@ -37,19 +47,22 @@ export const nodeInfoShape = new Shape(
 
 /** A daemon behind `ssh`. If it does not respond, another manager takes its place. No request is ever sent twice. */
 export class SshEndpoint implements DaemonEndpoint {
-  readonly options = { createConnection: (): Duplex => this.#connect() }
+  readonly options: DaemonEndpoint['options'] = {
+    createConnection: (_, done) =>
+      void this.#connect().then((connection) => done(null, connection), done as (error: Error) => void),
+  }
   readonly #ownUrl: string
   readonly #swarm: KnownSwarm | undefined
   readonly #others: readonly KnownManager[]
-  readonly #requests = new Set<Promise<unknown>>()
-  /** Sessions start in turn, because those that start before their login has finished would each log in. */
-  readonly #starts = new SerialQueue()
-  #url: string
-  #login: Promise<string> | undefined
+  readonly #sessions = new Set<Promise<unknown>>()
+  #route: Route
+  /** Absent if the next request must choose again. */
+  #choice: Promise<Route> | undefined
 
   /** @param swarm if given, a manager of another swarm gets no request. */
   constructor(url: string, swarm?: KnownSwarm, substitutes = swarm?.managers ?? []) {
-    this.#ownUrl = this.#url = url
+    this.#ownUrl = url
+    this.#route = { url }
     this.#swarm = swarm
     this.#others = substitutes.filter((manager) => manager.url !== url)
   }
@@ -60,67 +73,70 @@ export class SshEndpoint implements DaemonEndpoint {
 
   /** The daemon that gets the requests now. */
   get url(): string {
-    return this.#url
+    return this.#route.url
   }
 
-  #connect(): Duplex {
-    const [writable, readable] = [new PassThrough(), new PassThrough()]
-    const connection = Duplex.from({ writable, readable })
-    const start = async (url: string) => {
-      this.#url = url
-      while (this.#requests.size >= requestsAtOnce) await Promise.race(this.#requests)
-      if (needsFurtherLogin(this.#url) && !(await logIn(this.#url))) throw new Error('ssh cannot log in')
-      if (connection.destroyed) return
-      const { session, stream } = dial(this.#url)
-      session.once('exit', (code) => {
-        // The next login may lead to another host.
-        if (code === sshFailure && !session.killed) this.#login = undefined
-      })
-      const checkAnswer = () => {
-        // The host may have died, so the next request chooses again.
-        if (!stream.readableDidRead) this.#login = undefined
-      }
-      stream.once('end', checkAnswer).once('error', checkAnswer)
-      stream.on('error', (error) => connection.destroy(error))
-      writable.pipe(stream).pipe(readable)
-      connection.once('close', () => stream.destroy())
-      const request: Promise<unknown> = new Promise((resolve) => {
-        session.once('close', resolve)
-        stream.once('data', () => setTimeout(resolve, longestResponseMs).unref())
-      }).then(() => this.#requests.delete(request))
-      this.#requests.add(request)
+  /** A local socket that led to that daemon at the last request, if any. */
+  get socket(): string | undefined {
+    return this.#route.socket
+  }
+
+  async #connect(): Promise<Duplex> {
+    const choice = (this.#choice ??= this.#choose())
+    const forget = () => {
+      if (this.#choice === choice) this.#choice = undefined
     }
-    this.#login ??= this.#choose()
-    this.#login
-      .then((url) => this.#starts.run(() => start(url)))
-      .catch((error: Error) => {
-        this.#login = undefined
-        connection.destroy(error)
-      })
-    return connection
+    const { url, socket } = (this.#route = await choice.catch((error: unknown) => {
+      forget()
+      throw error
+    }))
+    const connection = socket === undefined ? await this.#startSession(url, forget) : await tryConnect(socket)
+    if (connection === undefined) {
+      // The login has ended, as an idle one does. Nothing has been sent yet.
+      forget()
+      return this.#connect()
+    }
+    const checkAnswer = () => {
+      // The host or its daemon may have died.
+      if (!connection.readableDidRead) forget()
+    }
+    // This listener must stay, because a pool destroys an idle session with an error.
+    return connection.on('end', checkAnswer).on('error', checkAnswer)
   }
 
-  /** Logs in to the first host that serves, and returns its URL. */
-  async #choose(): Promise<string> {
+  async #startSession(url: string, onLostLogin: () => void): Promise<Duplex> {
+    while (this.#sessions.size >= sessionsAtOnce) await Promise.race(this.#sessions)
+    const { session, stream } = dial(url)
+    session.once('exit', (code) => {
+      if (code === sshFailure && !session.killed) onLostLogin()
+    })
+    const answered: Promise<unknown> = new Promise((resolve) => {
+      session.once('close', resolve)
+      stream.once('data', () => setTimeout(resolve, longestResponseMs).unref())
+    }).then(() => this.#sessions.delete(answered))
+    this.#sessions.add(answered)
+    return stream
+  }
+
+  /** Logs in to the first host that serves. */
+  async #choose(): Promise<Route> {
     const swarm = this.#swarm
-    const isLoggedIn = await logIn(this.#ownUrl)
-    if (isLoggedIn) {
-      if (swarm === undefined) return this.#ownUrl
-      const node = await askNode(this.#ownUrl)
+    const own = await findRoute(this.#ownUrl)
+    if (own !== undefined && swarm === undefined) return own
+    if (own?.node !== undefined && swarm !== undefined) {
       // Only a manager can change a swarm. Another daemon gives the better error, or is about to restore this swarm.
-      if (node?.ControlAvailable === true && !manages(node, swarm))
-        throw new Error(
-          `it is not a known manager of the context's swarm ${swarm.id}. Check where ssh leads. If the host is right, use it with --host, or remove the context and add the host again`,
-        )
-      if (node !== undefined) return this.#ownUrl
+      if (!own.node.ControlAvailable || manages(own.node, swarm)) return own
+      throw new Error(
+        `it is not a known manager of the context's swarm ${swarm.id}. Check where ssh leads. If the host is right, use it with --host, or remove the context and add the host again`,
+      )
     }
     for (const { url } of this.#others) {
       console.error(`! ${this.#ownUrl} does not respond; trying the manager ${url}`)
-      const node = (await logIn(url)) && (await askNode(url))
-      if (node && swarm && manages(node, swarm)) return url
+      const other = await findRoute(url)
+      if (other?.node && swarm && manages(other.node, swarm)) return other
     }
     throw new Error(
-      isLoggedIn ? 'skepd does not respond. Run "systemctl status skepd" there' : 'ssh cannot log in',
+      own === undefined ? 'ssh cannot log in' : 'skepd does not respond. Run "systemctl status skepd" there',
     )
   }
 }
@@ -134,22 +150,49 @@ function manages({ ControlAvailable, Cluster, NodeID }: NodeInfo, { id, managers
   )
 }
 
-/** Returns undefined if the daemon does not respond. */
-function askNode(url: string): Promise<NodeInfo | undefined> {
-  const endpoint = { url, options: { createConnection: () => dial(url).stream } }
-  return new DockerClient(new DaemonConnection(endpoint, (cause) => cause))
-    .read(nodeInfoShape, 'GET', '/info', { signal: AbortSignal.timeout(connectTimeoutMs) })
-    .then(
-      ({ Swarm }) => Swarm,
-      () => undefined,
-    )
+/** Logs in, and asks the daemon which node it is. Returns undefined if the login fails. */
+async function findRoute(url: string): Promise<Route | undefined> {
+  // Without a path in the URL, the host's docker CLI chooses the socket.
+  const given = givenSocket(url)
+  const host = await logIn(
+    url,
+    given ? `echo ${given}` : "docker context inspect -f '{{.Endpoints.docker.Host}}'",
+  )
+  if (host === undefined) return undefined
+  const [, remotePath] = /^unix:\/\/(\/[\w./-]+)$/m.exec(host) ?? []
+  const socket = remotePath === undefined ? undefined : await forwardSocket(url, remotePath)
+  const signal = AbortSignal.timeout(connectTimeoutMs)
+  const askNode = (options: DaemonEndpoint['options']) =>
+    new DockerClient(new DaemonConnection({ url, options }, (cause) => cause))
+      .read(nodeInfoShape, 'GET', '/info', { signal })
+      .then(
+        ({ Swarm }) => Swarm,
+        () => undefined,
+      )
+  if (socket !== undefined) {
+    const node = await askNode({ socketPath: socket })
+    if (node !== undefined) return { url, socket, node }
+  }
+  return { url, node: await askNode({ createConnection: () => dial(url).stream }) }
+}
+
+function tryConnect(path: string): Promise<Duplex | undefined> {
+  const socket = connect(path)
+  return once(socket, 'connect').then(
+    () => socket,
+    () => undefined,
+  )
+}
+
+function givenSocket(url: string): string | undefined {
+  const { pathname } = new URL(url)
+  return pathname.length > 1 ? `unix://${pathname}` : undefined
 }
 
 /** Starts a session whose input and output lead to the daemon. */
 function dial(url: string) {
-  const { pathname } = new URL(url)
-  const host = pathname.length > 1 ? [`--host=unix://${pathname}`] : []
-  const session = startSession(url, ['docker', ...host, 'system', 'dial-stdio'])
+  const given = givenSocket(url)
+  const session = startSession(url, ['docker', ...(given ? [`--host=${given}`] : []), 'system', 'dial-stdio'])
   // A shared login keeps the files of its sessions. On a dead host, it would keep ours open after this command's end.
   session.stderr.on('data', (chunk: Buffer) => process.stderr.write(chunk.toString().replaceAll('\r', '')))
   const stream = Duplex.from({ readable: session.stdout, writable: session.stdin })
@@ -161,5 +204,8 @@ function dial(url: string) {
       session.stderr.destroy()
     }, longestResponseMs).unref()
   })
+  // A pool calls these methods of a socket.
+  const ignore = () => stream
+  Object.assign(stream, { setKeepAlive: ignore, setTimeout: ignore, ref: ignore, unref: ignore })
   return { session, stream }
 }

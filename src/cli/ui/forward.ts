@@ -12,7 +12,7 @@ import { sessionName } from './enter-page.js'
 /** Headers that are not forwarded to the daemon: hop-by-hop ones, and those meant for the local `skep ui` server. */
 const dropped = ['host', 'cookie', 'origin', 'referer', 'connection', 'keep-alive', 'trailer', sessionName]
 
-/** Forwards requests to the daemon. It reuses connections, because an SSH connection takes a second to open. */
+/** Forwards requests to the daemon. It reuses connections, because an SSH session is slow to start. */
 export function forwarder(endpoint: DaemonEndpoint): Forwarder & { readonly download: DownloadFile } {
   const { options, tls } = endpoint
   const send = tls === undefined ? httpRequest : httpsRequest
@@ -102,12 +102,7 @@ function join(
 }
 
 function agentFor({ createConnection }: RequestOptions): Agent {
-  if (createConnection === undefined) return new Agent({ keepAlive: true })
-  // The agent's default keep-alive hooks set socket timeouts, which a pipe to `ssh` does not support. Replace them.
+  // An idle connection may hold an SSH session.
   const agent = new Agent({ keepAlive: true, maxFreeSockets: 2 })
-  return Object.assign(agent, {
-    createConnection,
-    keepSocketAlive: () => true,
-    reuseSocket: () => undefined,
-  })
+  return Object.assign(agent, createConnection && { createConnection })
 }

@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import { after, before, describe } from 'node:test'
 import { enterPath, sessionName } from '../../../src/cli/ui/enter-page.js'
 import { importBusybox } from '../../lib/images/busybox.js'
-import { eventually } from '../../lib/eventually.js'
 import { engineSocketOf, labSteps, skip, TutorialLab } from '../../lib/labs/tutorial-lab.js'
 
 const [production, staging] = [1, 2]
@@ -49,7 +48,9 @@ describe('a laptop with production and staging, which have one address behind tw
   }
   /** Stands in for half a minute without commands: the logins end, and ufw forgets them. */
   const pause = async () => {
-    await lab.run('find /tmp/skep-ssh-0 /run -maxdepth 2 -type s -exec ssh -qO exit -S {} any \\;')
+    await lab.run(
+      'find /tmp/skep-ssh-0 /run -maxdepth 2 -type s ! -name \\*.sock -exec ssh -qO exit -S {} any \\;',
+    )
     await onBoth('echo / >/proc/net/xt_recent/DEFAULT')
   }
 
@@ -116,11 +117,13 @@ describe('a laptop with production and staging, which have one address behind tw
     const output = await lab.run(build)
     assert.match(output, new RegExp(`data-target=.*--context.*staging.*\n${openLogs} logs are open`))
     assert.doesNotMatch(output, /refused/)
-    await eventually('the sessions to end', () => lab.host(staging).run("! pgrep -f 'dial-stdi[o]'"))
-    // Control.
+    // Control: sessions alone need too many logins.
+    await lab
+      .host(staging)
+      .run('echo DisableForwarding yes >/etc/ssh/sshd_config.d/lab.conf; systemctl reload ssh')
     await pause()
     assert.match(
-      await lab.run(`${naively}; ${build}`, { code: 1 }),
+      await lab.run(build, { code: 1 }),
       /Session open refused[^]*skep deploy: .*ssh cannot log in/,
     )
   })

@@ -1,24 +1,30 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { chmodSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { nodeIdOf } from '../../../src/cli/host/context.js'
+import { forwarder } from '../../../src/cli/ui/forward.js'
 import { DaemonClient } from '../../../src/client/daemon-client.js'
 import { createContext, readContextHosts, writeContextHosts } from '../../../src/client/contexts.js'
-import { dockerEnvironment, findOwnEndpoint } from '../../../src/client/endpoint.js'
-import { logIn, privateFolder, startSession } from '../../../src/client/ssh.js'
+import { dockerEnvironment, findEndpoint, findOwnEndpoint } from '../../../src/client/endpoint.js'
+import { privateFolder, startSession } from '../../../src/client/ssh.js'
 
-/** A host is a file with its daemon's answer. Without the file, the host is dead. With an empty one, its daemon is. */
+/**
+ * A host is a file with its daemon's answer. Without the file, the host is dead. With an empty one, its daemon is. A
+ * link to `daemon.sock` stands for a forwarded socket, so forwarding fails unless a test listens there.
+ */
 const ssh = `#!/bin/sh
 cd "\${0%/*}"
+case $1 in -G) exec pwd ;; -O) exec ln -sf "\${4#*:}" "\${4%:*}" ;; esac
 while [ "$1" != -- ]; do case $1 in ControlPath=*) echo $1 >>sockets ;; esac; shift; done
 [ -e "$2" ] || exit 255
-[ "$3" = true ] && { echo login >>log; exit; }
+case $3 in *inspect*) echo login >>log; exec echo unix://$PWD/daemon.sock ;; esac
 [ -s "$2" ] || exit 1
 echo open >>log; read -r _; sleep 0.05; echo close >>log
-printf 'HTTP/1.1 200 OK\\r\\nContent-Length: %s\\r\\n\\r\\n' $(wc -c <"$2"); cat "$2"; cat >/dev/null`
+printf 'HTTP/1.1 200 OK\\r\\nContent-Length: %s\\r\\n\\r\\n' $(wc -c <"$2"); cat "$2"; exec timeout 2 cat >/dev/null`
 
 let swarms = 0
 
@@ -46,7 +52,43 @@ function swarm(t: TestContext) {
   return { folder, serve, environment, managers, warnings, api: new DaemonClient(undefined, environment) }
 }
 
-test("a burst of requests waits for one login, and stays within sshd's ten sessions", async (t) => {
+test('requests and the docker CLI use a forwarded socket, and log in again when it is gone', async (t) => {
+  const { folder, api, environment } = swarm(t)
+  const daemon = createServer((_, response) => response.end(readFileSync(join(folder, 'a'))))
+  await once(daemon.listen(join(folder, 'daemon.sock')), 'listening')
+  t.after(() => daemon.close())
+  const burst = async () => new Set(await Promise.all(Array.from({ length: 25 }, () => nodeIdOf(api))))
+  assert.deepEqual(await burst(), new Set('a'))
+  const [, socket = assert.fail()] =
+    dockerEnvironment(undefined, environment)['DOCKER_HOST']?.split('unix://') ?? []
+  const { download } = forwarder(findEndpoint(undefined, environment))
+  for (const path of ['/ui', '/ui/pooled']) assert.match(String((await download(path)).body), /NodeID/)
+  rmSync(socket)
+  assert.deepEqual(await burst(), new Set('a'))
+  assert.equal(readFileSync(join(folder, 'log'), 'utf8'), 'login\nlogin\n')
+})
+
+test('the dashboard survives the sessions that its pool closes', async (t) => {
+  const { folder, environment } = swarm(t)
+  const { download } = forwarder(findEndpoint(undefined, environment))
+  const files = await Promise.all(Array.from({ length: 5 }, () => download('/ui')))
+  assert.deepEqual(
+    new Set(files.map(({ body }) => String(body))),
+    new Set([readFileSync(join(folder, 'a'), 'utf8')]),
+  )
+})
+
+test('a request can time out while it waits for the login', async (t) => {
+  const { api } = swarm(t)
+  const stop = new AbortController()
+  const request = api.send('GET', '/info', { signal: stop.signal })
+  const next = nodeIdOf(api)
+  stop.abort(new Error('too late'))
+  await assert.rejects(Promise.race([request, next]), /too late/)
+  assert.equal(await next, 'a')
+})
+
+test("without forwarding, a burst waits for one login, and stays within sshd's ten sessions", async (t) => {
   const { folder, api } = swarm(t)
   assert.deepEqual(new Set(await Promise.all(Array.from({ length: 25 }, () => nodeIdOf(api)))), new Set('a'))
   const log = readFileSync(join(folder, 'log'), 'utf8').split('\n')
@@ -89,23 +131,16 @@ test("the context's own host must be a manager of its swarm, or of none", async 
   assert.equal(await ask(), '')
 })
 
-test('only sessions to one destination share a login, and only as many as sshd allows', async (t) => {
+test('only sessions to one destination share a login', async (t) => {
   const { folder } = swarm(t)
-  const urls = [
-    ...Array<string>(10).fill('ssh://me@a'),
-    'ssh://me@a/skepd.sock',
-    'ssh://me@b',
-    'ssh://you@a',
-    'ssh://me@a:2222',
-  ]
+  const urls = ['ssh://me@a', 'ssh://me@a/skepd.sock', 'ssh://me@b', 'ssh://you@a', 'ssh://me@a:2222']
   const sessions = urls.map((url) => startSession(url, ['cat']))
   await Promise.all(sessions.map((session) => (session.stdin.end(), once(session, 'exit'))))
-  await logIn('ssh://me@a')
   const sockets = readFileSync(join(folder, 'sockets'), 'utf8').trim().split('\n')
   const uses = [...new Set(sockets)].map((socket) => sockets.filter((one) => one === socket).length)
   assert.deepEqual(
     uses.toSorted((a, b) => a - b),
-    [1, 1, 1, 3, 8 + 1],
+    [1, 1, 1, 2],
   )
 })
 
