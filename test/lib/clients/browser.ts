@@ -18,9 +18,10 @@ export class TestBrowser {
     page.on('pageerror', (error) => this.errors.push(error.message))
   }
 
-  static async start(): Promise<TestBrowser> {
+  /** @param executablePath a script that starts Chromium, for example on another machine. */
+  static async start(executablePath = findProgram('chromium') ?? 'chromium'): Promise<TestBrowser> {
     const browser = await chromium.launch({
-      executablePath: findProgram('chromium') ?? 'chromium',
+      executablePath,
       // Chromium's sandbox does not work for root, and the tests run as root.
       args: ['--no-sandbox'],
     })

@@ -1,11 +1,18 @@
 import { DaemonProcess } from '../cluster/daemon-process.js'
+import type { Machine } from '../hosts/machine.js'
 import { eventually } from '../eventually.js'
 import { skepPath } from '../cluster/programs.js'
 
 /** Starts `skep ui` for the daemon at `host`, and waits until it has printed its address. */
-export async function startUi(host: string, flags: readonly string[] = ['--no-browser'], env = {}) {
+export async function startUi(
+  host: string,
+  flags: readonly string[] = ['--no-browser'],
+  env = {},
+  machine?: Machine,
+) {
   const line = [skepPath, 'ui', '--format', 'json', ...flags]
-  const ui = new DaemonProcess('skep ui', process.execPath, line, {
+  const [program, args] = machine?.wrap(process.execPath, ...line) ?? [process.execPath, line]
+  const ui = new DaemonProcess('skep ui', program, args, {
     ...process.env,
     DOCKER_HOST: host,
     ...env,

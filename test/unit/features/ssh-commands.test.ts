@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import type { CommandUnknownOpts } from 'commander'
+import { fullName } from '../../../src/cli/help.js'
+import { loadProgram } from '../../../src/cli/program.js'
+import { commandsIn } from '../../lib/clients/page-commands.js'
+import { features } from '../../lib/features.js'
+import { sshCommands } from '../../e2e/docs/ssh-commands.js'
+
+/** These act on the machine that runs them, and have no `--host`. */
+const localCommands = ['completion', 'migrate', 'sim', 'socket', 'witness'].map((name) => `skep ${name}`)
+
+const leavesOf = (command: CommandUnknownOpts): readonly string[] =>
+  command.commands.length === 0 ? [fullName(command)] : command.commands.flatMap(leavesOf)
+
+test("the tutorial's test runs each command over SSH", async () => {
+  const page = 'docs/tutorial.md'
+  const lines = [
+    ...commandsIn(page, readFileSync(page, 'utf8')).map(({ text }) => text),
+    ...sshCommands.map(([line]) => line),
+    // That test opens it in a browser.
+    'skep ui',
+  ]
+  const isMissing = (name: string) => !lines.some((line) => `${line} `.includes(`${name} `))
+  assert.deepEqual(
+    leavesOf(await loadProgram(features))
+      .filter(isMissing)
+      .sort(),
+    localCommands,
+  )
+})
