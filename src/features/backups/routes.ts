@@ -40,6 +40,7 @@ import type { View } from '../../store/schema.js'
 import { inspectThrough } from '../../wire/calls/inspect-data.js'
 import { backupCalls } from './calls.js'
 import {
+  awaitsStart,
   backupFault,
   backupPlans,
   checkTakeOver,
@@ -259,6 +260,9 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
     formatTime(timetableOf({ schedule, timezone: 'UTC' }).after(unixMs)),
   )
   const isLost = (copy: LocalVolume) => copy.newerOn === undefined && isMissing(view, copy)
+  // The status stays quiet until a backup fails, but this list must not invite anybody to delete the data.
+  const staleDump = (plan: BackupPlan) =>
+    awaitsStart(view, plan) ? `${plan.id} does not run, so no dump has its latest writes` : undefined
   const stateOf = (
     name: string,
     copies: readonly LocalVolume[],
@@ -285,7 +289,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
       activity: run?.step ?? (isRequested ? 'waiting' : 'idle'),
       doneBytes: run?.doneBytes ?? 0,
       totalBytes: run?.totalBytes ?? 0,
-      problem: (plan && backupFault(view, plan, clock.nowMs())) ?? '',
+      problem: (plan && (backupFault(view, plan, clock.nowMs()) ?? staleDump(plan))) ?? '',
       ...(job?.failure && { hasFailed: true }),
       ...(last && { lastSuccessAt: formatTime(last.atMs) }),
       ...(last && plan?.kind !== 'check' && { sizeBytes: last.bytes }),
