@@ -65,6 +65,8 @@ const longLines = {
   docker: { partBytes: 16 * 1024, timeBytes: '2006-01-02T15:04:05.000000000Z '.length },
   podman: { partBytes: 4095, timeBytes: '2006-01-02T15:04:05Z '.length },
 }
+/** Docker stores each byte of a character that it has split as three, so a part can grow at both ends. */
+const growths = [0, 2, 4, 6, 8, 10, 12]
 const newline = 10
 const space = 32
 
@@ -84,8 +86,14 @@ async function* terminalMessages(
       const isComplete = lineEnd > 0 || isEnd
       if (!isComplete && rest.length < partBytes + timeBytes) break
       const { bytes, ...head } = lineHead ?? heads.read(rest)
-      const partEnd = bytes + partBytes
-      if (!isComplete && rest.length < partEnd + timeBytes) break
+      const minEnd = bytes + partBytes
+      const isSplitAfter = (growth: number) =>
+        (lineEnd === 0 || minEnd + growth < lineEnd) &&
+        heads.isHead(rest.subarray(minEnd + growth), timeBytes)
+      const growth = growths.find(isSplitAfter)
+      if (!isComplete && growth === undefined && rest.length < minEnd + Math.max(...growths) + timeBytes)
+        break
+      const partEnd = minEnd + (growth ?? 0)
       const end = lineEnd > 0 ? Math.min(lineEnd, partEnd) : partEnd
       messages.push({ stream: 'stdout', ...head, data: rest.subarray(bytes, end) })
       rest = rest.subarray(end)

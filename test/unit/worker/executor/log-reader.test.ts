@@ -41,6 +41,16 @@ describe('the log of a terminal', () => {
     }
   })
 
+  it('finds the timestamp after a part in which Docker has replaced a split character', async () => {
+    const parts = [`${part.slice(1)}\ufffd`, `\ufffd\ufffd${part.slice(4)}\ufffd\ufffd`, '\ufffd\r\n']
+    const text = parts.map((one) => `${time(1)} ${one}`).join('')
+    for (let seed = 1; seed <= 20; seed++)
+      assert.deepEqual(
+        await read(text, seed),
+        parts.map((one) => [atNs(1), one]),
+      )
+  })
+
   it('splits a long line if the engine did not, and gives all parts the same timestamp', async () => {
     const text = `${time(1)} ${part}${part}yy\n${time(2)} two\n`
     for (let seed = 1; seed <= 20; seed++) {
