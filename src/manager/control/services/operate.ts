@@ -1,12 +1,14 @@
 // Stops, starts and restarts services. None of this changes a spec, so releases and replicas stay as they are.
 import { waitingText } from '../../../model/dependencies.js'
 import { wrongState } from '../../../model/errors.js'
-import type { Service, Task } from '../../../model/objects.js'
+import { hostnameOf, type Service, type Task } from '../../../model/objects.js'
+import { dataTargets } from '../../../model/service-data.js'
 import { argv, inline } from '../../../model/shell.js'
 import { stackOf } from '../../../model/stack.js'
 import { isLive, isRunning } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { Tx, View } from '../../../store/store.js'
+import { anonymousTargets, lastOwnerIn } from '../../data/anonymous.js'
 import { hasDoneItsWork } from '../../orchestrator/completion.js'
 import { planRetry } from '../../orchestrator/index.js'
 import { slotIdOf } from '../../orchestrator/slot.js'
@@ -60,7 +62,10 @@ const actions: Readonly<Record<ServiceAction, (tx: Tx, services: readonly Servic
       ...relatedServices(tx, services, 'dependencies', (one) => one.required),
     ])
     const stopped = all.filter(({ isStopped }) => isStopped)
-    for (const service of stopped) resumeService(tx, service)
+    for (const service of stopped) {
+      mustReachFiles(tx, service)
+      resumeService(tx, service)
+    }
     for (const service of all) retry(tx, service, (task) => !hasDoneItsWork(tx, service, task))
     startInOrder(tx, stopped)
   },
@@ -82,6 +87,22 @@ const actions: Readonly<Record<ServiceAction, (tx: Tx, services: readonly Servic
 export function restartedWith(view: View, services: readonly Service[]): readonly Service[] {
   const dependents = relatedServices(view, services, 'dependents', (one) => one.restart)
   return distinct([...services, ...dependents]).filter((one) => !one.isStopped && !mustComplete(view, one))
+}
+
+/** A stop promises that data stays, but no task waits for the node of an anonymous volume (`deployments/operate`). */
+function mustReachFiles(view: View, service: Service): void {
+  const { id, spec } = service
+  if (spec.Mode?.Replicated?.Replicas !== 1 || mustComplete(view, service)) return
+  // Named data decides the node by itself, also after a move or a failover.
+  if (dataTargets(spec).length > 0) return
+  const tasks = view.tasks.by('service', id)
+  const paths = anonymousTargets(spec, tasks)
+  const node = view.nodes.get(lastOwnerIn(tasks)?.nodeId)
+  if (paths.length === 0 || node === undefined) return
+  if (node.status.state !== 'down' && (node.spec.Availability ?? 'active') === 'active') return
+  throw wrongState(
+    `${spec.Name} has its files in ${paths.join(', ')} on ${hostnameOf(node)}, which takes no tasks. Start it when that node is ready and active. To start without the files, run ${inline(argv('docker service update --force', spec.Name))}`,
+  )
 }
 
 /** Ends a stop. A cron job does not make up for the runs that it has left out. */

@@ -66,6 +66,34 @@ for (const [kind, spec] of Object.entries({
   })
 }
 
+test('a start is refused while the node with its anonymous volume takes no tasks', async (t) => {
+  const stack = await openStack(t)
+  const { h, deploy, operate, running } = stack
+  const ContainerSpec = { Mounts: [{ Type: 'volume', Source: 'named', Target: '/named' }] }
+  await deploy([service('db:1'), service('named:1', { TaskTemplate: { ContainerSpec } }), service('web:1')])
+  await operate('stop')
+  await h.run(60_000)
+  const container = { containerId: 'c', pid: 0, exitCode: 0, volumes: [{ name: 'v', target: '/db' }] }
+  const change = (Availability: 'drain' | 'active') =>
+    Promise.all([
+      h.store.update((tx) => {
+        for (const { id, status } of ['db', 'named'].flatMap((name) => tasksOf(stack, name)))
+          if (status.state === TaskState.Shutdown)
+            tx.update('tasks', id, { status: { ...status, container } })
+        for (const { id, spec } of tx.nodes.list())
+          tx.update('nodes', id, { spec: { ...spec, Availability } })
+      }),
+      h.run(5),
+    ])
+  await change('drain')
+  await assert.rejects(operate('start'), /db has its files in \/db on \S+, which takes no tasks/)
+  for (const name of ['named', 'web']) await operate('start', name)
+  await change('active')
+  await operate('start')
+  await h.run(60_000)
+  assert.deepEqual(running(), ['db:1', 'named:1', 'web:1'])
+})
+
 test('services stop and start in the order of their dependencies, and a migration does not run again', async (t) => {
   const stack = await openStack(t, {
     'migrate:1': succeeds,
