@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { abortable } from '../../env/abortable.js'
 import { inTime } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
-import { mismatchText, writerText } from '../../model/data-check.js'
+import { mismatchText, obstacleOf, writerText } from '../../model/data-check.js'
 import { isDatabaseFolder } from '../../model/database-folders.js'
 import { errorText } from '../../model/errors.js'
 import { localMountsOf, volumeKey, volumeOn, type LocalMount } from '../../model/local-volumes.js'
@@ -108,6 +108,14 @@ export class DataGuard {
       if (expectedData.length > 0 || signal.aborted) throw error
       return this.#mounts.map((): InspectedData => ({ isLocal: true, exists: true }))
     })
+    // A new stamp marks such files as other data. The task's successor would take them for the user's will.
+    for (const { mount, data, expected } of this.#data(found))
+      if (
+        data.isBlank === false &&
+        this.#mayBeFromImage(mount) &&
+        obstacleOf({ ...data, isBlank: true }, expected.stamp)
+      )
+        await this.#step(signal, this.#inspector.stamp(data))
     this.#check(found, { isPrepared: true })
     const missing = this.#data(found).filter(
       ({ mount, data }) =>
@@ -231,19 +239,19 @@ export class DataGuard {
       const oldSinceMs = this.#oldSinceMs(data, expected)
       // The engine has filled an empty volume from the image by now.
       if (isPrepared && oldSinceMs !== undefined) continue
-      // So files count as the user's will only if they were there before. A prune may have struck during the pull.
-      const mayBeFromImage =
-        isPrepared &&
-        mount.type === 'volume' &&
-        this.#unprepared[this.#mounts.indexOf(mount)]?.isBlank !== false
       const text = mismatchText(
         mount,
         this.#node.hostname,
-        mayBeFromImage ? { ...data, isBlank: true } : data,
+        isPrepared && this.#mayBeFromImage(mount) ? { ...data, isBlank: true } : data,
         oldSinceMs === undefined ? expected : { oldSinceMs },
       )
       if (text !== undefined) throw new DataError(text, { index: mount.index })
     }
+  }
+
+  /** A prune may have struck during the pull. So files are the user's will only if they were there before `prepare`. */
+  #mayBeFromImage(mount: LocalMount): boolean {
+    return mount.type === 'volume' && this.#unprepared[this.#mounts.indexOf(mount)]?.isBlank !== false
   }
 
   /** Says since when a folder is an old copy, by the managers' record or by its own stamp. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import type { TaskStatus } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { DataGuard, type Inspector } from '../../../../src/worker/data/guard.js'
@@ -71,6 +71,7 @@ function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}, ofDb: Be
     env,
     executor,
     disk,
+    inspector,
     task,
     manager,
     stored,
@@ -192,6 +193,18 @@ test('files without a stamp start a task, unless the engine may have copied them
     assert.equal(manager.status.state, state)
     await manager.close()
   }
+})
+
+test('a volume that the engine has refilled gets a stamp of its own, so that no later task starts on it', async () => {
+  const { env, disk, task, manager, inspector } = setUp(right, { desiredState: TaskState.Ready })
+  const stamp = mock.method(inspector, 'stamp')
+  await runFor(env, 1000)
+  disk.data = { isLocal: true, exists: true, hasFiles: true, isBlank: false }
+  manager.update({ ...task, desiredState: TaskState.Running })
+  await runFor(env, 1000)
+  // With the recorded stamp as its second argument, the folder would count as the replacement.
+  assert.deepEqual(stamp.mock.calls[0]?.arguments, [disk.data])
+  await manager.close()
 })
 
 test('a running task reports a writer that starts later, for as long as it runs', async () => {
