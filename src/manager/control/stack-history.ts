@@ -77,7 +77,9 @@ export function beginDeployment(
   const repeated = openDeployment(tx, stack)?.attempt
   const unproven = repeated?.services.flatMap((one) => (one.isChanged ? one.name : [])) ?? []
   const displaced = dropped
-    .flatMap(({ kind, name, note }) => (kind === 'service' && note !== undefined ? name : []))
+    .flatMap(({ kind, name, action, note }) =>
+      kind === 'service' && action === 'remove' && note ? name : [],
+    )
     .concat(repeated?.displaced ?? [])
   const attempt: Attempt = {
     state: 'running',

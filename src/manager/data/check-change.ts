@@ -1,3 +1,4 @@
+import { wrongState } from '../../model/errors.js'
 import { dataIdOf, isSameData, replicaOf, targetOf } from '../../model/local-volumes.js'
 import { isData, isDeclaredScratch } from '../../model/mount-kinds.js'
 import {
@@ -23,6 +24,8 @@ export interface DataChange {
   readonly created: readonly ServiceSpec[]
   /** Whether the change removes the services that `after` lacks. */
   readonly prune: boolean
+  /** The names of the services that only an administrator can remove, if a deployer makes the change. */
+  readonly offLimits?: readonly string[]
   /** The mounts whose data the user gives up, each from `mountName`. */
   readonly leaveData: readonly string[]
 }
@@ -120,21 +123,25 @@ function fateOf({ spec, isRemoved }: ServiceData, data: StoredData, change: Data
   const isStillMounted = change.after.some((other) =>
     writableMounts(other).some((mount) => hasSameData(spec, data, other, mount)),
   )
-  return change.prune && !isRemoved && !isStillMounted ? 'would be removed' : undefined
+  return prunes(change, spec) && !isRemoved && !isStillMounted ? 'would be removed' : undefined
 }
+
+const isOffLimits = ({ offLimits = [] }: DataChange, { Name = '' }: ServiceSpec) => offLimits.includes(Name)
+const prunes = (change: DataChange, spec: ServiceSpec) => change.prune && !isOffLimits(change, spec)
 
 /** Refuses to rename a service while its old self keeps running, because both would write to the same files. */
 function mustNotRunTwice({ spec, isRemoved, data }: ServiceData, change: DataChange): void {
-  if (isRemoved || change.prune || change.after.some(({ Name }) => Name === spec.Name)) return
+  if (isRemoved || prunes(change, spec) || change.after.some(({ Name }) => Name === spec.Name)) return
   if (spec.Mode?.Replicated?.Replicas === 0) return
   for (const stored of data) {
     const twin = change.created.find((other) =>
       hasSameData(spec, stored, other, mountAt(other, stored.target)),
     )
     if (twin === undefined) continue
-    throw advising(
-      'FailedPrecondition',
-    )`${spec.Name} is no longer in the stack, but would keep writing to ${describe(stored)} beside the new service ${twin.Name}. To replace it, add ${option('prune')}. To run both, list both`
+    const fact = `${spec.Name} is no longer in the stack, but would keep writing to ${describe(stored)} beside the new service ${twin.Name}`
+    throw isOffLimits(change, spec)
+      ? wrongState(`${fact}. Only an administrator can replace it: keep its name, or ask one to deploy this`)
+      : advising('FailedPrecondition')`${fact}. To replace it, add ${option('prune')}. To run both, list both`
   }
 }
 

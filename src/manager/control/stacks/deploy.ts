@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import { groupBy } from '../../../env/group-by.js'
 import { isNamedAfter } from '../../../model/access.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { argv, inline } from '../../../model/shell.js'
@@ -57,10 +56,8 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const { name, stack, prune, leaveData = [] } = args
   checkLabelled(name, stack)
   checkVolumes(tx, name, stack.services)
-  const change = stackChange(tx, name, stack.services)
   const left = tx.services.by('stack', name).flatMap(({ spec }) => (isOffLimits(tx, spec) ? spec.Name : []))
-  for (const [isLeft, before] of groupBy(change.before, ({ spec }) => left.includes(spec.Name ?? '')))
-    checkDataIsKept(tx, { ...change, before, prune: prune && !isLeft, leaveData })
+  checkDataIsKept(tx, { ...stackChange(tx, name, stack.services), prune, offLimits: left, leaveData })
   const lastGood = closeDeployment(tx, name)
   recordImages(tx, args.images)
   for (const spec of stack.networks) yield applyNetwork(context, tx, args, spec)

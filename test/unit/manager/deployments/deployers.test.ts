@@ -1,6 +1,7 @@
 // The leader carries out a deployer's orders long after their request, and must still apply the deployer's rules.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { createControl } from '../../../../src/manager/control/index.js'
 import { confined } from '../../../../src/model/access.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { fails } from '../orchestrator/shop.js'
@@ -33,6 +34,28 @@ for (const [what, grant, before, outcome] of [
     assert.match(`${spec.TaskTemplate?.ContainerSpec?.Image} ${updateStatus?.message}`, outcome)
   })
 
+for (const kind of ['secret', 'network'] as const)
+  test(`an automatic rollback restores no revoked ${kind}`, async (t) => {
+    const { h, asDeployer, update, named } = await openStack(t, { 'shop_web:2': fails })
+    const admin = createControl(h.env, h.store)
+    const creating =
+      kind === 'secret'
+        ? admin.createSecret({ spec: { Name: 'shared', Data: 'eA==' } })
+        : admin.createNetwork({ spec: { Name: 'shared', Driver: 'overlay' } })
+    const [{ id }] = await Promise.all([creating, h.run(5)])
+    const Secrets = [{ SecretID: id, SecretName: 'shared', File: { Name: 'key' } }]
+    const TaskTemplate = kind === 'secret' ? { ContainerSpec: { Secrets } } : { Networks: [{ Target: id }] }
+    await Promise.all([
+      admin.createService({ spec: ofDeployer('shop_web:1', { TaskTemplate }) }),
+      h.run(30_000),
+    ])
+    await asDeployer([`${kind}=shared`], () => update(ofDeployer('shop_web:2', rollsBack)))
+    await h.run(30_000)
+    const { spec, updateStatus } = named('shop_web')
+    assert.equal(spec.TaskTemplate?.ContainerSpec?.Image, 'shop_web:2')
+    assert.match(updateStatus?.message ?? '', new RegExp(`not rolled back.*has no ${kind} shared`))
+  })
+
 test("a prune leaves an administrator's service, even one with data", async (t) => {
   const { asDeployer, deploy, begin, verdict, running } = await openStack(t)
   const Mounts = [{ Type: 'bind', Source: '/srv/db', Target: '/data' }]
@@ -50,7 +73,7 @@ test("a new service does not get the data of an administrator's service that a p
   const renamed = ofDeployer('shop_new:1', { TaskTemplate: { ContainerSpec: { Mounts } } })
   await assert.rejects(
     asDeployer([], () => begin([renamed])),
-    { code: 'FailedPrecondition' },
+    { code: 'FailedPrecondition', message: /shop_new\. Only an administrator can replace it/ },
   )
 })
 
@@ -74,6 +97,18 @@ test('a failed deployment brings back no service whose grant was revoked', async
   })
   await h.run(60_000)
   assert.deepEqual([attempt().state, attempt().displaced, running()], ['failed', undefined, []])
+})
+
+test("a failed deployment brings back a renamed service beside an administrator's", async (t) => {
+  const { h, asDeployer, deploy, begin, running } = await openStack(t, {
+    'shop_new:1': { refuses: 'failed' },
+  })
+  await deploy([service('shop_db:1', privileged), service('shop_old:1', published)])
+  await asDeployer(['port=443'], async () => {
+    await begin([ofDeployer('shop_new:1', published)])
+    await h.run(60_000)
+  })
+  assert.deepEqual(running(), ['shop_db:1', 'shop_old:1'])
 })
 
 test("a deployment does not start an administrator's service that is stopped", async (t) => {
