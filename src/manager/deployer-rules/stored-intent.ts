@@ -1,7 +1,10 @@
+import { ownValue } from '../../env/own.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
 import type { View } from '../../store/store.js'
 import { objectionsToStored } from './admission.js'
+import { workloadLabels } from './label-rules.js'
+import { maxObjections } from './rule.js'
 import { tooManyTasks } from './task-quota.js'
 
 /**
@@ -21,8 +24,23 @@ export function obstacleToDeployer(
     spec === undefined ? [] : objectionsToStored(scope, spec).map(({ reason }) => reason)
   const present = reasonsOf(before)
   if (after === undefined) return present[0] && `only an administrator can change it (${present[0]})`
+  const wanted = reasonsOf(after)
+  // A full list may lack further objections. And many labels share one reason, so a label must keep its value.
   const gained =
-    reasonsOf(after).find((reason) => !present.includes(reason)) ??
+    wanted.find((reason) => wanted.length >= maxObjections || !present.includes(reason)) ??
+    changedLabels(before, after)
+      .map((labels) => workloadLabels(labels, { ...scope, isStored: true, service: after })?.reason)
+      .find(Boolean) ??
     tooManyTasks(scope, before === undefined ? [] : [before], [after])?.reason
   return gained && `a deployer may not restore that spec (${gained})`
+}
+
+/** Returns the labels that only `after` has with that value: those of the service, and those of its containers. */
+function changedLabels(before: ServiceSpec | undefined, after: ServiceSpec) {
+  const labelsOf = (spec?: ServiceSpec) => [spec?.Labels, spec?.TaskTemplate?.ContainerSpec?.Labels]
+  return labelsOf(after).map((labels = {}, at) =>
+    Object.fromEntries(
+      Object.entries(labels).filter(([key, value]) => ownValue(labelsOf(before)[at], key) !== value),
+    ),
+  )
 }

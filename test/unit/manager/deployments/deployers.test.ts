@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createControl } from '../../../../src/manager/control/index.js'
+import { maxObjections } from '../../../../src/manager/deployer-rules/rule.js'
 import { confined } from '../../../../src/model/access.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { fails } from '../orchestrator/shop.js'
@@ -32,6 +33,26 @@ for (const [what, grant, before, outcome] of [
     await h.run(30_000)
     const { spec, updateStatus } = named('shop_web')
     assert.match(`${spec.TaskTemplate?.ContainerSpec?.Image} ${updateStatus?.message}`, outcome)
+  })
+
+const rule = (host: string) => ({ 'traefik.http.routers.blog.rule': `Host(\`${host}\`)` })
+const headers = Object.fromEntries(
+  Array.from({ length: maxObjections }, (_, at) => [`traefik.http.middlewares.m${at}.compress`, 'true']),
+)
+
+for (const [what, before, after, image] of [
+  ['the same revoked label', { Labels: rule('shop.org') }, rule('shop.org'), 'shop_web:1'],
+  ['another value of a revoked label', { Labels: rule('blog.org') }, rule('shop.org'), 'shop_web:2'],
+  ['a revoked port behind many revoked labels', { Labels: headers, ...published }, headers, 'shop_web:2'],
+] as const)
+  test(`an automatic rollback to ${what} ends with ${image}`, async (t) => {
+    const { h, asDeployer, deploy, begin, named } = await openStack(t, { 'shop_web:2': fails })
+    await asDeployer(['label=traefik', 'port=443'], async () => {
+      await deploy([ofDeployer('shop_web:1', before)])
+      await begin([ofDeployer('shop_web:2', { ...rollsBack, Labels: after })])
+    })
+    await h.run(30_000)
+    assert.equal(named('shop_web').spec.TaskTemplate?.ContainerSpec?.Image, image)
   })
 
 for (const kind of ['secret', 'network'] as const)
