@@ -5,7 +5,6 @@ import { isHostCaller } from '../model/access.js'
 import type { StackChange, StackSpec } from '../manager/control/interface.js'
 import { stackHistory, type StackState } from '../manager/control/stack-history.js'
 import type { Env } from '../env/env.js'
-import { inSlices } from '../env/turns.js'
 import type { Dependency } from '../model/dependencies.js'
 import { badRequest, SwarmError } from '../model/errors.js'
 import type { AuditRecord, Task } from '../model/objects.js'
@@ -21,7 +20,7 @@ import type { RouteContext } from './context.js'
 import { stringifyExact } from './convert/json.js'
 import { localNetworks } from './local-networks.js'
 import { inspectorOf } from './local-volumes/inspector.js'
-import { sendEncoded, sendJson } from './http/response.js'
+import { sendJson, sendList } from './http/response.js'
 import { lines } from './http/query.js'
 import { takenNames } from './networks/create.js'
 import { isNetworkPlugin } from './networks/plugins.js'
@@ -63,15 +62,12 @@ type Drafter = (view: View) => WantedStack | Promise<WantedStack>
 
 /** Skep's own routes that deploy a stack as a whole. */
 export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
-  const { env } = context
-
   serve(app, operations.history, async ({ access, params }, reply) => {
     const { view } = await access.manager()
     const history = stackHistory(view, params.id)
     if (history.length === 0) throw stackNotFound(params.id)
-    // Each deployment may have a megabyte of specs to compare and to encode.
-    const deployments: string[] = []
-    await inSlices(env, history.entries(), ([at, state]) => {
+    // Each deployment may have a megabyte of specs, which must not pile up for a client that does not read.
+    const encode = ([at, state]: readonly [number, StackState]) => {
       // A viewer's specs lack their values, so different ones may look alike.
       const twin = history
         .slice(0, at)
@@ -90,12 +86,10 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         ),
         stack: specsOf(state),
       }
-      deployments.unshift(stringifyExact(deployment))
-    })
-    return sendEncoded(
-      reply,
-      `{"stackName":${JSON.stringify(params.id)},"deployments":[${deployments.join(',')}]}\n`,
-    )
+      return Buffer.from(stringifyExact(deployment))
+    }
+    const head = `{"stackName":${JSON.stringify(params.id)},"deployments":[`
+    return sendList(reply, [...history.entries()].reverse(), encode, [head, ']}\n'])
   })
 
   serve(app, operations.logs, (request, reply) =>

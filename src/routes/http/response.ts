@@ -42,24 +42,28 @@ export function sendNothing(reply: JsonReply<undefined>): FastifyReply {
   return reply.send()
 }
 
-const open = Buffer.from('[')
+/** The texts before and after the items of a list. */
+type Frame = readonly [open: string, close: string]
+
+const brackets: Frame = ['[', ']\n']
 const comma = Buffer.from(',')
-const close = Buffer.from(']\n')
 const newline = Buffer.from('\n')
 
 /**
  * Sends a JSON array. A long array is encoded and written in slices, so that it neither blocks the event loop nor fills
  * memory when the client reads slowly.
+ * @param frame for an array that is the last member of an object.
  */
 export function sendList<T>(
   reply: FastifyReply,
   objects: readonly T[],
   encode: (object: T) => Buffer,
+  frame = brackets,
 ): FastifyReply {
-  const first = slice(objects, 0, encode)
+  const first = slice(objects, 0, encode, frame)
   if (first.end === objects.length) return sendEncoded(reply, Buffer.concat(first.parts))
   async function* slices() {
-    for (let { parts, end } = first; ; { parts, end } = slice(objects, end, encode)) {
+    for (let { parts, end } = first; ; { parts, end } = slice(objects, end, encode, frame)) {
       yield Buffer.concat(parts)
       if (end === objects.length) return
       await nextTurn()
@@ -88,20 +92,20 @@ export async function assembleList<T>(objects: readonly T[], encode: (object: T)
 }
 
 /** Encodes the slice from `start` to the returned `end`. The first and last slices include the array's brackets. */
-function slice<T>(objects: readonly T[], start: number, encode: (object: T) => Buffer) {
+function slice<T>(objects: readonly T[], start: number, encode: (object: T) => Buffer, [open, close] = brackets) {
   const parts: Buffer[] = []
   let [bytes, end] = [0, start]
   const add = (part: Buffer) => {
     parts.push(part)
     bytes += part.length
   }
-  if (start === 0) add(open)
+  if (start === 0) add(Buffer.from(open))
   for (const object of objects.slice(start, start + sliceLimits.objects)) {
     if (end++ > 0) add(comma)
     add(encode(object))
     if (bytes >= sliceLimits.bytes) break
   }
-  if (end === objects.length) add(close)
+  if (end === objects.length) add(Buffer.from(close))
   return { parts, bytes, end }
 }
 

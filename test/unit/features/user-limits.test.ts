@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { PassThrough, Readable } from 'node:stream'
+import { finished } from 'node:stream/promises'
 import { test, type TestContext } from 'node:test'
 import { connectionPair } from '../../../src/env/connection-pair.js'
 import { stackLabel } from '../../../src/model/stack.js'
@@ -180,6 +181,18 @@ test('the services of a deployment have bounds together', async (t) => {
     assert.doesNotMatch(await plan(20, value), /a deployer may send/)
     assert.match(await plan(21, value), /a deployer may send/)
   }
+})
+
+test('a history is sent one large deployment at a time', async (t) => {
+  const { app, post } = await userApp(t, 'deploy', allFeatures)
+  const large = (at: number) => shopService(`shop_${at}`, { container: { Args: Array(2).fill('a'.repeat(60_000)) } })
+  for (const services of [[0, 1, 2, 3, 4].map(large), [shopService('shop_a')], [shopService('shop_b')]])
+    assert.equal((await post('/skep/v1/stacks/shop/specs', { services })).statusCode, 200)
+  const response = await app.inject({ url: '/skep/v1/stacks/shop/history', payloadAsStream: true })
+  const chunks: string[] = []
+  await finished(response.stream().on('data', (chunk: Buffer) => chunks.push(chunk.toString())))
+  assert.equal(chunks.length, 3)
+  assert.equal(JSON.parse(chunks.join('')).deployments.length, 3)
 })
 
 test('a refusal does not repeat a long name for each of its objections', async (t) => {
