@@ -20,10 +20,10 @@ export class EventHub {
     this.#swarm = swarm
   }
 
-  /** Returns past events, oldest first. Returns none if this node is not a manager. */
-  async past(query: EventQuery): Promise<readonly SwarmEvent[]> {
+  /** See `EventLog.range`. Returns undefined if this node is not a manager. */
+  past(query: EventQuery): AsyncIterable<readonly SwarmEvent[]> | undefined {
     this.attach()
-    return (await this.#source?.range(query)) ?? []
+    return this.#source?.range(query)
   }
 
   /** Calls `listener` for every future event. Returns a function that unsubscribes. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import Database from 'better-sqlite3'
 import { KeyReadWriter } from '../../src/ca/index.js'
@@ -50,7 +51,9 @@ test('the database of a manager that stopped cleanly', async (t) => {
       const index = (entries.at(-1) ?? snapshot).index + 1
       const entry = { index, term: hardState.term, kind: 'data' as const, data: Buffer.alloc(20_000) }
       await log.save({ hardState, entries: [entry] })
-      const history = await events.range({ since: undefined, until: undefined, tasks: true })
+      const history = await Readable.from(
+        events.range({ since: undefined, until: undefined, tasks: true }),
+      ).toArray()
       return { stored, log: await log.load(), history, check: await db.read('PRAGMA integrity_check') }
     } finally {
       await db.close()

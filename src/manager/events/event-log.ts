@@ -15,7 +15,6 @@ import {
 import { chunksOf } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
 import type { KeyGuard } from '../../env/error-boundary.js'
-import { inSlices } from '../../env/turns.js'
 import type { Companion } from '../../store/persistence.js'
 import type { Commit } from '../../store/store.js'
 import { toEvent, type SwarmEvent } from './event.js'
@@ -29,6 +28,8 @@ const kinds: readonly Kind[] = ['objects', 'tasks']
 
 /** Maximum number of events per row, so that encrypting a row takes only a few milliseconds. */
 const rowEvents = 500
+/** A full row has about 200 kB, but most have a single event. */
+const rowsPerRead = 4
 
 /** Each row holds an encrypted batch of events of one kind. */
 export const eventSchema: readonly string[] = [
@@ -157,22 +158,30 @@ export class EventLog implements Companion {
   }
 
   /**
-   * Returns the events in a time range that happened before this call, oldest first.
+   * Returns the events in a time range that happened before this call, oldest first. It reads them in batches as they
+   * are taken, so a slow reader holds few in memory, but misses those that are pruned meanwhile.
    * @throws {SealError} if a row cannot be decrypted.
    */
-  async range(query: EventQuery): Promise<readonly SwarmEvent[]> {
-    const pending = this.#pending
-    const pendingCount = pending.length
-    const rows = await this.#db.read(
-      'SELECT seq, kind, data FROM events WHERE seq <= ? AND last_ms >= ? AND first_ms <= ? ORDER BY seq',
-      [this.#durableSeq, toMs(query.since, 0), toMs(query.until, Number.MAX_SAFE_INTEGER)],
-    )
-    const stored: SwarmEvent[] = []
-    const wanted = rows.filter((row) => query.tasks || textColumn(row, 'kind') === 'objects')
-    await inSlices(this.#env, wanted, (row) => stored.push(...this.#decode(row)))
-    return [...stored, ...pending.slice(0, pendingCount)].filter(
-      (event) => (query.tasks || event.type !== 'task') && isWithin(event, query),
-    )
+  range(query: EventQuery): AsyncIterable<readonly SwarmEvent[]> {
+    return this.#batches(query, this.#durableSeq, [...this.#pending])
+  }
+
+  async *#batches(query: EventQuery, lastSeq: number, pending: readonly SwarmEvent[]) {
+    const isWanted = (event: SwarmEvent) => (query.tasks || event.type !== 'task') && isWithin(event, query)
+    const [since, until] = [toMs(query.since, 0), toMs(query.until, Number.MAX_SAFE_INTEGER)]
+    for (let seq = -1; ;) {
+      const rows = await this.#db.read(
+        `SELECT seq, data FROM events WHERE seq > ? AND seq <= ? AND last_ms >= ? AND first_ms <= ? AND kind IN ('objects', ?)
+          ORDER BY seq LIMIT ${rowsPerRead}`,
+        [seq, lastSeq, since, until, query.tasks ? 'tasks' : 'objects'],
+      )
+      if (rows.length === 0) break
+      for (const row of rows) {
+        seq = numberColumn(row, 'seq')
+        yield this.#decode(row).filter(isWanted)
+      }
+    }
+    yield pending.filter(isWanted)
   }
 
   take(): { readonly ops: Iterable<SqlOp>; readonly done: () => void } {
@@ -186,8 +195,7 @@ export class EventLog implements Companion {
     })
     const outdated = kinds.map((kind) => ({ kind, seqs: this.#outdated(kind, countOf(rows, kind)) }))
     const done = () => {
-      // Drop the written events without mutating `#pending`, because `range` may be reading it. Search for the last
-      // written event instead of counting, because older events may have been dropped in the meantime.
+      // Search for the last written event instead of counting, because older events may have been dropped in the meantime.
       const last = taken[takenCount - 1]
       this.#pending = this.#pending.slice(this.#pending.findLastIndex((event) => event === last) + 1)
       for (const { kind, seqs } of outdated) this.#kept[kind].splice(0, seqs.length)

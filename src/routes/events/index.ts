@@ -72,13 +72,7 @@ async function streamEvents(
   const asksForPast = range.since !== undefined || range.until !== undefined
   // Live events wait in the queue while the past ones are read, so that the client gets them in order.
   const unlisten = events.listen(offer)
-  let past: readonly SwarmEvent[] = []
-  try {
-    if (asksForPast) past = await events.past({ ...range, tasks })
-  } catch (error) {
-    unlisten()
-    throw error
-  }
+  const past = asksForPast ? events.past({ ...range, tasks }) : undefined
 
   const stream = new ResponseStream(request, reply, format.contentType, closing)
   const ended = new AbortController()
@@ -98,10 +92,17 @@ async function streamEvents(
   if (stream.signal.aborted) end()
   else stream.signal.addEventListener('abort', end, { once: true })
 
-  await send(past)
-  // The stream may last for days.
-  past = []
-  for (let items = await queue.take(); items !== undefined; items = await queue.take()) await send(items)
+  try {
+    for await (const batch of past ?? []) {
+      if (stream.signal.aborted) break
+      await send(batch)
+    }
+    for (let items = await queue.take(); items !== undefined; items = await queue.take()) await send(items)
+  } catch (error) {
+    // The status is sent already, so only a broken connection tells the client.
+    env.log.error({ err: error }, 'could not send the events')
+    reply.raw.destroy()
+  }
   cancelTimer?.()
   unlisten()
   ended.abort()

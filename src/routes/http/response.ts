@@ -92,7 +92,12 @@ export async function assembleList<T>(objects: readonly T[], encode: (object: T)
 }
 
 /** Encodes the slice from `start` to the returned `end`. The first and last slices include the array's brackets. */
-function slice<T>(objects: readonly T[], start: number, encode: (object: T) => Buffer, [open, close] = brackets) {
+function slice<T>(
+  objects: readonly T[],
+  start: number,
+  encode: (object: T) => Buffer,
+  [open, close] = brackets,
+) {
   const parts: Buffer[] = []
   let [bytes, end] = [0, start]
   const add = (part: Buffer) => {

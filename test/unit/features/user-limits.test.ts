@@ -185,7 +185,8 @@ test('the services of a deployment have bounds together', async (t) => {
 
 test('a history is sent one large deployment at a time', async (t) => {
   const { app, post } = await userApp(t, 'deploy', allFeatures)
-  const large = (at: number) => shopService(`shop_${at}`, { container: { Args: Array(2).fill('a'.repeat(60_000)) } })
+  const large = (at: number) =>
+    shopService(`shop_${at}`, { container: { Args: Array(2).fill('a'.repeat(60_000)) } })
   for (const services of [[0, 1, 2, 3, 4].map(large), [shopService('shop_a')], [shopService('shop_b')]])
     assert.equal((await post('/skep/v1/stacks/shop/specs', { services })).statusCode, 200)
   const response = await app.inject({ url: '/skep/v1/stacks/shop/history', payloadAsStream: true })

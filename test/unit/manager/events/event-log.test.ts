@@ -2,10 +2,12 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { DatabaseThread } from '../../../../src/env/db/database-thread.js'
 import { Sealer } from '../../../../src/env/db/index.js'
 import { EventLog, eventSchema, type EventQuery } from '../../../../src/manager/events/event-log.js'
+import type { SwarmEvent } from '../../../../src/manager/events/event.js'
 import { loadObjects, ObjectPersistence, objectSchema } from '../../../../src/store/persistence.js'
 import type { Store } from '../../../../src/store/store.js'
 import { aService, aTask, newObject } from '../../../lib/fakes/builders.js'
@@ -13,6 +15,10 @@ import { memoryStore, type MemoryProposer } from '../../../lib/fakes/memory-log.
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const everything: EventQuery = { since: undefined, until: undefined, tasks: true }
+
+async function eventsIn(batches: AsyncIterable<readonly SwarmEvent[]>): Promise<readonly SwarmEvent[]> {
+  return (await Readable.from(batches).toArray()).flat()
+}
 
 async function openDatabase(t: TestContext): Promise<DatabaseThread> {
   const directory = await mkdtemp(join(tmpdir(), 'skep-events-'))
@@ -38,7 +44,7 @@ async function openMember(db: DatabaseThread, sealer: Sealer, entries: MemoryPro
   const persistence = new ObjectPersistence(env, db, sealer, store, () => undefined, events)
   for (const { index, data } of entries) if (index > appliedIndex) store.apply(index, data)
   const listed = async (query = everything) =>
-    (await events.range(query)).map(({ type, action, id }) => `${type} ${action} ${id}`)
+    (await eventsIn(events.range(query))).map(({ type, action, id }) => `${type} ${action} ${id}`)
   return { env, store, log, events, persistence, listed }
 }
 
@@ -132,6 +138,23 @@ test('events are encrypted on disk, and a new data key re-encrypts all of them',
   assert.deepEqual(await listed(), ['service create verysecretname'])
 })
 
+test('past events are read only as they are taken, and without those that came later', async (t) => {
+  const db = await openDatabase(t)
+  const { store, events, persistence } = await openMember(db, Sealer.of(new Uint8Array(32)))
+  const ids = Array.from({ length: 10 }, (_, at) => `s${at}`)
+  for (const id of ids) await create(store, id).then(() => persistence.flush())
+  const [abandoned, whole] = [events.range(everything), events.range(everything)]
+  await create(store, 'later').then(() => persistence.flush())
+  const read = t.mock.method(db, 'read')
+  await abandoned[Symbol.asyncIterator]().next()
+  const rows = await Promise.all(read.mock.calls.map(async ({ result }) => (await result) ?? []))
+  assert.equal(rows.flat().length, 4)
+  assert.deepEqual(
+    (await eventsIn(whole)).map(({ id }) => id),
+    ids,
+  )
+})
+
 test('events that arrive during a write are kept, however many they are', async () => {
   const events = new EventLog(
     new SimulatedEnv(),
@@ -150,7 +173,7 @@ test('events that arrive during a write are kept, however many they are', async 
   const { done } = events.take()
   commit(2, 15_000)
   done()
-  const left = await events.range(everything)
+  const left = await eventsIn(events.range(everything))
   assert.equal(left.length, 15_000)
   assert.equal(left[0]?.id, '2-0')
 })
