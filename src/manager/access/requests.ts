@@ -115,7 +115,9 @@ function confinersOf(user: User, whole: View): Confiners {
         objections.push(...found.filter(({ reason }) => !tolerated.includes(reason)))
       }
       for (const kind of kinds) for (const spec of stack[`${kind}s`]) judge(kind, spec)
-      for (const { spec, tolerated } of services) judge('service', spec, tolerated)
+      // An administrator's service keeps its automatic names, which `objectionsToStored` ignores too.
+      for (const { spec, tolerated } of services)
+        judge('service', withoutAutomaticNames(spec, scopeOf('service', spec, declared)), tolerated)
       mustHaveNoObjection(user, name, objections)
       return { ...args, stack: { ...stack, services: services.map(({ spec }) => spec) } }
     },

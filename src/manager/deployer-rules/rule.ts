@@ -214,8 +214,8 @@ export function granted({ view, stack, assumed }: StackScope, kind: GrantKind): 
 
 export function howToGrant({ stack }: StackScope, kind: GrantKind, value: string | number): WayOut {
   const grant = `${kind}=${value}`
-  const isPossible = isValidGrant(grant) && !isForbiddenGrant(grant)
-  return { wayOut: grantAdvice(stack, [grant]), ...(isPossible && { grant }) }
+  if (isForbiddenGrant(grant)) return { wayOut: askAdministrator }
+  return { wayOut: grantAdvice(stack, [grant]), ...(isValidGrant(grant) && { grant }) }
 }
 
 export function grantAdvice(stack: string, grants: readonly string[]): string {

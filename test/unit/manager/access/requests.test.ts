@@ -195,3 +195,20 @@ test('in a granted network, a service loses only the names that clients add by t
   assert.throws(() => stored(sent('shop-web-1', ['db'])), refusedFor('TaskTemplate.Networks[1].Aliases[0]'))
   assert.throws(() => stored(sent('zebra-web-1', [])), refusedFor('Labels[skep.container-name]'))
 })
+
+test("a deployment may repeat an administrator's service that has its short name in a shared network", async () => {
+  const shop = await Shop.open('network=shared')
+  const joining = (...Aliases: string[]) =>
+    shopService('shop_db', {
+      container: { CapabilityAdd: ['ALL'] },
+      task: { Networks: [{ Target: 'shared', Aliases }] },
+    })
+  const repeated = { ...deployment({ services: [joining('db')] }), prune: false, dryRun: false }
+  await shop.admin.deployStack(repeated)
+  assert.deepEqual(confinerOf(shop)('deployStack', repeated), repeated)
+  await shop.ci.deployStack(repeated)
+  assert.throws(
+    () => confinerOf(shop)('deployStack', deployment({ services: [joining('db', 'bank')] })),
+    /bank is not a name of this stack/,
+  )
+})

@@ -123,3 +123,9 @@ test('a writable folder cannot be granted', async () => {
   const granted = admin.changeGrants({ stack: 'shop', add: ['mount=shop_db:/srv/db'], remove: [] })
   await assert.rejects(granted, /add :ro, or move the files into a volume/)
 })
+
+test('a refusal suggests no grant that is forbidden', async () => {
+  const shop = await Shop.open()
+  const refusal = shop.judge('service', shopService('shop_web', { task: { Networks: [{ Target: 'host' }] } }))
+  assert.match(refusal?.text ?? '', /has no network host. Remove it, or have an administrator deploy/)
+})
