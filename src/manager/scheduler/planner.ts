@@ -22,7 +22,7 @@ import { NodeClasses } from './node-class.js'
 import { NodeSet } from './node-set.js'
 import { Replacements } from './replacements.js'
 import { requirementsOf, type Requirements } from './requirements.js'
-import { harderThan, takesRoom, type Demand } from './room.js'
+import { harderThan, hasChoice, takesRoom, type Demand } from './room.js'
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
 import { taskNameIn, verdictOf } from './verdict.js'
 import { clusterMountsOf } from './volume-set.js'
@@ -539,9 +539,10 @@ export class Planner {
    * @param plan returns a current plan for these tasks.
    */
   #placeAll(tasks: readonly Task[], requirements: Requirements, nowMs: number, plan: () => GroupPlan) {
-    const harder = tasks.some(takesRoom)
-      ? harderThan({ tasks, requirements }, this.#demands(tasks), this.#classes)
-      : []
+    const harder =
+      tasks.some(takesRoom) && hasChoice(this.nodes, requirements)
+        ? harderThan({ tasks, requirements }, this.#demands(tasks), this.#classes)
+        : []
     if (harder.length === 0) return plan().place(tasks)
     const placed = this.nodes.keepingRoom(
       () => harder.flatMap((demand) => this.#rehearse(demand, nowMs)),
