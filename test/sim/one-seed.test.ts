@@ -2,6 +2,7 @@
 import { test } from 'node:test'
 import { surviveSeeds } from './cluster/survive.js'
 import { runHistory } from './orchestrator/history.js'
+import { runReleases } from './orchestrator/releases.js'
 import { runUpdates } from './orchestrator/updates.js'
 import { simulate } from './raft/simulation.js'
 import { testCells } from './releases/cell.js'
@@ -17,9 +18,10 @@ test(`a random history of Raft breaks no invariant, with and without a witness (
   await simulate({ seed, twoAndWitness: true })
 })
 
-test(`random changes, updates and drains converge to their specs (seed ${seed})`, async () => {
+test(`random changes, updates, drains and bad releases converge to their specs (seed ${seed})`, async () => {
   await runHistory(seed, true)
   await runUpdates(seed)
+  await runReleases(seed)
 })
 
 testCells((row, column, layer) => row === 1 && column === 0 && layer === 0)

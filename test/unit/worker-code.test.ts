@@ -22,7 +22,7 @@ const shared = [
   /^src\/manager\/policy\/(admission|deployments|good-release)\./,
   /^src\/manager\/deployments\/service-verdict\./,
   /^src\/store\/index-keys\./,
-  /^src\/manager\/data\/(copies|leases|mounts|moves|restore-warnings)\./,
+  /^src\/manager\/data\/(anonymous|copies|leases|mounts|moves|restore-warnings)\./,
   /^src\/features\/backups\/manager\/plans\./,
 ]
 

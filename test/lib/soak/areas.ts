@@ -10,7 +10,7 @@ interface Area {
 /** By the name of their folder in `test/e2e`. */
 export const areas: Readonly<Record<string, Area>> = {
   access: {
-    code: ['src/manager/access/', 'src/routes/access/', 'src/cli/users/'],
+    code: ['src/manager/access/', 'src/manager/deployer-rules/', 'src/routes/access/', 'src/cli/users/'],
     tests: ['e2e/attacks/users', 'sim/cluster/users'],
   },
   agent: { code: ['src/worker/', 'src/manager/dispatcher/'], tests: ['sim/dispatch/', 'e2e/apps/'] },
@@ -68,7 +68,12 @@ export const areas: Readonly<Record<string, Area>> = {
       'src/manager/allocator/',
       'src/manager/dispatcher/networks/',
     ],
-    tests: ['unit/manager/allocator/', 'unit/manager/dispatcher/networks/', 'e2e/attacks/data-plane'],
+    tests: [
+      'unit/manager/allocator/',
+      'unit/manager/dispatcher/networks/',
+      'e2e/attacks/data-plane',
+      'contract/half-closed',
+    ],
   },
   orchestrator: {
     code: ['src/manager/orchestrator/', 'src/manager/scheduler/', 'src/manager/policy/'],

@@ -30,6 +30,9 @@ async function deployed(config: UpdateConfig, replicas = 4, more: ServiceSpec = 
   }
 }
 
+/** For tests that watch a crash loop for long. Each restart costs CPU time. */
+const slowRestarts = { TaskTemplate: { ContainerSpec: { Image: 'app:1' }, RestartPolicy: { Delay: second } } }
+
 test('an update replaces every task, and records its start and end times', async () => {
   const { h, id, state, message, runs } = await deployed({})
   const beforeMs = h.env.nowMs()
@@ -289,6 +292,7 @@ test('a failing rollback is paused, and stays so', async () => {
   const RollbackConfig = { Parallelism: 1, FailureAction: 'pause' }
   const { h, id, state, message } = await deployed({ FailureAction: 'rollback', Monitor: 4 * second }, 3, {
     RollbackConfig,
+    ...slowRestarts,
   })
   h.behaviours.set('app:2', { endsAfterMs: 3000 })
   await h.updateService(id, withImage('app:2'))
@@ -529,7 +533,7 @@ test('the new task of an earlier update stops at once, and the serving one stays
 for (const Order of ['stop-first', 'start-first']) {
   for (const config of [{ FailureAction: 'continue' }, { MaxFailureRatio: 1 }]) {
     test(`a new leader does not wait for the failed slots of a ${Order} update with ${JSON.stringify(config)}`, async () => {
-      const { h, id, state, made } = await deployed({ Order, Delay: 10 * second, ...config }, 3)
+      const { h, id, state, made } = await deployed({ Order, Delay: 10 * second, ...config }, 3, slowRestarts)
       h.behaviours.set('app:2', { refuses: 'failed' })
       await h.updateService(id, withImage('app:2'))
       const slots = () => new Set(made('app:2').map(({ slot }) => slot)).size
