@@ -58,8 +58,6 @@ admin may do everything. If a deployer's stack already runs, the command offers 
     await writeCredential(output, credential)
     const failure = await probe(credential)
     if (failure !== undefined) console.error(`! This machine cannot reach ${added.host}: ${failure}`)
-    if (role === 'deploy')
-      console.error('! The role deploy is experimental. Give it only to people and programs that you know.')
     for (const line of inheritanceLines(added)) console.error(line)
     const needs = []
     for (const ofStack of added.needs) needs.push(await offerGrants(client, ofStack, yes))

@@ -37,7 +37,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
   const folder = join(dir, 'ci')
   const added = await skep(leader, ['user', 'add', 'ci', '--role', 'deploy', '--stack', 'shop', '-o', folder])
   assert.equal(added.code, 0)
-  assert.match(added.stderr, /^! The role deploy is experimental.*\n$/)
+  assert.equal(added.stderr, '')
   const [ca = '', cert = '', key = ''] = ['ca', 'cert', 'key'].map((name) =>
     readFileSync(join(folder, `${name}.pem`), 'utf8'),
   )
