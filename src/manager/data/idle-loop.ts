@@ -55,7 +55,7 @@ export function idleDataLoop(inspect: InspectData): LoopFactory {
       name: 'idle data',
       onChange({ table, id, after }) {
         if (table !== 'localVolumes') return
-        if (after === undefined) copies.forget(id)
+        if (after === undefined || after.users.length === 0) copies.forget(id)
         else schedule(after)
       },
       tick() {

@@ -6,7 +6,7 @@ import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { manualLoop } from '../../../lib/fakes/manual-loop.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
-test('a removed volume leaves no timer behind', async () => {
+test('a removed or unused volume leaves no timer behind', async () => {
   const env = new SimulatedEnv()
   const store = instantStore(env)
   manualLoop(
@@ -15,7 +15,12 @@ test('a removed volume leaves no timer behind', async () => {
     store,
   )
   const { id } = await store.update((tx) => ensureCopy(tx, { type: 'volume', source: 'data' }, 'node'))
+  const setUsers = (users: string[]) => store.update((tx) => tx.update('localVolumes', id, { users }))
+  await setUsers(['db.1'])
   assert.notEqual(env.nextDueMs(), undefined)
+  await setUsers([])
+  assert.equal(env.nextDueMs(), undefined)
+  await setUsers(['db.1'])
   await store.update((tx) => tx.remove('localVolumes', id))
   assert.equal(env.nextDueMs(), undefined)
 })
