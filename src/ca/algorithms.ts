@@ -1,4 +1,4 @@
-import { sign as signBytes, verify as verifyBytes, type KeyObject } from 'node:crypto'
+import { verify as verifyBytes, type KeyObject } from 'node:crypto'
 import { badRequest } from '../model/errors.js'
 import { nullValue, oid, sequence, type Asn1 } from './der.js'
 
@@ -51,10 +51,6 @@ export function algorithmIdentifier(algorithm: SignatureAlgorithm): Asn1 {
   return algorithm.keyType === 'rsa'
     ? sequence(oid(algorithm.oid), nullValue())
     : sequence(oid(algorithm.oid))
-}
-
-export function sign(algorithm: SignatureAlgorithm, key: KeyObject, bytes: Uint8Array): Buffer {
-  return signBytes(algorithm.hash, bytes, key)
 }
 
 /** Verifies the signature of `bytes` with the public `key`. Returns false if the key type does not match. */

@@ -1,6 +1,7 @@
 import { createHash, createPublicKey, type KeyObject } from 'node:crypto'
 import { memoize } from '../env/memoize.js'
 import { badRequest } from '../model/errors.js'
+import type { TLSInfo } from '../model/spec/index.js'
 import { algorithmByOid, verify, type SignatureAlgorithm } from './algorithms.js'
 import {
   bitsOf,
@@ -67,7 +68,6 @@ export interface Certificate {
    * use.
    */
   readonly keyUsage: ReadonlySet<number> | undefined
-  readonly extendedKeyUsage: readonly string[] | undefined
   readonly dnsNames: readonly string[]
   /** All extensions, as raw ASN.1 values. */
   readonly extensions: readonly Asn1[]
@@ -150,10 +150,7 @@ export function keyIdOf(publicKeyDer: Uint8Array): Buffer {
  * Builds the `TLSInfo` of a node or cluster in Docker's format, with binary values in base64.
  * @param issuer the CA certificate that currently signs. During a root rotation, this is the new root.
  */
-export function tlsInfo(
-  trustRootPem: string,
-  issuer: Certificate,
-): { TrustRoot: string; CertIssuerSubject: string; CertIssuerPublicKey: string } {
+export function tlsInfo(trustRootPem: string, issuer: Certificate): Required<TLSInfo> {
   return {
     TrustRoot: trustRootPem,
     CertIssuerSubject: issuer.subjectDer.toString('base64'),
@@ -197,7 +194,6 @@ function parse(der: Buffer): Certificate {
     subjectKeyId: subjectKeyId && bytesOf(subjectKeyId),
     ...constraints,
     keyUsage: parseFlags(extensions.get(extensionOids.keyUsage)),
-    extendedKeyUsage: parseOids(extensions.get(extensionOids.extendedKeyUsage)),
     dnsNames: parseDnsNames(extensions.get(extensionOids.subjectAltName)),
     extensions: extensionItems,
     signatureAlgorithm: algorithmByOid(signatureAlgorithmOid),
@@ -259,10 +255,6 @@ function parseFlags(value: Asn1 | undefined): ReadonlySet<number> | undefined {
     [0, 1, 2, 3, 4, 5, 6, 7].filter((bit) => byte & (0x80 >> bit)).map((bit) => at * 8 + bit),
   )
   return new Set(flags)
-}
-
-function parseOids(value: Asn1 | undefined): readonly string[] | undefined {
-  return value && children(value).map(oidOf)
 }
 
 function parseDnsNames(value: Asn1 | undefined): readonly string[] {

@@ -7,13 +7,13 @@ import type { Env } from '../env/env.js'
 import { readAtMost } from '../env/read-at-most.js'
 import { SwarmError, errorText } from '../model/errors.js'
 import { tryParseJson } from '../model/json.js'
-import { extensionOids, parseCertificates, type DistinguishedName } from './certificate.js'
+import { extensionOids, parseCertificates } from './certificate.js'
 import { createRootCsr } from './csr.js'
 import { bytesOf, children, isBoolean, oidOf } from './der.js'
 import { dnsNamesOf, organizationalUnit, type NodeIdentity } from './identity.js'
 import type { Signer } from './issue.js'
 import type { NodeCredentials } from './key-read-writer.js'
-import { trustAnchors } from './trust-anchors.js'
+import { trustAnchors } from './tls.js'
 
 /** Connection settings for the external certificate authorities that sign for one root. */
 export interface ExternalCaOptions {
@@ -75,11 +75,12 @@ export class ExternalCa {
     const constraints = certificate.extensions.find(
       (extension) => oidOf(children(extension)[0]) === extensionOids.basicConstraints,
     )
+    const { commonName: CN = '', organization: O, organizationalUnit: OU } = certificate.subject
     const parts = constraints === undefined ? [] : children(constraints)
     return this.#sign({
       hosts: [],
       certificate_request: createRootCsr(certificate, key),
-      subject: { CN: certificate.subject.commonName ?? '', names: [namesOf(certificate.subject)] },
+      subject: { CN, names: [{ O, OU }] },
       profile: crossSignProfile,
       // CFSSL ignores all extensions in a signing request except the names, so pass BasicConstraints separately.
       extensions: [
@@ -165,11 +166,6 @@ export class ExternalCa {
       cancelTimer()
     }
   }
-}
-
-/** Converts the subject fields other than the common name to CFSSL's format. */
-function namesOf({ organization, organizationalUnit: unit }: DistinguishedName): object {
-  return { ...(organization !== undefined && { O: organization }), ...(unit !== undefined && { OU: unit }) }
 }
 
 /** @throws {SwarmError} Unavailable if `text` is not a CFSSL response; Unknown if CFSSL refused. */

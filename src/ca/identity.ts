@@ -7,15 +7,13 @@ export type { NodeIdentity, NodeRole }
 
 /** The OU of a manager's certificate. Nodes also use it as the TLS server name when they call a manager. */
 export const managerOu = 'swarm-manager'
-const workerOu = 'swarm-worker'
-const witnessOu = 'swarm-witness'
 /** The root CA's common name. A joining node also uses it as the TLS server name. */
 export const caName = 'swarm-ca'
 
 const units: Readonly<Record<NodeRole, string>> = {
   manager: managerOu,
-  worker: workerOu,
-  witness: witnessOu,
+  worker: 'swarm-worker',
+  witness: 'swarm-witness',
 }
 
 export function organizationalUnit(role: NodeRole): string {

@@ -1,8 +1,8 @@
-import type { KeyObject } from 'node:crypto'
+import { sign, type KeyObject } from 'node:crypto'
 import type { Env } from '../env/env.js'
 import { badRequest } from '../model/errors.js'
 import { parseIp } from '../model/ip.js'
-import { algorithmIdentifier, algorithmOfKey, sign, type SignatureAlgorithm } from './algorithms.js'
+import { algorithmIdentifier, algorithmOfKey, type SignatureAlgorithm } from './algorithms.js'
 import {
   extensionOids,
   keyIdOf,
@@ -44,8 +44,8 @@ export const defaultNodeExpiryMs = 2160 * hourMs
 const backdateMs = hourMs
 
 const keyUsageFlag = { digitalSignature: 0, keyEncipherment: 2, certSign: 5, crlSign: 6 } as const
-const serverAuth = '1.3.6.1.5.5.7.3.1'
-const clientAuth = '1.3.6.1.5.5.7.3.2'
+export const serverAuth = '1.3.6.1.5.5.7.3.1'
+export const clientAuth = '1.3.6.1.5.5.7.3.2'
 
 /** A root or intermediate CA certificate, together with its private key. */
 export interface Signer {
@@ -235,7 +235,7 @@ export function distinguishedName(fields: DistinguishedName): Asn1 {
 /** Signs `body` and encodes SEQUENCE { body, algorithm, signature }, the layout of certificates and requests. */
 export function signedDer(algorithm: SignatureAlgorithm, key: KeyObject, body: readonly Asn1[]): Buffer {
   const signed = sequence(...body)
-  const signature = sign(algorithm, key, toDer(signed))
+  const signature = sign(algorithm.hash, toDer(signed), key)
   return toDer(sequence(signed, algorithmIdentifier(algorithm), bitString(signature)))
 }
 

@@ -85,18 +85,13 @@ export class KeyReadWriter {
     const file = parseKeyFile(keyText, unlockKey)
     if ('locked' in file) return { state: file.locked === 'keyNeeded' ? 'locked' : 'wrongKey' }
     const usedKey = keyText.includes('ENCRYPTED') ? unlockKey : undefined
-    if (certificatePem !== undefined && belongsTo(certificatePem, file.key)) {
-      return {
-        state: 'loaded',
-        keys: new KeyReadWriter(files, folder, file, usedKey, certificatePem, rootPem),
-      }
-    }
-    if (pendingPem !== undefined && belongsTo(pendingPem, file.key)) {
+    const pem = [certificatePem, pendingPem].find((one) => one !== undefined && belongsTo(one, file.key))
+    if (pem === undefined) throw new Error(`certificate and key in ${folder} do not belong together`)
+    if (pem !== certificatePem) {
       await files.rename(pendingCertificate, certificate)
       await files.syncFolder(folder)
-      return { state: 'loaded', keys: new KeyReadWriter(files, folder, file, usedKey, pendingPem, rootPem) }
     }
-    throw new Error(`certificate and key in ${folder} do not belong together`)
+    return { state: 'loaded', keys: new KeyReadWriter(files, folder, file, usedKey, pem, rootPem) }
   }
 
   /**

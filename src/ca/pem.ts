@@ -29,8 +29,7 @@ export function formatPem(
   headers: ReadonlyMap<string, string> = new Map(),
 ): string {
   const base64 = Buffer.from(der).toString('base64')
-  const lines: string[] = []
-  for (let at = 0; at < base64.length; at += 64) lines.push(base64.slice(at, at + 64))
+  const lines = base64.match(/.{1,64}/g) ?? []
   const head = [...headers].map(([name, value]) => `${name}: ${value}`)
   if (head.length > 0) head.push('')
   return [`-----BEGIN ${label}-----`, ...head, ...lines, `-----END ${label}-----`, ''].join('\n')

@@ -8,12 +8,14 @@ import type {
 } from 'node:tls'
 import { memoize } from '../env/memoize.js'
 import { errorText, SwarmError } from '../model/errors.js'
-import { parseCertificateDer, parseCertificates, type Certificate } from './certificate.js'
+import { isSelfSigned, parseCertificateDer, parseCertificates, type Certificate } from './certificate.js'
 import { verifyChain } from './chain.js'
+import { oid, sequence, toDer } from './der.js'
 import { certificateIdentity, caName, managerOu, type NodeIdentity } from './identity.js'
+import { clientAuth, serverAuth } from './issue.js'
 import type { NodeCredentials } from './key-read-writer.js'
 import { privateKeyPem } from './keys.js'
-import { trustAnchors } from './trust-anchors.js'
+import { formatPem } from './pem.js'
 
 /** Only suites with forward secrecy and authenticated encryption. */
 const ciphers = [
@@ -147,3 +149,22 @@ function common(credentials: NodeCredentials): SecureContextOptions {
 
 /** Exports a key as PEM, with a cache, because managers often call each other with the same key. */
 const keyPem = memoize(privateKeyPem)
+
+/** The DER suffix that marks a certificate as trusted for TLS servers and clients, as in `openssl x509 -addtrust`. */
+const trustSettings = toDer(sequence(sequence(oid(serverAuth), oid(clientAuth))))
+
+/**
+ * Converts root certificates to a PEM bundle for the TLS `ca` option. A swarm's root may be an intermediate CA whose
+ * issuer the nodes must not trust. OpenSSL accepts such a certificate as a trust anchor only if it has trust settings,
+ * so this adds them. Node's `allowPartialTrustChain` does not help, because servers ignore it.
+ * @throws {SwarmError} InvalidArgument if the bundle is malformed.
+ */
+export const trustAnchors = memoize((rootPem: string): string =>
+  parseCertificates(rootPem)
+    .map((root) =>
+      isSelfSigned(root)
+        ? root.pem
+        : formatPem('TRUSTED CERTIFICATE', Buffer.concat([root.der, trustSettings])),
+    )
+    .join(''),
+)

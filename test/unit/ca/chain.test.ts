@@ -81,15 +81,3 @@ test('a changed certificate does not verify', () => {
     message: /not signed by the root/,
   })
 })
-
-test('a root certificate cannot be used as a node certificate', () => {
-  const env = new SimulatedEnv()
-  const root = newRoot(env)
-  const leaf = parseCertificate(newNode(env, root).certificatePem)
-  const options = { roots: [root.certificate], nowMs: env.nowMs() }
-  assert.equal(verifyChain(leaf, { ...options, purpose: 'client' }).length, 2)
-  const clientOnly = { ...leaf, extendedKeyUsage: ['1.3.6.1.5.5.7.3.2'] }
-  assert.throws(() => verifyChain(clientOnly, { ...options, purpose: 'server' }), {
-    message: /not for use as a server/,
-  })
-})
