@@ -8,3 +8,11 @@ export function ownValue<T>(
 ): T | undefined {
   return record && Object.hasOwn(record, key) ? record[key] : undefined
 }
+
+/** Returns a record with the same keys, and the values that `change` returns. */
+export function mapValues<T, U>(
+  record: Readonly<Record<string, T>>,
+  change: (value: T, key: string) => U,
+): Record<string, U> {
+  return Object.fromEntries(Object.entries(record).map(([key, value]) => [key, change(value, key)]))
+}

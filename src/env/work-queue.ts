@@ -138,6 +138,11 @@ export class WorkQueue implements Iterable<string> {
     run?.abort.abort()
   }
 
+  /** Takes all ready keys, and calls `run` for each. */
+  runEach(work: (key: string, signal: AbortSignal) => Promise<void>): void {
+    for (const key of this.take()) this.run(key, (signal) => work(key, signal))
+  }
+
   /**
    * Starts `work` in the background, for a key that is not running. If it fails, the key is retried, so `work` only has
    * to log why. An unexpected error is also reported. The outcome of an aborted run is ignored.

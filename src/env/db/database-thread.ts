@@ -1,15 +1,8 @@
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
-import {
-  encodeGroup,
-  type DatabaseReply,
-  type DatabaseRequest,
-  type SqlFailure,
-  type Write,
-} from './messages.js'
+import type { DatabaseReply, DatabaseRequest, SqlFailure, Write } from './messages.js'
 import { DatabaseError, type Database, type SqlOp, type SqlRow, type SqlValue } from './sql.js'
 import type { Logger } from '../log.js'
-import { silentLog } from '../log.js'
 import type { ReserveClaim } from '../reserve.js'
 import { stackTrace } from '../stack-trace.js'
 
@@ -22,11 +15,6 @@ const groupBytes = 4 * 1024 * 1024
 
 interface PendingWrite extends Write {
   readonly resolve: () => void
-  readonly reject: (error: Error) => void
-}
-
-interface PendingRead {
-  readonly resolve: (rows: readonly SqlRow[]) => void
   readonly reject: (error: Error) => void
 }
 
@@ -48,199 +36,112 @@ export interface DatabaseOptions {
 export class DatabaseThread implements Database {
   readonly path: string
   readonly #worker: Worker
-  readonly #log: Logger
-  #queue: PendingWrite[] = []
-  #flushing: readonly PendingWrite[] | undefined
-  #flushScheduled = false
-  readonly #reads = new Map<number, PendingRead>()
-  #nextId = 1
+  readonly #queue: PendingWrite[] = []
+  /** Resolves when the queue is empty, and its last group has been committed. */
+  #flushing: Promise<void> | undefined
+  /** The requests that await their replies, oldest first. */
+  readonly #awaited: ((reply: DatabaseReply) => void)[] = []
   #closing: Promise<void> | undefined
-  #closed: (() => void) | undefined
-  #closeSent = false
-  #failure: DatabaseError | undefined
-  #referenced = true
+  /** Why the thread has ended. */
+  #end: SqlFailure | undefined
 
   /**
    * Opens `path`, creating it with mode 0600 if it is absent. Its directory must exist.
    * @throws {DatabaseError} if the file cannot be opened or is not a database, or if the schema fails.
    */
   static async open(path: string, options: DatabaseOptions): Promise<DatabaseThread> {
-    const worker = new Worker(new URL('./worker.js', import.meta.url), {
-      workerData: { path, schema: options.schema, reserve: options.reserve },
-    })
-    await new Promise<void>((resolve, reject) => {
-      worker.once('error', (error) => {
-        reject(new DatabaseError(path, 'THREAD', `cannot open ${path}: ${error.message}`, { cause: error }))
-      })
-      worker.once('message', (reply: DatabaseReply) => {
-        if (reply.kind === 'openFailed') reject(databaseError(path, 'open', reply.failure))
-        else resolve()
-      })
-    })
-    worker.removeAllListeners('error')
-    return new DatabaseThread(path, worker, options.log ?? silentLog)
+    const db = new DatabaseThread(path, options)
+    const { failure } = await db.#nextReply()
+    if (failure !== undefined) throw db.#error('open', failure)
+    return db
   }
 
-  private constructor(path: string, worker: Worker, log: Logger) {
+  private constructor(path: string, { schema, reserve, log }: DatabaseOptions) {
     this.path = path
-    this.#worker = worker
-    this.#log = log
-    worker.on('message', (reply: DatabaseReply) => this.#onReply(reply))
-    worker.on('error', (error) => this.#onThreadEnd(error))
-    worker.on('exit', () => this.#onThreadEnd(undefined))
-    this.#keepAlive()
+    this.#worker = new Worker(new URL('./worker.js', import.meta.url), {
+      workerData: { path, schema, reserve },
+    })
+    this.#worker.on('message', (reply: DatabaseReply) => {
+      this.#awaited.shift()?.(reply)
+      // An idle database does not keep the process alive.
+      if (this.#awaited.length === 0) this.#worker.unref()
+    })
+    this.#worker.on('error', (error) => {
+      log?.error({ stack: stackTrace(error) }, 'the database thread ended')
+      this.#onEnd(error.message)
+    })
+    this.#worker.on('exit', () => this.#onEnd('unexpected exit'))
   }
 
   write(ops: readonly SqlOp[], options: { readonly chain?: string } = {}): Promise<void> {
-    const refusal = this.#refusal()
-    if (refusal !== undefined) return Promise.reject(refusal)
     return new Promise((resolve, reject) => {
+      this.#requireOpen()
       this.#queue.push({ ops, chain: options.chain, resolve, reject })
-      this.#scheduleFlush()
-      this.#keepAlive()
+      this.#flushing ??= this.#flush()
     })
   }
 
-  read(sql: string, params: readonly SqlValue[] = []): Promise<readonly SqlRow[]> {
-    const refusal = this.#refusal()
-    if (refusal !== undefined) return Promise.reject(refusal)
-    return new Promise((resolve, reject) => {
-      const id = this.#nextId++
-      this.#reads.set(id, { resolve, reject })
-      this.#keepAlive()
-      this.#post({ kind: 'read', id, op: { sql, params } })
-    })
+  async read(sql: string, params: readonly SqlValue[] = []): Promise<readonly SqlRow[]> {
+    this.#requireOpen()
+    const { failure, rows = [] } = await this.#request({ kind: 'read', op: { sql, params } })
+    if (failure !== undefined) throw this.#error('read from', failure)
+    return rows
   }
 
   async copyTo(into: string): Promise<void> {
     const { path } = this
     const worker = new Worker(new URL('./copy-worker.js', import.meta.url), { workerData: { path, into } })
-    const [{ failure }] = (await once(worker, 'message')) as [{ readonly failure?: SqlFailure }]
+    const [{ failure }] = (await once(worker, 'message')) as [DatabaseReply]
     if (failure === undefined) return
     throw new DatabaseError(path, failure.code, `cannot copy ${path} to ${into}: ${failure.message}`)
   }
 
   close(): Promise<void> {
-    this.#closing ??= new Promise((resolve) => {
-      if (this.#failure !== undefined) {
-        resolve()
-        return
+    return (this.#closing ??= this.#close())
+  }
+
+  async #close(): Promise<void> {
+    await this.#flushing
+    await this.#request({ kind: 'close' })
+  }
+
+  #requireOpen(): void {
+    if (this.#closing !== undefined) throw new DatabaseError(this.path, 'CLOSED', `${this.path} is closed`)
+  }
+
+  async #flush(): Promise<void> {
+    await new Promise(setImmediate)
+    while (this.#queue.length > 0) {
+      const group = takeGroup(this.#queue)
+      const writes = group.map(({ ops, chain }) => ({ ops, chain }))
+      const reply = await this.#request({ kind: 'write', writes })
+      for (const [position, { resolve, reject }] of group.entries()) {
+        const failure = reply.failure ?? reply.failedWrites?.get(position)
+        if (failure === undefined) resolve()
+        else reject(this.#error('write to', failure))
       }
-      this.#closed = resolve
-      this.#keepAlive()
-      this.#closeWhenIdle()
-    })
-    return this.#closing
-  }
-
-  #refusal(): DatabaseError | undefined {
-    if (this.#failure !== undefined) return this.#failure
-    if (this.#closing === undefined) return undefined
-    return new DatabaseError(this.path, 'CLOSED', `${this.path} is closed`)
-  }
-
-  #scheduleFlush(): void {
-    if (this.#flushScheduled || this.#flushing !== undefined) return
-    this.#flushScheduled = true
-    setImmediate(() => {
-      this.#flushScheduled = false
-      this.#flush()
-    })
-  }
-
-  #flush(): void {
-    if (this.#flushing !== undefined || this.#queue.length === 0 || this.#failure !== undefined) return
-    const group = takeGroup(this.#queue)
-    this.#flushing = group
-    const encoded = encodeGroup(group)
-    this.#post({ kind: 'write', id: this.#nextId++, group: encoded }, [encoded.blobs.buffer as ArrayBuffer])
-  }
-
-  #onReply(reply: DatabaseReply): void {
-    switch (reply.kind) {
-      case 'written': {
-        const group = this.#flushing ?? []
-        this.#flushing = undefined
-        // Start writing the next group before we run the callbacks of this one.
-        this.#flush()
-        for (const [position, write] of group.entries()) {
-          const failure = reply.failures.get(position)
-          if (failure === undefined) write.resolve()
-          else write.reject(databaseError(this.path, 'write', failure))
-        }
-        break
-      }
-      case 'rows':
-        this.#takeRead(reply.id)?.resolve(reply.rows)
-        break
-      case 'readFailed':
-        this.#takeRead(reply.id)?.reject(databaseError(this.path, 'read', reply.failure))
-        break
-      case 'checkpointFailed':
-        this.#log.warn({ path: this.path, ...reply.failure }, 'checkpoint failed')
-        break
-      case 'closed':
-        this.#closed?.()
-        this.#closed = undefined
-        break
-      case 'opened':
-      case 'openFailed':
-        break
-      default:
-        reply satisfies never
     }
-    this.#closeWhenIdle()
-    this.#keepAlive()
-  }
-
-  #takeRead(id: number): PendingRead | undefined {
-    const read = this.#reads.get(id)
-    this.#reads.delete(id)
-    return read
-  }
-
-  #closeWhenIdle(): void {
-    if (this.#closed === undefined || this.#closeSent || !this.#idle()) return
-    this.#closeSent = true
-    this.#post({ kind: 'close', id: this.#nextId++ })
-  }
-
-  #idle(): boolean {
-    return this.#queue.length === 0 && this.#flushing === undefined && this.#reads.size === 0
-  }
-
-  /** An idle database does not keep the process alive; pending work and a pending close do. */
-  #keepAlive(): void {
-    const isBusy = !this.#idle() || this.#closed !== undefined
-    if (isBusy === this.#referenced) return
-    this.#referenced = isBusy
-    if (isBusy) this.#worker.ref()
-    else this.#worker.unref()
-  }
-
-  #onThreadEnd(error: Error | undefined): void {
-    const expected = error === undefined && this.#closing !== undefined
-    const reason = expected ? 'closed' : `the database thread ended: ${error?.message ?? 'unexpected exit'}`
-    const options = error === undefined ? {} : { cause: error }
-    if (error !== undefined) this.#log.error({ stack: stackTrace(error) }, 'the database thread ended')
-    this.#failure ??= new DatabaseError(
-      this.path,
-      expected ? 'CLOSED' : 'THREAD',
-      `${this.path}: ${reason}`,
-      options,
-    )
-    const failure = this.#failure
-    for (const write of [...(this.#flushing ?? []), ...this.#queue]) write.reject(failure)
-    for (const read of this.#reads.values()) read.reject(failure)
     this.#flushing = undefined
-    this.#queue = []
-    this.#reads.clear()
-    this.#closed?.()
-    this.#closed = undefined
   }
 
-  #post(request: DatabaseRequest, transfer: ArrayBuffer[] = []): void {
-    this.#worker.postMessage(request, transfer)
+  #request(request: DatabaseRequest): Promise<DatabaseReply> {
+    if (this.#end !== undefined) return Promise.resolve({ failure: this.#end })
+    this.#worker.postMessage(request, [])
+    return this.#nextReply()
+  }
+
+  #nextReply(): Promise<DatabaseReply> {
+    this.#worker.ref()
+    return new Promise((resolve) => this.#awaited.push(resolve))
+  }
+
+  #onEnd(reason: string): void {
+    this.#end ??= { code: 'THREAD', message: `the database thread ended: ${reason}` }
+    for (const resolve of this.#awaited.splice(0)) resolve({ failure: this.#end })
+  }
+
+  #error(action: string, { code, message }: SqlFailure): DatabaseError {
+    return new DatabaseError(this.path, code, `cannot ${action} ${this.path}: ${message} (${code})`)
   }
 }
 
@@ -260,13 +161,4 @@ function takeGroup(queue: PendingWrite[]): PendingWrite[] {
     count++
   }
   return queue.splice(0, count)
-}
-
-function databaseError(path: string, verb: 'open' | 'read' | 'write', failure: SqlFailure): DatabaseError {
-  const preposition = { open: 'open', read: 'read from', write: 'write to' }[verb]
-  return new DatabaseError(
-    path,
-    failure.code,
-    `cannot ${preposition} ${path}: ${failure.message} (${failure.code})`,
-  )
 }

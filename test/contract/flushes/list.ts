@@ -11,7 +11,7 @@ export const flushes: Readonly<Record<string, readonly Flush[]>> = {
   'env/db/connection.ts': [
     ['synchronous = FULL', log, 'synchronous = OFF'],
     ['synchronous = FULL', log, 'synchronous = NORMAL'],
-    ['synchronous = NORMAL', 'raft: a checkpoint', 'synchronous = OFF'],
+    ['synchronous = FULL', 'raft: a checkpoint', 'synchronous = OFF'],
     ['fsyncSync(directory)', 'raft: a new database'],
   ],
   'env/system-files.ts': [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CheckpointConnection, DatabaseConnection } from '../../../src/env/db/connection.js'
+import { DatabaseConnection } from '../../../src/env/db/connection.js'
 import { DatabaseThread } from '../../../src/env/db/database-thread.js'
 import { Sealer } from '../../../src/env/db/index.js'
 import { systemFiles } from '../../../src/env/system-files.js'
@@ -34,16 +34,15 @@ test('a checkpoint keeps the rows whose room in the write-ahead log is used agai
   const disk = await strictDisk(t)
   const path = disk.path('manager.db')
   const writer = new DatabaseConnection(path, ['CREATE TABLE early (n)', 'CREATE TABLE late (n)'])
-  const checkpoints = new CheckpointConnection(path)
   const insert = (table: string) =>
     writer.commit([{ chain: undefined, ops: [{ sql: `INSERT INTO ${table} VALUES (1)`, params: [] }] }])
   insert('early')
-  checkpoints.checkpoint()
+  writer.checkpoint()
   insert('late')
   await disk.losePower()
   const reader = new DatabaseConnection(path, [])
   assert.deepEqual(reader.read({ sql: 'SELECT n FROM early JOIN late USING (n)', params: [] }), [{ n: 1 }])
-  for (const connection of [reader, checkpoints, writer]) connection.close()
+  for (const connection of [reader, writer]) connection.close()
 })
 
 test('a new database keeps its name', { skip }, async (t) => {

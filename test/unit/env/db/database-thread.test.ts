@@ -3,8 +3,10 @@ import { closeSync, mkdtempSync, openSync, rmSync, statSync, writeFileSync, writ
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import type { Worker } from 'node:worker_threads'
 import { DatabaseThread } from '../../../../src/env/db/database-thread.js'
 import { DatabaseError } from '../../../../src/env/db/index.js'
+import { eventually } from '../../../lib/eventually.js'
 
 const table = 'CREATE table IF NOT EXISTS t (id INTEGER PRIMARY KEY, body BLOB, name TEXT)'
 const insert = 'INSERT INTO t (id, body, name) VALUES (?, ?, ?)'
@@ -168,6 +170,16 @@ test('close waits for earlier calls, and refuses later ones', async (t) => {
   await assert.rejects(db.read('SELECT 1'), { code: 'CLOSED' })
 })
 
+test('the thread ends after a close, and after a failure to open', async (t) => {
+  let ended = 0
+  const watch = (worker: Worker) => void worker.once('exit', () => ended++)
+  process.on('worker', watch)
+  t.after(() => process.off('worker', watch))
+  await (await open(t)).close()
+  await assert.rejects(DatabaseThread.open('/nonexistent/x.db', { schema: [] }))
+  await eventually('the end of both threads', () => ended === 2)
+})
+
 test('the write-ahead log stays small under a load that never pauses', async (t) => {
   const db = await open(t)
   let largestBytes = 0
@@ -178,6 +190,6 @@ test('the write-ahead log stays small under a load that never pauses', async (t)
     largestBytes = Math.max(largestBytes, statSync(`${db.path}-wal`).size)
   }
   // 60 MB were written; without checkpoints all of it would be in the log.
-  assert.ok(largestBytes < 50_000_000, `write-ahead log of ${largestBytes} bytes`)
+  assert.ok(largestBytes < 10_000_000, `write-ahead log of ${largestBytes} bytes`)
   assert.equal(await count(db), 60 * 32)
 })
