@@ -6,7 +6,7 @@ import type { View } from '../../store/schema.js'
 type AddressView = Pick<View, 'networks' | 'services' | 'tasks'>
 
 /** A network is low on addresses when less than this fraction of them is free. */
-export const lowFraction = 0.1
+const lowFraction = 0.1
 
 /** The number of used and available addresses in a subnet. */
 export interface SubnetUse {
@@ -79,6 +79,6 @@ function servicesIn(view: AddressView, { id, spec }: Network) {
   return spec.Ingress === true ? view.services.list() : view.services.by('network', id)
 }
 
-function auxiliaryIn({ spec }: Network): readonly string[] {
+export function auxiliaryIn({ spec }: Network): readonly string[] {
   return (spec.IPAM?.Config ?? []).flatMap((config) => Object.values(config.AuxiliaryAddresses ?? {}))
 }

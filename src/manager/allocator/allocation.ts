@@ -28,10 +28,8 @@ import { isIngress, PortSpace } from './port-space.js'
 const lastNodeIndex = 65535
 const maxRememberedServices = 1000
 
-interface Held {
-  readonly networkId: string
-  readonly address: string
-}
+/** An address of a task or a service. */
+type Held = Pick<VirtualIP, 'networkId' | 'addr'>
 
 /**
  * The in-memory record of everything allocated in the cluster: subnets and VXLAN IDs of networks, VIPs and ports of
@@ -48,7 +46,7 @@ export class Allocation {
   readonly #virtualIps = new Map<string, readonly VirtualIP[]>()
   /** The VIPs of removed services by name, oldest first. They are not reserved. */
   readonly #formerVirtualIps = new Map<string, readonly VirtualIP[]>()
-  #freed: string[] = []
+  readonly #freed: string[] = []
   #ingressId: string | undefined
 
   /** The network of the routing mesh, if the cluster has one. */
@@ -58,14 +56,7 @@ export class Allocation {
 
   /** Returns the networks in which addresses were freed since the last call. An ID appears once per freed address. */
   takeFreed(): readonly string[] {
-    const freed = this.#freed
-    this.#freed = []
-    return freed
-  }
-
-  /** Returns the networks that ran low on addresses since the last call, with their free and total counts. */
-  takeShort(): readonly { readonly networkId: string; readonly free: number; readonly size: number }[] {
-    return this.#networks.takeShort().map((networkId) => ({ networkId, ...this.#networks.counts(networkId) }))
+    return this.#freed.splice(0)
   }
 
   /** Reserves a network's stored allocation. Restore networks before the services and tasks that use them. */
@@ -91,9 +82,9 @@ export class Allocation {
     // The addresses on a NEW task are only requested, not yet allocated, unless the task was migrated from Docker.
     if ((status.state === TaskState.New && migrated === undefined) || status.state > TaskState.Running) return
     const held = networks.flatMap(({ networkId, addresses }) =>
-      addresses.map((address) => ({ networkId, address })),
+      addresses.map((addr) => ({ networkId, addr })),
     )
-    for (const { networkId, address } of held) this.#networks.restoreAddress(networkId, address)
+    for (const { networkId, addr } of held) this.#networks.restoreAddress(networkId, addr)
     if (held.length > 0) this.#held.set(id, held)
   }
 
@@ -124,8 +115,13 @@ export class Allocation {
     const spec = service.spec.EndpointSpec ?? {}
     const current = service.endpoint
     const desired = liveReleases(service).flatMap((release) => vipNetworkIds(view, release, this.#ingressId))
-    const virtualIPs = this.#assignVirtualIps(service, [...new Set(desired)])
+    const held = this.#virtualIps.get(service.id) ?? []
+    const virtualIPs: VirtualIP[] = []
     try {
+      for (const networkId of new Set(desired)) {
+        const kept = held.filter((virtualIp) => virtualIp.networkId === networkId)
+        virtualIPs.push(...(kept.length > 0 ? kept : this.#newVirtualIps(networkId, service.spec.Name)))
+      }
       // A rollback gets the numbers back that the swarm had chosen.
       const { ports = [] } = endpointWith(service, spec) ?? current ?? {}
       const outcome = this.#ports.assign(service.id, spec.Ports ?? [], ports)
@@ -137,9 +133,9 @@ export class Allocation {
         throw new AllocationError(portTaken(service, outcome.port, view.services.get(outcome.takenBy)))
       this.#keepVirtualIps(service.id, virtualIPs)
       const endpoint = { spec, ports: outcome.ports, virtualIPs }
-      return current !== undefined && sameEndpoint(current, endpoint) ? current : endpoint
+      return current !== undefined && isDeepStrictEqual(current, endpoint) ? current : endpoint
     } catch (error) {
-      this.#giveBack(except(virtualIPs, this.#virtualIps.get(service.id) ?? []))
+      this.#giveBack(except(virtualIPs, held))
       throw error
     }
   }
@@ -181,13 +177,13 @@ export class Allocation {
       const networks = taskNetworks(view, task, service, this.#ingressId).map(({ networkId, aliases }) => {
         const requested = task.networks.find((network) => network.networkId === networkId)?.addresses
         const addresses = this.#networks.nextAddresses(networkId, requested)
-        taken.push(...addresses.map((address) => ({ networkId, address })))
+        taken.push(...addresses.map((addr) => ({ networkId, addr })))
         return { networkId, addresses, aliases }
       })
       if (taken.length > 0) this.#held.set(task.id, taken)
       return networks
     } catch (error) {
-      for (const { networkId, address } of taken) this.#networks.freeAddress(networkId, address)
+      this.#giveBack(taken)
       throw error
     }
   }
@@ -210,27 +206,8 @@ export class Allocation {
   }
 
   freeTask(id: string): void {
-    for (const { networkId, address } of this.#held.get(id) ?? []) this.#free(networkId, address)
+    this.#free(this.#held.get(id) ?? [])
     this.#held.delete(id)
-  }
-
-  /**
-   * Returns VIPs for `networkIds`, in that order. Does not free the service's old VIPs.
-   * @throws {AllocationError} without allocating anything.
-   */
-  #assignVirtualIps({ id, spec }: NewObject<Service>, networkIds: readonly string[]): readonly VirtualIP[] {
-    const current = this.#virtualIps.get(id) ?? []
-    const assigned: VirtualIP[] = []
-    try {
-      for (const networkId of networkIds) {
-        const before = current.filter((virtualIp) => virtualIp.networkId === networkId)
-        assigned.push(...(before.length > 0 ? before : this.#newVirtualIps(networkId, spec.Name)))
-      }
-      return assigned
-    } catch (error) {
-      this.#giveBack(except(assigned, current))
-      throw error
-    }
   }
 
   /**
@@ -247,22 +224,21 @@ export class Allocation {
 
   /** Records these VIPs for the service, and frees its other VIPs. */
   #keepVirtualIps(serviceId: string, virtualIps: readonly VirtualIP[]): void {
-    for (const { networkId, addr } of except(this.#virtualIps.get(serviceId) ?? [], virtualIps))
-      this.#free(networkId, addr)
+    this.#free(except(this.#virtualIps.get(serviceId) ?? [], virtualIps))
     this.#virtualIps.set(serviceId, virtualIps)
   }
 
   /**
-   * Rolls back the VIPs taken by an allocation that then failed. Unlike `#free`, this triggers no retry of other failed
+   * Rolls back the addresses of an allocation that has failed. Unlike `#free`, this triggers no retry of other failed
    * allocations, because none of them can have been waiting for these addresses.
    */
-  #giveBack(virtualIps: readonly VirtualIP[]): void {
-    for (const { networkId, addr } of virtualIps) this.#networks.freeAddress(networkId, addr)
+  #giveBack(addresses: readonly Held[]): void {
+    for (const { networkId, addr } of addresses) this.#networks.freeAddress(networkId, addr)
   }
 
-  #free(networkId: string, address: string): void {
-    this.#networks.freeAddress(networkId, address)
-    this.#freed.push(networkId)
+  #free(addresses: readonly Held[]): void {
+    this.#giveBack(addresses)
+    for (const { networkId } of addresses) this.#freed.push(networkId)
   }
 }
 
@@ -327,14 +303,6 @@ function portTaken(service: NewObject<Service>, port: number, holder: Service | 
   const isShown = holder !== undefined && readersOfStack(stackOf(service))(stackOf(holder))
   const user = isShown ? `service '${holder.spec.Name}' (${holder.id})` : 'another service'
   return `port '${port}' is already in use by ${user} as an ingress port`
-}
-
-function sameEndpoint(a: Endpoint, b: Endpoint): boolean {
-  return (
-    (a.spec === b.spec || JSON.stringify(a.spec) === JSON.stringify(b.spec)) &&
-    JSON.stringify(a.ports) === JSON.stringify(b.ports) &&
-    JSON.stringify(a.virtualIPs) === JSON.stringify(b.virtualIPs)
-  )
 }
 
 export { AllocationError }

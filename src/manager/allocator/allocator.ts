@@ -4,7 +4,8 @@ import { tryOr } from '../../env/expected-errors.js'
 import { inSlices } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import type { Network, Node, Service, Task } from '../../model/objects.js'
+import { publishedText } from '../../model/host-ports.js'
+import type { Network, Node, Service, Task, Meta } from '../../model/objects.js'
 import { heldPorts } from '../../model/held-ports.js'
 import { earlierReleases, releaseOf } from '../../model/releases.js'
 import { proxyNetwork } from '../../model/sites.js'
@@ -13,11 +14,12 @@ import { isDead, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { Change, TableChange } from '../../store/apply.js'
+import type { ReadTable } from '../../store/table.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
 import type { Store, Tx, View } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
 import { Allocation, AllocationError, endpointFor, endpointWith } from './allocation.js'
-import { isIngress, portKey } from './port-space.js'
+import { isIngress } from './port-space.js'
 import { WaitingList } from './waiting-list.js'
 
 /** Maximum number of objects per transaction. */
@@ -140,35 +142,33 @@ class Allocator implements Loop {
     const { networks, services, nodes, tasks } = this.#unread
     const { view } = this.#store
     const allocation = this.#allocation
-    const restore =
-      <T extends { readonly id: string }>(
-        table: { get(id: string): T | undefined },
-        fn: (object: T) => void,
-      ) =>
-      ({ id }: T) => {
+    const restore = <T extends Meta>(
+      objects: readonly T[],
+      table: Pick<ReadTable<T>, 'get'>,
+      fn: (object: T) => void,
+    ) => {
+      const read = ({ id }: T) => {
         const object = table.get(id)
         if (object !== undefined) fn(object)
       }
-    const restoreNetwork = restore(view.networks, (network) => {
+      return inSlices(this.#env, objects, read, signal)
+    }
+    await restore(networks, view.networks, (network) => {
       allocation.restoreNetwork(network)
       this.#onNetwork(network)
     })
-    const restoreService = restore(view.services, (service) => {
+    await restore(services, view.services, (service) => {
       allocation.restoreService(service)
       this.#dirty.services.add(service.id)
     })
-    const restoreNode = restore(view.nodes, (node) => {
+    await restore(nodes, view.nodes, (node) => {
       allocation.restoreNode(node)
       this.#dirty.nodes.add(node.id)
     })
-    const restoreTask = restore(view.tasks, (task) => {
+    await restore(tasks, view.tasks, (task) => {
       allocation.restoreTask(task)
       this.#onTask(task.id, task)
     })
-    await inSlices(this.#env, networks, restoreNetwork, signal)
-    await inSlices(this.#env, services, restoreService, signal)
-    await inSlices(this.#env, nodes, restoreNode, signal)
-    await inSlices(this.#env, tasks, restoreTask, signal)
     for (const network of networks) allocation.restoreCursor(network)
     if (!signal.aborted) this.#unread = undefined
   }
@@ -207,7 +207,7 @@ class Allocator implements Loop {
     this.#allocation.removeNetwork(id)
     this.#forget('networks', id)
     // The network was deleted, so nothing should keep waiting for it. Retry the objects that were.
-    this.#onAllocated(id)
+    this.#retryFor(id)
     this.#retry('networks')
   }
 
@@ -241,12 +241,8 @@ class Allocator implements Loop {
     for (const networkId of this.#allocation.takeFreed()) this.#retryFor(networkId, retriesPerAddress)
   }
 
-  /** Retries all objects that wait for this network or service. */
-  #onAllocated(id: string): void {
-    this.#retryFor(id, Infinity)
-  }
-
-  #retryFor(cause: string, limit: number): void {
+  /** Retries the objects that wait for this network or service. */
+  #retryFor(cause: string, limit = Infinity): void {
     for (const kind of kinds)
       for (const id of this.#waiting[kind].take(cause, limit)) this.#dirty[kind].add(id)
   }
@@ -296,7 +292,6 @@ class Allocator implements Loop {
           queue.errors.guard(id, () => this.#allocate(tx, kind, id))
         }
         this.#retryFreed()
-        this.#logShortages(tx)
       }
       work.update(queue, batch, write, (isCommitted) => (this.#mustRestart ||= !isCommitted))
     }
@@ -313,13 +308,6 @@ class Allocator implements Loop {
     }
     for (const id of ids) this.#dirty[kind].delete(id)
     return ids
-  }
-
-  #logShortages(view: View): void {
-    for (const { networkId, free, size } of this.#allocation.takeShort()) {
-      const network = view.networks.get(networkId)?.spec.Name
-      this.#env.log.warn({ network, free, size }, 'network is running out of addresses')
-    }
   }
 
   #allocate(tx: Tx, kind: Kind, id: string): void {
@@ -364,9 +352,9 @@ class Allocator implements Loop {
     const held = heldPorts(service)
     const isRequested = (port: PortConfig) =>
       tx.services
-        .by('publishedPort', portKey(port))
+        .by('publishedPort', publishedText(port))
         .flatMap((other) => (other.id === id ? [] : (other.spec.EndpointSpec?.Ports ?? [])))
-        .some((wanted) => isIngress(wanted) && portKey(wanted) === portKey(port))
+        .some((wanted) => isIngress(wanted) && publishedText(wanted) === publishedText(port))
     const ports = endpoint.ports.filter(
       (port) => held.includes(port) || !isIngress(port) || !isRequested(port),
     )
@@ -383,7 +371,7 @@ class Allocator implements Loop {
       network.id,
       this.#allocation.allocateNetwork(network, clusterOf(tx), tx.nodes.unsorted()),
     )
-    this.#onAllocated(network.id)
+    this.#retryFor(network.id)
     if (network.id === this.#allocation.ingressId) this.#markServices(tx)
   }
 
@@ -406,7 +394,7 @@ class Allocator implements Loop {
         this.#retryTasks(tx, service.id)
       }
     }
-    this.#onAllocated(service.id)
+    this.#retryFor(service.id)
   }
 
   #allocateTask(tx: Tx, task: Task | undefined): void {
@@ -471,7 +459,7 @@ class Allocator implements Loop {
     const isFirst = this.#waiting[kind].size === 0
     this.#waiting[kind].add(id, reason, error.causeId)
     // Retry the tasks that wait for this service, so that their status shows why it could not be allocated.
-    if (kind === 'services') this.#onAllocated(id)
+    if (kind === 'services') this.#retryFor(id)
     if (isFirst) this.#env.log.warn({ kind, id, reason }, 'cannot allocate; retrying when something is freed')
     const task = kind === 'tasks' ? tx.tasks.get(id) : undefined
     if (task !== undefined && task.status.err !== reason)

@@ -14,12 +14,13 @@ import {
   type Network,
   type NetworkIpam,
 } from '../../model/objects.js'
+import { firstVxlanId, lastVxlanId } from '../../model/reserved-ranges.js'
 import type { IPAMConfig } from '../../model/spec/index.js'
 import { AddressPool } from './address-pool.js'
-import { lowFraction } from './address-use.js'
+import { auxiliaryIn } from './address-use.js'
 import type { DefaultPools } from './default-pools.js'
+import { NumberSpace } from './number-space.js'
 import { SubnetSpace } from './subnet-space.js'
-import { VxlanIds } from './vxlan-ids.js'
 
 /** The fields of a network that the allocator sets. */
 export type NetworkPatch = Pick<Network, 'driverState' | 'ipam'>
@@ -54,30 +55,8 @@ export function isNodeLocal({ spec }: Pick<Network, 'spec'>): boolean {
 /** Tracks the subnets, VXLAN IDs and addresses of all networks. */
 export class NetworkSpaces {
   readonly #subnets = new SubnetSpace()
-  readonly #vxlanIds = new VxlanIds()
+  readonly #vxlanIds = new NumberSpace(firstVxlanId, lastVxlanId)
   readonly #spaces = new Map<string, Space>()
-  /** IDs of the networks that are running out of addresses, and whether `takeShort` has returned each one yet. */
-  readonly #short = new Map<string, 'new' | 'reported'>()
-
-  /** Returns a network's free and total address counts. If dual-stack, reports the IP family with fewer free. */
-  counts(networkId: string): { readonly free: number; readonly size: number } {
-    const pools = this.#spaces.get(networkId)?.pools ?? []
-    const counts = families.flatMap((family) => {
-      const own = pools.filter(({ subnet }) => subnet.family === family)
-      if (own.length === 0) return []
-      const sum = (count: (pool: AddressPool) => number) =>
-        own.reduce((total, pool) => total + count(pool), 0)
-      return { free: sum(({ freeCount }) => freeCount), size: sum(({ size }) => size) }
-    })
-    return counts.sort((a, b) => a.free - b.free)[0] ?? { free: 0, size: 0 }
-  }
-
-  /** Returns the networks that ran low on addresses since the last call. Each is reported once per shortage. */
-  takeShort(): readonly string[] {
-    const ids = [...this.#short].filter(([, state]) => state === 'new').map(([id]) => id)
-    for (const id of ids) this.#short.set(id, 'reported')
-    return ids
-  }
 
   /** Reserves the subnets, gateways and VXLAN IDs that the store records for a network. */
   restore(network: Network): void {
@@ -91,7 +70,8 @@ export class NetworkSpaces {
     })
     const reserved = configs.flatMap(({ subnet, range }) => parseIpSubnet(range ?? subnet) ?? [])
     for (const subnet of reserved) this.#subnets.take(subnet)
-    const vxlanIds = this.#vxlanIds.restore(network)
+    const vxlanIds = vxlanIdsIn(network.driverState?.options)
+    for (const id of vxlanIds) this.#vxlanIds.take(id)
     this.#spaces.set(network.id, { name: network.spec.Name, reserved, vxlanIds, pools })
   }
 
@@ -121,7 +101,10 @@ export class NetworkSpaces {
       const pools = subnets.map(({ pool }) => pool)
       this.#spaces.set(network.id, { name: spare.name, reserved, vxlanIds, pools })
       const ipam: NetworkIpam = { driver: spec.IPAM?.Driver || 'default', configs }
-      return { driverState: overlayState(network, vxlanIds), ipam }
+      return {
+        driverState: { name, options: { ...spec.Options, [vxlanIdsOption]: vxlanIds.join(',') } },
+        ipam,
+      }
     } catch (error) {
       for (const subnet of reserved) this.#subnets.free(subnet)
       throw error
@@ -132,9 +115,8 @@ export class NetworkSpaces {
   remove(networkId: string): void {
     const space = this.#spaces.get(networkId)
     for (const subnet of space?.reserved ?? []) this.#subnets.free(subnet)
-    this.#vxlanIds.free(space?.vxlanIds ?? [])
+    for (const id of space?.vxlanIds ?? []) this.#vxlanIds.free(id)
     this.#spaces.delete(networkId)
-    this.#short.delete(networkId)
   }
 
   /**
@@ -164,7 +146,6 @@ export class NetworkSpaces {
       }
       taken.push(address)
     }
-    if (!this.#short.has(networkId) && this.#isShort(networkId)) this.#short.set(networkId, 'new')
     return taken
   }
 
@@ -192,12 +173,6 @@ export class NetworkSpaces {
     const parsed = addressIn(address)
     if (parsed === undefined) return
     for (const pool of this.#spaces.get(networkId)?.pools ?? []) pool.free(parsed)
-    if (!this.#isShort(networkId)) this.#short.delete(networkId)
-  }
-
-  #isShort(networkId: string): boolean {
-    const { free, size } = this.counts(networkId)
-    return free < size * lowFraction
   }
 
   #takeSubnets(network: Network, defaults: DefaultPools, reserved: IpSubnet[]) {
@@ -222,43 +197,46 @@ export class NetworkSpaces {
       const { pools, prefixLength, routed } = defaults[family]
       const subnet = this.#subnets.next(pools, requested?.prefixLength ?? prefixLength, routed)
       if (subnet === undefined)
-        throw new AllocationError(
-          `network ${network.spec.Name}: could not find an available, non-overlapping IPv${family} address ` +
-            'pool among the defaults to assign to the network',
-          network.id,
+        throw networkError(
+          network,
+          `could not find an available, non-overlapping IPv${family} address pool among the defaults to assign to the network`,
         )
       reserved.push(subnet)
       return subnet
     }
     const used = parseIpSubnet(config.IPRange ?? '') ?? requested
     if (!this.#subnets.take(used))
-      throw new AllocationError(
-        `network ${network.spec.Name}: Pool overlaps with other one on this address space`,
-        network.id,
-      )
+      throw networkError(network, 'Pool overlaps with other one on this address space')
     reserved.push(used)
     return requested
   }
 
+  /** Takes all the IDs that the user has chosen, or one from Skep's own range. @throws {AllocationError} and takes none. */
   #takeVxlanIds(network: Network): readonly number[] {
-    const taken = this.#vxlanIds.take(network)
-    if (!('missing' in taken)) return taken
-    throw new AllocationError(
-      taken.missing === undefined
-        ? `network ${network.spec.Name}: no VXLAN id is left`
-        : `network ${network.spec.Name}: VXLAN id ${taken.missing} is in use by another network`,
-      network.id,
-    )
+    const chosen = vxlanIdsIn(network.spec.Options)
+    for (const [at, id] of chosen.entries()) {
+      if (this.#vxlanIds.take(id)) continue
+      for (const taken of chosen.slice(0, at)) this.#vxlanIds.free(taken)
+      throw networkError(network, `VXLAN id ${id} is in use by another network`)
+    }
+    if (chosen.length > 0) return chosen
+    const id = this.#vxlanIds.next()
+    if (id === undefined) throw networkError(network, 'no VXLAN id is left')
+    return [id]
   }
+}
+
+const networkError = ({ id, spec }: Network, reason: string) =>
+  new AllocationError(`network ${spec.Name}: ${reason}`, id)
+
+function vxlanIdsIn(options: Readonly<Record<string, string>> | undefined): readonly number[] {
+  const given = options?.[vxlanIdsOption]
+  return given ? given.split(',').map(Number).filter(Number.isInteger) : []
 }
 
 /** Returns the network's driver. The default is `overlay`. */
 function driverOf({ Driver }: Network['spec']): string {
   return Driver || 'overlay'
-}
-
-function overlayState({ spec }: Network, vxlanIds: readonly number[]): NonNullable<Network['driverState']> {
-  return { name: driverOf(spec), options: { ...spec.Options, [vxlanIdsOption]: vxlanIds.join(',') } }
 }
 
 /** Returns a network's subnet configs, IPv4 first. Adds an empty one for each enabled family that has none. */
@@ -274,11 +252,7 @@ function requestedConfigs({ spec }: Network) {
   })
 }
 
-function auxiliaryAddresses({ spec }: Network): readonly IpAddress[] {
-  return (spec.IPAM?.Config ?? [])
-    .flatMap(({ AuxiliaryAddresses }) => Object.values(AuxiliaryAddresses ?? {}))
-    .flatMap((address) => parseIp(address) ?? [])
-}
+const auxiliaryAddresses = (network: Network) => auxiliaryIn(network).flatMap((text) => parseIp(text) ?? [])
 
 function firstFree(pools: readonly AddressPool[]): string | undefined {
   for (const pool of pools) {
@@ -302,7 +276,7 @@ function takeGateway(network: Network, { Gateway }: IPAMConfig, pool: AddressPoo
     requested === undefined
       ? `subnet ${formatIpSubnet(pool.subnet)} has no address left for the gateway`
       : `gateway ${Gateway} is not available`
-  throw new AllocationError(`network ${network.spec.Name}: ${reason}`, network.id)
+  throw networkError(network, reason)
 }
 
 /** Parses an address with or without a prefix length: `10.0.1.2/24` or `10.0.1.2`. */

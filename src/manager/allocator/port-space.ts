@@ -1,14 +1,10 @@
 import { getOrInsert } from '../../env/maps.js'
+import { publishedText } from '../../model/host-ports.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import { NumberSpace } from './number-space.js'
 
 const firstDynamicPort = 30000
 const lastDynamicPort = 32767
-
-interface Held {
-  readonly protocol: string
-  readonly number: number
-}
 
 /** Result of a port allocation: the ports with their numbers, or the reason for a failure. */
 export type PortsOutcome =
@@ -24,13 +20,14 @@ export type PortsOutcome =
 export class PortSpace {
   readonly #spaces = new Map<string, NumberSpace>()
   readonly #owners = new Map<string, string>()
-  readonly #heldBy = new Map<string, Held[]>()
+  readonly #heldBy = new Map<string, readonly PortConfig[]>()
 
   /** Marks a service's previously assigned ingress ports as taken, for example after a restart. */
   restore(serviceId: string, ports: readonly PortConfig[]): void {
-    for (const port of ports) {
-      if (isIngress(port) && port.PublishedPort) this.#take(serviceId, protocolOf(port), port.PublishedPort)
-    }
+    this.#record(
+      serviceId,
+      ports.filter((port) => this.#take(port)),
+    )
   }
 
   /**
@@ -46,69 +43,58 @@ export class PortSpace {
     const kept = requested.length === current.length ? current : []
     const had = this.#heldBy.get(serviceId) ?? []
     this.free(serviceId)
-    const ports = this.#numbered(serviceId, requested, kept)
-    if (ports !== undefined) return { ports }
+    // Requested numbers go first, and then those that the service had, so that no new number takes their place.
+    for (const port of requested) this.#take(port)
+    const ports = requested
+      .map((port) => (lacksNumber(port) ? this.#withFormerNumber(port, kept) : port))
+      .map((port) => (lacksNumber(port) ? { ...port, PublishedPort: this.#space(port).next() ?? 0 } : port))
+    this.#record(
+      serviceId,
+      ports.filter(isIngress).filter((port) => !lacksNumber(port)),
+    )
+    if (!ports.some(lacksNumber)) return { ports }
     this.free(serviceId)
-    for (const { protocol, number } of had) this.#take(serviceId, protocol, number)
+    this.restore(serviceId, had)
     return 'none left'
   }
 
   /** Returns the ID of the service that holds this ingress port, if any. */
   ownerOf(port: PortConfig): string | undefined {
-    return isIngress(port) ? this.#owners.get(portKey(port)) : undefined
+    return isIngress(port) ? this.#owners.get(publishedText(port)) : undefined
   }
 
   free(serviceId: string): void {
-    for (const { protocol, number } of this.#heldBy.get(serviceId) ?? []) {
-      this.#space(protocol).free(number)
-      this.#owners.delete(`${number}/${protocol}`)
+    for (const port of this.#heldBy.get(serviceId) ?? []) {
+      this.#space(port).free(port.PublishedPort ?? 0)
+      this.#owners.delete(publishedText(port))
     }
     this.#heldBy.delete(serviceId)
   }
 
-  #numbered(
-    serviceId: string,
-    requested: readonly PortConfig[],
-    current: readonly PortConfig[],
-  ): readonly PortConfig[] | undefined {
-    this.restore(serviceId, requested)
-    const sticky = requested.map((port) => {
-      if (!isIngress(port) || port.PublishedPort) return port.PublishedPort
-      const before = current.find((candidate) => isSamePort(candidate, port))?.PublishedPort ?? 0
-      return before !== 0 && this.#take(serviceId, protocolOf(port), before) ? before : undefined
-    })
-    const ports: PortConfig[] = []
-    for (const [at, port] of requested.entries()) {
-      if (!isIngress(port)) {
-        ports.push(port)
-        continue
-      }
-      const number = sticky[at] ?? this.#next(serviceId, protocolOf(port))
-      if (number === undefined) return undefined
-      ports.push({ ...port, PublishedPort: number })
-    }
-    return ports
+  #withFormerNumber(port: PortConfig, current: readonly PortConfig[]): PortConfig {
+    const former = current.find((candidate) => isSamePort(candidate, port))
+    return former?.PublishedPort && this.#take(former)
+      ? { ...port, PublishedPort: former.PublishedPort }
+      : port
   }
 
-  #next(serviceId: string, protocol: string): number | undefined {
-    const number = this.#space(protocol).next()
-    if (number !== undefined) this.#note(serviceId, protocol, number)
-    return number
+  /** @returns whether this is an ingress port whose number was free. */
+  #take(port: PortConfig): boolean {
+    const { PublishedPort: number = 0 } = port
+    return isIngress(port) && number !== 0 && this.#space(port).take(number)
   }
 
-  #take(serviceId: string, protocol: string, number: number): boolean {
-    if (!this.#space(protocol).take(number)) return false
-    this.#note(serviceId, protocol, number)
-    return true
+  #record(serviceId: string, taken: readonly PortConfig[]): void {
+    for (const port of taken) this.#owners.set(publishedText(port), serviceId)
+    if (taken.length > 0) this.#heldBy.set(serviceId, taken)
   }
 
-  #note(serviceId: string, protocol: string, number: number): void {
-    this.#owners.set(`${number}/${protocol}`, serviceId)
-    getOrInsert(this.#heldBy, serviceId, () => []).push({ protocol, number })
-  }
-
-  #space(protocol: string): NumberSpace {
-    return getOrInsert(this.#spaces, protocol, () => new NumberSpace(firstDynamicPort, lastDynamicPort))
+  #space(port: PortConfig): NumberSpace {
+    return getOrInsert(
+      this.#spaces,
+      protocolOf(port),
+      () => new NumberSpace(firstDynamicPort, lastDynamicPort),
+    )
   }
 }
 
@@ -117,10 +103,7 @@ export function isIngress({ PublishMode }: PortConfig): boolean {
   return PublishMode !== 'host'
 }
 
-/** Returns a port's key in the store's index `publishedPort`: `8080/tcp`. */
-export function portKey(port: PortConfig): string {
-  return `${port.PublishedPort}/${protocolOf(port)}`
-}
+const lacksNumber = (port: PortConfig) => isIngress(port) && !port.PublishedPort
 
 function protocolOf({ Protocol }: PortConfig): string {
   return Protocol || 'tcp'

@@ -340,7 +340,6 @@ test('tasks in a full network report an error, and continue when addresses are f
       reason: store.view.tasks.get('t5')?.status.err,
       text: 'cannot allocate; retrying when something is freed',
     },
-    { network: 'tiny', free: 0, size: 6, text: 'network is running out of addresses' },
   ])
   await write((tx) => {
     tx.remove('tasks', 't1')

@@ -276,42 +276,6 @@ test('the IPv6 subnets of two swarms differ', () => {
   assert.notDeepEqual(prefixes[0], prefixes[1])
 })
 
-test('a network reports a shortage of addresses only once, until it recovers', () => {
-  const spaces = new NetworkSpaces()
-  spaces.allocate(withIpam('n', { Subnet: '10.0.1.0/28' }), defaults)
-  const take = (count: number) => Array.from({ length: count }, () => spaces.nextAddresses('n')[0] ?? '')
-  assert.deepEqual(spaces.counts('n'), { free: 13, size: 14 })
-  const taken = take(11)
-  assert.deepEqual(spaces.takeShort(), [])
-  taken.push(...take(1))
-  assert.deepEqual([spaces.counts('n').free, spaces.takeShort()], [1, ['n']])
-  take(1)
-  assert.deepEqual(spaces.takeShort(), [])
-  spaces.freeAddress('n', taken.pop() ?? '')
-  take(1)
-  assert.deepEqual(spaces.takeShort(), [], 'one more is still few')
-  for (const one of taken.slice(0, 2)) spaces.freeAddress('n', one)
-  take(1)
-  assert.deepEqual(spaces.takeShort(), ['n'])
-  assert.deepEqual(spaces.counts('none'), { free: 0, size: 0 })
-})
-
-test('a network runs low when less than a tenth of its addresses is free, in either family', () => {
-  const spaces = new NetworkSpaces()
-  spaces.allocate(withIpam('n', { Subnet: '10.0.1.0/27' }), defaults)
-  for (let taken = 0; taken < 26; taken++) spaces.nextAddresses('n')
-  assert.deepEqual([spaces.counts('n'), spaces.takeShort()], [{ free: 3, size: 30 }, []])
-  spaces.nextAddresses('n')
-  spaces.remove('n')
-  assert.deepEqual(spaces.takeShort(), [], 'it is gone')
-  const four = [{ Subnet: '10.0.1.0/28' }, { Subnet: '10.0.2.0/29' }]
-  spaces.allocate(withIpam('four', ...four), defaults)
-  assert.deepEqual(spaces.counts('four'), { free: 18, size: 20 })
-  spaces.remove('four')
-  spaces.allocate(withIpam('both', ...four, { Subnet: 'fd00::/125' }), defaults)
-  assert.deepEqual(spaces.counts('both'), { free: 5, size: 6 })
-})
-
 test('after a restart, a network keeps its allocation, and no other network gets it', () => {
   const AuxiliaryAddresses = { router: '10.9.0.130' }
   const config = {
