@@ -8,7 +8,7 @@ export class SimEvents {
   readonly #env: Env
   readonly #limit: number
   readonly #listeners = new Set<EngineEventListener>()
-  #recent: EngineEvent[] = []
+  readonly #recent: EngineEvent[] = []
 
   /** @param limit how many events are kept; dockerd keeps 256. */
   constructor(env: Env, limit: number) {
@@ -33,15 +33,12 @@ export class SimEvents {
       timeNano: Math.floor(ms * 1e6),
     }
     this.#recent.push(event)
-    // Trim only at twice the limit, so that the amortized cost per event is constant.
-    if (this.#recent.length >= 2 * this.#limit) {
-      this.#recent = this.#limit === 0 ? [] : this.#recent.slice(-this.#limit)
-    }
+    if (this.#recent.length > this.#limit) this.#recent.shift()
     for (const listener of this.#listeners) listener(event)
   }
 
   recent(): readonly EngineEvent[] {
-    return this.#limit === 0 ? [] : this.#recent.slice(-this.#limit)
+    return this.#recent
   }
 
   listen(listener: EngineEventListener): () => void {

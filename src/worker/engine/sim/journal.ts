@@ -1,10 +1,9 @@
-import { once } from 'node:events'
-import { createReadStream, createWriteStream, type WriteStream } from 'node:fs'
-import { rename } from 'node:fs/promises'
+import { appendFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import type { Env } from '../../../env/env.js'
-import { ownTurn } from '../../../env/turns.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { systemFiles } from '../../../env/system-files.js'
+import { inSlices } from '../../../env/turns.js'
 import { tryParseJson } from '../../../model/json.js'
 import type { ContainerCreateBody, EngineEvent } from '../types.js'
 import type { SavedContainer } from './container.js'
@@ -23,8 +22,6 @@ type Line =
 
 /** The journal is not compacted below this size. */
 const compactFromBytes = 16 << 20
-/** Number of objects that a compaction writes before it yields to the event loop. */
-const sliceLength = 100
 
 /**
  * Saves the simulated engine's state across daemon restarts. Each change appends the object's new version to a file as
@@ -34,11 +31,10 @@ export class SimJournal {
   readonly #env: Env
   readonly #world: SimWorld
   readonly #path: string
-  #file: WriteStream | undefined
-  #bytes = 0
-  #compactAtBytes = compactFromBytes
-  /** Lines that were appended during the current compaction. */
-  #meanwhile: string[] | undefined
+  readonly #writes = new SerialQueue()
+  readonly #unwritten: string[] = []
+  /** How much may be appended before the next compaction. */
+  #roomBytes = 0
   #stopListening = (): void => undefined
 
   private constructor(env: Env, world: SimWorld, folder: string) {
@@ -50,7 +46,7 @@ export class SimJournal {
   /** Restores the saved state into `world`, and records all further changes. */
   static async open(env: Env, world: SimWorld, folder: string): Promise<SimJournal> {
     const journal = new SimJournal(env, world, folder)
-    await journal.#load()
+    journal.#load()
     await journal.#compact()
     journal.#stopListening = world.events.listen((event) => journal.#onEvent(event))
     return journal
@@ -58,14 +54,15 @@ export class SimJournal {
 
   async close(): Promise<void> {
     this.#stopListening()
-    const file = this.#file
-    this.#file = undefined
-    if (file !== undefined) await ended(file)
+    await this.#writes.idle()
   }
 
-  async #load(): Promise<void> {
+  #load(): void {
     const containers = new Map<string, { saved: SavedContainer; body: ContainerCreateBody }>()
-    for await (const line of readJournal(this.#path)) {
+    for (const text of systemFiles.read(this.#path)?.split('\n') ?? []) {
+      const line = tryParseJson(text) as Line | undefined
+      // A crash or a full disk can truncate a line.
+      if (line === undefined) continue
       if ('image' in line) this.#world.images.restore(line.image)
       else if ('volume' in line) this.#world.volumes.restore(line.volume)
       else if ('network' in line) this.#world.networks.restore(line.network)
@@ -86,9 +83,16 @@ export class SimJournal {
 
   #onEvent({ Type, Action, Actor }: EngineEvent): void {
     const line = this.#lineFor(Type, Action, Actor.ID)
-    if (line !== undefined) this.#write(`${JSON.stringify(line)}\n`)
-    if (this.#bytes < this.#compactAtBytes || this.#meanwhile !== undefined) return
-    this.#compact().catch((error: unknown) => this.#logFailure(error))
+    if (line === undefined) return
+    this.#unwritten.push(`${JSON.stringify(line)}\n`)
+    if (this.#unwritten.length > 1) return
+    this.#writes
+      .run(() => this.#append())
+      .catch((err: unknown) => {
+        // The file lacks these changes, so the next one rewrites it.
+        this.#roomBytes = 0
+        this.#env.log.error({ path: this.#path, err }, 'could not save the state of the simulated engine')
+      })
   }
 
   #lineFor(type: string, action: string, id: string): Line | undefined {
@@ -118,44 +122,20 @@ export class SimJournal {
     }
   }
 
-  #write(text: string): void {
-    this.#bytes += text.length
-    this.#meanwhile?.push(text)
-    this.#file?.write(text)
+  async #append(): Promise<void> {
+    const text = this.#unwritten.splice(0).join('')
+    await appendFile(this.#path, text, { mode: 0o600 })
+    this.#roomBytes -= text.length
+    if (this.#roomBytes < 0) await this.#compact()
   }
 
-  #logFailure(err: unknown): void {
-    this.#env.log.error({ path: this.#path, err }, 'could not save the state of the simulated engine')
-  }
-
-  /** Rewrites the journal with the current objects and any concurrent changes, and switches to the new file. */
+  /** Rewrites the journal with the current objects. Changes that happen meanwhile are appended afterwards. */
   async #compact(): Promise<void> {
-    this.#meanwhile = []
-    try {
-      const temporary = `${this.#path}.new`
-      const file = createWriteStream(temporary, { mode: 0o600 })
-      file.on('error', (error) => this.#logFailure(error))
-      let bytes = 0
-      let count = 0
-      for (const line of this.#all()) {
-        const text = `${JSON.stringify(line)}\n`
-        bytes += text.length
-        const isFull = !file.write(text)
-        if (isFull) await once(file, 'drain')
-        else if (++count % sliceLength === 0) await ownTurn(this.#env)
-      }
-      // Do not await between this flush and the switch to the new file, or lines could be lost.
-      for (const text of this.#meanwhile.splice(0)) file.write(text)
-      const old = this.#file
-      this.#file = file
-      this.#bytes = bytes
-      this.#compactAtBytes = Math.max(compactFromBytes, 4 * bytes)
-      await opened(file)
-      await rename(temporary, this.#path)
-      if (old !== undefined) await ended(old)
-    } finally {
-      this.#meanwhile = undefined
-    }
+    let text = ''
+    await inSlices(this.#env, this.#all(), (line) => (text += `${JSON.stringify(line)}\n`))
+    await writeFile(`${this.#path}.new`, text, { mode: 0o600 })
+    await rename(`${this.#path}.new`, this.#path)
+    this.#roomBytes = Math.max(compactFromBytes, 3 * text.length)
   }
 
   *#all(): Generator<Line, void, undefined> {
@@ -167,38 +147,4 @@ export class SimJournal {
       yield { container: container.save(), body: container.spec.body() }
     }
   }
-}
-
-/** Yields the journal's lines. Stops at a line that a crash has truncated. */
-async function* readJournal(path: string): AsyncGenerator<Line, void, undefined> {
-  const input = createReadStream(path, 'utf8')
-  try {
-    for await (const text of createInterface({ input, crlfDelay: Infinity })) {
-      const line = tryParseJson(text) as Line | undefined
-      // Only the last line can be truncated.
-      if (line === undefined) return
-      yield line
-    }
-  } catch (error) {
-    // The file does not exist at the first start.
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
-  } finally {
-    input.destroy()
-  }
-}
-
-function opened(file: WriteStream): Promise<void> {
-  return new Promise((resolve, reject) => {
-    file.write('', (error) => {
-      if (error) reject(error)
-      else resolve()
-    })
-  })
-}
-
-function ended(file: WriteStream): Promise<void> {
-  return new Promise((resolve) => {
-    file.once('error', () => resolve())
-    file.end(() => resolve())
-  })
 }

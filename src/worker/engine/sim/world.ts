@@ -109,7 +109,9 @@ export class SimWorld {
     }
     const volumes = this.#createVolumes(config)
     const spec = this.#specOf(config, { id, name: finalName, imageId: image.id, volumes, body })
-    return this.#add(new SimContainer(this.#host, spec), true)
+    const container = this.#add(new SimContainer(this.#host, spec))
+    container.announce()
+    return container
   }
 
   /**
@@ -122,7 +124,7 @@ export class SimWorld {
     const { id, name, volumes } = saved
     const spec = this.#specOf(config, { id, name, imageId: image.id, volumes, body: () => config })
     this.#pid = Math.max(this.#pid, saved.pid)
-    return this.#add(new SimContainer(this.#host, spec, saved), false)
+    return this.#add(new SimContainer(this.#host, spec, saved))
   }
 
   #specOf(
@@ -146,10 +148,9 @@ export class SimWorld {
     }
   }
 
-  #add(container: SimContainer, isNew: boolean): SimContainer {
+  #add(container: SimContainer): SimContainer {
     this.#byId.set(container.id, container)
     this.#byName.set(container.spec.name, container)
-    if (isNew) container.announce()
     return container
   }
 
