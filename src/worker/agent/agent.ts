@@ -26,14 +26,13 @@ import { rehearseCall } from '../../wire/calls/rehearse-call.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import type { Inspector } from '../data/guard.js'
 import { DiskKeeper, type OwnDisk } from './disk/keeper.js'
-import { EngineWatch } from './engine-watch.js'
+import { watchEngine, type EngineWatchListener } from './engine-watch.js'
 import { LogPublisher } from './log-publisher.js'
 import { boundedDescription, NetworkTablesKeeper, type NetworkConsumer } from './network-tables.js'
 import { overlapFacts } from './overlap-facts.js'
 import type { WorkerPart } from './part.js'
 import { Reporter } from './reporter.js'
 import { SessionClient } from './session-client.js'
-import { StopNotice } from './stop-notice.js'
 import type { TaskStorage } from './task-database.js'
 import type { TaskManager } from './task-manager.js'
 import { Worker, type WorkerHelpers } from './worker.js'
@@ -89,6 +88,8 @@ const startingMs = 6000
 const engineRetryMs = 1000
 /** How long a graceful stop waits for the managers to acknowledge the last statuses. */
 const lastReportMs = 1000
+/** How long a stop waits for the leader's acknowledgement. Long enough for an election. */
+const stopNoticeMs = 2000
 /** How long a stopping agent waits for the engine, which `docker.socket` may be starting again. */
 const lastQuestionMs = 5000
 /** How long a leaving node tries to reach a manager to notify it. */
@@ -113,7 +114,7 @@ export class Agent {
   readonly #helpers: WorkerHelpers
   #running: Running | undefined
   #logs: LogPublisher | undefined
-  #engineWatch: EngineWatch | undefined
+  readonly #engineWatch = new AbortController()
   /** The engine's error, once the engine has been down for too long. The node then cannot run tasks. */
   #engineDownReason: string | undefined
   #waitReason = ''
@@ -128,7 +129,7 @@ export class Agent {
   #starting: Promise<void> | undefined
   /** True if the agent was stopped before the engine responded. */
   #isAbandoned = false
-  #stopNotice: StopNotice | undefined
+  #stopNotice: { readonly scope: StopScope; readonly onAcknowledged: () => void } | undefined
   #stopped: Promise<void> | undefined
 
   constructor(env: Env, options: AgentOptions) {
@@ -232,8 +233,7 @@ export class Agent {
           ({ task }) => task.serviceId !== undefined && isLive(task),
         )
         const actual = scope === 'daemon' && hasTasks ? await this.#checkedScope(session) : scope
-        this.#stopNotice = new StopNotice(session, actual)
-        await this.#stopNotice.deliver(this.#env)
+        await this.#announceStop(session, actual)
       },
       ({ worker }) => worker.close(),
     )
@@ -254,6 +254,16 @@ export class Agent {
     }
   }
 
+  /** Tells the leader that this daemon is stopping, again in each new session, and waits briefly for its commit. */
+  async #announceStop(session: SessionClient, scope: StopScope): Promise<void> {
+    const acknowledged = new Promise<true>((resolve) => {
+      this.#stopNotice = { scope, onAcknowledged: () => resolve(true) }
+    })
+    session.send({ type: 'stopping', scope })
+    if ((await inTime(this.#env, stopNoticeMs, acknowledged)) === undefined)
+      this.#env.log.info({}, 'no leader has confirmed that this node stops')
+  }
+
   /** Leaves the swarm: notifies the managers, stops all tasks and removes their containers. */
   leave(): Promise<void> {
     this.#stopped ??= this.#end(
@@ -263,9 +273,8 @@ export class Agent {
         session.send({ type: 'leave' })
         // In case the `leave` message is lost, also announce that the host is shutting down. Otherwise the leader would
         // assume that skepd is only restarting, and wait for it to come back.
-        if (session.isOpen) this.#stopNotice = new StopNotice(session, 'host')
         await Promise.all([
-          this.#stopNotice?.deliver(this.#env),
+          session.isOpen ? this.#announceStop(session, 'host') : undefined,
           withDeadline(this.#env, leaveStopMs, (signal) => worker.shutdown(signal)),
         ])
       },
@@ -339,7 +348,7 @@ export class Agent {
       onOpen: () => {
         if (this.#engineDownReason !== undefined)
           session.send({ type: 'leave', reason: this.#engineDownReason })
-        this.#stopNotice?.send()
+        if (this.#stopNotice !== undefined) session.send({ type: 'stopping', scope: this.#stopNotice.scope })
         this.#reporter.connected((message) => session.send(message))
       },
       onAssignments: (message) => this.#apply(worker, session, message),
@@ -390,7 +399,7 @@ export class Agent {
     const { executor } = this.#options
     const ping = executor.ping?.bind(executor)
     if (ping === undefined) return
-    this.#engineWatch = new EngineWatch(this.#env, ping, {
+    const listener: EngineWatchListener = {
       onDown: (reason) => {
         this.#env.log.error({ reason }, 'the container engine is gone; this node reports itself as down')
         this.#engineDownReason = reason
@@ -401,8 +410,8 @@ export class Agent {
         this.#engineDownReason = undefined
         session.renew('the container engine is back')
       },
-    })
-    this.#engineWatch.start()
+    }
+    void watchEngine(this.#env, ping, listener, this.#engineWatch.signal)
   }
 
   /** A summary of the agent for the daemon's state dump. */
@@ -476,7 +485,7 @@ export class Agent {
     if (this.#running === undefined) return
     const { session, tables, db } = this.#running
     this.#cancelDescribe()
-    this.#engineWatch?.stop()
+    this.#engineWatch.abort()
     await this.disk?.stop()
     await before(this.#running)
     if (session.isOpen) await withDeadline(this.#env, lastReportMs, (signal) => this.#reporter.idle(signal))
@@ -510,7 +519,7 @@ export class Agent {
         this.#helpers.proxies?.setSites(message.sites)
         break
       case 'stopping-ack':
-        this.#stopNotice?.acknowledged()
+        this.#stopNotice?.onAcknowledged()
         break
       case 'images-needed':
         this.disk?.onNeeded(message.query, message.names)

@@ -39,12 +39,10 @@ export class DependencyStore {
   of(task: AssignedTask): Dependencies {
     const allowed = references(task)
     const read = (key: string) => (allowed.has(key) ? this.#files.get(key) : undefined)
-    const { serviceId, serviceAnnotations } = task
     return {
       secret: (id) => read(`secret/${id}`),
       config: (id) => read(`config/${id}`),
       node: this.#node,
-      ...(serviceId === undefined ? {} : { service: { id: serviceId, ...serviceAnnotations } }),
     }
   }
 }

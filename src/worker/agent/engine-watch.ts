@@ -1,5 +1,6 @@
+import { abortable } from '../../env/abortable.js'
 import { withDeadline } from '../../env/deadline.js'
-import type { Env } from '../../env/env.js'
+import { sleep, type Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 
 const pingEveryMs = 5000
@@ -10,72 +11,46 @@ const responseTimeoutMs = 10_000
 /** How long the engine may be unreachable before we report it as down. Long enough for a normal restart. */
 const maxOutageMs = 15_000
 
+type Ping = (signal: AbortSignal) => Promise<void>
+
 export interface EngineWatchListener {
   /** Called once per outage, when the engine has been down for too long. */
   onDown(reason: string): void
   onUp(): void
 }
 
-/** Pings the engine periodically and reports outages, except short ones. */
-export class EngineWatch {
-  readonly #env: Env
-  readonly #ping: (signal: AbortSignal) => Promise<void>
-  readonly #listener: EngineWatchListener
+/** Pings the engine periodically until `stopped` aborts, and reports outages, except short ones. */
+export async function watchEngine(
+  env: Env,
+  ping: Ping,
+  listener: EngineWatchListener,
+  stopped: AbortSignal,
+): Promise<void> {
   /** Monotonic time at which the first of the consecutive failed pings began. */
-  #downSinceMs: number | undefined
-  #isDown = false
-  #stopped = false
-  #cancel: () => void = () => undefined
-
-  constructor(env: Env, ping: (signal: AbortSignal) => Promise<void>, listener: EngineWatchListener) {
-    this.#env = env
-    this.#ping = ping
-    this.#listener = listener
+  let downSinceMs: number | undefined
+  let wasDown = false
+  for (;;) {
+    await sleep(env, downSinceMs === undefined ? pingEveryMs : pingAgainMs, stopped).catch(() => undefined)
+    if (stopped.aborted) return
+    const beganMs = env.monotonicMs()
+    const problem = await problemOf(env, ping)
+    if (stopped.aborted) return
+    downSinceMs = problem === undefined ? undefined : (downSinceMs ?? beganMs)
+    const isDown = downSinceMs !== undefined && env.monotonicMs() - downSinceMs >= maxOutageMs
+    if (isDown === wasDown) continue
+    wasDown = isDown
+    if (problem === undefined) listener.onUp()
+    else listener.onDown(problem)
   }
+}
 
-  start(): void {
-    this.#later(pingEveryMs)
-  }
-
-  stop(): void {
-    this.#stopped = true
-    this.#cancel()
-  }
-
-  #later(delayMs: number): void {
-    if (!this.#stopped) this.#cancel = this.#env.after(delayMs, () => void this.#check())
-  }
-
-  async #check(): Promise<void> {
-    const beganMs = this.#env.monotonicMs()
-    try {
-      await this.#pingInTime()
-      this.#downSinceMs = undefined
-    } catch (error) {
-      this.#downSinceMs ??= beganMs
-      const isLong = this.#env.monotonicMs() - this.#downSinceMs >= maxOutageMs
-      if (isLong && !this.#isDown && !this.#stopped) {
-        this.#isDown = true
-        this.#listener.onDown(errorText(error))
-      }
-    }
-    if (this.#downSinceMs === undefined && this.#isDown && !this.#stopped) {
-      this.#isDown = false
-      this.#listener.onUp()
-    }
-    this.#later(this.#downSinceMs === undefined ? pingEveryMs : pingAgainMs)
-  }
-
-  /** Pings the engine. Rejects after a timeout, even if the ping ignores its abort signal. */
-  #pingInTime(): Promise<void> {
-    return withDeadline(this.#env, responseTimeoutMs, (signal) =>
-      Promise.race([
-        this.#ping(signal),
-        new Promise<never>((_resolve, reject) => {
-          const text = `the container engine does not answer within ${responseTimeoutMs / 1000} s`
-          signal.addEventListener('abort', () => reject(new Error(text)), { once: true })
-        }),
-      ]),
-    )
-  }
+/** Returns why a ping has failed, if it has. It times out even if the ping ignores its signal. */
+function problemOf(env: Env, ping: Ping): Promise<string | undefined> {
+  const silence = `the container engine does not answer within ${responseTimeoutMs / 1000} s`
+  return withDeadline(env, responseTimeoutMs, (late) =>
+    abortable(late, ping(late)).then(
+      () => undefined,
+      (error: unknown) => (late.aborted ? silence : errorText(error)),
+    ),
+  )
 }

@@ -95,24 +95,26 @@ export async function* readTail(
 /**
  * Reads a log from the given position. Looks for the position in the latest messages first, because engines serve
  * `tail` quickly but must scan the whole log for `since`.
- * @param behind how many messages are known to follow the position.
+ * @param behind how many messages follow the position, if `findTail` has just found it.
  */
 export async function* readFrom(
   read: ReadLog,
   { follow, stdout, stderr }: LogOptions,
   { sinceNs: fromNs, skip }: LogPosition,
   signal: AbortSignal,
-  behind = 0,
+  behind?: number,
 ): AsyncGenerator<readonly LogMessage[], void, undefined> {
   const options = { follow, stdout, stderr }
   const sinceMs = Number(fromNs / 1_000_000n)
-  const near = nearMessages.map((count) => ({ ...options, tail: behind + count }))
+  const near = nearMessages.map((count) => ({ ...options, tail: (behind ?? 0) + count }))
+  // `findTail` has not looked further back either, and a burst can fit a whole log into the window (moby/moby#41733).
+  const reachNs = behind === undefined ? fromNs - logReorderWindowNs : fromNs
   const attempts = sinceMs === 0 ? [options] : [...near, { ...options, sinceMs }]
   for (const [index, attempt] of attempts.entries()) {
     let reachesBack = index === attempts.length - 1
     let toSkip = skip
     for await (const messages of read(attempt, signal)) {
-      reachesBack ||= (messages[0]?.timestampNs ?? fromNs) < fromNs - logReorderWindowNs
+      reachesBack ||= (messages[0]?.timestampNs ?? fromNs) < reachNs
       if (!reachesBack) break
       const rest = messages.filter(({ timestampNs }) => timestampNs >= fromNs && toSkip-- <= 0)
       if (rest.length > 0) yield rest

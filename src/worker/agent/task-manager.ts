@@ -354,18 +354,9 @@ export class TaskManager {
     if (!this.#isAttached) throw new TaskError("'skep run' did not connect its input in time: run it again")
   }
 
-  /**
-   * Sets and reports the task's new state. Before STARTING there is no container status to fetch, so this runs
-   * synchronously and saves a promise.
-   */
-  #reach({ state, message }: Pick<Act, 'state' | 'message'>): Promise<void> | undefined {
-    if (state >= TaskState.Starting) return this.#enter(state, message)
-    this.#record({ state, message })
-    return undefined
-  }
-
-  /** Records the new state, together with the container's status and ports. */
-  async #enter(state: TaskState, message: string): Promise<void> {
+  /** Records the new state. From STARTING on, that includes the container's status and ports. */
+  async #reach({ state, message }: Pick<Act, 'state' | 'message'>): Promise<void> {
+    if (state < TaskState.Starting) return this.#record({ state, message })
     const isRunning = state === TaskState.Running
     if (isRunning) this.#awaitListening()
     const container = await this.#container()

@@ -5,19 +5,25 @@ import { sleep, type Env } from '../../env/env.js'
 import { ErrorBoundary, type FailureSink } from '../../env/error-boundary.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { abortable } from '../../env/abortable.js'
-import type { AssignedTask, Controller, Dependencies, Executor } from '../executor/interface.js'
-import { SwarmError } from '../../model/errors.js'
+import { localDigestOfTask } from '../../model/local-images.js'
+import {
+  TaskError,
+  type AssignedTask,
+  type Controller,
+  type Dependencies,
+  type Executor,
+} from '../executor/interface.js'
+import { errorText, SwarmError, wrongState } from '../../model/errors.js'
 import { hasLocalMounts, replicaName } from '../../model/local-volumes.js'
 import type { TaskReport, TaskStatus } from '../../model/objects.js'
 import { isProxy } from '../../model/sites.js'
 import { TaskState } from '../../model/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
-import { DataGuard, type Inspector } from '../data/guard.js'
+import { DataError, DataGuard, type Inspector } from '../data/guard.js'
 import { DependencyStore } from './dependency-store.js'
 import type { WorkerPart } from './part.js'
 import type { TaskStorage } from './task-database.js'
 import { competeForVolume, usesVolume } from './task-volumes.js'
-import { rehearse } from './rehearsal.js'
 import { isOrdinaryFailure, TaskManager, type TaskManagerHost } from './task-manager.js'
 
 /** Delay before a failed container removal is retried. It doubles each time, up to the limit. */
@@ -201,17 +207,34 @@ export class Worker implements TaskManagerHost {
     })
   }
 
-  /** See `rehearseCall`. */
-  rehearse(task: AssignedTask, signal: AbortSignal): Promise<void> {
-    const { images } = this.#helpers
-    const copies = images && { requestImage: images.request }
-    const dependencies = {
+  /**
+   * Runs the `prepare` step of a task that will never start, and removes what it has created. See `rehearseCall`.
+   * @throws {SwarmError} FailedPrecondition if this node refuses the task; Unavailable if the fault may pass by itself.
+   */
+  async rehearse(task: AssignedTask, signal: AbortSignal): Promise<void> {
+    const requestImage = this.#helpers.images?.request
+    const controller = this.#executor.controller(task, {
       ...this.#dependencies.of(task),
-      ...copies,
+      ...(requestImage && { requestImage }),
       isRehearsal: true,
-    } as const
-    const controller = this.#executor.controller(task, dependencies)
-    return rehearse(task, { controller, data: this.dataGuard(task), ...copies }, signal)
+    })
+    try {
+      await this.dataGuard(task)?.checkWriters(signal)
+      // The leader sends a built image by itself only for the tasks in its store.
+      const built = localDigestOfTask(task)
+      if (built !== undefined && (await requestImage?.(built, signal)) !== true)
+        throw wrongState('no node holds its image: build it and deploy again')
+      await controller.prepare(signal)
+    } catch (error) {
+      if (!(error instanceof TaskError)) throw error
+      if (error.temporary && !(error instanceof DataError))
+        throw new SwarmError('Unavailable', errorText(error), { cause: error })
+      throw wrongState(errorText(error), error)
+    } finally {
+      // The container must go even if the leader has hung up.
+      await controller.remove(new AbortController().signal)
+      await controller.close()
+    }
   }
 
   dataGuard(task: AssignedTask): DataGuard | undefined {

@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
 import { dockerSocket } from '../../model/docker-socket.js'
 
 /** The systemd units of engines, with the socket that each listens on. */
@@ -23,14 +24,10 @@ export async function installedEngine(): Promise<string> {
 }
 
 async function firstEngine(state: RegExp): Promise<string | undefined> {
-  for (const [unit, socketPath] of units) if (state.test(await stateOf(unit))) return socketPath
+  for (const [unit, socketPath] of units) {
+    const args = ['show', '--property=LoadState,ActiveState,Job', unit]
+    const shown = await promisify(execFile)('systemctl', args).catch(() => undefined)
+    if (state.test(shown?.stdout ?? '')) return socketPath
+  }
   return undefined
-}
-
-function stateOf(unit: string): Promise<string> {
-  return new Promise((resolve) => {
-    execFile('systemctl', ['show', '--property=LoadState,ActiveState,Job', unit], (error, stdout) => {
-      resolve(error === null ? stdout : '')
-    })
-  })
 }

@@ -7,13 +7,9 @@
 /** Body of `POST /containers/create`. */
 export interface ContainerCreateBody {
   readonly Hostname?: string
-  readonly Domainname?: string
   readonly User?: string
   readonly Tty?: boolean
   readonly OpenStdin?: boolean
-  readonly AttachStdin?: boolean
-  readonly AttachStdout?: boolean
-  readonly AttachStderr?: boolean
   readonly StdinOnce?: boolean
   readonly Env?: readonly string[] | null
   readonly Cmd?: readonly string[] | null
@@ -53,7 +49,6 @@ export interface HostConfig {
   readonly Tmpfs?: Readonly<Record<string, string>> | null
   readonly NetworkMode?: string
   readonly PortBindings?: Readonly<Record<string, readonly PortBinding[] | null>> | null
-  readonly PublishAllPorts?: boolean
   readonly AutoRemove?: boolean
   readonly RestartPolicy?: { readonly Name?: string; readonly MaximumRetryCount?: number }
   readonly LogConfig?: { readonly Type?: string; readonly Config?: Readonly<Record<string, string>> | null }
@@ -62,8 +57,6 @@ export interface HostConfig {
   readonly MemorySwappiness?: number
   readonly MemoryReservation?: number
   readonly NanoCpus?: number
-  readonly CpuPeriod?: number
-  readonly CpuQuota?: number
   readonly PidsLimit?: number
   readonly Ulimits?: readonly { readonly Name: string; readonly Soft: number; readonly Hard: number }[] | null
   readonly CapAdd?: readonly string[] | null

@@ -8,12 +8,7 @@ import { parseImageReference } from '../../model/image-reference.js'
 import { predefinedNetworkLabel, taskName } from '../../model/objects.js'
 import { isInteractive } from '../../model/one-off.js'
 import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../../model/spec/index.js'
-import {
-  expandContainerSpec,
-  secretVariables,
-  taskTemplateContext,
-  type TemplateContext,
-} from '../../model/template.js'
+import { expandContainerSpec, secretVariables, taskTemplateContext } from '../../model/template.js'
 import {
   TaskError,
   type AssignedTask,
@@ -43,10 +38,6 @@ export function containerSpecOf(task: Pick<AssignedTask, 'spec' | 'migrated' | '
   return volumes.length === 0 ? spec : { ...spec, Mounts: withNamedVolumes(spec.Mounts ?? [], volumes) }
 }
 
-export function templateContext(task: AssignedTask, { node }: Dependencies): TemplateContext {
-  return taskTemplateContext(task, node)
-}
-
 /**
  * Builds the create request for a task's container.
  * @throws {TaskError} if the spec is invalid, regardless of which container engine runs it.
@@ -59,7 +50,9 @@ export function containerConfig(
 ): ContainerCreateBody {
   const written = containerSpecOf(task)
   const expanded = asTaskError(() =>
-    expandContainerSpec(written, templateContext(task, dependencies), (id) => secretText(id, dependencies)),
+    expandContainerSpec(written, taskTemplateContext(task, dependencies.node), (id) =>
+      secretText(id, dependencies),
+    ),
   )
   const spec = withClusterVolumes(expanded, task, dependencies)
   const ports = hostPorts(task)
@@ -253,15 +246,13 @@ function portBindings(ports: readonly PortConfig[]): Readonly<Record<string, rea
 
 function resources(task: AssignedTask, spec: ContainerSpec): HostConfig {
   const { Limits: limits, SwapBytes: swap, MemorySwappiness } = task.spec.Resources ?? {}
-  const memory = limits?.MemoryBytes ?? 0
+  const { MemoryBytes: memory = 0, Pids = 0, NanoCPUs = 0 } = limits ?? {}
   return {
     ...(memory > 0 && { Memory: memory }),
     ...(swap !== undefined && { MemorySwap: swap === -1 ? -1 : memory + swap }),
     ...(MemorySwappiness !== undefined && { MemorySwappiness }),
-    ...((limits?.Pids ?? 0) > 0 && { PidsLimit: limits?.Pids ?? 0 }),
-    ...((limits?.NanoCPUs ?? 0) > 0 && {
-      NanoCpus: limits?.NanoCPUs ?? 0,
-    }),
+    ...(Pids > 0 && { PidsLimit: Pids }),
+    ...(NanoCPUs > 0 && { NanoCpus: NanoCPUs }),
     Ulimits: (spec.Ulimits ?? []).map(({ Name = '', Soft = 0, Hard = 0 }) => ({ Name, Soft, Hard })),
   }
 }

@@ -1,6 +1,6 @@
 import type { AssignedTask } from '../../model/assigned-task.js'
 import type { LogMessage, LogOptions } from '../../model/logs.js'
-import type { ContainerStatus, PortFault, Service } from '../../model/objects.js'
+import type { ContainerStatus, PortFault } from '../../model/objects.js'
 import type { TaskFailure } from '../../model/task-failure.js'
 import type { NodeDescription, PortConfig } from '../../model/spec/index.js'
 import type { LocalEndpoint } from '../dataplane/local-endpoint.js'
@@ -73,7 +73,7 @@ export interface Executor {
   close(): Promise<void>
 }
 
-/** The secrets, configs, and node and service details that one task may read. Other secrets and configs are hidden. */
+/** The secrets, configs and node details that one task may read. Other secrets and configs are hidden. */
 export interface Dependencies {
   secret(
     id: string,
@@ -103,10 +103,6 @@ export interface Dependencies {
     readonly id: string
     readonly hostname: string
     readonly platform: { readonly Architecture: string; readonly OS: string }
-  }
-  readonly service?: Pick<Service, 'id'> & {
-    readonly name: string
-    readonly labels: Readonly<Record<string, string>>
   }
 }
 

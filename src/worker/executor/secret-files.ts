@@ -3,8 +3,13 @@ import { parsePairs } from '../../model/key-value.js'
 import { taskName } from '../../model/objects.js'
 import { shippedTargets } from '../../model/shipped-files.js'
 import type { ContainerSpec } from '../../model/spec/index.js'
-import { payloadExpander, type Expand, type PayloadSources } from '../../model/template.js'
-import { containerSpecOf, templateContext } from './container-config.js'
+import {
+  payloadExpander,
+  taskTemplateContext,
+  type Expand,
+  type PayloadSources,
+} from '../../model/template.js'
+import { containerSpecOf } from './container-config.js'
 import { TaskError, type AssignedTask, type Dependencies } from './interface.js'
 
 /** A secret or config as the container sees it. */
@@ -34,7 +39,10 @@ export function planFiles(task: AssignedTask, dependencies: Dependencies): reado
   let expand: Expand | undefined
   const render = (payload: NonNullable<Payload>): Buffer => {
     if (payload.templating !== 'golang') return payload.data
-    expand ??= payloadExpander(templateContext(task, dependencies), payloadSources(spec, dependencies))
+    expand ??= payloadExpander(
+      taskTemplateContext(task, dependencies.node),
+      payloadSources(spec, dependencies),
+    )
     try {
       return Buffer.from(expand(payload.data.toString('utf8')))
     } catch (error) {

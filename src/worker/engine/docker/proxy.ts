@@ -6,6 +6,7 @@ import {
 } from 'node:http'
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { chunksOf } from '../../../env/chunks.js'
 import type { Env } from '../../../env/env.js'
 import { closeWhenGone, onHalfClose } from '../../../env/half-close.js'
 import { engineUnreachable, keepOpen } from '../../../client/connection.js'
@@ -31,30 +32,17 @@ const hopByHop = new Set([
   'upgrade',
 ])
 
-/** Converts Node's flat `rawHeaders` to name-value pairs, without the hop-by-hop headers. */
-function endToEnd(rawHeaders: readonly string[]): [name: string, value: string][] {
-  const headers: [string, string][] = []
-  for (let index = 0; index + 1 < rawHeaders.length; index += 2) {
-    const name = rawHeaders[index] ?? ''
-    if (!hopByHop.has(name.toLowerCase())) headers.push([name, rawHeaders[index + 1] ?? ''])
+/** Groups Node's flat `rawHeaders` by name, in their own spelling, and leaves out the hop-by-hop headers. */
+function endToEnd(rawHeaders: readonly string[]): (readonly [name: string, values: string | string[]])[] {
+  const headers = new Map<string, readonly [string, string | string[]]>()
+  for (const [name = '', value = ''] of chunksOf(rawHeaders, 2)) {
+    const key = name.toLowerCase()
+    const [spelling = name, earlier] = headers.get(key) ?? []
+    if (!hopByHop.has(key))
+      headers.set(key, [spelling, earlier === undefined ? value : [earlier, value].flat()])
   }
-  return headers
+  return [...headers.values()]
 }
-
-/** Groups header values by name, ignoring case, which is the form that Node's HTTP API expects. */
-function grouped(headers: readonly [name: string, value: string][]): Map<string, string[]> {
-  const groups = new Map<string, string[]>()
-  const names = new Map<string, string>()
-  for (const [name, value] of headers) {
-    const known = names.get(name.toLowerCase()) ?? name
-    names.set(name.toLowerCase(), known)
-    groups.set(known, [...(groups.get(known) ?? []), value])
-  }
-  return groups
-}
-
-const single = (values: readonly string[]): string | string[] =>
-  values.length === 1 ? (values[0] ?? '') : [...values]
 
 /**
  * Forwards `request` to `path` on the engine, and streams the engine's response back.
@@ -73,10 +61,7 @@ export function passThrough(
     agent: false,
     method: request.method ?? 'GET',
     path,
-    headers: {
-      ...Object.fromEntries([...grouped(endToEnd(request.rawHeaders))].map(([n, v]) => [n, single(v)])),
-      ...keepOpen,
-    },
+    headers: { ...Object.fromEntries(endToEnd(request.rawHeaders)), ...keepOpen },
     setHost: false,
   })
   outgoing.once('response', (incoming) => {
@@ -107,8 +92,7 @@ function relayResponse(env: Env, incoming: IncomingMessage, response: ServerResp
   response.statusCode = incoming.statusCode ?? 502
   response.statusMessage = incoming.statusMessage ?? ''
   response.sendDate = false
-  for (const [name, values] of grouped(endToEnd(incoming.rawHeaders)))
-    response.setHeader(name, single(values))
+  for (const [name, values] of endToEnd(incoming.rawHeaders)) response.setHeader(name, values)
   const { headers } = incoming
   if (
     headers['content-length'] === undefined &&

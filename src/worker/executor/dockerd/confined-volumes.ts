@@ -1,6 +1,6 @@
 import type { EngineVolume } from '../../../client/responses.js'
+import { ignoring } from '../../../env/expected-errors.js'
 import { confinedLabel, isNamedAfter } from '../../../model/access.js'
-import { hasCode } from '../../../model/errors.js'
 import { isPlainVolume } from '../../../model/local-volumes.js'
 import { stackLabel } from '../../../model/stack.js'
 import { boundPath } from '../../engine/host-paths.js'
@@ -25,9 +25,7 @@ export async function checkConfinedVolumes(
     // Only an administrator can name a driver or its options.
     const { Name: driver, Options = {} } = VolumeOptions?.DriverConfig ?? {}
     if (Type !== 'volume' || name === '' || !isPlainVolume({ Driver: driver || 'local', Options })) continue
-    const volume = await api.inspectVolume(name, signal).catch((error: unknown) => {
-      if (!hasCode(error, 'NotFound')) throw error
-    })
+    const volume = await api.inspectVolume(name, signal).catch(ignoring('NotFound'))
     if (volume === undefined) continue
     const fault = isNamedAfter(stack, name) ? faultOfOwn(volume, stack) : faultOfGranted(volume, ReadOnly)
     if (fault === undefined) continue

@@ -1,7 +1,7 @@
 import { backoffMs } from '../../../env/backoff.js'
 import type { ReceivedEvent } from '../../../client/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
-import { getOrInsert } from '../../../env/maps.js'
+import { deleteFrom, getOrInsert } from '../../../env/maps.js'
 import { taskIdLabel } from '../container-config.js'
 import type { EngineApi } from '../../engine/api.js'
 
@@ -53,15 +53,9 @@ export class ContainerEvents {
 
   /** Calls `listener` after each event of the container, and whenever events may have been missed. */
   listen(containerId: string, listener: ContainerListener): () => void {
-    const listeners = getOrInsert(this.#listeners, containerId, () => new Set())
-    listeners.add(listener)
+    getOrInsert(this.#listeners, containerId, () => new Set()).add(listener)
     this.#start()
-    return () => {
-      listeners.delete(listener)
-      if (listeners.size === 0 && this.#listeners.get(containerId) === listeners) {
-        this.#listeners.delete(containerId)
-      }
-    }
+    return () => deleteFrom(this.#listeners, containerId, listener)
   }
 
   /** Prompts the container's listeners, as an event does. */

@@ -244,8 +244,7 @@ export class DockerExecutor implements Executor {
  * the network namespace of a Podman container itself.
  */
 function openAttacher(env: Env, api: EngineApi, dataPath: DataPath | undefined): Attacher {
-  if (dataPath === undefined || dataPath.description.problem !== undefined)
-    return new EngineNetworks(env, api)
+  if (dataPath === undefined) return new EngineNetworks(env, api)
   return api.engine.kind === 'podman'
     ? new TaskNamespaces(env, api, dataPath)
     : new EngineNetworks(env, api, { dataPath })

@@ -124,7 +124,7 @@ export class GatewayNetwork {
     // The data path comes first, because it saves the settings.
     await this.#dataPath.setGateway(settings)
     try {
-      await this.#create(withSkepDriver(settings))
+      await this.#api.createNetwork(withSkepDriver(settings))
     } catch (error) {
       if (known === undefined || !(defaultLabel in known.Labels) || !isOverlap(error)) throw error
       await this.#open(undefined)
@@ -136,16 +136,11 @@ export class GatewayNetwork {
    * addresses.
    */
   async #settingsFromPools(): Promise<GatewaySettings> {
-    await this.#create(networkOf(defaults, driverName, driverOptions({ kind: 'gateway' })))
+    await this.#api.createNetwork(networkOf(defaults, driverName, driverOptions({ kind: 'gateway' })))
     const made = (await this.#api.listNetworks()).find(({ Name }) => Name === gatewayNetworkName)
     if (made === undefined) throw new Error(`another program has removed ${gatewayNetworkName}`)
     await this.#api.removeNetwork(made.Id)
     return settingsOf(made)
-  }
-
-  #create(network: NetworkCreateBody): Promise<void> {
-    // Use a signal that never aborts. Even if this caller gives up, later callers still need the network.
-    return this.#api.createNetwork(network)
   }
 
   /**
@@ -160,7 +155,7 @@ export class GatewayNetwork {
     const settings = (await this.#dataPath.closeGateway()) ?? (made && settingsOf(made))
     if (settings === undefined || defaultLabel in settings.Labels) return
     try {
-      await this.#create(networkOf(settings, 'bridge'))
+      await this.#api.createNetwork(networkOf(settings, 'bridge'))
     } catch (error) {
       if (isUnavailable(error)) throw error
       this.#env.log.warn({ settings, err: error }, `could not restore your ${gatewayNetworkName}`)

@@ -160,7 +160,11 @@ export class Images {
       if (signal.aborted || !refusal.test(errorText(error))) throw error
       const login = await this.#ownLogin(image, error, signal)
       if (login === undefined) throw error
-      await this.#pullAsNode(image, login, signal)
+      try {
+        await this.#api.pullImage(image, login, signal, this.#progress.get(image))
+      } catch (cause) {
+        throw new Error(`with this node's own login: ${errorText(cause)}`, { cause })
+      }
     }
   }
 
@@ -174,15 +178,6 @@ export class Images {
     } catch (error) {
       if (signal.aborted) throw error
       throw new Error(`${errorText(refused)}; ${errorText(error)}`, { cause: error })
-    }
-  }
-
-  async #pullAsNode(image: string, login: string, signal: AbortSignal): Promise<void> {
-    try {
-      await this.#api.pullImage(image, login, signal, this.#progress.get(image))
-    } catch (error) {
-      if (signal.aborted) throw error
-      throw new Error(`with this node's own login: ${errorText(error)}`, { cause: error })
     }
   }
 }

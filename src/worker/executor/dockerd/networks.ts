@@ -21,11 +21,11 @@ import {
   isNodeLocal,
   isPublished,
   nodeLocalNetwork,
-  privateIpam,
   overlayNetworks,
+  privateIpam,
   unlistedNetwork,
-  type OverlayDriver,
   type AssignedNetwork,
+  type OverlayDriver,
 } from '../task-networks.js'
 import type { EngineApi } from '../../engine/api.js'
 import type { Attacher } from './attacher.js'
@@ -33,8 +33,6 @@ import { readConfiguration } from './config-only.js'
 import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
 import { GatewayNetwork } from './gateway-network.js'
 import { doOverlap, subnetsOfHost, type SubnetHolder } from './host-subnets.js'
-import { NetworkCreations } from './network-creations.js'
-import { NetworkUsers } from './network-users.js'
 import { SharedCall } from './shared-call.js'
 
 /** From this API version on, a container can be created with several networks. */
@@ -42,6 +40,11 @@ const severalEndpointsApi = '1.44'
 
 /** The API version of Docker 28. See `privateIpam`. */
 const sharedSubnetsSince = '1.48'
+
+type Network = AssignedNetwork['network']
+
+/** The networks that each task uses, by task ID. */
+type NetworkUsers = Map<string, readonly string[]>
 
 interface CarriedNetwork extends AssignedNetwork {
   /** Set if no other task may share the engine network on the data path. It is then the name of that network. */
@@ -100,12 +103,12 @@ export class EngineNetworks implements Attacher {
   /** The tasks that were set up while `#problem` kept them off the data path, by ID. */
   readonly #onFallback = new Map<string, AssignedTask>()
   /** The IDs and private names of the swarm networks that each task has requested. */
-  readonly #planned = new NetworkUsers()
+  readonly #planned: NetworkUsers = new Map()
   /**
    * The names of the networks that each task's container was in at the last cleanup (`tidy`). Includes tasks from
    * before a restart of skepd.
    */
-  readonly #seen = new NetworkUsers()
+  readonly #seen: NetworkUsers = new Map()
   /** True if the engine may have a network that no task uses. If so, `tidy` runs whenever any task ends. */
   #hasStrays = true
   readonly #listing: SharedCall<readonly NetworkSummary[]>
@@ -113,7 +116,11 @@ export class EngineNetworks implements Attacher {
   #removal: Promise<void> | undefined
   /** Serializes the decisions to create or remove networks. */
   readonly #changes = new SerialQueue()
-  readonly #creations = new NetworkCreations()
+  /**
+   * The networks that the engine is still creating, by a promise that resolves at the end of that. The engine does not
+   * list them yet, and an older one would meanwhile accept a second network with the same name.
+   */
+  readonly #creations = new Map<Promise<unknown>, readonly AssignedNetwork[]>()
   /** The requests that wait for their turn in `#changes`. */
   readonly #requests: CreationRequest[] = []
   /** The queued `tidy` that has not started yet. Further calls wait for it instead of queueing another. */
@@ -190,7 +197,7 @@ export class EngineNetworks implements Attacher {
 
   /** Releases the task's networks. Looks them up by task ID, because `task.networks` may no longer list them. */
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
-    const wasLast = [this.#planned.delete(task.id), this.#seen.delete(task.id)].includes(true)
+    const wasLast = [forget(this.#planned, task.id), forget(this.#seen, task.id)].includes(true)
     this.#onFallback.delete(task.id)
     this.#dataPath?.withdraw(task.id)
     // An engine that crashed while it connected the container never detaches that endpoint.
@@ -222,18 +229,13 @@ export class EngineNetworks implements Attacher {
     this.#planned.clear()
     this.#onFallback.clear()
     return this.#changes.run(async () => {
-      await this.#creations.idle()
+      await Promise.all(this.#creations.keys())
       const networks = await this.#api.listNetworks()
-      await this.#disconnectAll(networks.filter(isCarrier))
+      const own = networks.filter((one) => isCarrier(one) || one.Driver === dataPathDriver.name)
+      await this.#disconnectAll(own.filter(isCarrier))
       // The gateway network comes last, because the engine keeps it for a container that is in an overlay network.
-      await this.#disconnectAll(
-        networks.filter((other) => !isCarrier(other) && other.Driver === dataPathDriver.name),
-      )
-      for (const network of networks.filter(
-        (other) => isCarrier(other) || other.Driver === dataPathDriver.name,
-      )) {
-        await this.#remove(network)
-      }
+      await this.#disconnectAll(own.filter((one) => !isCarrier(one)))
+      for (const network of own) await this.#remove(network)
       await this.#gateway?.restore(networks)
     })
   }
@@ -345,10 +347,10 @@ export class EngineNetworks implements Attacher {
         const { networks, signal, resolve } = request
         const missing = networks.filter((one) => carrierOf(one, driver, all).current === undefined)
         const outcome = this.#create(networks, driver, all, signal)
-        this.#creations.add(
-          missing.map(({ network }) => network),
-          outcome,
+        const ended: Promise<unknown> = Promise.allSettled([outcome]).then(() =>
+          this.#creations.delete(ended),
         )
+        this.#creations.set(ended, missing)
         resolve(outcome)
       }
     } catch (error) {
@@ -358,7 +360,8 @@ export class EngineNetworks implements Attacher {
 
   /** Returns true if a request can begin now. Rejects an aborted one, and repeats one after a conflicting creation. */
   #admit({ networks, signal, resolve, reject }: CreationRequest): boolean {
-    const conflict = this.#creations.conflictWith(networks.map(({ network }) => network))
+    const collides = (other: AssignedNetwork) => networks.some((own) => collide(own.network, other.network))
+    const [conflict] = [...this.#creations].find(([, others]) => others.some(collides)) ?? []
     if (signal.aborted) reject(signal.reason)
     else if (conflict === undefined) return true
     else resolve(conflict.then(() => this.#ensure(networks, signal)))
@@ -451,11 +454,7 @@ export class EngineNetworks implements Attacher {
    * @throws {TaskError} on an overlap. The error is marked as temporary if the other network backs a swarm network,
    * because skepd removes such networks once they are unused.
    */
-  #checkSubnets(
-    { id, spec, ipam }: AssignedNetwork['network'],
-    driver: OverlayDriver,
-    all: readonly NetworkSummary[],
-  ): void {
+  #checkSubnets({ id, spec, ipam }: Network, driver: OverlayDriver, all: readonly NetworkSummary[]): void {
     const others = all.filter(
       (other) => other.Labels?.[swarmNetworkIdLabel] !== id && other.IPAM?.Driver !== 'null',
     )
@@ -483,7 +482,7 @@ export class EngineNetworks implements Attacher {
   }
 
   async #removeUnused(): Promise<void> {
-    await this.#creations.idle()
+    await Promise.all(this.#creations.keys())
     const networks = await this.#api.listNetworks(swarmNetworkIdLabel)
     const containers = networks.length === 0 ? [] : await this.#api.listContainers()
     const standalone = new Set<string>()
@@ -509,8 +508,8 @@ export class EngineNetworks implements Attacher {
       // attachable bridge stays as long as its successor.
       const isReplaced = successor !== undefined && network.Attachable !== true
       const names = isReplaced || successor === undefined ? [network.Name] : [network.Name, successor]
-      if (this.#planned.isUsed(isPrivate(network) ? network.Name : idOf(network)) && !isReplaced) continue
-      if (names.some((name) => this.#seen.isUsed(name))) continue
+      if (isUsed(this.#planned, isPrivate(network) ? network.Name : idOf(network)) && !isReplaced) continue
+      if (names.some((name) => isUsed(this.#seen, name))) continue
       if (names.some((name) => standalone.has(name))) this.#hasStrays = true
       else await (this.#removal = this.#remove(network))
     }
@@ -575,3 +574,22 @@ function driverOf({ Driver, IPAM }: NetworkSummary): OverlayDriver {
 const isCarrier = ({ Labels }: NetworkSummary): boolean => Labels?.[swarmNetworkIdLabel] !== undefined
 
 const isNotIngress = ({ network }: AssignedNetwork): boolean => network.spec.Ingress !== true
+
+/** Whether two networks have the same name or overlapping subnets. */
+function collide(a: Network, b: Network): boolean {
+  const subnetsOf = ({ ipam }: Network) => (ipam?.configs ?? []).map(({ subnet }) => subnet)
+  return (
+    a.spec.Name === b.spec.Name ||
+    subnetsOf(a).some((own) => subnetsOf(b).some((other) => doOverlap(own, other)))
+  )
+}
+
+const isUsed = (users: NetworkUsers, network: string) =>
+  [...users.values()].some((used) => used.includes(network))
+
+/** Forgets a task. Returns true if one of its networks is now unused. */
+function forget(users: NetworkUsers, taskId: string): boolean {
+  const networks = users.get(taskId) ?? []
+  users.delete(taskId)
+  return networks.some((network) => !isUsed(users, network))
+}

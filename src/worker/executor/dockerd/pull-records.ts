@@ -1,15 +1,16 @@
 import { Type, type Static } from 'typebox'
-import Value from 'typebox/value'
 import type { Env } from '../../../env/env.js'
+import { tryOr } from '../../../env/expected-errors.js'
 import { replaceFile, type Files } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
+import { Shape } from '../../../model/shape.js'
 
 const RecordSchema = Type.Object({
   id: Type.String(),
   /** The names under which Skep pulled the image, in the form of `imageKey`. */
   names: Type.Array(Type.String()),
 })
-const FileSchema = Type.Array(RecordSchema)
+const fileShape = new Shape(Type.Array(RecordSchema))
 export type PullRecord = Static<typeof RecordSchema>
 
 /**
@@ -57,12 +58,8 @@ export class PullRecords {
   }
 
   #read(): readonly PullRecord[] {
-    try {
-      const records: unknown = JSON.parse(this.#files.read(this.#path) ?? '[]')
-      if (Value.Check(FileSchema, records)) return records
-    } catch {
-      // The warning below covers an unreadable file too.
-    }
+    const records = tryOr(undefined, () => fileShape.parse(this.#files.read(this.#path) ?? '[]'))
+    if (records !== undefined) return records
     this.#env.log.warn(
       { path: this.#path },
       'this file is damaged; the images that it lists will not be removed',

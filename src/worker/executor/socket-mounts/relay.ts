@@ -5,6 +5,7 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { pathThrough, startDetached } from '../../../env/detached.js'
 import type { Env } from '../../../env/env.js'
+import { ignoring } from '../../../env/expected-errors.js'
 import { relaySocket, taskSocket } from './sources.js'
 
 /** relay-main.js is next to this file, both in the compiled tree and in the bundle. */
@@ -32,9 +33,7 @@ export function startRelay(env: Env, folder: string, maxClientsPerTask?: number)
  */
 export async function openTaskSocket(folder: string, taskId: string): Promise<void> {
   const name = taskSocket(taskId)
-  await writeFile(join(folder, name), '', { flag: 'wx' }).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'EEXIST') throw error
-  })
+  await writeFile(join(folder, name), '', { flag: 'wx' }).catch(ignoring('EEXIST'))
   const handle = await open(folder)
   try {
     const relay = connect(pathThrough(handle.fd, relaySocket))

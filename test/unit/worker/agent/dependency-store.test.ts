@@ -46,11 +46,6 @@ test('a task without references can start at once', () => {
     assert.equal(store.has(using('a', 'b', { spec })), true)
 })
 
-test('templates see the node, and the service if there is one', () => {
-  const store = new DependencyStore(node)
-  const serviceAnnotations = { name: 'web', labels: { a: 'b' } }
-  const { service, node: seen } = store.of(using('a', 'b', { serviceId: 's', serviceAnnotations }))
-  assert.deepEqual(service, { id: 's', name: 'web', labels: { a: 'b' } })
-  assert.equal(seen, node)
-  assert.equal(store.of(using('a', 'b')).service, undefined)
+test('templates see the node', () => {
+  assert.equal(new DependencyStore(node).of(using('a', 'b')).node, node)
 })

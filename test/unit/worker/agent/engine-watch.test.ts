@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EngineWatch } from '../../../../src/worker/agent/engine-watch.js'
+import { watchEngine } from '../../../../src/worker/agent/engine-watch.js'
 import { FakeExecutor } from '../../../lib/fakes/fake-executor.js'
 import { runFor } from '../../../lib/fakes/run-for.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -89,15 +89,13 @@ test('an unavailable engine is pinged more often, so that its recovery is notice
   await node.stop()
 })
 
-/** Starts an `EngineWatch` and records its notifications. */
+/** Starts `watchEngine` and records its notifications. */
 function aWatch(ping: () => Promise<void>) {
   const env = new SimulatedEnv(1)
   const heard: string[] = []
-  const watch = new EngineWatch(env, ping, {
-    onDown: (reason) => heard.push(reason),
-    onUp: () => heard.push('back'),
-  })
-  watch.start()
+  const watch = new AbortController()
+  const listener = { onDown: (reason: string) => heard.push(reason), onUp: () => heard.push('back') }
+  void watchEngine(env, ping, listener, watch.signal)
   return { env, heard, watch }
 }
 
@@ -126,7 +124,7 @@ test('a stopped watch reports nothing, whatever the engine responds', async () =
     await runFor(env, 21_000)
     const before = [...heard]
     assert.deepEqual(before, isBack ? ['no engine'] : [])
-    watch.stop()
+    watch.abort()
     assert.ok(respond !== undefined)
     respond()
     await runFor(env, 60_000)

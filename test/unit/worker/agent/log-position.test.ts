@@ -60,6 +60,13 @@ test('a tail longer than any log returns the whole log without a search', async 
   assert.equal(read.mock.callCount(), 1)
 })
 
+test('the tail of a burst needs no scan of the whole log', async (t) => {
+  const log = logOf(20_000, (number) => 5000 + Math.floor(number / 50))
+  const read = t.mock.method(log, 'read')
+  assert.deepEqual(await tailOf(log, 2), [19_999, 20_000])
+  assert.ok(read.mock.calls.every(({ arguments: [{ tail = Infinity }] }) => tail < 2000))
+})
+
 test('a reader that reconnects much later resumes at its position', async () => {
   const log = logOf(20_000)
   const read: ReadLog = (...args) => log.read(...args)
