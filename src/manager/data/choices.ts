@@ -48,20 +48,19 @@ const maxPlacedSlots = 100
 const endOf = ({ nodeId, hostname }: LocalVolume): NodeRef => ({ nodeId, hostname })
 const isHeldBack = ({ status }: Task) => status.data?.localMounts === undefined && status.err !== undefined
 
-/** See `Control.useVolume`. @param from names a node by its ID or hostname. */
+export interface CopyChoice {
+  readonly name: string
+  readonly nodeId: string
+  /** The ID or hostname of the node whose replicas switch. */
+  readonly from?: string | undefined
+  /** The stamp that the node has just reported for its copy. */
+  readonly stamp: Stamp
+}
+
+/** See `Control.useVolume`. */
 export function useCopy(
   tx: Tx,
-  {
-    name,
-    nodeId,
-    from,
-    stamp,
-  }: {
-    readonly name: string
-    readonly nodeId: string
-    readonly from?: string | undefined
-    readonly stamp: Stamp
-  },
+  { name, nodeId, from, stamp }: CopyChoice,
 ): { readonly former: readonly NodeRef[]; readonly oldSinceMs?: number } {
   mustNotBeMoving(tx, name)
   const volume = parseVolumeName(name)

@@ -1,5 +1,6 @@
 import { readersOfTask, taskNameFor } from '../../model/audience.js'
 import { constraintsIn, nodeMatches } from '../../model/constraint.js'
+import { fieldGroup } from '../../model/field-group.js'
 import {
   isCurrent,
   localMountsOf,
@@ -127,12 +128,9 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
     (other) => other.serviceId === task.serviceId && isActiveTask(other) && !hasStarted(other),
   )
   const sharers = [replicaName(task), ...unplaced.map(({ key }) => key)].flatMap(placed)
+  const others = sharers.filter(({ id }) => id !== mate?.id)
   return (
-    awaitRecords(
-      view,
-      task,
-      sharers.filter(({ id }) => id !== mate?.id),
-    ) ??
+    awaitRecords(view, task, others) ??
     awaitSearch(view, task, homes) ??
     awaitTwins(task, homes, context) ??
     chooseCopy(task, homes, context) ??
@@ -260,12 +258,7 @@ function chooseCopy(task: Task, homes: readonly Home[], context: ChoiceContext):
 
 export function whyUnconfirmed(view: View, copy: LocalVolume): DataWait {
   const { newerOn, seenOn } = copy
-  return {
-    kind: 'unconfirmed',
-    copy: copyName(view, copy),
-    ...(newerOn && { newerOn }),
-    ...(seenOn && { seenOn }),
-  }
+  return { kind: 'unconfirmed', copy: copyName(view, copy), ...fieldGroup({ newerOn, seenOn }) }
 }
 
 function whyApart(a: LocalVolume, b: LocalVolume, context: ChoiceContext): DataWait {

@@ -56,15 +56,9 @@ export function homesOf(view: View, task: Task): readonly Home[] {
   return dataMountsOf(view, task).map((mount) => {
     const key = volumeKey(mount)
     const own = copyUsedBy(view, replicaName(task), key) ?? formerPathOf(view, task, mount)
+    const base = { volume: mount, key, own }
     if (readsPath(mount))
-      return {
-        volume: mount,
-        key,
-        own,
-        isShared: true,
-        shared: copiesToRead(view, task, mount),
-        isUnknown: false,
-      }
+      return { ...base, isShared: true, shared: copiesToRead(view, task, mount), isUnknown: false }
     const isLocal = !isNonLocal(view, key)
     const isRemoved = wasRemoved(view, mount, replicaName(task))
     const isShared =
@@ -81,8 +75,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
     })
     const shared = usable.every(({ isFound }) => isFound) ? usable : usable.filter(({ isFound }) => !isFound)
     const home = {
-      volume: mount,
-      key,
+      ...base,
       isShared,
       isUnknown: isLocal && own === undefined && (isRemoved || isUnknown(view, mount)),
     }
@@ -90,7 +83,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
     const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
     if (followsServices && shared.some(hasReplicas))
       return { ...home, own: undefined, shared: shared.filter(hasReplicas) }
-    return { ...home, own, shared }
+    return { ...home, shared }
   })
 }
 

@@ -58,9 +58,7 @@ export function idleDataLoop(inspect: InspectData): LoopFactory {
         if (after === undefined || after.users.length === 0) copies.forget(id)
         else schedule(after)
       },
-      tick() {
-        for (const id of copies.take()) copies.run(id, () => checkCopy(id))
-      },
+      tick: () => copies.runEach(checkCopy),
     }
   }
 }

@@ -25,7 +25,8 @@ export function dataLocateLoop(inspect: InspectData): LoopFactory {
   return ({ store, newQueue }) => {
     const { view } = store
     const copies = newQueue(backoff)
-    const addAll = () => copies.addAll(view.localVolumes.unsorted().filter((copy) => hasQuestion(view, copy)))
+    const add = (some: readonly LocalVolume[]) =>
+      copies.addAll(some.filter((copy) => hasQuestion(view, copy)))
 
     async function ask(id: string): Promise<void> {
       const volume = view.localVolumes.get(id)
@@ -37,33 +38,27 @@ export function dataLocateLoop(inspect: InspectData): LoopFactory {
         : view.nodes.list().filter((node) => mayHave(view, volume, node))
       const waitsForAll = copies.failures(id) < maxTries
       const answers = (await askNodes(inspect, [{ volume, nodes }])).get(volumeKey(volume)) ?? []
-      if (
-        !(await store.update((tx) =>
-          isLate ? recordLate(tx, id, answers) || !waitsForAll : record(tx, id, answers, waitsForAll),
-        ))
+      const isDone = await store.update((tx) =>
+        isLate ? recordLate(tx, id, answers) || !waitsForAll : record(tx, id, answers, waitsForAll),
       )
-        throw new SwarmError('Unavailable', 'no node has shown the data')
+      if (!isDone) throw new SwarmError('Unavailable', 'no node has shown the data')
     }
 
-    addAll()
+    add(view.localVolumes.unsorted())
     return {
       name: 'data location',
-      onChange({ table, id, before, after }) {
-        if (table === 'localVolumes' && after !== undefined && hasQuestion(view, after)) copies.add(id)
+      onChange({ table, before, after }) {
+        if (table === 'localVolumes' && after !== undefined) add([after])
         // Constraints decide which nodes are asked, and a host that joins again has a new ID and no labels.
         if (table === 'services' && !isDeepStrictEqual(before?.spec, after?.spec))
-          copies.addAll(
-            view.localVolumes.by('service', after?.spec.Name).filter((copy) => hasQuestion(view, copy)),
-          )
+          add(view.localVolumes.by('service', after?.spec.Name))
         if (
           table === 'nodes' &&
           (before?.status.state !== after?.status.state || !isDeepStrictEqual(before?.spec, after?.spec))
         )
-          addAll()
+          add(view.localVolumes.unsorted())
       },
-      tick() {
-        for (const id of copies.take()) copies.run(id, () => ask(id))
-      },
+      tick: () => copies.runEach(ask),
     }
   }
 }

@@ -47,9 +47,7 @@ export function dataMarkLoop(mark: MarkOld): LoopFactory {
         if (table === 'nodes' && before?.status.state !== 'ready' && after?.status.state === 'ready')
           add(view.localVolumes.unsorted())
       },
-      tick() {
-        for (const id of copies.take()) copies.run(id, () => markCopy(id))
-      },
+      tick: () => copies.runEach(markCopy),
     }
   }
 }

@@ -46,12 +46,11 @@ export function dataMountsOf(view: View, task: Task): readonly LocalMount[] {
     view.services.get(task.serviceId) === undefined ||
     spec.Mode?.Replicated?.Replicas === 0
   // A change does not turn a mount into data if the task is being removed, or if the service has dropped the mount.
+  // But until the orchestrator has ended a task without a node, the scheduler may still place it.
   const isCovered = (mount: LocalMount) =>
+    task.nodeId === undefined ||
     task.data?.expected?.some(({ index }) => index === mount.index) === true ||
-    (!isLeaving &&
-      (task.nodeId === undefined ||
-        task.spec === spec.TaskTemplate ||
-        mayMount(view, replicaName(task), mount)))
+    (!isLeaving && (task.spec === spec.TaskTemplate || mayMount(view, replicaName(task), mount)))
   return localMountsOf(task).filter(
     (mount) => holdsData(view, spec, mount) && isCovered(mount) && !isDroppedScratch(view, task, mount),
   )

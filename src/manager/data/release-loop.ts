@@ -50,9 +50,7 @@ export function dataReleaseLoop(inspect: InspectData): LoopFactory {
         if (table === 'tasks' && after !== undefined && isWaiting(after))
           add(localMountsOf(after).flatMap((mount) => copiesOf(view, mount)))
       },
-      tick() {
-        for (const id of copies.take()) copies.run(id, () => check(id))
-      },
+      tick: () => copies.runEach(check),
     }
   }
 }

@@ -1,6 +1,6 @@
 import type { Task } from '../../model/objects.js'
 import { oneOffLabel } from '../../model/one-off.js'
-import { runsOnlyOnce } from '../../model/task-predicates.js'
+import { runsOnlyOnce, isDead } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Tx } from '../../store/transaction.js'
 
@@ -15,6 +15,15 @@ export function stopTask(tx: Tx, taskId: string, enforcer: string, reason: strin
     desiredState: TaskState.Shutdown,
     requested: { stopReason: reason },
     status: { ...task.status, message: `task rejected by ${enforcer}`, err: reason },
+  })
+}
+
+/** Gives up a task whose node will never report its end. */
+export function orphanTask(tx: Tx, taskId: string, message: string): void {
+  const task = tx.tasks.get(taskId)
+  if (task === undefined || isDead(task)) return
+  tx.update('tasks', taskId, {
+    status: { ...task.status, state: TaskState.Orphaned, timestampMs: tx.nowMs, message },
   })
 }
 

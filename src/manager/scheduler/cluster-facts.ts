@@ -1,6 +1,6 @@
 import { clusterOf } from '../../model/cluster-of.js'
 import type { ServiceSelector } from '../../model/labels/affinity.js'
-import type { Network, Service } from '../../model/objects.js'
+import type { Service } from '../../model/objects.js'
 import { hasPlacementLabels, placementOf, selects, type Strategy } from '../../model/placement.js'
 import type { Change, View, TimedView } from '../../store/store.js'
 import { VolumeSet } from './volume-set.js'
@@ -28,15 +28,6 @@ export class ClusterFacts {
     this.view = view
     this.clock = clock
     this.volumes = new VolumeSet(view)
-  }
-
-  /** Returns a network's driver and options, or undefined if the network is not allocated yet. */
-  networkDriver(networkId: string): Network['driverState'] {
-    return this.view.networks.get(networkId)?.driverState
-  }
-
-  service(serviceId: string | undefined): Service | undefined {
-    return this.view.services.get(serviceId)
   }
 
   /** The ranking strategy for services that set none. Undefined means Swarm's ranking. */

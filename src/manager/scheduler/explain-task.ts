@@ -5,10 +5,11 @@ import { createdClusterMs, type Service, type Task } from '../../model/objects.j
 import type { Strategy } from '../../model/placement.js'
 import { dependencyWaitOf } from '../../model/releases.js'
 import { isGlobal } from '../../model/service-mode.js'
-import { isDesired, isRunning } from '../../model/task-predicates.js'
+import { isDesired, isRunning, runsAsDesired, newestTask } from '../../model/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/task-state.js'
 import { waitText } from '../data/waits.js'
 import { releaseAfter } from '../policy/holder.js'
+import { slotMates } from '../policy/successors.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { homesOf, locationText, missingOn, requiredCopies } from '../data/homes.js'
 import type { TimedView, View } from '../../store/store.js'
@@ -141,9 +142,11 @@ function summaryOf(task: Task, view: View, nowMs: number, audience: Audience): s
   if (desiredState === TaskState.Ready && why === '') return `${what}${where} ${startOf(task, view, nowMs)}`
   const isOutdated = isRunning(task) && task.specVersion !== specVersion
   if (waitsFor !== undefined && isOutdated) return `${what}${where}, and its update ${waitsFor}`
+  if (runsAsDesired(task) && why === '' && node?.spec.Availability === 'drain')
+    return `${what}${where} (waits to be moved off its node, which is being drained)`
   // Once a task has started, its message only names that step.
   const hasFailedLater = status.state === TaskState.Failed && status.failure !== 'start'
-  const isStep = hasFailedLater || (isRunning(task) && status.waitsToLeave !== true)
+  const isStep = hasFailedLater || isRunning(task)
   const more = [isStep ? '' : status.message, why].filter((text) => text !== '').join(': ')
   return `${what}${where}${more === '' ? '' : ` (${more})`}`
 }
@@ -156,18 +159,6 @@ function startOf(task: Task, view: View, nowMs: number): string {
   const waitMs = task.createdAtMs + delayMs - nowMs
   if (waitMs <= 0) return 'and starts when the task before it has stopped'
   const when = `and starts in ${Math.ceil(waitMs / 1000)} s`
-  const err = taskBefore(task, view)?.status.err ?? ''
+  const err = newestTask(slotMates(view, task))?.status.err ?? ''
   return err === '' ? when : `${when}, since the task before it ended with: ${err}`
-}
-
-/** Returns the task's predecessor in the same slot or, for a global service, on the same node. */
-function taskBefore({ id, serviceId, slot, nodeId }: Task, view: View): Task | undefined {
-  return view.tasks
-    .by('service', serviceId)
-    .filter((other) => other.id !== id && other.slot === slot && (slot !== 0 || other.nodeId === nodeId))
-    .reduce<Task | undefined>(
-      (newest, other) =>
-        newest === undefined || createdClusterMs(other) > createdClusterMs(newest) ? other : newest,
-      undefined,
-    )
 }

@@ -2,12 +2,11 @@ import { groupBy } from '../../env/group-by.js'
 import { addTo } from '../../env/maps.js'
 import type { Task, TaskVolume } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
-import { claimGenerics } from './generic-resources.js'
-import type { Leaf, NodeClass, NodeClasses } from './node-class.js'
+import { claimGenerics } from '../policy/generic-resources.js'
+import { type Leaf, type NodeClass, type NodeClasses, branchPath } from './node-class.js'
 import type { NodeSet } from './node-set.js'
 import type { NodeInfo } from './node-info.js'
-import type { RankingView, Ranking } from './ranking-interface.js'
-import { rankingOf } from './ranking.js'
+import { type RankingView, type Ranking, rankingOf } from './ranking.js'
 import type { Requirements } from './requirements.js'
 import { branchAt, distribute, newBranch } from './spread.js'
 
@@ -46,11 +45,6 @@ export class GroupPlan {
     seed: string,
   ) {
     this.#nodes = nodes
-    const failing = new Map<NodeInfo, number>()
-    for (const [nodeId, count] of failures) {
-      const state = nodes.get(nodeId)
-      if (state !== undefined) failing.set(state, count)
-    }
     const { serviceId } = requirements
     const leaving = new Map<NodeInfo, number>()
     for (const { nodeId = '' } of replaced) {
@@ -58,7 +52,7 @@ export class GroupPlan {
       if (state !== undefined) addTo(leaving, state, 1)
     }
     const activeOf = (state: NodeInfo) => state.activeOf(serviceId) - (leaving.get(state) ?? 0)
-    this.#view = { requirements, activeOf, replaced: leaving, failures: failing, seed }
+    this.#view = { requirements, activeOf, replaced: leaving, failures, seed }
     this.#growTree(classes.get(requirements))
     this.#version = nodes.version
   }
@@ -84,16 +78,17 @@ export class GroupPlan {
     const { requirements, failures } = this.#view
     const active = () => this.#nodes.activeByNode(requirements.serviceId)
     // Most rankings never need these nodes, so they are grouped on demand.
+    const failing = () => [...failures.keys()].flatMap((nodeId) => this.#nodes.get(nodeId) ?? [])
     let byLeaf: ReadonlyMap<Leaf | undefined, readonly NodeInfo[]> | undefined
     const others = () =>
-      (byLeaf ??= groupBy([...active().keys(), ...failures.keys()], (state) => nodeClass.leafOf(state)))
+      (byLeaf ??= groupBy([...active().keys(), ...failing()], (state) => nodeClass.leafOf(state)))
     for (const leaf of nodeClass.leaves()) {
       const ranking = rankingOf(leaf, this.#view, () => others().get(leaf) ?? [])
       branchAt(this.#root, leaf.path, 0).leaf = { place: (count) => this.#placeOnLeaf(ranking, count) }
     }
     if (requirements.spreadOver.length === 0) return
     for (const state of active().keys())
-      branchAt(this.#root, nodeClass.pathOf(state), this.#view.activeOf(state))
+      branchAt(this.#root, branchPath(requirements, state.node), this.#view.activeOf(state))
   }
 
   #placeOnLeaf(ranking: Ranking, count: number): number {

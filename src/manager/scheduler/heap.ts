@@ -11,7 +11,8 @@ export class Heap<T> {
 
   push(item: T): void {
     this.#items.push(item)
-    this.#rise(this.#items.length - 1)
+    let at = this.#items.length - 1
+    while (at > 0 && this.#swapIfLess(at, (at - 1) >>> 1)) at = (at - 1) >>> 1
   }
 
   pop(): T | undefined {
@@ -24,38 +25,28 @@ export class Heap<T> {
     return top
   }
 
-  #rise(from: number): void {
-    const items = this.#items
-    for (let at = from; at > 0;) {
-      const parent = (at - 1) >>> 1
-      if (!this.#swapIfLess(items, at, parent)) return
-      at = parent
-    }
-  }
-
   #sink(from: number): void {
-    const items = this.#items
     for (let at = from; ;) {
       const left = 2 * at + 1
       const right = left + 1
-      const child = this.#isLess(items, right, left) ? right : left
-      if (!this.#swapIfLess(items, child, at)) return
+      const child = this.#isLess(right, left) ? right : left
+      if (!this.#swapIfLess(child, at)) return
       at = child
     }
   }
 
-  #isLess(items: readonly T[], a: number, b: number): boolean {
-    const x = items[a]
-    const y = items[b]
+  #isLess(a: number, b: number): boolean {
+    const x = this.#items[a]
+    const y = this.#items[b]
     return x !== undefined && y !== undefined && this.#less(x, y)
   }
 
-  #swapIfLess(items: T[], a: number, b: number): boolean {
-    const x = items[a]
-    const y = items[b]
+  #swapIfLess(a: number, b: number): boolean {
+    const x = this.#items[a]
+    const y = this.#items[b]
     if (x === undefined || y === undefined || !this.#less(x, y)) return false
-    items[a] = y
-    items[b] = x
+    this.#items[a] = y
+    this.#items[b] = x
     return true
   }
 }

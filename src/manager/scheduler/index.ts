@@ -1,7 +1,7 @@
 export { explainTask, obstaclesOn } from './explain-task.js'
 export { fitsInsteadOf, fitsOnlyInsteadOf, tasksInTheWay } from './fits-instead.js'
 export { schedulerLoop } from './scheduler.js'
-export { reservedOn } from './reservations.js'
+export { reservedOn } from './node-info.js'
 export { obstacleOf } from './rebalance/obstacle.js'
 export { MovePlanner } from './rebalance/plan.js'
 export { previewRebalance } from './rebalance/preview.js'

@@ -78,11 +78,6 @@ export class NodeClass {
     return this.#entries.get(state)?.leaf
   }
 
-  /** Returns the node's value for each label in the spread preferences. A missing label gives an empty string. */
-  pathOf(state: NodeInfo): readonly string[] {
-    return branchPath(this.#requirements, state.node)
-  }
-
   sync(): void {
     const { journal, journalStart } = this.#nodes
     const end = journalStart + journal.length
@@ -91,10 +86,7 @@ export class NodeClass {
       this.#leaves.clear()
       for (const state of this.#nodes.nodes()) this.#update(state)
     } else {
-      for (let at = this.#position - journalStart; at < journal.length; at++) {
-        const state = journal[at]
-        if (state !== undefined) this.#update(state)
-      }
+      for (const state of journal.slice(this.#position - journalStart)) this.#update(state)
     }
     this.#position = end
   }
@@ -114,7 +106,9 @@ export class NodeClass {
       this.#entries.delete(state)
       return
     }
-    const leaf = suits(state, this.#requirements) ? this.#leafAt(this.pathOf(state)) : undefined
+    const leaf = suits(state, this.#requirements)
+      ? this.#leafAt(branchPath(this.#requirements, state.node))
+      : undefined
     leaf?.add(state, fullness)
     this.#entries.set(state, { eligibility: state.eligibility, leaf, fullness })
   }

@@ -1,9 +1,11 @@
 import { addTo } from '../../env/maps.js'
+import { memoize } from '../../env/memoize.js'
 import type { Node, Task } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
 import { isDesired, mayRun } from '../../model/task-predicates.js'
-import { poolOf, remainingPool, type GenericPool, genericCount } from './generic-resources.js'
-import { hostPortsOf, type HostModePort } from './requirements.js'
+import type { View } from '../../store/schema.js'
+import { poolOf, remainingPool, type GenericPool, genericCount } from '../policy/generic-resources.js'
+import { hostPortsOf } from './requirements.js'
 
 /** The resources that one task uses on its node. */
 export interface Load {
@@ -15,9 +17,7 @@ export interface Load {
   readonly nanoCpus: number
   readonly memoryBytes: number
   readonly generics: readonly GenericResource[]
-  readonly hostPorts: readonly HostModePort[]
-  /** This load's index in `NodeInfo.loads`. `NodeInfo` maintains it. */
-  position: number
+  readonly hostPorts: readonly string[]
 }
 
 const none: readonly never[] = []
@@ -43,7 +43,6 @@ export function loadOn(task: Task, nodeId: string, generics: readonly GenericRes
     memoryBytes: reservations?.MemoryBytes ?? 0,
     generics,
     hostPorts: hostPortsOf(task),
-    position: -1,
   }
 }
 
@@ -57,12 +56,9 @@ export function sameLoad(a: Load, b: Load): boolean {
   )
 }
 
-export interface Reserved {
+export interface ResourceUse {
   readonly total: number
   readonly reserved: number
-}
-
-export interface ResourceUse extends Reserved {
   /** The unreserved amount. Negative if the node's capacity has dropped below what its tasks have reserved. */
   readonly free: number
 }
@@ -90,25 +86,26 @@ export class NodeInfo {
   freeGenerics: GenericPool = new Map()
   /** Number of tasks that are meant to run on this node. */
   active = 0
-  readonly #loads: Load[] = []
-  readonly #neighbours: Neighbours
+  /** The loads of all tasks on this node. */
+  readonly loads = new Set<Load>()
+  readonly neighbours: Neighbours
   readonly #portUsers = new Map<string, number>()
 
   constructor(node: Node, order: number, neighbours: Neighbours) {
     this.node = node
     this.order = order
-    this.#neighbours = neighbours
+    this.neighbours = neighbours
     this.recount()
   }
 
-  get nanoCpus(): Reserved {
+  get nanoCpus(): ResourceUse {
     const total = this.node.description?.Resources?.NanoCPUs ?? 0
-    return { total, reserved: total - this.freeNanoCpus }
+    return { total, reserved: total - this.freeNanoCpus, free: this.freeNanoCpus }
   }
 
-  get memoryBytes(): Reserved {
+  get memoryBytes(): ResourceUse {
     const total = this.node.description?.Resources?.MemoryBytes ?? 0
-    return { total, reserved: total - this.freeMemoryBytes }
+    return { total, reserved: total - this.freeMemoryBytes, free: this.freeMemoryBytes }
   }
 
   /** The reserved fraction of the node's CPUs or memory, whichever is larger, from 0 to 1. */
@@ -116,55 +113,32 @@ export class NodeInfo {
     return Math.min(1, Math.max(fractionOf(this.nanoCpus), fractionOf(this.memoryBytes)))
   }
 
-  get isDataPathInUse(): boolean {
-    return this.#neighbours.isDataPathInUse
-  }
-
-  get hasRealNodes(): boolean {
-    return this.#neighbours.hasRealNodes
-  }
-
   activeOf(serviceId: string | undefined): number {
-    return this.#neighbours.activeByNode(serviceId).get(this) ?? 0
-  }
-
-  /** Whether tasks of a service are meant to run on any node. */
-  isAnywhere(serviceId: string): boolean {
-    return this.#neighbours.activeByNode(serviceId).size > 0
+    return this.neighbours.activeByNode(serviceId).get(this) ?? 0
   }
 
   /** Whether tasks of one of the services are meant to run here. */
   hasAnyOf(services: ReadonlySet<string>): boolean {
-    if (services.size > this.#loads.length)
-      return this.#loads.some(
+    if (services.size > this.loads.size)
+      return [...this.loads].some(
         ({ active, serviceId }) => active && serviceId !== undefined && services.has(serviceId),
       )
     for (const id of services) if (this.activeOf(id) > 0) return true
     return false
   }
 
-  usesHostPort(protocol: string, port: number): boolean {
-    return this.#portUsers.has(`${protocol}/${port}`)
-  }
-
-  /** The loads of all tasks on this node, in no particular order. */
-  get loads(): readonly Load[] {
-    return this.#loads
+  usesHostPort(port: string): boolean {
+    return this.#portUsers.has(port)
   }
 
   add(load: Load): void {
-    load.position = this.#loads.length
-    this.#loads.push(load)
+    this.loads.add(load)
     this.#count(load, 1)
   }
 
   /** @param load the same object that was passed to `add`. */
   delete(load: Load): void {
-    const last = this.#loads.pop()
-    if (last !== undefined && last !== load) {
-      last.position = load.position
-      this.#loads[load.position] = last
-    }
+    this.loads.delete(load)
     this.#count(load, -1)
   }
 
@@ -173,7 +147,7 @@ export class NodeInfo {
     const offered = this.node.description?.Resources
     this.freeNanoCpus = offered?.NanoCPUs ?? 0
     this.freeMemoryBytes = offered?.MemoryBytes ?? 0
-    for (const load of this.#loads) {
+    for (const load of this.loads) {
       this.freeNanoCpus -= load.nanoCpus
       this.freeMemoryBytes -= load.memoryBytes
     }
@@ -184,7 +158,7 @@ export class NodeInfo {
     this.freeNanoCpus -= sign * load.nanoCpus
     this.freeMemoryBytes -= sign * load.memoryBytes
     if (load.generics.length > 0) this.#countGenerics()
-    for (const { protocol, port } of load.hostPorts) addTo(this.#portUsers, `${protocol}/${port}`, sign)
+    for (const port of load.hostPorts) addTo(this.#portUsers, port, sign)
     if (load.active) this.active += sign
   }
 
@@ -192,12 +166,12 @@ export class NodeInfo {
     const offered = poolOf(this.node.description?.Resources?.GenericResources ?? [])
     this.freeGenerics = remainingPool(
       offered,
-      this.#loads.map(({ generics }) => generics),
+      Array.from(this.loads, ({ generics }) => generics),
     )
   }
 }
 
-function fractionOf({ total, reserved }: Reserved): number {
+function fractionOf({ total, reserved }: ResourceUse): number {
   if (total > 0) return Math.max(0, reserved / total)
   return reserved > 0 ? 1 : 0
 }
@@ -213,4 +187,18 @@ export function genericUse({
     const free = genericCount(freeGenerics, kind)
     return { kind, total, reserved: total - free, free }
   })
+}
+
+/** Caches each node's total reservations. The key is the node's task array, which is replaced when a task changes. */
+const totalOf = memoize((tasks: readonly Task[]) => {
+  const loads = tasks.flatMap((task) => loadOf(task) ?? [])
+  return {
+    nanoCpus: loads.reduce((sum, load) => sum + load.nanoCpus, 0),
+    memoryBytes: loads.reduce((sum, load) => sum + load.memoryBytes, 0),
+  }
+})
+
+/** Resources that the tasks on a node have reserved. */
+export function reservedOn(view: Pick<View, 'tasks'>, nodeId: string) {
+  return totalOf(view.tasks.by('node', nodeId))
 }

@@ -72,8 +72,7 @@ export class NodeSet implements Neighbours {
   removeNode(nodeId: string): void {
     const state = this.#nodes.get(nodeId)
     if (state === undefined) return
-    // Iterates over a copy, because `#uncount` removes loads from the list.
-    for (const load of state.loads.slice()) {
+    for (const load of state.loads) {
       this.#uncount(load)
       this.#count(load, undefined)
     }

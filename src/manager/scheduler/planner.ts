@@ -15,11 +15,11 @@ import { TaskState } from '../../model/task-state.js'
 import type { Change } from '../../store/apply.js'
 import { roommateOf, slotMates } from '../policy/successors.js'
 import type { ClusterFacts } from './cluster-facts.js'
-import { countFilters, explain, noSuitableNode, volumeReasons } from './explanation.js'
+import { noSuitableNode, unsuitableNode, taskNameIn, verdictOf } from './verdict.js'
 import { Failures } from './failures.js'
 import { failingFilter, filterKey } from './filters/index.js'
 import { fitsWithout, nodeInsteadOf } from './fits-instead.js'
-import { claimGenerics } from './generic-resources.js'
+import { claimGenerics } from '../policy/generic-resources.js'
 import { GroupPlan, type TaskPlacement } from './group-plan.js'
 import { inheritanceOf } from '../data/anonymous.js'
 import { chooseByData } from '../data/choose.js'
@@ -31,7 +31,6 @@ import { Replacements } from './replacements.js'
 import { requirementsOf, type Requirements } from './requirements.js'
 import { harderThan, hasChoice, takesRoom, type Demand } from './room.js'
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
-import { taskNameIn, verdictOf } from './verdict.js'
 import { clusterMountsOf } from './volume-set.js'
 
 export type Decision =
@@ -106,9 +105,8 @@ export class Planner {
   readonly #needRoom = new TaskQueue()
   /** The assigned tasks that have `insteadOf`, by ID. */
   readonly #provisional = new Map<string, Task>()
-  readonly #toShutDown = new Set<string>()
-  /** Error messages from `holdTask` that have not been written to the tasks' statuses yet, by task ID. */
-  readonly #held = new Map<string, string>()
+  /** The decisions that need no node, and that `step` has yet to return, by task ID. */
+  readonly #decided = new Map<string, Decision>()
   readonly #facts: ClusterFacts
   readonly #replacements: Replacements
   readonly #onError: ((taskId: string, error: unknown) => void) | undefined
@@ -153,7 +151,7 @@ export class Planner {
   }
 
   setTask(task: Task): void {
-    this.#held.delete(task.id)
+    this.#decided.delete(task.id)
     this.nodes.setTask(task)
     this.#facts.volumes.setTask(task)
     // The slot's other task can now share this one's room.
@@ -173,8 +171,8 @@ export class Planner {
     else this.#queue.delete(task.id)
     if (isQueued && task.nodeId !== undefined) this.#setPreassigned(task)
     else this.#preassigned.delete(task.id)
-    if (isPending && task.desiredState === TaskState.Shutdown) this.#toShutDown.add(task.id)
-    else this.#toShutDown.delete(task.id)
+    if (isPending && task.desiredState === TaskState.Shutdown)
+      this.#decided.set(task.id, { kind: 'shut down', taskId: task.id })
     if (task.assignment?.insteadOf !== undefined && isActiveTask(task)) this.#provisional.set(task.id, task)
     else this.#provisional.delete(task.id)
   }
@@ -189,7 +187,7 @@ export class Planner {
   holdTask(task: Task, reason: string): void {
     this.removeTask(task.id)
     if (takesRoom(task)) this.#needRoom.set(task)
-    if (task.status.err !== reason) this.#held.set(task.id, reason)
+    if (task.status.err !== reason) this.#decided.set(task.id, { kind: 'explain', taskId: task.id, reason })
   }
 
   /** Decides nothing for a task until the next `setTask`. An assigned task keeps its share of its node. */
@@ -199,7 +197,7 @@ export class Planner {
   }
 
   removeTask(taskId: string): void {
-    this.#held.delete(taskId)
+    this.#decided.delete(taskId)
     this.nodes.removeTask(taskId)
     this.#facts.volumes.removeTask(taskId)
     this.#queue.delete(taskId)
@@ -207,7 +205,6 @@ export class Planner {
     this.#preassigned.delete(taskId)
     this.#dataTasks.delete(taskId)
     this.#provisional.delete(taskId)
-    this.#toShutDown.delete(taskId)
   }
 
   /** Records that a task failed on its node. Repeated failures make the node a worse choice for the service. */
@@ -227,8 +224,7 @@ export class Planner {
         this.#preassigned.size +
         this.#dataTasks.waiting +
         this.#provisional.size +
-        this.#toShutDown.size +
-        this.#held.size >
+        this.#decided.size >
       0
     )
   }
@@ -265,8 +261,7 @@ export class Planner {
    */
   step(nowMs: number): readonly Decision[] {
     return (
-      this.#shutDownStep() ??
-      this.#heldStep() ??
+      this.#decidedStep() ??
       this.#releaseStep() ??
       this.#dataStep(nowMs) ??
       this.#preassignedStep() ??
@@ -311,18 +306,10 @@ export class Planner {
     }
   }
 
-  #shutDownStep(): readonly Decision[] | undefined {
-    if (this.#toShutDown.size === 0) return undefined
-    const ids = [...this.#toShutDown].slice(0, decisionsPerStep)
-    for (const id of ids) this.#toShutDown.delete(id)
-    return ids.map((taskId) => ({ kind: 'shut down', taskId }))
-  }
-
-  #heldStep(): readonly Decision[] | undefined {
-    if (this.#held.size === 0) return undefined
-    const batch = [...this.#held].slice(0, decisionsPerStep)
-    for (const [taskId] of batch) this.#held.delete(taskId)
-    return batch.map(([taskId, reason]) => ({ kind: 'explain', taskId, reason }))
+  #decidedStep(): readonly Decision[] | undefined {
+    const batch = [...this.#decided.values()].slice(0, decisionsPerStep)
+    for (const { taskId } of batch) this.#decided.delete(taskId)
+    return batch.length === 0 ? undefined : batch
   }
 
   #releaseStep(): readonly Decision[] | undefined {
@@ -371,14 +358,8 @@ export class Planner {
     )
     if (generics === undefined) return undefined
     this.nodes.assume(task, state.node.id, generics)
-    const preassigned = task.nodeId !== undefined
     return {
-      kind: 'assign',
-      taskId: task.id,
-      nodeId: state.node.id,
-      generics,
-      volumes: [],
-      preassigned,
+      ...assignmentOf({ task, nodeId: state.node.id, generics, volumes: [] }),
       // A holder that heals does not wait for the candidate. The candidate waits for it.
       ...(isCandidate(old) ? { aheadOf: old.id } : { insteadOf: old.id }),
     }
@@ -468,29 +449,17 @@ export class Planner {
     const requirements = requirementsOf(task, this.#facts)
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const state = this.nodes.get(nodeId)
-    const filter = state === undefined ? undefined : failingFilter(state, requirements)
-    if (state === undefined || filter !== undefined) {
+    if (state === undefined || failingFilter(state, requirements) !== undefined) {
       const instead = this.#placeInstead({ ...task, nodeId }, requirements)
       if (instead !== undefined) return { ...instead, preassigned: task.nodeId !== undefined }
-      const counts = new Map(filter === undefined ? [] : [[filter, 1] as const])
-      const reason =
-        state === undefined
-          ? `node ${nodeId} not found`
-          : explain(counts) + volumeReasons([state], requirements)
+      const reason = state === undefined ? `node ${nodeId} not found` : unsuitableNode(state, requirements)
       entry.reason = reason
       return task.status.err === reason ? undefined : { kind: 'explain', taskId: task.id, reason }
     }
     const generics = claimGenerics(state.freeGenerics, requirements.generics) ?? []
     this.nodes.assume(task, nodeId, generics)
     const volumes = requirements.volumes.claim(task, requirements.mounts, state.node) ?? []
-    return {
-      kind: 'assign',
-      taskId: task.id,
-      nodeId,
-      generics,
-      volumes,
-      preassigned: task.nodeId !== undefined,
-    }
+    return assignmentOf({ task, nodeId, generics, volumes })
   }
 
   #groupStep(nowMs: number): readonly Decision[] | undefined {
@@ -644,9 +613,7 @@ export class Planner {
 
   #findReason(requirements: Requirements): string {
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
-    const reason =
-      noSuitableNode(countFilters(this.nodes.nodes(), requirements), requirements) +
-      volumeReasons(this.nodes.nodes(), requirements)
+    const reason = noSuitableNode([...this.nodes.nodes()], requirements)
     if (this.#infeasibleAt !== this.nodes.improvements) this.#infeasible.clear()
     this.#infeasibleAt = this.nodes.improvements
     this.#infeasible.set(filterKey(requirements), reason)
@@ -664,8 +631,15 @@ export class Planner {
   }
 }
 
-function assignmentOf({ task, nodeId, generics, volumes }: TaskPlacement): Decision {
-  return { kind: 'assign', taskId: task.id, nodeId, generics, volumes, preassigned: false }
+function assignmentOf({ task, nodeId, generics, volumes }: TaskPlacement): Assignment {
+  return {
+    kind: 'assign',
+    taskId: task.id,
+    nodeId,
+    generics,
+    volumes,
+    preassigned: task.nodeId !== undefined,
+  }
 }
 
 function firstTasks(group: Group, count: number): readonly Task[] {

@@ -1,10 +1,9 @@
 import { createHash } from 'node:crypto'
-import { meetsAffinity } from './filters/affinity.js'
+import { meetsAffinity } from './filters/load.js'
 import { hasRoom } from './filters/index.js'
 import { Heap } from './heap.js'
 import type { Leaf } from './node-class.js'
 import type { NodeInfo } from './node-info.js'
-import type { RankingView, Ranking } from './ranking-interface.js'
 import { ranksByReservation, type Requirements } from './requirements.js'
 
 /**
@@ -15,7 +14,7 @@ import { ranksByReservation, type Requirements } from './requirements.js'
 export function rankingOf(leaf: Leaf, view: RankingView, others: () => readonly NodeInfo[]): Ranking {
   const { strategy, preferredNodes } = view.requirements
   if (hasPreferences(view.requirements) || (preferredNodes !== undefined && strategy !== 'random')) {
-    return new LeafRanking(view, noNodes, () => [...leaf.nodes()])
+    return new LeafRanking(view, [], () => [...leaf.nodes()])
   }
   if (strategy === 'random') return new RandomRanking(leaf, view)
   return new LeafRanking(view, freshNodes(leaf, view), others)
@@ -90,7 +89,7 @@ class LeafRanking implements Ranking {
     const { requirements, failures, replaced } = this.#view
     return {
       state,
-      failures: failures.get(state) ?? 0,
+      failures: failures.get(state.node.id) ?? 0,
       preferences: hasPreferences(requirements) ? preferencesMet(state, requirements) : 0,
       activeOfService: this.#view.activeOf(state),
       unpreferred: Number(requirements.preferredNodes?.has(state.node.id) !== true),
@@ -101,14 +100,12 @@ class LeafRanking implements Ranking {
   }
 }
 
-const noNodes: readonly NodeInfo[] = []
-
 /** Yields the nodes with room, no failures and (unless the strategy is `binpack`) no task of the service. */
 function* freshNodes(leaf: Leaf, view: RankingView): Generator<NodeInfo> {
   const packs = view.requirements.strategy === 'binpack'
   for (const bucket of packs ? leaf.buckets.toReversed() : leaf.buckets) {
     for (const state of replacedFirst(bucket, view)) {
-      if ((!packs && view.activeOf(state) > 0) || view.failures.has(state)) continue
+      if ((!packs && view.activeOf(state) > 0) || view.failures.has(state.node.id)) continue
       if (hasRoom(state, view.requirements)) yield state
     }
   }
@@ -163,17 +160,16 @@ function fullerFirst(a: Ranked, b: Ranked): boolean {
  */
 class RandomRanking implements Ranking {
   readonly #view: RankingView
-  readonly #seed: Buffer
+  #seed: Buffer
   /** The remaining candidate nodes, in two pools: first those with few or no recent task failures, then the rest. */
   readonly #pools: NodeInfo[][]
-  #draws = 0
 
   constructor(leaf: Leaf, view: RankingView) {
     this.#view = view
     this.#seed = createHash('sha256').update(view.seed).update(leaf.path.join('\0')).digest()
     const good: NodeInfo[] = []
     const failing: NodeInfo[] = []
-    for (const state of leaf.nodes()) (view.failures.has(state) ? failing : good).push(state)
+    for (const state of leaf.nodes()) (view.failures.has(state.node.id) ? failing : good).push(state)
     this.#pools = [good, failing]
   }
 
@@ -195,11 +191,29 @@ class RandomRanking implements Ranking {
     // Nothing to do: a node that received a task remains a candidate for the next one.
   }
 
-  /** Returns a pseudo-random integer below `bound` (SplitMix32 over the seed). */
+  /** Returns a pseudo-random integer below `bound`. */
   #draw(bound: number): number {
-    let z = (this.#seed.readUInt32LE(0) + Math.imul(++this.#draws, 0x9e3779b9)) >>> 0
-    z = Math.imul(z ^ (z >>> 16), 0x85ebca6b)
-    z = Math.imul(z ^ (z >>> 13), 0xc2b2ae35)
-    return Math.floor((((z ^ (z >>> 16)) >>> 0) / 2 ** 32) * bound)
+    this.#seed = createHash('sha256').update(this.#seed).digest()
+    return this.#seed.readUInt32LE(0) % bound
   }
+}
+
+export interface RankingView {
+  readonly requirements: Requirements
+  /** Returns the current number of the service's active tasks on a node, without those that are being replaced. */
+  activeOf(state: NodeInfo): number
+  /** The nodes with tasks of the service that are being replaced, with the number of these. */
+  readonly replaced: ReadonlyMap<NodeInfo, number>
+  /** The IDs of the nodes on which this service has recently failed many times, with the number of failures on each. */
+  readonly failures: ReadonlyMap<string, number>
+  /** Seed of the `random` placement strategy: the ID of the first task in the group being scheduled. */
+  readonly seed: string
+}
+
+/** Yields candidate nodes, best first, from one group of nodes with the same spread label values. */
+export interface Ranking {
+  /** Returns the best node with room for one more task. Call `used` for it before calling `next` again. */
+  next(): NodeInfo | undefined
+  /** Reports that a task was placed on the node that `next` returned. */
+  used(state: NodeInfo): void
 }

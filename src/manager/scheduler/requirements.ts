@@ -2,6 +2,7 @@ import { memoize } from '../../env/memoize.js'
 import { foreignService, readersOfTask, type Audience } from '../../model/audience.js'
 import { featuresOfLabels, type FeatureGate } from '../../model/cluster-version.js'
 import { constraintsIn, nodeMatches } from '../../model/constraint.js'
+import { publishedText } from '../../model/host-ports.js'
 import { localDigestOfTask } from '../../model/local-images.js'
 import { hasLocalMounts } from '../../model/local-volumes.js'
 import { acceptsTasks } from '../../model/node-absence.js'
@@ -24,11 +25,6 @@ import { clusterMountsOf, type ClusterMount, type VolumeSet } from './volume-set
 export interface RequiredPlugin {
   readonly type: 'Network' | 'Volume' | 'Log'
   readonly name: string
-}
-
-export interface HostModePort {
-  readonly protocol: string
-  readonly port: number
 }
 
 /** The services that an affinity or anti-affinity term selects. */
@@ -57,7 +53,8 @@ export interface Requirements {
   readonly overlay: 'none' | 'plain' | 'encrypted'
   /** Whether the task may run on a simulated node although the swarm has real ones. */
   readonly allowsSimulated: boolean
-  readonly hostPorts: readonly HostModePort[]
+  /** Such as `80/tcp`. */
+  readonly hostPorts: readonly string[]
   /** Maximum number of the service's tasks per node. 0 means no limit. */
   readonly maxReplicas: number
   readonly serviceId: string | undefined
@@ -124,7 +121,7 @@ export function requirementsOf(
     hostPorts: hostPortsOf(task),
     maxReplicas: Placement?.MaxReplicas ?? 0,
     serviceId: task.serviceId,
-    isGlobal: isGlobal(facts.service(task.serviceId)?.spec ?? {}),
+    isGlobal: isGlobal(facts.view.services.get(task.serviceId)?.spec ?? {}),
     allowedFullNodes: allowedFullNodesOf(task, constraints, facts),
     cutOffNodes: cutOffNodesOf(task, constraints, facts),
     spreadOver: spreadDescriptors(Placement?.Preferences),
@@ -173,7 +170,7 @@ function cutOffNodesOf(
 ): readonly string[] {
   const nodes = facts.view.nodes.unsorted()
   const cutOff = cutOffNodeIds(nodes, facts.clock.nowMs())
-  if (cutOff.length === 0 || isGlobal(facts.service(task.serviceId)?.spec ?? {})) return []
+  if (cutOff.length === 0 || isGlobal(facts.view.services.get(task.serviceId)?.spec ?? {})) return []
   const hasAlternative = nodes.some(
     (node) => !cutOff.includes(node.id) && acceptsTasks(node) && nodeMatches(constraints, node),
   )
@@ -207,44 +204,39 @@ type AffinityRequirements = Pick<
  * Reads the affinity rules and placement strategy from the service's labels. The task's copy of them may be outdated.
  */
 function affinityOf(task: Task, facts: ClusterFacts, audience: Audience): AffinityRequirements {
-  const service = facts.service(task.serviceId)
+  const service = facts.view.services.get(task.serviceId)
   const { strategy = facts.defaultStrategy, affinity, antiAffinity } = placementOf(service?.spec.Labels)
-  const excludedBy = service === undefined ? noServices : facts.excludedBy(service)
   const targets = (terms: readonly AffinityTerm[], preferred: boolean) =>
     terms
       .filter((term) => term.preferred === preferred)
       .map(({ selector, text }) => ({ services: facts.selected(selector), text }))
-  const others = Array.from(excludedBy, (id) => {
-    const other = facts.service(id)
+  const named = targets(antiAffinity, false)
+  const excludedBy = service === undefined ? [] : [...facts.excludedBy(service)]
+  const unnamed = excludedBy.filter((id) => !named.some(({ services }) => services.has(id)))
+  const others = unnamed.map((id) => {
+    const other = facts.view.services.get(id)
     const name = other && audience(stackOf(other)) ? other.spec.Name : foreignService
     return { services: new Set([id]), text: `${name}, which keeps others away` }
   })
-  const named = targets(antiAffinity, false)
   return {
     strategy,
     affinity: targets(affinity, false),
     // Anti-affinity works both ways, so also avoid the services whose own rules exclude this one (without duplicates).
-    antiAffinity: [...named, ...others.filter(({ services }) => !isNamed(named, services))],
+    antiAffinity: [...named, ...others],
     preferredAffinity: targets(affinity, true),
     preferredAntiAffinity: targets(antiAffinity, true),
   }
 }
 
-const noServices: ReadonlySet<string> = new Set()
-
-function isNamed(targets: readonly AffinityTarget[], services: ReadonlySet<string>): boolean {
-  return [...services].every((id) => targets.some((target) => target.services.has(id)))
-}
-
-const noPorts: readonly HostModePort[] = []
+const noPorts: readonly string[] = []
 
 /** Returns the task's fixed host-mode ports. Port 0 is omitted, because the engine then picks a free port. */
-export function hostPortsOf(task: Pick<Task, 'endpoint'>): readonly HostModePort[] {
+export function hostPortsOf(task: Pick<Task, 'endpoint'>): readonly string[] {
   const ports = task.endpoint?.ports
   if (ports === undefined || ports.length === 0) return noPorts
   return ports
     .filter(({ PublishMode, PublishedPort }) => PublishMode === 'host' && (PublishedPort ?? 0) !== 0)
-    .map(({ Protocol, PublishedPort }) => ({ protocol: Protocol || 'tcp', port: PublishedPort ?? 0 }))
+    .map(publishedText)
 }
 
 function genericsOf(task: Task): ReadonlyMap<string, number> {
@@ -259,7 +251,7 @@ function genericsOf(task: Task): ReadonlyMap<string, number> {
 
 function overlayOf(task: Task, facts: ClusterFacts): Requirements['overlay'] {
   const overlays = task.networks
-    .map(({ networkId }) => facts.networkDriver(networkId))
+    .map(({ networkId }) => facts.view.networks.get(networkId)?.driverState)
     .filter((driver) => driver?.name === 'overlay')
   if (overlays.length === 0) return 'none'
   return overlays.some((driver) => driver?.options['encrypted'] !== undefined) ? 'encrypted' : 'plain'
@@ -267,7 +259,7 @@ function overlayOf(task: Task, facts: ClusterFacts): Requirements['overlay'] {
 
 function requiredPlugins(task: Task, facts: ClusterFacts): readonly RequiredPlugin[] {
   const networks = task.networks
-    .map(({ networkId }) => facts.networkDriver(networkId)?.name ?? '')
+    .map(({ networkId }) => facts.view.networks.get(networkId)?.driverState?.name ?? '')
     .filter((name) => name !== '' && !ownNetworkDrivers.has(name))
     .map((name) => ({ type: 'Network', name }) as const)
   const volumes = (task.spec.ContainerSpec?.Mounts ?? [])

@@ -236,8 +236,8 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   if (!isStillFree || !isDesired(task) || node === undefined || !acceptsTasks(node)) return
   if (holdOn(tx, task, nodeId) !== undefined) return
   if (!volumes.every(({ id }) => canPublish(tx.volumes.get(id), nodeId))) return
-  const assigned = { nodeId, ...assignedFields(tx, { ...inheritOn(tx, task, nodeId), ...decision }) }
-  tx.update('tasks', task.id, { ...assigned, ...expectations(tx, { ...task, ...assigned }, nodeId) })
+  const assigned = assignedFields(tx, { ...inheritOn(tx, task, nodeId), ...decision })
+  tx.update('tasks', task.id, { nodeId, ...assigned, ...expectations(tx, task, nodeId) })
   for (const { id } of volumes) publish(tx, id, node)
   const candidate = tx.tasks.get(decision.aheadOf)
   if (candidate !== undefined) tx.update('tasks', candidate.id, { assignment: { insteadOf: task.id } })

@@ -1,7 +1,4 @@
-export interface SpreadLeaf {
-  /** Places up to `count` tasks, and returns the number placed. */
-  place(count: number): number
-}
+import { getOrInsert } from '../../env/maps.js'
 
 /**
  * A branch of the tree built from a service's spread preferences. It groups the nodes that share a label value, such as
@@ -11,8 +8,8 @@ export interface Branch {
   /** Number of the service's active tasks in this branch. */
   tasks: number
   readonly children: Map<string, Branch>
-  /** Places tasks on this branch's nodes. Absent on inner branches, and if no node passes the scheduler's filters. */
-  leaf?: SpreadLeaf
+  /** Places up to `count` tasks, and returns how many. Absent on inner branches, and if no node passes the filters. */
+  leaf?: { place(count: number): number }
 }
 
 export function newBranch(): Branch {
@@ -26,10 +23,8 @@ export function branchAt(root: Branch, path: readonly string[], tasks: number): 
   let branch = root
   branch.tasks += tasks
   for (const value of path) {
-    let child = branch.children.get(value)
-    if (child === undefined) branch.children.set(value, (child = newBranch()))
-    child.tasks += tasks
-    branch = child
+    branch = getOrInsert(branch.children, value, newBranch)
+    branch.tasks += tasks
   }
   return branch
 }

@@ -1,7 +1,9 @@
 import { taskNameFor, type Audience } from '../../model/audience.js'
 import type { View } from '../../store/schema.js'
-import { failingFilters } from './filters/index.js'
-import { type NodeInfo, type Reserved, type ResourceUse, genericUse } from './node-info.js'
+import { failingFilters, failingFilter, filters, type Filter } from './filters/index.js'
+import { volumes } from './filters/load.js'
+import { constraints } from './filters/node.js'
+import { type NodeInfo, type ResourceUse, genericUse } from './node-info.js'
 import type { Requirements } from './requirements.js'
 
 /** A reason why a node cannot run a task, for display to users. */
@@ -40,8 +42,8 @@ export function verdictOf(
     hostname: state.node.description?.Hostname ?? '',
     fits: reasons.length === 0,
     reasons,
-    nanoCpus: useOf(state.nanoCpus),
-    memoryBytes: useOf(state.memoryBytes),
+    nanoCpus: state.nanoCpus,
+    memoryBytes: state.memoryBytes,
     genericResources: genericUse(state),
     activeTasks: state.active,
     activeTasksOfService: state.activeOf(requirements.serviceId),
@@ -54,6 +56,48 @@ export function taskNameIn(view: Pick<View, 'tasks'>, taskId: string, audience: 
   return task === undefined ? 'another task' : taskNameFor(audience, task)
 }
 
-function useOf({ total, reserved }: Reserved): ResourceUse {
-  return { total, reserved, free: total - reserved }
+/**
+ * Maximum number of volume problems listed in a task's error, because a group of cluster volumes may have hundreds.
+ * `skep explain` shows them all.
+ */
+const maxVolumeReasons = 3
+
+/**
+ * Describes the failing filters, most nodes first: `insufficient resources on 2 nodes; 1 node not available for new
+ * tasks`.
+ * Texts: moby/swarmkit manager/scheduler/filter.go.
+ */
+function summarize(rejected: readonly (Filter | undefined)[]): string {
+  return filters
+    .map((filter) => ({ filter, count: rejected.filter((one) => one === filter).length }))
+    .filter(({ count }) => count > 0)
+    .sort((a, b) => b.count - a.count)
+    .map(({ filter, count }) => filter.summary(count === 1 ? '1 node' : `${count} nodes`))
+    .join('; ')
+}
+
+/**
+ * Returns text to append to a task's `Status.Err`, in the form `: reason; reason`. It explains why the task's cluster
+ * volumes are unavailable, for example because of a plugin error.
+ */
+function volumeReasons(nodes: Iterable<NodeInfo>, requirements: Requirements): string {
+  if (!volumes.appliesTo(requirements)) return ''
+  const reasons = [...nodes]
+    .filter((state) => failingFilter(state, requirements) === volumes)
+    .flatMap(({ node }) => requirements.volumes.explain(requirements.mounts, node))
+  const distinct = [...new Set(reasons)].sort().slice(0, maxVolumeReasons)
+  return distinct.length === 0 ? '' : `: ${distinct.join('; ')}`
+}
+
+/** `Status.Err` of a task that fits on no node. Each node counts once, under the first filter that it fails. */
+export function noSuitableNode(nodes: readonly NodeInfo[], requirements: Requirements): string {
+  const rejected = nodes.map((state) => failingFilter(state, requirements))
+  const why = summarize(rejected)
+  const pins = rejected.includes(constraints) ? requirements.pins.join('; ') : ''
+  return `no suitable node${why && ` (${why})`}${pins && `: ${pins}`}${volumeReasons(nodes, requirements)}`
+}
+
+/** `Status.Err` of a task that does not fit on the node that it must have. */
+export function unsuitableNode(state: NodeInfo, requirements: Requirements): string {
+  return summarize([failingFilter(state, requirements)]) + volumeReasons([state], requirements)
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { maxRemovedReplicas, maxUnusedRecords } from '../../../src/manager/data/record-task.js'
+import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
 import type { Hold } from '../../../src/model/hold.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
@@ -86,6 +87,27 @@ test('a new service of the same name finds the data, and waits for the old conta
   assert.equal(world.where(await world.deploy('db')), home)
   assert.deepEqual(world.violations, [])
 })
+
+for (const how of ['removed', 'scaled to 0'])
+  test(`a task that waits for its data still needs it when its service is ${how}`, async () => {
+    const { world, db, home } = await database()
+    await world.settled(world.setNodeState(home, 'down'))
+    // The scheduler may learn of the change before the orchestrator has ended the task.
+    world.loops = [schedulerLoop]
+    await world.changeLeader()
+    if (how === 'removed') await world.removeService(db)
+    else await world.updateService(db, (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 0 } } }))
+    await world.run(10_000)
+    assert.deepEqual(
+      world.live(db).map(({ nodeId }) => nodeId),
+      [undefined],
+    )
+    await world.settled(world.setNodeState(home, 'ready'))
+    assert.deepEqual(
+      world.running(db).map((task) => [task.nodeId, task.data?.expected?.length]),
+      [[home, 1]],
+    )
+  })
 
 test('a task waits for a node whose daemon restarts', async () => {
   const { world, db, home } = await database()

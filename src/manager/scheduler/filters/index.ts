@@ -1,11 +1,8 @@
 import type { NodeInfo } from '../node-info.js'
 import type { Requirements } from '../requirements.js'
-import { affinity, antiAffinity } from './affinity.js'
-import { constraints } from './constraints.js'
+import { affinity, antiAffinity, hostPorts, maxReplicas, resources, volumes } from './load.js'
+import { constraints, avoided, disk, networks, platform, plugins, ready, simulated, version } from './node.js'
 import type { Filter } from './filter.js'
-import { avoided, disk, networks, platform, plugins, ready, simulated, version } from './node.js'
-import { hostPorts, maxReplicas, resources } from './room.js'
-import { volumes } from './volumes.js'
 
 export type { Filter } from './filter.js'
 

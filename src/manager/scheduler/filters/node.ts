@@ -1,7 +1,9 @@
 import { nodeHasFeature, nodeVersion } from '../../../model/cluster-version.js'
+import { constrainedValue, constraintHolds, nodeMatches } from '../../../model/constraint.js'
 import { pressureText } from '../../../model/disk.js'
 import { acceptsTasks } from '../../../model/node-absence.js'
 import type { Node } from '../../../model/objects.js'
+import type { Constraint } from '../../../model/parse-constraint.js'
 import { hasPlatform } from '../../../model/platform.js'
 import { inline } from '../../../model/shell.js'
 import { allowSimulatedCommand, isSimulatedNode } from '../../../model/simulated-nodes.js'
@@ -68,7 +70,7 @@ export const simulated: Filter = {
   name: 'simulated',
   dependsOn: 'node',
   appliesTo: ({ allowsSimulated }) => !allowsSimulated,
-  passes: (state) => !state.hasRealNodes || !isSimulatedNode(state.node),
+  passes: (state) => !state.neighbours.hasRealNodes || !isSimulatedNode(state.node),
   key: () => true,
   summary: (nodes) => `the engine is simulated on ${nodes}`,
   explain: () => [`is simulated, but other nodes are real: to use it, run ${inline(allowSimulatedCommand)}`],
@@ -130,7 +132,7 @@ export const networks: Filter = {
  * supports overlay networks, all nodes are accepted, and each network stays local to its node.
  */
 function networkProblem(state: NodeInfo, { overlay, cutOffNodes }: Requirements): string | undefined {
-  if (!state.isDataPathInUse) return undefined
+  if (!state.neighbours.isDataPathInUse) return undefined
   const { dataPath } = state.node
   if (dataPath === undefined) return 'cannot use overlay networks: it has reported no data path'
   if (dataPath.simulated === true) return undefined
@@ -138,4 +140,30 @@ function networkProblem(state: NodeInfo, { overlay, cutOffNodes }: Requirements)
   if (cutOffNodes.includes(state.node.id)) return "is cut off from other nodes: 'skep doctor --all' says why"
   const needsKey = overlay === 'encrypted' && dataPath.publicKeys === undefined
   return needsKey ? 'cannot use encrypted networks' : undefined
+}
+
+export const constraints: Filter = {
+  name: 'constraints',
+  dependsOn: 'node',
+  appliesTo: ({ constraints: requirements }) => requirements.length > 0,
+  passes: ({ node }, { constraints: requirements }) => nodeMatches(requirements, node),
+  key: ({ constraints: requirements, pins }) => [requirements, pins],
+  summary: (nodes) => `scheduling constraints not satisfied on ${nodes}`,
+  explain: ({ node }, { constraints: requirements, pins }) => {
+    const failed = requirements.filter((constraint) => !constraintHolds(constraint, node))
+    const isPin = ({ key }: Constraint) => key === 'node.id' && pins.length > 0
+    return [
+      ...failed.filter((one) => !isPin(one)).map((one) => mismatch(one, node)),
+      ...(failed.some(isPin) ? pins : []),
+    ]
+  },
+}
+
+/** Describes a failed constraint, such as `label zone is eu, wanted us`. */
+function mismatch({ key, operator, value }: Constraint, node: Node): string {
+  const actual = constrainedValue(key, node)
+  if (actual === undefined) return `nothing is called ${key}, which is wanted to be ${value}`
+  const name = key.replace(/^node\.labels\./i, 'label ').replace(/^engine\.labels\./i, 'engine label ')
+  const is = actual === '' ? 'is not set' : `is ${actual}`
+  return `${name.replace(/^node\./i, '')} ${is}, wanted ${operator === '==' ? value : `other than ${value}`}`
 }

@@ -1,4 +1,5 @@
 import { groupBy } from '../../../env/group-by.js'
+import { addTo } from '../../../env/maps.js'
 import { counted } from '../../../model/units.js'
 import { hostnameOf, taskName, type Service, type Task } from '../../../model/objects.js'
 import { runsAsDesired } from '../../../model/task-predicates.js'
@@ -136,6 +137,15 @@ interface Gain {
   readonly reason: string
 }
 
+/** Describes a move between two places, each with its name and its number of the service's tasks. */
+function spreadGain(level: number, [from, a]: [string, number], [to, b]: [string, number]): Gain {
+  return {
+    level,
+    amount: a - b,
+    reason: `${from} runs ${counted(a, 'task')} of the service, ${to} runs ${b}`,
+  }
+}
+
 function isBetter(a: Gain, b: Gain): boolean {
   return a.level !== b.level ? a.level < b.level : a.amount > b.amount
 }
@@ -154,10 +164,8 @@ class ServiceView {
     this.#requirements = requirements
     for (const [state, count] of nodes.activeByNode(service.id)) {
       const path = this.pathOf(state)
-      for (let length = 1; length <= path.length; length++) {
-        const key = branchKey(path, length)
-        this.#branches.set(key, (this.#branches.get(key) ?? 0) + count)
-      }
+      for (let length = 1; length <= path.length; length++)
+        addTo(this.#branches, branchKey(path, length), count)
     }
   }
 
@@ -181,25 +189,15 @@ class ServiceView {
     for (const [at, descriptor] of descriptors.entries()) {
       const [a, b] = paths.map((path) => this.#branches.get(branchKey(path, at + 1)) ?? 0) as [number, number]
       if (branchKey(paths[0], at + 1) === branchKey(paths[1], at + 1)) continue
-      const [inFrom, inTo] = paths.map((path) => `${descriptor}=${path[at] ?? ''}`)
-      if (a - b >= 2)
-        return {
-          level: at,
-          amount: a - b,
-          reason: `${inFrom} runs ${counted(a, 'task')} of the service, ${inTo} runs ${b}`,
-        }
+      const [inFrom = '', inTo = ''] = paths.map((path) => `${descriptor}=${path[at] ?? ''}`)
+      if (a - b >= 2) return spreadGain(at, [inFrom, a], [inTo, b])
       // If the source group has no more tasks than the target group, a move would make the spread worse. If it has
       // exactly one more, a move makes no difference here, so go on to the next criterion.
       if (a - b < 1) return undefined
     }
     const [a, b] = [from.activeOf(this.#service.id), to.activeOf(this.#service.id)]
     const level = descriptors.length
-    if (a - b >= 2)
-      return {
-        level,
-        amount: a - b,
-        reason: `${nameOf(from)} runs ${counted(a, 'task')} of the service, ${nameOf(to)} runs ${b}`,
-      }
+    if (a - b >= 2) return spreadGain(level, [hostnameOf(from.node), a], [hostnameOf(to.node), b])
     if (a - b < 1) return undefined
     return this.#loadGain(from, to, level + 1)
   }
@@ -211,7 +209,7 @@ class ServiceView {
       return {
         level,
         amount: a - b,
-        reason: `${nameOf(from)} runs ${counted(a, 'task')}, ${nameOf(to)} runs ${b}`,
+        reason: `${hostnameOf(from.node)} runs ${counted(a, 'task')}, ${hostnameOf(to.node)} runs ${b}`,
       }
     }
     const [a, b] = [from.reservedFraction, to.reservedFraction]
@@ -222,7 +220,7 @@ class ServiceView {
     return {
       level,
       amount: a - b,
-      reason: `${percent(a)} of ${nameOf(from)} is reserved, ${percent(b)} of ${nameOf(to)}`,
+      reason: `${percent(a)} of ${hostnameOf(from.node)} is reserved, ${percent(b)} of ${hostnameOf(to.node)}`,
     }
   }
 
@@ -244,10 +242,6 @@ function branchKey(path: readonly string[], length: number): string {
   return JSON.stringify(path.slice(0, length))
 }
 
-function nameOf({ node }: NodeInfo): string {
-  return hostnameOf(node)
-}
-
 function moveOf(service: Service, task: Task, from: NodeInfo, to: NodeInfo, reason: string): Move {
   return {
     serviceId: service.id,
@@ -255,9 +249,9 @@ function moveOf(service: Service, task: Task, from: NodeInfo, to: NodeInfo, reas
     taskId: task.id,
     taskName: taskName(task),
     fromNodeId: from.node.id,
-    fromHostname: nameOf(from),
+    fromHostname: hostnameOf(from.node),
     toNodeId: to.node.id,
-    toHostname: nameOf(to),
+    toHostname: hostnameOf(to.node),
     reason,
   }
 }

@@ -179,7 +179,7 @@ function summary(set: NodeSet, tasks: Iterable<Task>): unknown {
     generics: [...state.freeGenerics],
     active: state.active,
     services: [...services].filter((id) => state.activeOf(id) > 0).map((id) => [id, state.activeOf(id)]),
-    ports: [8000, 8001, 8002].filter((port) => state.usesHostPort('tcp', port)),
+    ports: [8000, 8001, 8002].filter((port) => state.usesHostPort(`${port}/tcp`)),
   })
   return Array.from(set.nodes(), row).sort((a, b) => (a.id < b.id ? -1 : 1))
 }

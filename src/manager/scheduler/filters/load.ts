@@ -1,0 +1,121 @@
+import { byteText, cpuText } from '../../../model/units.js'
+import { genericCount } from '../../policy/generic-resources.js'
+import { genericUse, type NodeInfo } from '../node-info.js'
+import type { AffinityTarget, Requirements } from '../requirements.js'
+import type { Filter } from './filter.js'
+
+export const resources: Filter = {
+  name: 'resources',
+  dependsOn: 'load',
+  appliesTo: ({ nanoCpus, memoryBytes, generics }) => nanoCpus > 0 || memoryBytes > 0 || generics.size > 0,
+  passes: (state, { nanoCpus, memoryBytes, generics }) => {
+    if (nanoCpus > state.freeNanoCpus || memoryBytes > state.freeMemoryBytes) return false
+    for (const [kind, count] of generics) if (genericCount(state.freeGenerics, kind) < count) return false
+    return true
+  },
+  key: ({ nanoCpus, memoryBytes, generics }) => [nanoCpus, memoryBytes, ...generics],
+  summary: (nodes) => `insufficient resources on ${nodes}`,
+  explain: (state, { nanoCpus, memoryBytes, generics }) => {
+    const texts: string[] = []
+    if (nanoCpus > state.freeNanoCpus) {
+      const [needs, free, total] = [nanoCpus, state.freeNanoCpus, state.nanoCpus.total].map(cpuText)
+      texts.push(`needs ${needs} CPUs, has ${free} free of ${total}`)
+    }
+    if (memoryBytes > state.freeMemoryBytes) {
+      const [needs, free, total] = [memoryBytes, state.freeMemoryBytes, state.memoryBytes.total].map(byteText)
+      texts.push(`needs ${needs} of memory, has ${free} free of ${total}`)
+    }
+    for (const { kind, total, free } of genericUse(state)) {
+      const count = generics.get(kind) ?? 0
+      if (count > free) texts.push(`needs ${count} ${kind}, has ${free} free of ${total}`)
+    }
+    for (const [kind, count] of generics) {
+      if (!state.freeGenerics.has(kind)) texts.push(`needs ${count} ${kind}, has none`)
+    }
+    return texts
+  },
+}
+
+export const hostPorts: Filter = {
+  name: 'host ports',
+  dependsOn: 'load',
+  appliesTo: ({ hostPorts: requirements }) => requirements.length > 0,
+  passes: (state, { hostPorts: requirements }) => requirements.every((port) => !state.usesHostPort(port)),
+  key: ({ hostPorts: requirements }) => requirements,
+  summary: (nodes) => `host-mode port already in use on ${nodes}`,
+  explain: (state, { hostPorts: requirements }, taskName) =>
+    requirements
+      .filter((port) => state.usesHostPort(port))
+      .map((port) => {
+        const user = [...state.loads].find((load) => load.hostPorts.includes(port))
+        return `port ${port} is in use${user === undefined ? '' : ` by ${taskName(user.taskId)}`}`
+      }),
+}
+
+export const maxReplicas: Filter = {
+  name: 'max replicas',
+  dependsOn: 'load',
+  appliesTo: ({ maxReplicas: limit, serviceId }) => limit > 0 && serviceId !== undefined,
+  passes: (state, { maxReplicas: limit, serviceId }) => state.activeOf(serviceId) < limit,
+  key: ({ maxReplicas: limit, serviceId }) => [limit, serviceId],
+  // Docker's exact wording. Unlike other filters' messages, it does not say how many nodes were rejected.
+  summary: () => 'max replicas per node limit exceed',
+  explain: (state, { maxReplicas: limit, serviceId }) => [
+    `runs ${state.activeOf(serviceId)} of at most ${limit} tasks of the service`,
+  ],
+}
+
+export const affinity: Filter = {
+  name: 'affinity',
+  dependsOn: 'load',
+  appliesTo: ({ affinity: requirements }) => requirements.length > 0,
+  passes: (state, requirements) =>
+    requirements.affinity.every((target) => meetsAffinity(state, target, requirements)),
+  key: ({ affinity: requirements, serviceId }) => [serviceId, requirements.map(({ text }) => text)],
+  summary: (nodes) => `affinity not satisfied on ${nodes}`,
+  explain: (state, requirements) =>
+    requirements.affinity
+      .filter((target) => !meetsAffinity(state, target, requirements))
+      .map(({ text }) => `runs no task of ${text}`),
+}
+
+export const antiAffinity: Filter = {
+  name: 'anti-affinity',
+  dependsOn: 'load',
+  appliesTo: ({ antiAffinity: requirements }) => requirements.length > 0,
+  passes: (state, { antiAffinity: requirements }) =>
+    requirements.every(({ services }) => !state.hasAnyOf(services)),
+  key: ({ antiAffinity: requirements, serviceId }) => [serviceId, requirements.map(({ text }) => text)],
+  summary: (nodes) => `anti-affinity not satisfied on ${nodes}`,
+  explain: (state, { antiAffinity: requirements }) =>
+    requirements
+      .filter(({ services }) => state.hasAnyOf(services))
+      .map(({ text }) => `runs a task of ${text}`),
+}
+
+/**
+ * Whether the node runs a task of one of the target services. If a service targets itself and none of the targets has a
+ * task yet, every node qualifies, because the first task could otherwise never be placed.
+ */
+export function meetsAffinity(
+  state: NodeInfo,
+  { services }: AffinityTarget,
+  { serviceId }: Requirements,
+): boolean {
+  if (state.hasAnyOf(services)) return true
+  if (serviceId === undefined || !services.has(serviceId)) return false
+  return ![...services].some((id) => state.neighbours.activeByNode(id).size > 0)
+}
+
+export const volumes: Filter = {
+  name: 'volumes',
+  dependsOn: 'load',
+  appliesTo: ({ mounts }) => mounts.length > 0,
+  passes: ({ node }, { mounts, volumes: all }) => all.fits(mounts, node),
+  key: ({ mounts }) => mounts,
+  summary: (nodes) => `cannot fulfill requested CSI volume mounts on ${nodes}`,
+  explain: ({ node }, { mounts, volumes: all }) => {
+    const texts = all.explain(mounts, node)
+    return texts.length > 0 ? texts : ['has not enough cluster volumes for all mounts']
+  },
+}
