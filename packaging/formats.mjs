@@ -81,7 +81,7 @@ export function buildDeb({ root, out, version, architecture, zstdLevel }) {
     Maintainer: 'The Skep authors',
     'Installed-Size': kib,
     Depends: `passwd, ${libraryPackages(root)}`,
-    Recommends: 'conntrack, iproute2, nftables',
+    Recommends: 'iproute2, nftables',
     Suggests: 'docker.io | docker-ce | podman, wireguard-tools',
     Section: 'admin',
     Priority: 'optional',

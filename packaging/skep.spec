@@ -5,7 +5,6 @@ Release: 1
 Summary: %{own_summary}
 License: Apache-2.0 AND MIT AND ISC AND BSD-3-Clause AND BlueOak-1.0.0
 Requires(pre): /usr/sbin/groupadd
-Recommends: conntrack-tools
 Recommends: iproute
 Recommends: nftables
 Suggests: wireguard-tools

@@ -133,7 +133,6 @@ export async function bundle(out) {
     'migration-main': 'src/migrate/migration-main.ts',
     // Entry points of threads and child processes, which the programs start by file name.
     worker: 'src/env/db/worker.ts',
-    'checkpoint-worker': 'src/env/db/checkpoint-worker.ts',
     'copy-worker': 'src/env/db/copy-worker.ts',
     'archive-main': 'src/worker/transfer/archive/archive-main.ts',
     'translator-main': 'src/deploy/translator-main.ts',

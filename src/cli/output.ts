@@ -64,6 +64,14 @@ export function editOutput(stream: Output, edit: (text: string) => string): void
   edits.set(stream, edit)
 }
 
+/** Prints a text to stdout. On a terminal, `wrap` breaks each line into rows, after all edits and escapes. */
+export function printWrapped(text: string, wrap: (line: string, width: number) => readonly string[]): void {
+  const { stdout } = process
+  if (!isLive(stdout) || !stdout.columns) return console.log(text)
+  const lines = escapedLines(edits.get(stdout)?.(text) ?? text).split('\n')
+  unescaped(stdout).write(`${lines.flatMap((line) => wrap(line, stdout.columns)).join('\n')}\n`)
+}
+
 /** Sends to stderr what `action` prints, for a command whose stdout belongs to a container. */
 export async function withStdoutOnStderr(action: () => Promise<void>): Promise<void> {
   const { stdout, stderr } = process

@@ -197,7 +197,7 @@ export function usualSocket(
   environment: ProcessVariables,
   isRoot = process.getuid?.() === 0,
   exists: (path: string) => boolean = existsSync,
-  mayUse: (path: string) => boolean = isWritable,
+  mayUse: (path: string) => boolean = (path) => mayAccess(path, constants.W_OK),
 ): string {
   const own = isRoot ? systemSkepdSocket : userSocket(environment)
   // After `skep socket on`, skepd also listens on Docker's socket path. Prefer that path to the system-wide skepd
@@ -209,9 +209,10 @@ export function usualSocket(
 const userSocket = (environment: ProcessVariables) =>
   join(environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share'), 'skep/skepd.sock')
 
-function isWritable(path: string): boolean {
+/** Whether this user has a right to a file. @param mode such as `constants.W_OK`. */
+export function mayAccess(path: string, mode: number): boolean {
   try {
-    accessSync(path, constants.W_OK)
+    accessSync(path, mode)
     return true
   } catch {
     return false

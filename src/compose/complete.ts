@@ -1,5 +1,6 @@
+import { mapValues } from '../env/own.js'
 import type { ComposeModel } from './model.js'
-import { asMapping, isMapping, mappingAt, mapValues, type Mapping } from './tree.js'
+import { asMapping, isMapping, mappingAt, type Mapping } from './tree.js'
 
 /** Adds Compose's defaults: resource names, the default network, and dependencies that other keys imply. */
 export function completeModel(tree: Mapping, project: string): ComposeModel {

@@ -1,13 +1,6 @@
+import { mapValues } from '../env/own.js'
 import { located, type Positions } from './positions.js'
-import {
-  isList,
-  isMapping,
-  mapValues,
-  type Mapping,
-  type Path,
-  type PathRules,
-  type Rewrite,
-} from './tree.js'
+import { isList, isMapping, type Mapping, type Path, type PathRules, type Rewrite } from './tree.js'
 
 /** One YAML document of a Compose file, or the result of merging several. */
 export interface Layer {

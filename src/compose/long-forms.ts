@@ -1,3 +1,4 @@
+import { mapValues } from '../env/own.js'
 import { parsePort } from './ports.js'
 import { toBoolean, toBytes, toDuration, toFileMode, toInteger, toNumber, toText } from './scalars.js'
 import { shellWords } from './shell-words.js'
@@ -5,10 +6,9 @@ import {
   asMapping,
   isList,
   isMapping,
-  mapValues,
+  PathRules,
   textOf,
   textsOf,
-  PathRules,
   type Mapping,
   type Rewrite,
   type Value,

@@ -1,5 +1,6 @@
 // Finds the place in a Compose model that a refusal of its specs is about.
 import { SwarmError, type ErrorDetails } from '../model/errors.js'
+import { optionNames } from '../model/labels/container-options.js'
 import type { Project } from './project.js'
 import { serviceNameOf } from './stack/adapt/swarm-names.js'
 
@@ -32,16 +33,7 @@ const keysOfFields = Object.entries({
 })
 
 /** The labels `skep.NAME` that stand for a Compose key of the same name. */
-const optionLabels = [
-  'container-name',
-  'devices',
-  'gpus',
-  'ipc',
-  'pid',
-  'privileged',
-  'security-opt',
-  'shm-size',
-]
+const optionLabels = ['container-name', ...optionNames]
 
 export function objectPaths(model: Project['model']): ObjectPaths {
   const services = Object.keys(model.services).map(

@@ -28,10 +28,6 @@ export function valueAt(tree: Value | undefined, [key, ...rest]: Path): Value | 
   return isMapping(tree) ? valueAt(ownValue(tree, key), rest) : undefined
 }
 
-export function mapValues(mapping: Mapping, change: (value: Value, key: string) => Value): Mapping {
-  return Object.fromEntries(Object.entries(mapping).map(([key, value]) => [key, change(value, key)]))
-}
-
 /** Looks up a rule by a value's path. In a pattern such as `services.*.ports`, `*` matches any single key. */
 export class PathRules<T> {
   readonly #rules: readonly (readonly [pattern: readonly string[], rule: T])[]

@@ -98,7 +98,8 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
     ownsDockerSocket,
     socketGroup: socketGroup(options.group, defaults.group),
     dataRoot,
-    pidfile: pidfileOf(options.pidfile ?? defaults.pidfile),
+    // As in dockerd, `--pidfile ""` disables the pid file.
+    pidfile: (options.pidfile ?? defaults.pidfile) || undefined,
     metrics: options['metrics-addr'] === undefined ? undefined : metricsAddress(options['metrics-addr']),
     engine: spawn === undefined ? engine : 'spawn',
     spawn,
@@ -139,11 +140,6 @@ function metricsAddress(text: string): TcpAddress {
     throw new OptionError(`invalid --metrics-addr ${text}: it must be address:port, as in 127.0.0.1:9323`)
   }
   return { host: v6 ?? (name === '' ? '::' : name), port: Number(port) }
-}
-
-/** As in dockerd, `--pidfile ""` disables the pid file. */
-function pidfileOf(path: string | undefined): string | undefined {
-  return path === '' ? undefined : path
 }
 
 function timeoutMs(seconds: number): number | undefined {

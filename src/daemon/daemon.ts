@@ -1,9 +1,11 @@
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { inTime } from '../env/deadline.js'
 import { isSystemService } from '../env/detached.js'
 import { tryOr } from '../env/expected-errors.js'
 import { loadAll } from '../env/loader.js'
 import { createApp } from '../routes/app.js'
-import type { NodeNetwork } from '../worker/dataplane/node-network.js'
+import { NodeNetwork } from '../worker/dataplane/node-network.js'
 import { dockerSocket } from '../model/docker-socket.js'
 import {
   DockerEngine,
@@ -35,7 +37,7 @@ import { banner, formatAddress } from './banner.js'
 import { isLoopback, type DaemonConfig, type ListenAddress } from './config.js'
 import { createDoctor } from './doctor.js'
 import { offerMigration } from './migration.js'
-import { hostNetwork, networkBackend, openNetwork } from './network.js'
+import { hostNetwork, networkBackend } from './network.js'
 import { claimDataFormat } from './data-format.js'
 import { lockDataRoot, makeRoomToStart, writePidfile } from './data-root.js'
 import {
@@ -198,7 +200,8 @@ async function prepare(
     ...followDockerSocket(engineToOpen(env, config.engine, known, { sockets }), config.ownsDockerSocket),
     sockets,
   }
-  const network = await openNetwork(env, choice.engine, config.dataRoot)
+  const network =
+    choice.engine === 'simulated' ? undefined : await NodeNetwork.open(env, join(config.dataRoot, 'network'))
   if (network !== undefined) base.add('the network', () => network.close())
   const socketMounts = await openSocketMounts(env, choice.engine, config)
   if (socketMounts !== undefined) base.add('the socket mounts', () => socketMounts.close())
@@ -269,7 +272,7 @@ async function createNode(
     labels: config.labels,
     genericResources: config.genericResources,
     dataRoot: config.dataRoot,
-    ...(network !== undefined && { dataPath: network.dataPath }),
+    ...(network?.dataPath && { dataPath: network.dataPath }),
   })
   cleanup.add('the executor', () => executor.close())
 
@@ -409,14 +412,12 @@ async function stop(env: Env, config: DaemonConfig, cleanup: Cleanup, base: Clea
   })
   await notifySystemd(env, '--stopping')
   const timeoutMs = config.shutdownTimeoutMs
-  const timeout = new Promise<'timeout'>((resolve) => {
-    if (timeoutMs !== undefined) env.after(timeoutMs, () => resolve('timeout'))
-  })
-  const ended = await Promise.race([cleanup.run().then(() => 'done' as const), timeout])
-  if (ended === 'timeout') env.log.error({ timeoutMs }, 'stopping took too long; exiting now')
+  const stopped = cleanup.run().then(() => true)
+  const isLate = (await inTime(env, timeoutMs ?? Infinity, stopped)) === undefined
+  if (isLate) env.log.error({ timeoutMs }, 'stopping took too long; exiting now')
   // These last steps need no timeout: an engine that skepd spawned has its own timeout for stopping containers.
   await base.run()
-  if (ended === 'timeout') process.exit(1)
+  if (isLate) process.exit(1)
   env.log.info({}, 'stopped')
   // Exit explicitly, because timers and sockets of libraries could keep the process alive.
   process.exit(0)

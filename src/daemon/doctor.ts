@@ -38,12 +38,13 @@ export interface DoctorTarget {
 /** Creates the `skep doctor` checks for this daemon's engine, network and node. */
 export function createDoctor(env: Env, { config, engine, network, examiner, node }: DoctorTarget): Doctor {
   const programs = new HostPrograms()
+  const dataPath = network?.dataPath
   const url = engine instanceof DockerEngine ? `unix://${engine.known.socketPath}` : ''
   const gauges: Gauges = {
     engine: () => engineState(engine, url),
     leftovers: () => leftovers(engine, node.status().nodeId),
     network: async () => network && networkState(programs, network, node),
-    dataPathHarms: () => Promise.resolve(network?.dataPath.harms ?? []),
+    dataPathHarms: () => Promise.resolve(dataPath?.harms ?? []),
     async clusterPort() {
       const listenAddr = node.membership?.state.listenAddr ?? ''
       const isManager = node.membership?.identity.role === 'manager'
@@ -95,17 +96,17 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
           `Node.js ${process.versions.node}`,
         ].join(', '),
       ),
-    missedRules: () => findMissedRules(programs, network?.dataPath.publishedPorts ?? []),
+    missedRules: () => findMissedRules(programs, dataPath?.publishedPorts ?? []),
     clashes() {
-      const gateway = network?.dataPath.gateway
-      const overlays = network?.dataPath.networks() ?? []
+      const gateway = dataPath?.gateway
+      const overlays = dataPath?.networks() ?? []
       return findClashes(programs, [
         ...overlays,
         ...(gateway ? [{ ...gateway, name: gatewayNetworkName }] : []),
       ])
     },
   }
-  return new Doctor(env, gauges, () => network?.dataPath.networks().map(({ id }) => id) ?? [])
+  return new Doctor(env, gauges, () => dataPath?.networks().map(({ id }) => id) ?? [])
 }
 
 async function holderOf(programs: HostPrograms, protocol: 'tcp' | 'udp', address: HostPort) {
@@ -124,7 +125,7 @@ async function networkState(
     missingPackages: [...new Set(missing.values())],
     ...(problem !== undefined && { problem }),
     isUntried: cause === 'untried',
-    failures: network.dataPath.failures.map(({ what }) => what),
+    failures: network.dataPath?.failures.map(({ what }) => what) ?? [],
   }
 }
 

@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { chmodSync, chownSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import type { Server as HttpServer } from 'node:http'
@@ -59,6 +60,7 @@ export class Listeners {
     })
     if (address.kind === 'unix') await prepareSocketPath(address.path)
     await bind(server, address)
+    server.on('error', (err) => this.#log.error({ err }, 'the API could not accept a connection'))
     const accepting = this.#acceptorOf(server, socketName)
     this.#servers.push(server)
     const bound = server.address()
@@ -191,17 +193,10 @@ function acceptsConnections(path: string): Promise<boolean> {
   })
 }
 
-function bind(server: Server, address: ListenAddress): Promise<void> {
-  const name = formatAddress(address)
-  return new Promise((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) => {
-      const why = error.code === 'EADDRINUSE' ? 'the address is already in use' : error.message
-      reject(new OptionError(`cannot listen on ${name}: ${why}`, { cause: error }))
-    })
-    server.once('listening', () => resolve())
-    if (address.kind === 'unix') server.listen(address.path)
-    else if (address.kind === 'fd') server.listen({ fd: address.fd })
-    else server.listen(address.port, address.host)
+async function bind(server: Server, address: ListenAddress): Promise<void> {
+  await once(server.listen(address), 'listening').catch((cause: NodeJS.ErrnoException) => {
+    const why = cause.code === 'EADDRINUSE' ? 'the address is already in use' : cause.message
+    throw new OptionError(`cannot listen on ${formatAddress(address)}: ${why}`, { cause })
   })
 }
 

@@ -1,22 +1,11 @@
-import { join } from 'node:path'
 import { simulatedNetwork } from '../worker/agent/index.js'
 import type { LocalEndpoint } from '../worker/dataplane/local-endpoint.js'
-import { NodeNetwork } from '../worker/dataplane/node-network.js'
+import type { NodeNetwork } from '../worker/dataplane/node-network.js'
 import type { NetworkExaminer } from '../worker/doctor/index.js'
 import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
 import type { HostNetwork } from '../node/host/host.js'
 import type { NetworkBackend } from '../routes/backend.js'
-
-/** Opens this node's data plane. Returns undefined for the simulated engine, which does not need one. */
-export async function openNetwork(
-  env: Env,
-  engine: string,
-  dataRoot: string,
-): Promise<NodeNetwork | undefined> {
-  if (engine === 'simulated') return undefined
-  return NodeNetwork.open(env, join(dataRoot, 'network'))
-}
 
 /** Returns the network for this node's containers: the real data plane, or a stand-in for the simulated engine. */
 export function hostNetwork(
@@ -34,7 +23,7 @@ export function hostNetwork(
     },
     setTables: (tables) => network.setTables(tables),
     watchSilentPeers: (listener) => network.watchSilentPeers(listener),
-    watchHost: (listener) => network.dataPath.watchHost?.(listener),
+    watchHost: (listener) => network.dataPath?.watchHost?.(listener),
     remove: () => network.remove(),
   }
 }
@@ -42,20 +31,21 @@ export function hostNetwork(
 /** Adapts the data plane to the interface that the API routes use. */
 export function networkBackend(network: NodeNetwork | undefined): NetworkBackend {
   return {
-    hostPorts: () => hostPortsIn(network?.dataPath.endpoints() ?? []),
+    hostPorts: () => hostPortsIn(network?.dataPath?.endpoints() ?? []),
+    untilRouted: async (taskIds, signal) => network?.untilRouted(taskIds, signal),
     async diff(nameOrId) {
       if (network === undefined)
         return { problem: 'its containers are simulated', warnings: [], repaired: 0, differences: [] }
-      const { description, repaired } = network.dataPath
-      const known = network.dataPath.networks()
+      const { description, dataPath } = network
+      const known = dataPath?.networks() ?? []
       const selected = known.find(({ id, name }) => nameOrId === id || nameOrId === name)
       if (nameOrId !== undefined && selected === undefined)
         throw new SwarmError('NotFound', `no container of this node is in network ${nameOrId}`)
-      const differences = await network.dataPath.diff(selected?.id)
+      const differences = (await dataPath?.diff(selected?.id)) ?? []
       return {
         problem: description.problem ?? '',
         warnings: description.warnings ?? [],
-        repaired,
+        repaired: dataPath?.repaired ?? 0,
         differences: differences.map(({ networkId, what }) => ({
           network: known.find(({ id }) => id === networkId)?.name ?? networkId,
           what,

@@ -1,7 +1,7 @@
 // The steps of a deployment that give each service an image that its nodes can get and run.
 import { isDeepStrictEqual } from 'node:util'
 import { isSameTag } from '../model/image-reference.js'
-import { imageSourceLabel, usesLocalImage } from '../model/local-images.js'
+import { imageSourceLabel, localDigestOf, usesLocalImage } from '../model/local-images.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import type { DeployPlan } from '../routes/schema/types.js'
 import { ComposeError } from '../compose/positions.js'
@@ -101,13 +101,14 @@ export const keepImageVolumes: DeployStep = async (draft, context) => {
   }
 }
 
-/** Has the manager store the images of its engine, so that other nodes can copy them. */
-export const storeBuilds: DeployStep = async ({ services }, { images, options }) => {
+/** Has the manager store the new images of its engine, so that other nodes can copy them. */
+export const storeBuilds: DeployStep = async ({ services }, { images, options, current }) => {
   if (options.dryRun) return
   // Services with the same build have several names for one image.
   const byId = new Map<string, string>()
   for (const name of unsentImages(services)) byId.set((await images.find(name))?.Id ?? name, name)
-  for (const name of byId.values()) await images.store(name)
+  const deployed = new Set(current.map(localDigestOf))
+  for (const [id, name] of byId) if (!deployed.has(id)) await images.store(name)
 }
 
 /**

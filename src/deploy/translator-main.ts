@@ -1,4 +1,4 @@
-// The process in which a manager translates one Compose model. `src/routes/compose/process.ts` starts and ends it.
+// The process in which a manager translates one Compose model. `src/routes/compose/translator.ts` starts and ends it.
 import type { EngineResponse } from '../client/transport.js'
 import { ComposeError } from '../compose/positions.js'
 import { errorText, SwarmError } from '../model/errors.js'

@@ -1,4 +1,4 @@
-import type { Control } from './control/interface.js'
+import type { Control, WriteArgs } from './control/interface.js'
 import type { ApiCaller } from '../model/access.js'
 import { features, featuresOfLabels, requireFeature, type VersionView } from '../model/cluster-version.js'
 import { clusterError } from '../model/errors.js'
@@ -119,15 +119,15 @@ export function applyForwarded(
 
 export function serviceSpecIn(name: keyof Control, args: unknown): ServiceSpec {
   if (name !== 'createService' && name !== 'updateService') return {}
-  return (args as Parameters<Control[typeof name]>[0]).spec
+  return (args as WriteArgs<typeof name>).spec
 }
 
 function labelledSpecsIn(
   name: keyof Control,
   args: unknown,
 ): readonly Pick<ServiceSpec, 'Labels' | 'TaskTemplate'>[] {
-  if (name === 'deployStack') return (args as Parameters<Control[typeof name]>[0]).stack.services
-  if (name === 'updateSwarm') return [(args as Parameters<Control[typeof name]>[0]).spec]
+  if (name === 'deployStack') return (args as WriteArgs<typeof name>).stack.services
+  if (name === 'updateSwarm') return [(args as WriteArgs<typeof name>).spec]
   return [serviceSpecIn(name, args)]
 }
 

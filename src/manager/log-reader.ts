@@ -10,7 +10,6 @@ import {
   type LogRequest,
   type LogSelector,
   type LogStarts,
-  type TaskLocation,
 } from '../model/logs.js'
 import { TaskState } from '../model/task-state.js'
 import type { View } from '../store/store.js'
@@ -49,7 +48,8 @@ export async function* readLogs(
   const { view, stopped } = host
   const starts = tail === undefined ? new Map() : startsOf(view, selector, tail, options.follow)
   const cursors = new LogCursors({ options, starts }, (taskId) => view.tasks.get(taskId) !== undefined)
-  const absences = new Absences()
+  /** The unreachable nodes that the reader knows of. Each new leader reports them again. */
+  const away = new Set<string>()
   let heardMs = env.monotonicMs()
   let failures = 0
   while (!signal.aborted) {
@@ -60,7 +60,9 @@ export async function* readLogs(
       const request = { selector, options, starts: cursors.starts() }
       for await (const batch of host.read(request, until.signal)) {
         cursors.took(batch)
-        const absent = absences.news(batch)
+        if (away.size > 0) for (const { source } of batch.messages) away.delete(source.nodeId)
+        const absent = batch.absent?.filter(({ nodeId }) => !away.has(nodeId)) ?? []
+        for (const { nodeId } of absent) away.add(nodeId)
         if (batch.messages.length + absent.length > 0) yield { messages: batch.messages, absent }
         heardMs = env.monotonicMs()
         failures = 0
@@ -86,16 +88,4 @@ function startsOf(view: View, selector: LogSelector, tail: number, follow: boole
     ({ status }) => !follow || status.state >= TaskState.Starting,
   )
   return new Map(tasks.map(({ id }) => [id, { tail }]))
-}
-
-/** Reports an unreachable node only once per outage in a log stream, even though each new leader reports it again. */
-class Absences {
-  readonly #nodeIds = new Set<string>()
-
-  news({ messages, absent = [] }: LogBatch): readonly TaskLocation[] {
-    if (this.#nodeIds.size > 0) for (const { source } of messages) this.#nodeIds.delete(source.nodeId)
-    const news = absent.filter(({ nodeId }) => !this.#nodeIds.has(nodeId))
-    for (const { nodeId } of news) this.#nodeIds.add(nodeId)
-    return news
-  }
 }

@@ -45,8 +45,7 @@ import { ManagerMembers, type MemberLog } from './members/manager-members.js'
 import { acknowledgementLoop } from './problems/acknowledgement-loop.js'
 import { orchestratorLoops } from './orchestrator-loops.js'
 import { nodesWithOtherRoles, presentRole } from './members/present-role.js'
-import { resign } from './members/resign.js'
-import { roleLoop } from './members/role-manager.js'
+import { resign, roleLoop } from './members/role-manager.js'
 import { rootRotationLoop, clusterTlsInfo, unconvergedNodes } from './ca/root-rotation.js'
 import type { TunnelRequest } from '../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
@@ -240,7 +239,7 @@ export class Manager implements ManagerContext {
 
   /** The root CA information that `GET /swarm` shows. */
   get tlsInfo() {
-    return clusterTlsInfo(this.#cluster())
+    return clusterTlsInfo(this.#cluster().rootCa)
   }
 
   /** The state of Raft, the manager and its loops, for the daemon's state dump. */
@@ -274,7 +273,7 @@ export class Manager implements ManagerContext {
 
   /**
    * Demotes a manager that is leaving the swarm, and removes it from Raft.
-   * @throws {SwarmError} see `resign` in resign.ts.
+   * @throws {SwarmError} as `resign` in `members/role-manager.ts`.
    */
   resign(nodeId: string): Promise<void> {
     return resign(this.env, this.store, this.members, { nodeId, ownId: this.nodeId })
@@ -362,7 +361,7 @@ export class Manager implements ManagerContext {
       this.store.leadershipLost()
       // A new member learns its leader's Raft ID before the member list. So also resolve that ID when the leader is
       // lost.
-      const leaderNodeId = this.#leaderNodeId(this.#leaderId)
+      const leaderNodeId = this.members.list().find(({ id }) => id === this.#leaderId)?.nodeId
       // Remember who leads, in case we take over from it. Skip our own ID, which Raft can report before `leads` is
       // true.
       if (leaderNodeId !== this.nodeId) this.#formerLeaderId = leaderNodeId ?? this.#formerLeaderId
@@ -376,10 +375,6 @@ export class Manager implements ManagerContext {
     this.#leader.stop()
     await this.#transitions.run(() => this.#stopLeading())
     await this.dispatcher.close()
-  }
-
-  #leaderNodeId(leaderId = this.#raft.leadership.leaderId): string | undefined {
-    return this.members.list().find(({ id }) => id === leaderId)?.nodeId
   }
 
   /**

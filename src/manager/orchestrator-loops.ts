@@ -1,8 +1,22 @@
-import { createOrchestratorLoops } from './orchestrator/index.js'
+import { localDataLoop } from './data/record-loop.js'
+import { dependencyLoop } from './orchestrator/dependencies/dependency-loop.js'
+import { constraintEnforcer } from './orchestrator/enforcer/constraint-enforcer.js'
+import { volumeEnforcer } from './orchestrator/enforcer/volume-enforcer.js'
+import { jobLoop } from './orchestrator/jobs/job-loop.js'
+import { taskReaper } from './orchestrator/reaper/task-reaper.js'
+import { serviceLoop } from './orchestrator/service-loop.js'
 import { fitsInsteadOf } from './scheduler/index.js'
 
 /**
  * The orchestrator's control loops. They need the scheduler's `fitsInsteadOf`, which is passed in here because the
  * orchestrator and the scheduler must not import each other.
  */
-export const orchestratorLoops = createOrchestratorLoops(fitsInsteadOf)
+export const orchestratorLoops = [
+  serviceLoop(fitsInsteadOf),
+  jobLoop,
+  dependencyLoop,
+  constraintEnforcer,
+  volumeEnforcer,
+  localDataLoop,
+  taskReaper,
+]

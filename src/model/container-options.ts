@@ -1,8 +1,8 @@
-import { clusterOf } from './cluster-of.js'
+import { clusterOf, type ClusterView } from './cluster-of.js'
 import { SwarmError } from './errors.js'
+import { fieldGroup } from './field-group.js'
 import { optionNames, type ContainerOptions } from './labels/container-options.js'
 import { readLabel } from './labels/index.js'
-import type { Cluster } from './objects.js'
 import type { ServiceSpec } from './spec/index.js'
 
 /** Parses the container options in a service's labels. @throws {SwarmError} InvalidArgument for a bad value. */
@@ -10,16 +10,15 @@ export function parseContainerOptions(labels: Readonly<Record<string, string>>):
   const gpus = readLabel(labels, 'skep.gpus')
   const devices = readLabel(labels, 'skep.devices')
   const requests = [gpus, devices].flatMap((options) => options?.DeviceRequests ?? [])
-  const IpcMode = readLabel(labels, 'skep.ipc')
-  const PidMode = readLabel(labels, 'skep.pid')
-  const ShmSize = readLabel(labels, 'skep.shm-size')
   return {
     ...devices,
     ...readLabel(labels, 'skep.security-opt'),
     ...(requests.length > 0 && { DeviceRequests: requests }),
-    ...(IpcMode !== undefined && { IpcMode }),
-    ...(PidMode !== undefined && { PidMode }),
-    ...(ShmSize !== undefined && { ShmSize }),
+    ...fieldGroup({
+      IpcMode: readLabel(labels, 'skep.ipc'),
+      PidMode: readLabel(labels, 'skep.pid'),
+      ShmSize: readLabel(labels, 'skep.shm-size'),
+    }),
     ...(readLabel(labels, 'skep.privileged') === 'true' && { Privileged: true }),
   }
 }
@@ -30,11 +29,7 @@ export function parseContainerOptions(labels: Readonly<Record<string, string>>):
  * @param before the current spec, if this is an update.
  * @throws {SwarmError} PermissionDenied.
  */
-export function mustAllowOptions(
-  view: { readonly clusters: { list(): readonly Cluster[] } },
-  spec: ServiceSpec,
-  before?: ServiceSpec,
-): void {
+export function mustAllowOptions(view: ClusterView, spec: ServiceSpec, before?: ServiceSpec): void {
   const allowed = readLabel(clusterOf(view)?.spec.Labels, 'skep.allow')
   for (const option of optionNames) {
     const name = `skep.${option}`

@@ -1,6 +1,6 @@
 import type { DiskSpace } from '../env/io.js'
 import { wrongState } from './errors.js'
-import { readLabel } from './labels/index.js'
+import { readLabel, type Labels } from './labels/index.js'
 import { byteText } from './units.js'
 
 /**
@@ -84,8 +84,6 @@ export function requireRoom(space: DiskSpace, bytes: number, path: string): void
     `the disk of ${path} has room for ${byteText(room)}, but ${byteText(bytes)} are needed: run 'skep prune', or enlarge the disk`,
   )
 }
-
-type Labels = Readonly<Record<string, string>> | null | undefined
 
 export const defaultLogLimitBytes = 100 * 2 ** 20
 

@@ -3,7 +3,7 @@ import { counted } from './units.js'
 
 export const downtimes = ['none', 'if-memory-is-short', 'temporary', 'lasting'] as const
 
-/** The effect of a change on one existing service. `routes/schema/effects.ts` describes the fields. */
+/** The effect of a change on one existing service. `routes/schema/history.ts` describes the fields. */
 export interface ServiceEffect {
   readonly serviceName: string
   readonly started: number

@@ -35,10 +35,8 @@ export function formatIp({ family, value }: IpAddress): string {
   const groups = [112n, 96n, 80n, 64n, 48n, 32n, 16n, 0n].map((shift) =>
     ((value >> shift) & 0xffffn).toString(16),
   )
-  const zeros = longestZeroRun(groups)
-  if (zeros.length < 2) return groups.join(':')
-  const end = zeros.start + zeros.length
-  return `${groups.slice(0, zeros.start).join(':')}::${groups.slice(end).join(':')}`
+  // A URL shortens its address in the same way.
+  return new URL(`http://[${groups.join(':')}]`).hostname.slice(1, -1)
 }
 
 /** Parses `10.0.1.0/24` or `fd00::/64`. Clears the host bits, as Go's `net.ParseCIDR` does. */
@@ -120,16 +118,6 @@ function groupsOf(side: string): readonly bigint[] {
     const value = joinParts(group.split('.').map(BigInt), 8n)
     return [value >> 16n, value & 0xffffn]
   })
-}
-
-function longestZeroRun(groups: readonly string[]): { readonly start: number; readonly length: number } {
-  let best = { start: 0, length: 0 }
-  let start = 0
-  for (const [at, group] of groups.entries()) {
-    if (group !== '0') start = at + 1
-    else if (at + 1 - start > best.length) best = { start, length: at + 1 - start }
-  }
-  return best
 }
 
 /** Strips the prefix length: `10.0.0.5/24` becomes `10.0.0.5`. */

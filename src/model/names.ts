@@ -1,5 +1,5 @@
 import type { Env } from '../env/env.js'
-import { clusterError } from './errors.js'
+import { badSpec } from './errors.js'
 
 const dnsName = /^[a-zA-Z0-9](?:[\w-]*[a-zA-Z0-9])?$/
 const secretName = /^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/
@@ -10,13 +10,13 @@ const secretName = /^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/
  */
 export function checkServiceOrNetworkName(name: string | undefined): void {
   if (name === undefined || name === '') {
-    throw clusterError('InvalidArgument', 'meta: name must be provided')
+    throw badSpec('meta: name must be provided')
   }
   // The order matters to clients: a name that is both too long and malformed is reported as malformed.
   if (!dnsName.test(name)) {
-    throw clusterError('InvalidArgument', 'name must be valid as a DNS name component')
+    throw badSpec('name must be valid as a DNS name component')
   }
-  if (name.length > 63) throw clusterError('InvalidArgument', 'name must be 63 characters or fewer')
+  if (name.length > 63) throw badSpec('name must be 63 characters or fewer')
 }
 
 /**
@@ -24,10 +24,9 @@ export function checkServiceOrNetworkName(name: string | undefined): void {
  * @throws {SwarmError} InvalidArgument. Behaviour: moby/swarmkit manager/controlapi/secret.go.
  */
 export function checkSecretOrConfigName(name: string | undefined): asserts name is string {
-  if (name === undefined || name === '') throw clusterError('InvalidArgument', 'name must be provided')
+  if (name === undefined || name === '') throw badSpec('name must be provided')
   if (name.length > 64 || !secretName.test(name)) {
-    throw clusterError(
-      'InvalidArgument',
+    throw badSpec(
       'invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]',
     )
   }

@@ -1,5 +1,5 @@
 import { badRequest } from './errors.js'
-import { webUrl } from './labels/notify.js'
+import { webUrl } from './labels/parsers.js'
 import type { Cluster } from './objects.js'
 import type { SwarmSpec } from './spec/index.js'
 

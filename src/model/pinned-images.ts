@@ -3,6 +3,7 @@ import { Type } from 'typebox'
 import { confinedLabel } from './access.js'
 import { imageKey, parseImageReference } from './image-reference.js'
 import { DigestSchema, usesLocalImage } from './local-images.js'
+import type { Task } from './objects.js'
 import { Shape } from './shape.js'
 import type { ServiceSpec } from './spec/index.js'
 import { stackLabel } from './stack.js'
@@ -38,10 +39,7 @@ export function pinnedImageOf({ Labels = {}, TaskTemplate }: ServiceSpec): Pinne
   return { pin: hashOf(`${imageKey(name)} ${owner}`), digest, name, isConfined }
 }
 
-export function pinnedImageOfTask(task: {
-  readonly spec: NonNullable<ServiceSpec['TaskTemplate']>
-  readonly serviceAnnotations: { readonly labels: Readonly<Record<string, string>> }
-}): PinnedImage | undefined {
+export function pinnedImageOfTask(task: Pick<Task, 'spec' | 'serviceAnnotations'>): PinnedImage | undefined {
   return pinnedImageOf({ Labels: task.serviceAnnotations.labels, TaskTemplate: task.spec })
 }
 

@@ -1,5 +1,6 @@
 import { memoize } from '../env/memoize.js'
 import { ownValue } from '../env/own.js'
+import { constrainedValue } from './constraint.js'
 import type { AffinityTerm, ServiceSelector } from './labels/affinity.js'
 import { readValidLabel, type LabelValue } from './labels/index.js'
 import type { Node } from './objects.js'
@@ -57,7 +58,5 @@ export function spreadDescriptors(
 
 /** Returns the node's value for the label in a spread preference, such as `node.labels.dc`, or '' if it is not set. */
 export function spreadValue(descriptor: string, node: Node): string {
-  const [owner = '', , ...name] = descriptor.split('.')
-  const labels = owner.toLowerCase() === 'node' ? node.spec.Labels : node.description?.Engine?.Labels
-  return ownValue(labels, name.join('.')) ?? ''
+  return constrainedValue(descriptor, node) ?? ''
 }

@@ -1,6 +1,5 @@
-import { clusterOf } from './cluster-of.js'
+import { clusterOf, type ClusterView } from './cluster-of.js'
 import { SwarmError } from './errors.js'
-import type { Cluster } from './objects.js'
 
 /**
  * The swarm label that lets a manager's API reach task containers on other nodes (`exec`, `attach`, `logs`, `inspect`,
@@ -10,7 +9,7 @@ import type { Cluster } from './objects.js'
 const remoteAccessLabel = 'skep.remote-access'
 
 /** @throws {SwarmError} PermissionDenied if the swarm has the label `skep.remote-access=off`. */
-export function mustAllowRemoteAccess(view: { readonly clusters: { list(): readonly Cluster[] } }): void {
+export function mustAllowRemoteAccess(view: ClusterView): void {
   if (clusterOf(view)?.spec.Labels?.[remoteAccessLabel] !== 'off') return
   throw new SwarmError(
     'PermissionDenied',

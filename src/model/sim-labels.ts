@@ -1,3 +1,4 @@
+import { fieldGroup } from './field-group.js'
 import { checkLabels, readLabel } from './labels/index.js'
 
 /**
@@ -40,5 +41,5 @@ export function parseSimLabels(labels: Readonly<Record<string, string>>): Partia
     stopMs: readLabel(labels, 'skep.sim.stop'),
     log: readLabel(labels, 'skep.sim.log'),
   } satisfies { readonly [Name in keyof SimBehaviour]: SimBehaviour[Name] | undefined }
-  return Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined))
+  return fieldGroup(settings) ?? {}
 }

@@ -1,5 +1,5 @@
-import { clusterOf } from './cluster-of.js'
-import type { Cluster, Node } from './objects.js'
+import { clusterOf, type ClusterView } from './cluster-of.js'
+import type { Node } from './objects.js'
 import { argv } from './shell.js'
 
 /**
@@ -9,7 +9,7 @@ import { argv } from './shell.js'
 const simulatedNodesLabel = 'skep.simulated-nodes'
 export const allowSimulatedCommand = argv('skep label', `${simulatedNodesLabel}=allow`)
 
-export const allowsSimulatedNodes = (view: { readonly clusters: { list(): readonly Cluster[] } }): boolean =>
+export const allowsSimulatedNodes = (view: ClusterView): boolean =>
   clusterOf(view)?.spec.Labels?.[simulatedNodesLabel] === 'allow'
 
 export const isSimulatedNode = ({ dataPath }: Node): boolean => dataPath?.simulated === true

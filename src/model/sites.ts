@@ -1,10 +1,8 @@
 import type { Route, Tls } from './labels/http.js'
-import { readValidLabel } from './labels/index.js'
+import { readValidLabel, type Labels } from './labels/index.js'
 import type { ServiceSpec } from './spec/index.js'
 
 /** A site is a service with the label `skep.http`. A proxy is a Traefik with the label `skep.http.proxy`. */
-
-type Labels = Readonly<Record<string, string>> | undefined
 
 /** The network that sites and proxies join without naming it. It carries only connections from a proxy to a site. */
 export const proxyNetwork = { id: 'skephttp00000000000000000', name: 'skep-http' } as const

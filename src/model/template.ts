@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { ownValue } from '../env/own.js'
+import { mapValues, ownValue } from '../env/own.js'
 import { errorText } from './errors.js'
 import { taskName, type Task } from './objects.js'
 import type { ContainerSpec, Mount } from './spec/index.js'
@@ -111,23 +111,12 @@ export function expandContainerSpec(
       throw new Error('a variable with a secret may have only plain placeholders, such as {{secret "key"}}')
     return expander(struct, steps, { ...functions, secret: mountedSecret(spec, readSecret) })(source)
   }
+  const { Env, Mounts, Hostname } = spec
   return {
     ...spec,
-    ...(spec.Env !== undefined && {
-      Env: within(
-        'expanding env failed',
-        () => spec.Env?.map((entry) => expandEnv(entry, expandValue)) ?? [],
-      ),
-    }),
-    ...(spec.Mounts !== undefined && {
-      Mounts: within(
-        'expanding mounts failed',
-        () => spec.Mounts?.map((mount) => expandMount(mount, expand)) ?? [],
-      ),
-    }),
-    ...(spec.Hostname !== undefined && {
-      Hostname: within('expanding hostname failed', () => expand(spec.Hostname ?? '')),
-    }),
+    ...(Env && { Env: within('env failed', () => Env.map((entry) => expandEnv(entry, expandValue))) }),
+    ...(Mounts && { Mounts: within('mounts failed', () => Mounts.map((one) => expandMount(one, expand))) }),
+    ...(Hostname && { Hostname: within('hostname failed', () => expand(Hostname)) }),
   }
 }
 
@@ -140,13 +129,7 @@ export function payloadExpander(context: TemplateContext, sources: PayloadSource
     ...functions,
     secret: lookup('secret', sources.secrets),
     config: lookup('config', sources.configs),
-    env: {
-      parameters: ['string'],
-      call: ([name]) => {
-        const key = asText(name)
-        return ownValue(sources.env, key) ?? ''
-      },
-    },
+    env: ofName((name) => ownValue(sources.env, name) ?? ''),
   })
 }
 
@@ -173,90 +156,59 @@ function expander(struct: TemplateStruct, steps: Steps, callable: typeof functio
 function expandEnv(entry: string, expand: Expand): string {
   const at = entry.indexOf('=')
   if (at < 0) return entry
-  return within(
-    `expanding env ${JSON.stringify(entry)}`,
-    () => entry.slice(0, at + 1) + expand(entry.slice(at + 1)),
-  )
+  return within(`env ${JSON.stringify(entry)}`, () => entry.slice(0, at + 1) + expand(entry.slice(at + 1)))
 }
 
 function expandMount(mount: Mount, expand: Expand): Mount {
-  const volume = mount.VolumeOptions
+  const { Source, Target, VolumeOptions: volume } = mount
   const driver = volume?.DriverConfig
+  const text = (what: string, value: string) => within(what + JSON.stringify(value), () => expand(value))
+  const map = (what: string, values: Readonly<Record<string, string>>) =>
+    mapValues(values, (value, key) => text(`${what}: expanding map entry ${JSON.stringify(key)}=`, value))
   return {
     ...mount,
-    ...(mount.Source !== undefined && {
-      Source: within(`expanding mount source ${JSON.stringify(mount.Source)}`, () =>
-        expand(mount.Source ?? ''),
-      ),
-    }),
-    ...(mount.Target !== undefined && {
-      Target: within(`expanding mount target ${JSON.stringify(mount.Target)}`, () =>
-        expand(mount.Target ?? ''),
-      ),
-    }),
-    ...(volume !== undefined && {
+    ...(Source && { Source: text('mount source ', Source) }),
+    ...(Target && { Target: text('mount target ', Target) }),
+    ...(volume && {
       VolumeOptions: {
         ...volume,
-        ...(volume.Labels !== undefined && { Labels: expandMap('volume labels', volume.Labels, expand) }),
-        ...(driver !== undefined && {
-          DriverConfig: {
-            ...driver,
-            ...(driver.Options !== undefined && {
-              Options: expandMap('volume driver config', driver.Options, expand),
-            }),
-          },
+        ...(volume.Labels && { Labels: map('volume labels', volume.Labels) }),
+        ...(driver?.Options && {
+          DriverConfig: { ...driver, Options: map('volume driver config', driver.Options) },
         }),
       },
     }),
   }
 }
 
-function expandMap(
-  what: string,
-  map: Readonly<Record<string, string>>,
-  expand: Expand,
-): Readonly<Record<string, string>> {
-  return Object.fromEntries(
-    Object.entries(map).map(([key, value]) => [
-      key,
-      within(`expanding ${what}: expanding map entry ${JSON.stringify(key)}=${JSON.stringify(value)}`, () =>
-        expand(value),
-      ),
-    ]),
-  )
-}
-
 function within<T>(where: string, run: () => T): T {
   try {
     return run()
   } catch (error) {
-    throw new TemplateError(`${where}: ${errorText(error)}`, { cause: error })
+    throw new TemplateError(`expanding ${where}: ${errorText(error)}`, { cause: error })
   }
+}
+
+/** Defines a template function with one string as its argument. */
+function ofName(find: (name: string) => string | undefined): TemplateFunction {
+  return { parameters: ['string'], call: ([name]) => find(asText(name)) }
 }
 
 /** Finds a secret by its target, as templated configs do. */
 function mountedSecret({ Secrets = [] }: ContainerSpec, read: (id: string) => string): TemplateFunction {
   const pathOf = (target = '') => posix.resolve('/run/secrets', target)
-  return {
-    parameters: ['string'],
-    call: ([name]) => {
-      const target = asText(name)
-      const secret = Secrets.find(({ File }) => pathOf(File?.Name) === pathOf(target))
-      if (secret !== undefined) return read(secret.SecretID ?? '')
-      throw new Error(`the service has no secret with the target ${target}: add it to the service's secrets`)
-    },
-  }
+  return ofName((target) => {
+    const secret = Secrets.find(({ File }) => pathOf(File?.Name) === pathOf(target))
+    if (secret !== undefined) return read(secret.SecretID ?? '')
+    throw new Error(`the service has no secret with the target ${target}: add it to the service's secrets`)
+  })
 }
 
 function lookup(what: string, from: Readonly<Record<string, string>>): TemplateFunction {
-  return {
-    parameters: ['string'],
-    call: ([name]) => {
-      const key = asText(name)
-      if (Object.hasOwn(from, key)) return from[key]
-      throw new Error(`${what} target ${key} not found`)
-    },
-  }
+  return ofName((key) => {
+    if (Object.hasOwn(from, key)) return from[key]
+    throw new Error(`${what} target ${key} not found`)
+  })
 }
 
 function structOf({ service, node, task }: TemplateContext, type: string): TemplateStruct {

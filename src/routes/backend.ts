@@ -49,6 +49,8 @@ export interface NetworkBackend {
   diff(network: string | undefined): Promise<NetworkDiffResponse>
   /** Maps each IP address of a container to the host ports that are published for that container. */
   hostPorts(): ReadonlyMap<string, readonly PortMapping[]>
+  /** Waits until this node's published ports lead to these tasks, or until `signal` aborts. */
+  untilRouted(taskIds: readonly string[], signal: AbortSignal): Promise<void>
 }
 
 /** This node's cluster operations, as the routes use them. Behaviour: moby daemon/cluster. */

@@ -7,7 +7,7 @@ import type { SwarmBackend } from './backend.js'
 import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
 import { mapLimit } from '../env/map-limit.js'
-import { doctorOperation } from './schema/doctor.js'
+import { doctorOperation, networkDiffOperation } from './schema/doctor.js'
 import type { Examination } from './schema/types.js'
 import { serve } from './serve.js'
 
@@ -16,8 +16,8 @@ type ExaminedNode = Examination['nodes'][number]
 /** Maximum number of nodes to query concurrently. */
 const nodesAtOnce = 100
 
-/** The route behind `skep doctor`: runs the health checks on this node, or on all nodes. */
-export function doctorRoute(app: FastifyInstance, { backend }: RouteContext): void {
+/** The routes behind `skep doctor`, which runs the health checks on this node, or on all nodes. */
+export function doctorRoutes(app: FastifyInstance, { backend }: RouteContext): void {
   const { swarm, daemon, examine } = backend
   serve(app, doctorOperation, async ({ query }, reply) => {
     const { nodeId } = swarm.status()
@@ -28,6 +28,10 @@ export function doctorRoute(app: FastifyInstance, { backend }: RouteContext): vo
     ])
     return sendJson(reply, { nodes })
   })
+  // Compares this node's actual network setup with the desired one, on both managers and workers.
+  serve(app, networkDiffOperation, async ({ query }, reply) =>
+    sendJson(reply, await backend.network.diff(query.network || undefined)),
+  )
 }
 
 /**

@@ -27,7 +27,7 @@ import { slotKey } from '../store/index-keys.js'
 import { activeMoveOf } from '../manager/data/moves.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
 import type { TimedView, View } from '../store/store.js'
-import type { DrainPlan } from './schema/drain.js'
+import type { DrainPlan } from './schema/placement.js'
 
 type Move = DrainPlan['moves'][number]
 type Target = Move['targets'][number]

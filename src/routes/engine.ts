@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { EngineResponse } from '../client/transport.js'
+import { onHalfClose } from '../env/half-close.js'
 import type { HostEngine } from '../worker/engine/interface.js'
 import { badRequest, SwarmError } from '../model/errors.js'
 import { parseImageReference } from '../model/image-reference.js'
@@ -7,13 +8,12 @@ import { registryAuthHeader, type RegistryCredentials } from '../worker/executor
 import { nodeCredentials } from '../worker/executor/registry/docker-config.js'
 import type { RouteContext } from './context.js'
 import { withBody } from './http/body.js'
-import { relay } from './http/engine.js'
+import { relay, takeOver } from './http/engine.js'
 import { closingOf } from './http/stream.js'
 import { strictBoolean } from './http/query.js'
-import { takeOver } from './http/take-over.js'
+import { relayedRoutes } from './schema/engine/routes.js'
 import type { Method } from './schema/route-name.js'
 import { intercept } from './serve.js'
-import { relayedRoutes } from './schema/engine/routes.js'
 import type { RouteDefinition } from './schema/operation.js'
 
 const forAdministrators = (path: `/${string}`, ...methods: readonly Method[]) =>
@@ -113,4 +113,34 @@ async function inspectDistribution(
     { method: 'GET', path: `/distribution/${name}/json`, headers },
     closingOf(request.socket),
   )
+}
+
+/** The value of the `version` query parameter that selects BuildKit, which does not support user-defined networks. */
+const buildKit = '2'
+
+/** Passes `docker build` to the engine. If `--network` names a swarm network, the build gets an address in it. */
+export function buildRoute(app: FastifyInstance, { backend: { engine, swarm } }: RouteContext): void {
+  intercept(app, relayedRoutes.build, async (request, reply) => {
+    const { pathname, searchParams } = new URL(request.url, 'http://engine')
+    const ended = endOf(reply)
+    const ref = searchParams.get('version') === buildKit ? null : searchParams.get('networkmode')
+    const isBuilt =
+      ref !== null &&
+      (await swarm.attachments?.build(ref, (network) => {
+        searchParams.set('networkmode', network)
+        if (!reply.raw.destroyed)
+          forwardToEngine(engine, request, reply, `${pathname}?${searchParams.toString()}`)
+        return ended
+      }))
+    if (isBuilt !== true) forwardToEngine(engine, request, reply)
+  })
+}
+
+/**
+ * Resolves when the response is complete or the client has disconnected. Cancels the build when the client half-closes,
+ * because the engine would otherwise notice Ctrl+C only at the build's next output.
+ */
+function endOf({ raw }: FastifyReply): Promise<void> {
+  onHalfClose(raw, () => raw.destroy())
+  return new Promise((resolve) => raw.once('close', resolve))
 }

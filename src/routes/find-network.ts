@@ -49,10 +49,7 @@ export function findNetworkToInspect(
   if (direct !== undefined) {
     return withId(all, direct.id) ?? { network: toNetworkInspect(direct), owner: 'swarm' }
   }
-  return unique(all, term, {
-    name: (count) => `${count} matches found based on name: network ${term} is ambiguous`,
-    id: (count) => `${count} matches found based on ID prefix: network ${term} is ambiguous`,
-  })
+  return unique(all, term, (matches) => `${matches}: network ${term} is ambiguous`)
 }
 
 /**
@@ -69,10 +66,7 @@ export function findNetworkToRemove(
   if (whole !== undefined) return whole
   const own = view?.networks.get(term)
   if (own !== undefined) return { network: toNetworkInspect(own), owner: 'swarm' }
-  return unique(all, term, {
-    name: (count) => `network ${term} is ambiguous (${count} matches found based on name)`,
-    id: (count) => `network ${term} is ambiguous (${count} matches found based on ID prefix)`,
-  })
+  return unique(all, term, (matches) => `network ${term} is ambiguous (${matches})`)
 }
 
 /** Finds a cluster network by ID, by unique ID prefix or, if `byName` is set, by name. */
@@ -107,19 +101,12 @@ function withId(all: readonly Found[], id: string): Found | undefined {
   return all.find(({ network, engineId }) => network.Id === id || engineId === id)
 }
 
-function unique(
-  candidates: readonly Found[],
-  term: string,
-  ambiguous: Readonly<Record<'name' | 'id', (count: number) => string>>,
-): Found {
+function unique(candidates: readonly Found[], term: string, ambiguous: (matches: string) => string): Found {
   const named = candidates.filter(({ network }) => network.Name === term)
   const prefixed = candidates.filter(({ network }) => network.Id.startsWith(term))
-  for (const [matches, text] of [
-    [named, ambiguous.name],
-    [prefixed, ambiguous.id],
-  ] as const) {
+  for (const [key, matches] of Object.entries({ name: named, 'ID prefix': prefixed })) {
     const [only] = matches
-    if (matches.length > 1) throw badRequest(text(matches.length))
+    if (matches.length > 1) throw badRequest(ambiguous(`${matches.length} matches found based on ${key}`))
     if (only !== undefined) return only
   }
   throw new SwarmError('NotFound', `network ${term} not found`)

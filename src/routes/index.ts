@@ -5,15 +5,14 @@ import { isOlderThan } from '../model/api-version.js'
 import { badRequest } from '../model/errors.js'
 import type { RouteContext } from './context.js'
 import { diskUsageRoute } from './disk-usage.js'
-import { doctorRoute } from './doctor.js'
-import { buildRoute } from './build.js'
-import { engineRoutes } from './engine.js'
+import { doctorRoutes } from './doctor.js'
+import { buildRoute, engineRoutes } from './engine.js'
 import { containerRoutes } from './containers/index.js'
 import { eventRoutes } from './events/index.js'
 import { readBody, maxValuesWithPorts } from './http/body.js'
 import { checkVersionRange, maxApiVersion } from './http/versions.js'
 import { keyRoutes } from './keys/index.js'
-import { networkDiffRoute, networkRoutes } from './networks/index.js'
+import { networkRoutes } from './networks/index.js'
 import { nodeRoutes } from './nodes.js'
 import { localVolumeRoutes } from './local-volumes/index.js'
 import { pathRoutes } from './path.js'
@@ -98,7 +97,6 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   taskRoutes(app, context)
   secretRoutes(app)
   networkRoutes(app, context)
-  networkDiffRoute(app, context)
   volumeRoutes(app, context)
   placementRoutes(app, context)
   localVolumeRoutes(app, context)
@@ -109,7 +107,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   userRoutes(app, context)
   keyRoutes(app, context)
   watchRoute(app, context)
-  doctorRoute(app, context)
+  doctorRoutes(app, context)
   pruneNodesRoute(app, context)
   pathRoutes(app, context)
   for (const routes of context.featureRoutes) routes(app, context)

@@ -7,7 +7,7 @@ import { encodeNode } from './convert/node.js'
 import { sendList, sendNothing, sendObject } from './http/response.js'
 import { Filters } from '../model/filters.js'
 import { lenientBoolean, objectVersion } from './http/query.js'
-import { nodeOperations as operations } from './schema/nodes.js'
+import { nodeOperations as operations } from './schema/swarm.js'
 import { serve } from './serve.js'
 
 const filterKeys = ['id', 'name', 'role', 'membership', 'label', 'node.label']

@@ -10,7 +10,7 @@ import { hostnameOf } from '../model/objects.js'
 import { volumeCalls } from '../wire/calls/volume-calls.js'
 import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
-import { inspectorOf } from './local-volumes/inspector.js'
+import { inspectorOf } from './local-volumes/list.js'
 import { pathOperations as operations } from './schema/path.js'
 import { serve } from './serve.js'
 

@@ -4,8 +4,7 @@ import { taskName } from '../model/objects.js'
 import { taskStateName } from '../model/task-state.js'
 import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
-import { drainPlanOperation } from './schema/drain.js'
-import { placementOperations as operations } from './schema/placement.js'
+import { drainPlanOperation, placementOperations as operations } from './schema/placement.js'
 import { serve, serveWithPlan } from './serve.js'
 
 /** Skep's own routes that explain and rebalance task placement. They work on any manager. */
@@ -23,8 +22,8 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     return sendJson(reply, {
       taskId: task.id,
       taskName: taskName(task),
-      ...(task.serviceId !== undefined && { serviceId: task.serviceId }),
-      ...(task.nodeId !== undefined && { nodeId: task.nodeId }),
+      serviceId: task.serviceId,
+      nodeId: task.nodeId,
       state: taskStateName(task.status.state),
       desiredState: taskStateName(task.desiredState),
       message: task.status.message,
@@ -33,16 +32,11 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     })
   })
   serve(app, drainPlanOperation, async ({ access, params, query }, reply) => {
-    const movesData = query.moveData
     const calleeOf = query.askNodes ? (id: string) => context.backend.swarm.calleeOf(id) : undefined
     const { view, clock } = await access.manager()
     const { DrainPlanner } = await import('./drain-plan.js')
-    return sendJson(
-      reply,
-      await new DrainPlanner(env, { view, clock }, findNode(view, params.id), closing, calleeOf).plan(
-        movesData,
-      ),
-    )
+    const planner = new DrainPlanner(env, { view, clock }, findNode(view, params.id), closing, calleeOf)
+    return sendJson(reply, await planner.plan(query.moveData))
   })
   serveWithPlan(
     app,

@@ -1,3 +1,4 @@
+import { mapValues } from '../env/own.js'
 import type { Structure } from '../model/structure.js'
 import { operations } from './schema/index.js'
 
@@ -17,12 +18,11 @@ export const replies: Readonly<Record<string, Structure>> = Object.fromEntries(
 function structureOf(schema: Schema): Structure {
   const { type, nullable, required, properties, additionalProperties, patternProperties = {} } = schema
   const items = schema.items ?? Object.values(patternProperties)[0] ?? additionalProperties
-  const fields = Object.entries(properties ?? {}).map(([key, field]) => [key, structureOf(field)] as const)
   return {
     type,
     nullable,
     required,
-    properties: properties && Object.fromEntries(fields),
+    properties: properties && mapValues(properties, structureOf),
     items: typeof items === 'object' ? structureOf(items) : undefined,
   }
 }

@@ -6,9 +6,8 @@ import type { StackChange, StackSpec } from '../manager/control/interface.js'
 import { lastWorkingDeployment, stackHistory, type StackState } from '../manager/control/stack-history.js'
 import type { Env } from '../env/env.js'
 import type { Dependency } from '../model/dependencies.js'
-import { badRequest, SwarmError } from '../model/errors.js'
+import { badRequest, notFound, SwarmError } from '../model/errors.js'
 import type { Task } from '../model/objects.js'
-import type { DataHome } from '../model/service-data.js'
 import { Shape } from '../model/shape.js'
 import type { NetworkSpec, ServiceSpec, WithName } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
@@ -19,11 +18,11 @@ import type { CallerManager, RequestAccess } from './access/request-access.js'
 import type { RouteContext } from './context.js'
 import { toVerdict } from './convert/deployment.js'
 import { stringifyExact } from './convert/json.js'
+import { invalidInput } from './decode/strict.js'
 import { localNetworks } from './local-networks.js'
-import { inspectorOf } from './local-volumes/inspector.js'
+import { inspectorOf } from './local-volumes/list.js'
 import { sendJson, sendList } from './http/response.js'
-import { takenNames } from './networks/create.js'
-import { isNetworkPlugin } from './networks/plugins.js'
+import { isNetworkPlugin, takenNames } from './networks/create.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { streamLogs } from './services/logs.js'
 import { namedChanges, type PlannedRelease } from './services/named-changes.js'
@@ -36,8 +35,7 @@ import { stackNotFound } from '../manager/control/lookup.js'
 import { awaitDeployment } from './progress/index.js'
 import { writeOnce } from './repeats.js'
 
-const LoginsSchema = Type.Record(Type.String(), Type.Object({}))
-const loginsShape = new Shape(LoginsSchema)
+const loginsShape = new Shape(Type.Record(Type.String(), Type.Object({})))
 
 const longestAuthor = 100
 const longestMessage = 200
@@ -78,8 +76,8 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         deployment: state.number,
         current: at === history.length - 1,
         setAt: formatTime(state.setAtMs),
-        ...(state.author !== undefined && { author: state.author }),
-        ...(state.message !== undefined && { message: state.message }),
+        author: state.author,
+        message: state.message,
         ...(state.attempt && toVerdict(state.attempt)),
         ...(twin && access.role !== 'view' && { returnsTo: twin.number }),
         changes: serviceChanges(history[at - 1]?.services ?? [], state.services).map((one) =>
@@ -98,7 +96,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     const { number, model } = findInHistory((await access.manager()).view, name, query.deployment)
     if (model === undefined) {
       const text = `deployment ${number} of ${name} has no Compose model: the history of the stack has its specs`
-      throw new SwarmError('NotFound', text, { details: { kind: 'stack', name } })
+      throw notFound('stack', name, text)
     }
     return sendJson(reply, { deployment: number, model: JSON.parse(model) as Record<string, unknown> })
   })
@@ -138,7 +136,6 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
 }
 
 async function plan(context: RouteContext, request: StackRequest, draftOf: Drafter) {
-  const { env, closing } = context
   const { access } = request
   const manager = await access.manager()
   const { control, view, wholeView } = manager
@@ -146,14 +143,8 @@ async function plan(context: RouteContext, request: StackRequest, draftOf: Draft
   const { stack, warnings = [] } = draft
   const args = await deploymentOf(context, request, manager, draft)
   const { basis, changes, effects = [] } = await control.deployStack({ ...args, dryRun: true })
-  const unplaced = await findUnplaced(
-    env,
-    access,
-    { view: wholeView, clock: manager.clock },
-    changes,
-    closing,
-  )
-  const notes = await checkData(env, access, view, stack)
+  const unplaced = await findUnplaced(context, access, { view: wholeView, clock: manager.clock }, changes)
+  const notes = await checkData(context.env, access, view, stack)
   const { volumeNotes } = await import('../manager/data/plan-notes.js')
   const release = { services: stack.services, message: messageText(draft.message) }
   const shown = changes.map((one) => described(view, one, release))
@@ -205,13 +196,7 @@ function sentStack({
   query,
 }: Pick<RequestOf<typeof operations.planSpecs>, 'body' | 'query'>): WantedStack {
   if (query.prune && body.services.length === 0)
-    throw new SwarmError(
-      'InvalidArgument',
-      'the member services is empty: to remove the whole stack, use DELETE',
-      {
-        details: { reason: 'invalid', field: 'services' },
-      },
-    )
+    throw invalidInput({ field: 'services' }, 'invalid', 'is empty: to remove the whole stack, use DELETE')
   return {
     stack: completed(body),
     prune: query.prune,
@@ -288,12 +273,8 @@ async function checkData(env: Env, access: RequestAccess, view: View, { services
   return checkStackData(view, services, homes, inspectorOf(env, access))
 }
 
-function homesIn({ homes = [] }: StackBody): readonly DataHome[] {
-  return homes.map(({ serviceName = '', target = '', nodeId = '' }) => ({ serviceName, target, nodeId }))
-}
-
 function completed(body: StackBody): StackSpec {
-  const { networks = [], configs = [], secrets = [], services, dependencies = [] } = body
+  const { networks = [], configs = [], secrets = [], services, dependencies = [], homes = [] } = body
   return {
     networks,
     configs,
@@ -308,7 +289,7 @@ function completed(body: StackBody): StackSpec {
         ...(rollsBack && { rollsBack }),
       }),
     ),
-    homes: homesIn(body),
+    homes: homes.map(({ serviceName = '', target = '', nodeId = '' }) => ({ serviceName, target, nodeId })),
     untouched: body.untouched ?? [],
   }
 }
@@ -362,25 +343,15 @@ function described(
 ) {
   const changes =
     before !== undefined && after !== undefined ? namedChanges(view, before, after, planned) : []
-  return {
-    kind,
-    name,
-    action,
-    changes,
-    ...(revision !== undefined && { revision }),
-    ...(keepsTasks && { keepsTasks }),
-    ...(isDeferred && { isDeferred }),
-    ...(note !== undefined && { note }),
-  }
+  return { kind, name, action, changes, revision, keepsTasks, isDeferred, note }
 }
 
 /** Returns the new and changed services that no node can run right now, with the reasons for each node. */
 async function findUnplaced(
-  env: Env,
+  { env, closing }: RouteContext,
   access: RequestAccess,
   store: TimedView,
   changes: readonly StackChange[],
-  closing: AbortSignal,
 ) {
   const { explainTask } = await import('../manager/scheduler/index.js')
   const unplaced = []

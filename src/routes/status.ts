@@ -1,10 +1,12 @@
 import type { FastifyInstance } from 'fastify'
 import type { Env } from '../env/env.js'
+import { groupBy } from '../env/group-by.js'
 import { findService } from '../manager/control/lookup.js'
 import { judgeService } from '../manager/deployments/service-verdict.js'
 import { firstFailureOf } from '../manager/orchestrator/restart-policy.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
+import { clusterVersion, type VersionView } from '../model/cluster-version.js'
 import { hasCode, notFound } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
 import { dataTargets } from '../model/service-data.js'
@@ -22,17 +24,18 @@ import {
 } from '../manager/orchestrator/status/service-state.js'
 import { stabilityOf } from '../manager/orchestrator/status/stability.js'
 import { currentRevision } from '../manager/policy/revisions.js'
+import { counted } from '../model/units.js'
 import type { View } from '../store/store.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { ManagerReader } from './backend.js'
 import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
 import { countManagers, type ManagerCount } from './manager-count.js'
-import { mixedVersionsText, nodeVersions } from './node-versions.js'
 import type { SiteResponse } from './schema/sites.js'
 import { statusOperations as operations } from './schema/status.js'
+import type { SwarmState } from './schema/types.js'
 import { cronStateOf } from './services/cron.js'
-import { revisionEntries } from './services/revision-entries.js'
+import { revisionEntries } from './services/history.js'
 import { serve } from './serve.js'
 import { outcomeOf } from '../model/deployment.js'
 
@@ -165,11 +168,9 @@ export function scopeOf(view: View, name: string, services: readonly Service[]):
 
 function problemCounts({ open, acknowledged, warnings }: Problems): readonly string[] {
   return [
-    ...(open.length === 0 ? [] : [`${open.length} ${open.length === 1 ? 'problem' : 'problems'}`]),
+    ...(open.length === 0 ? [] : [counted(open.length, 'problem')]),
     ...(acknowledged.length === 0 ? [] : [`${acknowledged.length} acknowledged`]),
-    ...(warnings.length === 0
-      ? []
-      : [`${warnings.length} ${warnings.length === 1 ? 'warning' : 'warnings'}`]),
+    ...(warnings.length === 0 ? [] : [counted(warnings.length, 'warning')]),
   ]
 }
 
@@ -266,21 +267,17 @@ function nodesIn(view: View, state: NodeState) {
     .map(({ id, description }) => ({ nodeId: id, hostname: description?.Hostname ?? '' }))
 }
 
-type NamedNodes = ReturnType<typeof nodesIn>
-
-interface SwarmFacts {
-  readonly hasLeader: boolean
-  readonly downNodes: NamedNodes
-  readonly disconnectedNodes: NamedNodes
-}
-
 /** The maximum number of nodes that the status summary lists by name. Beyond that, it shows only a count. */
 const namedNodes = 3
 
 function summarise(
   states: readonly Described[],
   problems: readonly Problem[],
-  { hasLeader, downNodes, disconnectedNodes }: SwarmFacts,
+  {
+    hasLeader,
+    downNodes,
+    disconnectedNodes,
+  }: Pick<SwarmState, 'hasLeader' | 'downNodes' | 'disconnectedNodes'>,
 ): string {
   const troubled = new Set(problems.flatMap(({ services }) => services))
   const healthy = states.filter(
@@ -299,10 +296,36 @@ function summarise(
   ].join(' · ')
 }
 
-function nodeTexts(nodes: NamedNodes, state: NodeState): readonly string[] {
+function nodeTexts(nodes: SwarmState['downNodes'], state: NodeState): readonly string[] {
   if (nodes.length > namedNodes) return [`${nodes.length} nodes are ${state}`]
   return nodes.map(({ hostname, nodeId }) => `node ${hostname === '' ? nodeId : hostname} is ${state}`)
 }
 
 const managersText = ({ reachable, total, spare }: ManagerCount) =>
   `managers ${reachable} of ${total}, can lose ${spare <= 0 ? 'none' : spare}`
+
+export type Versions = SwarmState['versions']
+
+/** Groups the nodes by their skepd build. Omits nodes that have never connected. */
+function nodeVersions(view: VersionView): Versions {
+  const nodes = view.nodes
+    .list()
+    .flatMap(({ id, build, description }) => (build ? { build, hostname: description?.Hostname ?? id } : []))
+  const builds = [...groupBy(nodes, ({ build }) => `${build.clusterVersion} ${build.release}`)]
+    .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }))
+    .flatMap(([, group]) => {
+      const hostnames = group.map(({ hostname }) => hostname).sort()
+      return group[0] === undefined ? [] : { ...group[0].build, hostnames }
+    })
+  return { clusterVersion: clusterVersion(view), builds }
+}
+
+/** Describes mixed versions for the summary of `skep status`. Empty if all nodes run the same skepd. */
+function mixedVersionsText({ clusterVersion, builds }: Versions): readonly string[] {
+  if (builds.length <= 1) return []
+  const groups = builds.map(({ release, clusterVersion: supported, hostnames }) => {
+    const nodes = hostnames.length > namedNodes ? `${hostnames.length} nodes` : hostnames.join(', ')
+    return `${release} (supports ${supported}) on ${nodes}`
+  })
+  return [`mixed versions at cluster version ${clusterVersion}: ${groups.join('; ')}`]
+}

@@ -35,17 +35,13 @@ export function swarmRoutes(app: FastifyInstance, { backend: { swarm }, events }
 
   serve(app, operations.update, async ({ access, query, body }, reply) => {
     const version = objectVersion(query, 'swarm')
-    const rotateWorkerToken = rotateFlag(query, 'rotateWorkerToken')
-    const rotateManagerToken = rotateFlag(query, 'rotateManagerToken')
-    const rotateManagerUnlockKey = rotateFlag(query, 'rotateManagerUnlockKey')
+    const rotations = {
+      rotateWorkerToken: rotateFlag(query, 'rotateWorkerToken'),
+      rotateManagerToken: rotateFlag(query, 'rotateManagerToken'),
+      rotateManagerUnlockKey: rotateFlag(query, 'rotateManagerUnlockKey'),
+    }
     const { control } = await access.manager()
-    await control.updateSwarm({
-      version,
-      spec: body,
-      rotateWorkerToken,
-      rotateManagerToken,
-      rotateManagerUnlockKey,
-    })
+    await control.updateSwarm({ version, spec: body, ...rotations })
     return sendNothing(reply)
   })
 

@@ -3,6 +3,7 @@ import { networksShortOfAddresses } from '../manager/allocator/address-use.js'
 import { clusterOf } from '../model/cluster-of.js'
 import type { Backend, DaemonFacts, SwarmBackend } from './backend.js'
 import type { RouteContext } from './context.js'
+import { omitEmpty } from './convert/meta.js'
 import { toClusterInfo, unknownCluster } from './convert/swarm.js'
 import { sendUnchecked } from './http/response.js'
 import { contentOf, latestResponse } from './http/engine.js'
@@ -33,7 +34,7 @@ export function systemRoutes(app: FastifyInstance, { backend }: RouteContext): v
       return sendUnchecked(reply, briefInfo(daemon, nodeInfo(swarm.status())))
     if (!query.skipEngine) return sendUnchecked(reply, await info(backend))
     await swarm.settled()
-    return sendUnchecked(reply, briefInfo(daemon, swarmInfo(swarm).section))
+    return sendUnchecked(reply, briefInfo(daemon, swarmInfo(swarm)))
   })
 }
 
@@ -89,7 +90,7 @@ async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
             `WARNING: the container engine is slow to answer, so its part may be out of date: ${engine.description}`,
           ]
         : []),
-    ...own.warnings,
+    ...(own.Warnings ?? []),
   ]
   const engineLabels = Array.isArray(rest.Labels) ? (rest.Labels as readonly string[]) : []
   return {
@@ -97,7 +98,7 @@ async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
     Name: daemon.hostname,
     Labels: [...new Set([...engineLabels, ...daemon.labels])],
     Debug: daemon.debug || rest.Debug === true,
-    Swarm: own.section,
+    Swarm: own,
     Warnings: warnings.length === 0 ? null : warnings,
   }
 }
@@ -146,15 +147,13 @@ const twoManagersWarning =
   '         Swarm for fault-tolerance.'
 
 /** Builds the `Swarm` section of `/info`. Behaviour: moby daemon/cluster/swarm.go, Info. */
-function swarmInfo(swarm: SwarmBackend): { readonly section: Json; readonly warnings: readonly string[] } {
+function swarmInfo(swarm: SwarmBackend): Json & { readonly Warnings?: readonly string[] } {
   const status = swarm.status()
   const manager = status.controlAvailable ? swarm.localManager() : undefined
   const start = nodeInfo(status)
   const cluster = manager && clusterOf(manager.view)
-  if (manager === undefined) return withWarnings(start, status.warnings)
-  if (cluster === undefined || status.error !== '') {
-    return withWarnings({ ...start, Cluster: unknownCluster }, status.warnings)
-  }
+  if (manager === undefined || cluster === undefined || status.error !== '')
+    return { ...start, ...omitEmpty({ Cluster: manager && unknownCluster, Warnings: status.warnings }) }
   const managers = manager.view.nodes.list().filter(({ role }) => role === 'manager').length
   const warnings = [
     ...status.warnings,
@@ -164,15 +163,11 @@ function swarmInfo(swarm: SwarmBackend): { readonly section: Json; readonly warn
         `WARNING: network ${spec.Name} has less than a tenth of its addresses left. Move services to a larger network.`,
     ),
   ]
-  return withWarnings(
-    {
-      ...start,
-      ...(manager.view.nodes.size > 0 && { Nodes: manager.view.nodes.size }),
-      ...(managers > 0 && { Managers: managers }),
-      Cluster: toClusterInfo(cluster, manager),
-    },
-    warnings,
-  )
+  const counts = { Nodes: manager.view.nodes.size, Managers: managers }
+  return {
+    ...start,
+    ...omitEmpty({ ...counts, Cluster: toClusterInfo(cluster, manager), Warnings: warnings }),
+  }
 }
 
 function nodeInfo(status: NodeStatus): Json {
@@ -188,8 +183,4 @@ function nodeInfo(status: NodeStatus): Json {
     Error: status.error,
     RemoteManagers: remoteManagers.length === 0 ? null : remoteManagers,
   }
-}
-
-function withWarnings(section: Json, warnings: readonly string[]) {
-  return { section: warnings.length === 0 ? section : { ...section, Warnings: warnings }, warnings }
 }

@@ -1,14 +1,13 @@
 import type { FastifyInstance } from 'fastify'
 import { byText } from '../env/order.js'
 import { findNode, findService, findTask } from '../manager/control/lookup.js'
-import { SwarmError } from '../model/errors.js'
 import { taskName, type Task } from '../model/objects.js'
 import { releaseOf } from '../model/releases.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { runsAsDesired } from '../model/task-predicates.js'
-import { parseTaskState, TaskState } from '../model/task-state.js'
+import { TaskState, taskStateName } from '../model/task-state.js'
 import { isTaskDirty } from '../manager/orchestrator/dirty.js'
-import { isOnTrial } from '../manager/orchestrator/status/trial.js'
+import { isOnTrial } from '../manager/orchestrator/status/stability.js'
 import type { View } from '../store/store.js'
 import type { RouteContext } from './context.js'
 import { hidesPause } from './convert/service.js'
@@ -17,7 +16,7 @@ import { sendList, sendObject } from './http/response.js'
 import { Filters } from '../model/filters.js'
 import { WholeLists } from './http/whole-list.js'
 import { taskStates } from './schema/objects.js'
-import { taskOperations as operations } from './schema/tasks.js'
+import { taskOperations as operations } from './schema/services.js'
 import { streamLogs } from './services/logs.js'
 import { serve } from './serve.js'
 
@@ -82,7 +81,7 @@ function selectTasks(
 ): readonly Task[] {
   const serviceIds = filters.get('service').map((ref) => findService(view, ref).id)
   const nodeIds = filters.get('node').map((ref) => findNode(view, ref).id)
-  const states = desiredStates(filters)
+  const states = filters.words('desired-state', taskStates)
   const runtimes = filters.has('runtime') ? filters.get('runtime') : ['container']
   const isUpToDate = (task: Task) => {
     const service = view.services.get(task.serviceId)
@@ -94,7 +93,7 @@ function selectTasks(
   const selected = candidates(view, serviceIds, nodeIds).filter(
     (task) =>
       runtimes.includes(task.spec.Runtime ?? 'container') &&
-      (states.length === 0 || states.includes(task.desiredState)) &&
+      (states.length === 0 || states.includes(taskStateName(task.desiredState))) &&
       filters.allowsPrefixOf('id', task.id) &&
       filters.allowsPrefixOf('name', filters.has('name') ? taskName(task) : '') &&
       filters.allowsLabels('label', labelsOf(task)) &&
@@ -120,16 +119,4 @@ function union(lists: readonly (readonly Task[])[]): readonly Task[] {
   const [only = [], ...others] = lists
   if (others.length === 0) return only
   return [...new Set(lists.flat())].sort((a, b) => (a.id < b.id ? -1 : 1))
-}
-
-function desiredStates(filters: Filters): readonly number[] {
-  const given = filters.get('desired-state').filter((value) => value !== '')
-  return given.map((value) => {
-    const name = value.toLowerCase()
-    if (!(taskStates as readonly string[]).includes(name)) {
-      throw new SwarmError('Unknown', `Invalid desired-state filter: '${value}'`)
-    }
-    // Docker's `allocated` state does not exist in Skep. It maps to -1, which matches no task.
-    return parseTaskState(name) ?? -1
-  })
 }

@@ -1,18 +1,27 @@
 import { isIPv6 } from 'node:net'
 import type { FastifyInstance } from 'fastify'
+import { isNamedAfter, loginCallerName } from '../model/access.js'
+import { repositoryOf } from '../model/backups.js'
 import { existingCluster } from '../model/cluster-of.js'
 import { readLabel } from '../model/labels/index.js'
 import type { AuditRecord, User } from '../model/objects.js'
+import { stackOf } from '../model/stack.js'
 import { formatTime } from '../model/time.js'
-import { loginCallerName } from '../model/access.js'
 import { oldestFirst } from '../model/audit.js'
-import type { View } from '../store/store.js'
+import { counted } from '../model/units.js'
+import type { View } from '../store/schema.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { RouteContext } from './context.js'
 import { sendJson, sendList, sendNothing } from './http/response.js'
 import { listVolumes } from './local-volumes/list.js'
-import { accessOperations as operations, type AuditResponse, type UserResponse } from './schema/access.js'
-import { stackContents } from './stack-contents.js'
+import {
+  accessOperations as operations,
+  type AuditResponse,
+  type StackContent,
+  type UserResponse,
+} from './schema/access.js'
+import type { Sendable } from './schema/infer.js'
+import type { NodeVolumeList } from './schema/local-volumes.js'
 import { serve } from './serve.js'
 
 const defaultAuditLimit = 100
@@ -105,28 +114,11 @@ function toUser({
   return { name: id, role, stacks: [...stacks], expiresAt: formatTime(expiresAtMs) }
 }
 
-function encodeRecord({
-  createdAtMs,
-  user,
-  from,
-  action,
-  stack,
-  result,
-  reason,
-  count,
-}: AuditRecord): Buffer {
-  const time = formatTime(createdAtMs)
-  const record: AuditResponse = {
-    time,
-    user,
-    from,
-    action,
-    ...(stack !== undefined && { stackName: stack }),
-    result,
-    ...(reason !== undefined && { reason }),
-    count,
-  }
-  return Buffer.from(JSON.stringify(record))
+function encodeRecord(record: AuditRecord): Buffer {
+  const { user, from, action, stack: stackName, result, reason, count } = record
+  const time = formatTime(record.createdAtMs)
+  const shown: Sendable<AuditResponse> = { time, user, from, action, stackName, result, reason, count }
+  return Buffer.from(JSON.stringify(shown))
 }
 
 /** Returns the address that a new credential names: the swarm's first public name, or else this manager's address. */
@@ -136,4 +128,47 @@ function portAddress(view: View, nodeAddr: string): string {
   const [host = /^(0\.0\.0\.0|::|)$/.test(bound) ? nodeAddr : bound] =
     readLabel(Labels, 'skep.access.names') ?? []
   return `tcp://${isIPv6(host) ? `[${host}]` : host}:${port}`
+}
+
+/**
+ * Lists what a stack's name already has. A new user of that name gets all of it, even if it comes from an earlier
+ * owner, because `docker stack rm` keeps data, grants and history.
+ * @param volumes those of all nodes. A stack may mount every volume that is named after it.
+ */
+function stackContents(
+  view: View,
+  stack: string,
+  volumes: NodeVolumeList['volumes'],
+): readonly StackContent[] {
+  const namesIn = (table: 'services' | 'networks' | 'secrets' | 'configs') =>
+    view[table].by('stack', stack).map(({ spec }) => spec.Name)
+  const isOwnReplica = (replica: string) => isNamedAfter(stack, replica)
+  const { grants = [], images = [] } = view.stacks.get(stack) ?? {}
+  const some = (count: number, noun: string) => (count === 0 ? [] : [counted(count, noun)])
+  const contents = {
+    services: namesIn('services'),
+    networks: namesIn('networks'),
+    secrets: namesIn('secrets'),
+    configs: namesIn('configs'),
+    volumes: volumes
+      .filter(({ name, users }) => isNamedAfter(stack, name) || users.some(isOwnReplica))
+      .map(({ name, hostname }) => `${name} on ${hostname}`),
+    backups: view.backups
+      .list()
+      .flatMap(({ repository, volumes: saved }) => (repository === repositoryOf('', stack) ? saved : [])),
+    grants,
+    users: view.users.list().flatMap(({ id, stacks }) => (stacks.includes(stack) ? id : [])),
+    history: [
+      ...some(view.deployments.countBy('stack', stack), 'deployment'),
+      ...some(
+        view.removedServices.unsorted().filter((one) => stackOf(one) === stack).length,
+        'removed service',
+      ),
+      ...some(images.length, 'uploaded image'),
+      ...some(view.audit.unsorted().filter((record) => record.stack === stack).length, 'audit record'),
+    ],
+  }
+  return Object.entries(contents).flatMap(([kind, names]) =>
+    names.length === 0 ? [] : { stackName: stack, kind, names: [...new Set(names)].sort() },
+  )
 }

@@ -13,7 +13,7 @@ import { contentOf, latestResponse, relay } from './http/engine.js'
 import { Filters } from '../model/filters.js'
 import { lenientBoolean, objectVersion } from './http/query.js'
 import { volumeOperations as operations } from './schema/volumes.js'
-import { viewIfManager } from './view-if-manager.js'
+import { viewIfManager } from './access/request-access.js'
 import { serve, type RequestOf } from './serve.js'
 
 type VolumeRequest = Pick<RequestOf<typeof operations.inspect>, 'url' | 'params' | 'apiVersion'>

@@ -1,3 +1,4 @@
+import { publishedText } from '../model/host-ports.js'
 import { localMountsOf, volumeKey } from '../model/local-volumes.js'
 import { commonVolumeKeys } from '../model/mount-kinds.js'
 import type {
@@ -28,7 +29,10 @@ const lowerCase = (value: string | undefined) => value?.toLowerCase()
 const byName = <T extends { readonly spec: { readonly Name?: string } }>() =>
   indexBy(({ spec }: T) => spec.Name, lowerCase)
 
-const byStack = <T extends Parameters<typeof stackOf>[0]>() => indexBy((object: T) => stackOf(object), itself)
+/** Indexes a value that is its own key, or list of keys. */
+const byValue = <T>(valueOf: (object: T) => string | readonly string[] | undefined) =>
+  indexBy(valueOf, (keys) => keys)
+const byStack = <T extends Parameters<typeof stackOf>[0]>() => byValue((object: T) => stackOf(object))
 
 /** Finds a service by the keys of its spec, and by those of its earlier releases. */
 const byReleases = (keysOf: (spec: ServiceSpec) => readonly string[]): IndexRule<Service> => ({
@@ -40,7 +44,7 @@ const byReleases = (keysOf: (spec: ServiceSpec) => readonly string[]): IndexRule
 const publishedPorts = ({ spec, endpoint }: Service) =>
   [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])]
     .filter(({ PublishedPort: port }) => (port ?? 0) !== 0)
-    .map(({ PublishedPort: port, Protocol: protocol }) => `${port}/${protocol ?? 'tcp'}`)
+    .map(publishedText)
 
 /**
  * The secondary indexes of each table. Names are indexed in lower case, because they must be unique regardless of case.
@@ -51,7 +55,7 @@ const indexes = {
   nodes: {
     name: indexBy(({ description }: Node) => description?.Hostname, lowerCase),
     /** Finds a node by its certificate signing request. */
-    csr: indexBy(({ certificate }: Node) => certificate?.csrPem, itself),
+    csr: byValue(({ certificate }: Node) => certificate?.csrPem),
   },
   networks: { name: byName<Network>(), stack: byStack<Network>() },
   secrets: { name: byName<Secret>(), stack: byStack<Secret>() },
@@ -59,13 +63,10 @@ const indexes = {
   volumes: { name: byName<Volume>() },
   localVolumes: {
     /** Finds every node's instance of a local volume. The key is a `volumeKey`, such as `volume db_data`. */
-    volume: indexBy((copy: LocalVolume) => volumeKey(copy), itself),
-    replica: indexBy(
-      ({ users }: LocalVolume) => users,
-      (users) => users,
-    ),
+    volume: byValue((copy: LocalVolume) => volumeKey(copy)),
+    replica: byValue(({ users }: LocalVolume) => users),
     /** Finds the copies that a backup job or a move has put on hold, by its ID. */
-    holdOwner: indexBy(({ hold }: LocalVolume) => hold?.ownerId, itself),
+    holdOwner: byValue(({ hold }: LocalVolume) => hold?.ownerId),
     /** Finds the copies that a service has mounted as data, by its name. */
     service: indexBy(
       ({ mountedBy }: LocalVolume) => mountedBy,
@@ -94,22 +95,19 @@ const indexes = {
     secret: byReleases(referencesOf.secret),
     config: byReleases(referencesOf.config),
   },
-  revisions: { service: indexBy(({ serviceId }: Revision) => serviceId, itself) },
-  deployments: { stack: indexBy(({ stack }: Deployment) => stack, itself) },
+  revisions: { service: byValue(({ serviceId }: Revision) => serviceId) },
+  deployments: { stack: byValue(({ stack }: Deployment) => stack) },
   removedServices: {},
   users: {},
   stacks: {},
-  audit: { log: indexBy(({ log }: AuditRecord) => log, itself) },
+  audit: { log: byValue(({ log }: AuditRecord) => log) },
   tasks: {
-    service: indexBy(({ serviceId }: Task) => serviceId, itself),
-    node: indexBy(({ nodeId }: Task) => nodeId, itself),
+    service: byValue(({ serviceId }: Task) => serviceId),
+    node: byValue(({ nodeId }: Task) => nodeId),
     /** Finds the tasks that were told to stop and may still run, by the key `stopping`. */
-    phase: indexBy((task: Task) => (isStopping(task) ? 'stopping' : undefined), itself),
+    phase: byValue((task: Task) => (isStopping(task) ? 'stopping' : undefined)),
     /** Finds the tasks that are meant to serve and do not, by service ID. */
-    notServing: indexBy(
-      (task: Task) => (isLive(task) && !isServing(task) ? task.serviceId : undefined),
-      itself,
-    ),
+    notServing: byValue((task: Task) => (isLive(task) && !isServing(task) ? task.serviceId : undefined)),
     /** Finds the tasks of one replica, by `slotKey`. */
     slot: {
       hasSameKeys: (a: Task, b: Task) =>
@@ -135,10 +133,6 @@ const indexes = {
     ),
   },
 } as const satisfies { readonly [K in TableName]: Readonly<Record<string, IndexRule<Tables[K]>>> }
-
-function itself(key: string | undefined): string | undefined {
-  return key
-}
 
 export type IndexName<K extends TableName> = keyof (typeof indexes)[K] & string
 

@@ -1,10 +1,11 @@
+import { Condition } from '../env/condition.js'
+import { withDeadline } from '../env/deadline.js'
 import type { Env } from '../env/env.js'
 import { SwarmError, clusterError } from '../model/errors.js'
 import { tableNames, type TableName, type Tables } from '../model/objects.js'
 import { decodeActions, encodeActions } from './action.js'
 import { evaluate, put, type Change } from './apply.js'
 import { ClusterClock } from './cluster-clock.js'
-import type { Proposer } from './proposer.js'
 import { emptyTables, type TableSet, type View } from './schema.js'
 import { Draft, type Completer, type Tx } from './transaction.js'
 
@@ -25,7 +26,7 @@ export const timedViewOf = (tx: Tx): TimedView => ({ view: tx, clock: { nowMs: (
 export type CommitListener = (commit: Commit) => void
 
 /** Rejects async callbacks at compile time, because a transaction must be synchronous. */
-type NotPromise<T> = T extends PromiseLike<unknown> ? never : T
+export type NotPromise<T> = T extends PromiseLike<unknown> ? never : T
 
 interface Pending {
   /** When the entry was proposed, on the monotonic clock. */
@@ -162,8 +163,8 @@ export class Store {
     objects: Iterable<{ readonly table: TableName; readonly object: Tables[TableName] }>,
   ): void {
     this.leadershipLost()
-    const gone = new Set(
-      tableNames.flatMap((table) => this.#committed[table].list().map(({ id }) => `${table}/${id}`)),
+    const gone = new Map(
+      tableNames.map((table) => [table, new Set(this.#committed[table].list().map(({ id }) => id))]),
     )
     const changes: Change[] = []
     const change = (table: TableName, id: string, after: Tables[TableName] | undefined) => {
@@ -174,14 +175,11 @@ export class Store {
       put(this.#head, table, id, after)
     }
     for (const { table, object } of objects) {
-      if (gone.size > 0) gone.delete(`${table}/${object.id}`)
+      gone.get(table)?.delete(object.id)
       this.clock.learn(table, object)
       change(table, object.id, object)
     }
-    for (const key of gone) {
-      const [table, id] = key.split('/') as [TableName, string]
-      change(table, id, undefined)
-    }
+    for (const [table, ids] of gone) for (const id of ids) change(table, id, undefined)
     this.#publish(index, changes)
   }
 
@@ -195,7 +193,7 @@ export class Store {
     const draft = new Draft(this.env, this.clock, this.#head, this.#completers)
     this.#isDrafting = true
     try {
-      const result = fn(draft)
+      const result = fn(draft.tx)
       draft.close()
       if (draft.actions.length > 0) this.#propose(draft)
       return () => resolve(result)
@@ -229,3 +227,26 @@ export class Store {
 }
 
 export type { Change, Tx, View }
+
+/** The log that makes transactions durable. Raft implements it; tests fake it. */
+export interface Proposer {
+  /**
+   * Appends an entry to the log, and returns its index immediately. Committed entries are passed to `Store.apply` in
+   * log order. If an entry was proposed here, `apply` receives the same `Uint8Array` object.
+   * @throws {SwarmError} Unavailable if this member does not lead.
+   */
+  propose(data: Uint8Array): number
+}
+
+/** Waits until `holds` returns true after a commit, or until the timeout. */
+export async function awaitState(
+  env: Env,
+  store: Store,
+  timeoutMs: number,
+  holds: () => boolean,
+): Promise<void> {
+  const committed = new Condition()
+  const unwatch = store.watch(() => committed.notify())
+  await withDeadline(env, timeoutMs, (signal) => committed.until(holds, signal))
+  unwatch()
+}

@@ -63,32 +63,15 @@ export interface Completer {
 const unnumbered = -1
 
 /** An open transaction. It writes directly to the tables that hold uncommitted state, and can undo all its writes. */
-export class Draft implements Tx {
+export class Draft {
+  /** This draft together with the tables. */
+  readonly tx: Tx
   readonly nowMs: number
   readonly clusterMs: number
   readonly actions: Action[] = []
   readonly changes: Change[] = []
   audience = administrators
   byDeployer = false
-  readonly clusters: View['clusters']
-  readonly nodes: View['nodes']
-  readonly networks: View['networks']
-  readonly secrets: View['secrets']
-  readonly configs: View['configs']
-  readonly volumes: View['volumes']
-  readonly localVolumes: View['localVolumes']
-  readonly volumeMoves: View['volumeMoves']
-  readonly backups: View['backups']
-  readonly localImages: View['localImages']
-  readonly certificates: View['certificates']
-  readonly services: View['services']
-  readonly revisions: View['revisions']
-  readonly deployments: View['deployments']
-  readonly removedServices: View['removedServices']
-  readonly tasks: View['tasks']
-  readonly users: View['users']
-  readonly stacks: View['stacks']
-  readonly audit: View['audit']
   readonly #head: TableSet
   readonly #completers: Iterable<Completer>
   /** IDs of the objects passed to the `Completer` hooks. The hooks must be notified if the transaction fails. */
@@ -100,25 +83,7 @@ export class Draft implements Tx {
     this.clusterMs = clock.nowMs()
     this.#head = head
     this.#completers = completers
-    this.clusters = head.clusters
-    this.nodes = head.nodes
-    this.networks = head.networks
-    this.secrets = head.secrets
-    this.configs = head.configs
-    this.volumes = head.volumes
-    this.localVolumes = head.localVolumes
-    this.volumeMoves = head.volumeMoves
-    this.backups = head.backups
-    this.localImages = head.localImages
-    this.certificates = head.certificates
-    this.services = head.services
-    this.revisions = head.revisions
-    this.deployments = head.deployments
-    this.removedServices = head.removedServices
-    this.tasks = head.tasks
-    this.users = head.users
-    this.stacks = head.stacks
-    this.audit = head.audit
+    this.tx = Object.assign(this, head)
   }
 
   create<K extends TableName>(
@@ -135,7 +100,7 @@ export class Draft implements Tx {
   update<K extends TableName>(table: K, id: string, patch: Patch<Tables[K]>): Tables[K] {
     const set: Record<string, unknown> = {}
     const unset: string[] = []
-    const fields = table === 'tasks' ? withWholeGroups(this.tasks.get(id), patch) : patch
+    const fields = table === 'tasks' ? withWholeGroups(this.#head.tasks.get(id), patch) : patch
     for (const [field, value] of Object.entries(fields)) {
       if (value === undefined) unset.push(field)
       else set[field] = value
@@ -174,14 +139,14 @@ export class Draft implements Tx {
     this.#completedIds.push(object.id)
     let completed = object
     for (const completer of this.#completers)
-      completed = completeBy(completer, this, table, completed) ?? completed
+      completed = completeBy(completer, this.tx, table, completed) ?? completed
     return completed
   }
 
   /** @throws {SwarmError} if the action is not valid in the current state. */
   #write<K extends TableName>(table: K, action: Action): Tables[K] {
     this.#mustBeOpen()
-    for (const feature of features) if (feature.tables?.includes(table)) requireFeature(this, feature)
+    for (const feature of features) if (feature.tables?.includes(table)) requireFeature(this.tx, feature)
     const change = evaluate(this.#head, unnumbered, action)
     if (change.after !== undefined) this.#checkName(table, change.after)
     put(this.#head, table, change.id, change.after)

@@ -301,6 +301,15 @@ const LoopErrorsSchema = Type.Unsafe<readonly LoopError[]>(
   }),
 )
 
+const nodeFacts = {
+  description: DescriptionSchema,
+  /** Absent if the node takes no part in overlay networks. */
+  dataPath: Type.Optional(DataPathDescriptionSchema),
+  diskPressure: Type.Optional(DiskPressureSchema),
+  harms: Type.Optional(HarmsSchema),
+  loopErrors: Type.Optional(LoopErrorsSchema),
+}
+
 /** The messages that an agent sends. All fields have size limits: see bounds.ts. */
 export const agentMessageSchemas = {
   /** The first message of a session. */
@@ -311,23 +320,10 @@ export const agentMessageSchemas = {
     build: Type.Optional(
       Type.Object({ release: Type.String({ maxLength: 64 }), clusterVersion: WholeNumber }),
     ),
-    description: DescriptionSchema,
-    /** Absent if the node takes no part in overlay networks. */
-    dataPath: Type.Optional(DataPathDescriptionSchema),
-    diskPressure: Type.Optional(DiskPressureSchema),
-    harms: Type.Optional(HarmsSchema),
-    loopErrors: Type.Optional(LoopErrorsSchema),
+    ...nodeFacts,
   }),
   heartbeat: Type.Object({ type: Type.Literal('heartbeat') }),
-  description: Type.Object({
-    type: Type.Literal('description'),
-    description: DescriptionSchema,
-    /** Absent if the node takes no part in overlay networks. */
-    dataPath: Type.Optional(DataPathDescriptionSchema),
-    diskPressure: Type.Optional(DiskPressureSchema),
-    harms: Type.Optional(HarmsSchema),
-    loopErrors: Type.Optional(LoopErrorsSchema),
-  }),
+  description: Type.Object({ type: Type.Literal('description'), ...nodeFacts }),
   /** The agent has missed an incremental assignment set. The manager responds with a complete one. */
   resync: Type.Object({ type: Type.Literal('resync') }),
   status: Type.Object({

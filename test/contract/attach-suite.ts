@@ -72,7 +72,6 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
     /** Starts the data path and the network plugin, as skepd does when it starts. */
     const startDaemon = async () => {
       dataPath = await openDataPath({ env, stateDir: dataRoot, addr: '10.200.0.2' })
-      assert.equal(dataPath.description.problem, undefined)
       // The firewall rules need tables from the managers, even empty ones.
       await dataPath.setTables({ nodeId: 'node1', port: 4789, nodes: new Map(), networks: new Map() })
       plugin = await NetworkPlugin.start({

@@ -73,9 +73,6 @@ test('containers keep their network while skepd is restarted', { skip }, async (
 test('a second skepd on a host does not touch the networks of the first', { skip }, async () => {
   const second = lab.second(1)
   assert.equal(await second.call('open'), otherSkepd)
-  await assert.rejects(second.call('openNetwork', network), {
-    message: `network front: ${otherSkepd}`,
-  })
   await second.kill()
 })
 

@@ -136,17 +136,3 @@ test('a veth pair replaces one with the same name, and can be removed twice', { 
   await kernel.deleteLink('missing', 'skg1')
   await assert.rejects(kernel.deleteLink('pairs', 'lo'), /not supported/)
 })
-
-test(
-  'only a namespace without conntrack entries is known to have no connections',
-  { skip: skip || needs('nftables') },
-  (t) => {
-    sh('ip netns add quiet; ip netns add busy')
-    t.after(() => sh('ip netns del quiet; ip netns del busy'))
-    inside('busy', 'conntrack -I -t 600 -p udp -s 10.0.0.1 -d 10.0.0.2 --sport 1 --dport 2 2>&1')
-    assert.deepEqual(
-      ['quiet', 'busy', 'missing'].map((name) => kernel.mayHaveConnections(name)),
-      [false, true, true],
-    )
-  },
-)

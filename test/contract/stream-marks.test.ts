@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { markedClients } from '../../src/worker/dataplane/apply/connections.js'
-import { HostPrograms } from '../../src/worker/dataplane/apply/programs.js'
+import { hostKernel } from '../../src/worker/dataplane/apply/host-kernel.js'
 import { streamMark, streamMarkRules } from '../../src/worker/dataplane/plan/stream-marks.js'
 import { connections, destroySockets } from '../../src/worker/dataplane/ports/listening-sockets.js'
 import { eventually } from '../lib/eventually.js'
@@ -18,9 +18,8 @@ const head = (type: string, padding = 0) =>
   `HTTP/1.1 200 OK\r\nA: ${'a'.repeat(padding)}\r\nContent-Type: ${type}\r\n\r\n`
 
 test('the kernel tells streams from other responses, and ends them', { skip }, async (t) => {
-  const programs = new HostPrograms()
   const rules = streamMarkRules.join('').replace('hook forward', 'hook input')
-  await programs.run('nft', ['-f', '-'], `table inet marks {\n${rules}}\n`)
+  await hostKernel.run('nft', ['-f', '-'], `table inet marks {\n${rules}}\n`)
   const server = createServer((socket) => socket.on('error', () => undefined).pipe(socket)).listen(80)
   t.after(() => server.close())
   async function echoing(...responses: readonly string[]): Promise<Socket> {
@@ -36,7 +35,7 @@ test('the kernel tells streams from other responses, and ends them', { skip }, a
   const streams = await Promise.all([...events, echoing('HTTP/1.1 101 Switching Protocols\r\n\r\n', 'pong')])
   await echoing(head('application/octet-stream'), 'a body with text/event-stream in it')
   await echoing(head('text/event-stream'), head('text/html'))
-  const marked = await markedClients(programs, namespace, '127.0.0.1', streamMark)
+  const marked = await markedClients(hostKernel, namespace, '127.0.0.1', streamMark)
   assert.deepEqual(marked, new Set(streams.map(({ localPort }) => `127.0.0.1:${localPort}`)))
 
   const accepted = () => connections(namespace).filter(({ port }) => port === 80)

@@ -5,6 +5,7 @@ import { removeLeftovers } from '../../src/migrate/host/leftovers.js'
 import { HostPrograms, type Programs } from '../../src/worker/dataplane/apply/programs.js'
 import { Machine } from '../lib/hosts/machine.js'
 import { needs } from '../lib/needs.js'
+import { ScriptedKernel } from '../unit/worker/dataplane/scripted-kernel.js'
 
 /** dockerd's names for the device and the namespace of one overlay network. */
 const device = 'vx-001001-cti7y'
@@ -25,7 +26,7 @@ suite("removing the leftovers of Docker's swarm", { skip: needs('nftables') }, (
 
   async function assertFreesId(): Promise<void> {
     assert.throws(addDevice, /exists/)
-    await removeLeftovers(programs)
+    await removeLeftovers(programs, new ScriptedKernel())
     assert.doesNotThrow(addDevice)
   }
 
@@ -43,7 +44,7 @@ suite("removing the leftovers of Docker's swarm", { skip: needs('nftables') }, (
   test("keeps a user's VXLAN devices", async () => {
     addDevice('vxlan0', 1)
     addDevice('vx-office', 2)
-    await removeLeftovers(programs)
+    await removeLeftovers(programs, new ScriptedKernel())
     assert.deepEqual(machine.run('ip -brief link show type vxlan').match(/^\S+/gm), ['vxlan0', 'vx-office'])
   })
 })

@@ -3,10 +3,9 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { test } from 'node:test'
-import { loadProgram } from '../../src/cli/program.js'
 import { userPages } from '../lib/clients/page-commands.js'
-import { features } from '../lib/features.js'
 import { composePage, composePagePath } from './schema/compose-page.js'
+import { pagesWithBlocks } from './schema/generated-blocks.js'
 import { settingsPage, settingsPaths } from './schema/settings-page.js'
 
 const pages = [
@@ -101,14 +100,9 @@ test('docs/README.md lists every page for users', () => {
   assert.deepEqual(missing, ['docs/README.md'])
 })
 
-test('docs/reference/cli.md names every command of skep', async () => {
-  const page = readFileSync('docs/reference/cli.md', 'utf8')
-  const commands = (await loadProgram(features)).commands.map((command) => command.name())
-  assert.ok(commands.length > 0)
-  assert.deepEqual(
-    commands.filter((name) => !new RegExp(`\`(skep )?${name}\\b`).test(page)),
-    [],
-  )
+test('the documentation follows the commands of skep, and the table of Compose keys', async () => {
+  for (const { path, text } of await pagesWithBlocks())
+    assert.equal(readFileSync(path, 'utf8'), text, 'run `npm run schema`')
 })
 
 test('the folder that the README puts on the PATH has skep', () => {

@@ -17,8 +17,6 @@ const foreignTexts = {
   'src/node/attachments/memberships.ts': 'the engine',
   'src/node/cluster-port/connect.ts': 'OpenSSL',
   'src/routes/networks/create.ts': 'dockerd',
-  'src/routes/networks/plugins.ts': 'dockerd',
-  'src/worker/dataplane/apply/connections.ts': 'conntrack',
   'src/worker/dataplane/apply/iptables.ts': 'iptables',
   'src/worker/dataplane/apply/ruleset.ts': 'nft',
   'src/worker/dataplane/attach/named-namespaces.ts': 'ip',

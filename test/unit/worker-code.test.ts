@@ -20,7 +20,7 @@ const shared = [
   /^src\/raft\/transport\/connection\./,
   /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|revisions|stop-task)\./,
   /^src\/manager\/policy\/(holder|deployments|good-release)\./,
-  /^src\/manager\/deployments\/(crashes|service-verdict)\./,
+  /^src\/manager\/deployments\/service-verdict\./,
   /^src\/store\/index-keys\./,
   /^src\/manager\/data\/(anonymous|copies|leases|mounts|moves)\./,
   /^src\/features\/backups\/manager\/plans\./,

@@ -1,5 +1,5 @@
 import type { Spec } from '../../../src/model/spec/index.js'
-import type { DrainPlan } from '../../../src/routes/schema/drain.js'
+import type { DrainPlan } from '../../../src/routes/schema/placement.js'
 import type { ConfigSchema } from '../../../src/routes/schema/objects.js'
 import type { EventMessageSchema } from '../../../src/routes/schema/system.js'
 import type * as Api from '../../../src/routes/schema/types.js'

@@ -14,9 +14,9 @@ import {
   type YAMLMap,
 } from 'yaml'
 import type { Layer } from '../../compose/layer.js'
-import { readPlainScalar } from './plain-scalars.js'
 import { ComposeError, Positions, type Position } from '../../compose/positions.js'
 import { isMapping, type Mapping, type Path, type Value } from '../../compose/tree.js'
+import { memoize } from '../../env/memoize.js'
 
 const sizeKeys = ['mem_limit', 'mem_reservation', 'memswap_limit', 'shm_size']
 
@@ -25,10 +25,15 @@ const limits = { values: 200_000, characters: 2 ** 26 }
 
 type Warn = (text: string) => void
 
+/** A command reads its project several times: for its name, for a service, and as a whole. */
+const parseYaml = memoize((text: string) => {
+  const lines = new LineCounter()
+  return { lines, documents: parseAllDocuments(text, { lineCounter: lines, schema: 'failsafe' }) }
+})
+
 /** Parses a Compose file's YAML documents. @throws {ComposeError} for invalid YAML, or a non-mapping. */
 export function parseDocuments(file: string, text: string, warn?: Warn): readonly Layer[] {
-  const lines = new LineCounter()
-  const documents = parseAllDocuments(text, { lineCounter: lines, schema: 'failsafe' })
+  const { lines, documents } = parseYaml(text)
   if (!Array.isArray(documents)) return []
   return documents.map((document) => new DocumentReader(file, lines, document, warn).read())
 }
@@ -179,4 +184,33 @@ function aliasTargets(document: Document): ReadonlyMap<Alias, Node | undefined> 
     },
   })
   return targets
+}
+
+const integer = /^([-+]?)(0x[\da-f]+|0o?[0-7]+|0b[01]+|0|[1-9]\d*)$/i
+const float = /^[-+]?(\.\d+|\d+(\.\d*)?)(e[-+]?\d+)?$/i
+const date = /^\d{4}-(0?[1-9]|1[0-2])-\d\d?(T\d\d?:\d\d?:[\d.]+(Z|[-+]\d\d:\d\d)| +\d\d?:\d\d?:[\d.]+)?$/i
+
+/**
+ * Reads a YAML scalar without quotes as Compose does: `0440` is octal, and `1_000` is a number. A number becomes a string
+ * if JavaScript would print other digits than Go, so `1234567890123456789` stays exact.
+ * @returns undefined for what Compose garbles: a date, an integer beyond 64 bits, `.inf` and `.nan`.
+ * Behaviour: go-yaml, resolve.
+ */
+function readPlainScalar(text: string): Value | undefined {
+  if (/^(~|null|Null|NULL|)$/.test(text)) return null
+  if (/^(true|True|TRUE|false|False|FALSE)$/.test(text)) return text.toLowerCase() === 'true'
+  if (date.test(text) || /^[-+]?\.(inf|nan)$/i.test(text)) return undefined
+  if (/^-0(\.0*)?$/.test(text)) return '-0'
+  const digits = text.startsWith('_') ? text : text.replaceAll('_', '')
+  const [, sign, magnitude] = integer.exec(digits) ?? []
+  if (magnitude !== undefined) {
+    const value = BigInt(magnitude.replace(/^0(?=\d)/, '0o')) * (sign === '-' ? -1n : 1n)
+    if (Number.isSafeInteger(Number(value))) return Number(value)
+    if (value >= -(2n ** 63n) && value < 2n ** 64n) return String(value)
+    return float.test(digits) ? undefined : text
+  }
+  const value = Number(digits)
+  if (!float.test(digits) || !Number.isFinite(value)) return text
+  const isShort = value === 0 || (Math.abs(value) >= 1e-4 && Math.abs(value) < 1e6)
+  return isShort ? value : value.toExponential().replace(/(?<=e[-+])\d$/, '0$&')
 }

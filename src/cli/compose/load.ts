@@ -2,6 +2,22 @@ import { posix } from 'node:path'
 import type { Environment } from '../../compose/model.js'
 import { FolderError, type ReadFile } from '../../compose/project.js'
 import { type Layer, changed, changedByRules } from '../../compose/layer.js'
+import {
+  asMapping,
+  isList,
+  isMapping,
+  mappingAt,
+  ofMappings,
+  PathRules,
+  textOf,
+  textsOf,
+  valueAt,
+  without,
+  type Mapping,
+  type Rewrite,
+  type Value,
+} from '../../compose/tree.js'
+import { mapValues } from '../../env/own.js'
 import { parseDocuments } from './document.js'
 import { lookupIn, parseEnvFile } from './env-file.js'
 import { interpolate } from './interpolate.js'
@@ -11,18 +27,6 @@ import { absolutePaths, defaultPaths } from './paths.js'
 import { ComposeError, located, Positions } from '../../compose/positions.js'
 import { checkFile, checkProject } from '../../compose/schema.js'
 import { shellWords } from '../../compose/shell-words.js'
-import {
-  asMapping,
-  isList,
-  isMapping,
-  mappingAt,
-  mapValues,
-  textsOf,
-  valueAt,
-  without,
-  type Value,
-} from '../../compose/tree.js'
-import { fromVariables } from './variables.js'
 
 /** Returns a folder's `.env`, if it has one. Many Python projects have a folder of that name, which Compose ignores. */
 export function standardEnvFiles(directory: string, readFile: ReadFile): readonly string[] {
@@ -215,4 +219,26 @@ export function loadEnvironment(
     }
   }, {})
   return { ...read, ...outer }
+}
+
+/**
+ * Rules for the values that a Compose file takes from `environment`. These are environment variables and build arguments
+ * declared without a value, and the content of secrets and configs that name a variable.
+ */
+function fromVariables(environment: Environment): PathRules<Rewrite> {
+  const lookup = lookupIn(environment)
+  const known = (variables: Mapping) => mapValues(variables, (value, name) => value ?? lookup(name) ?? null)
+  const withContent = ofMappings((source) => {
+    const content = lookup(textOf(source['environment']) ?? '')
+    return content === undefined ? source : { ...source, content }
+  })
+  return new PathRules({
+    'services.*.environment': ofMappings(known),
+    'services.*.build': ofMappings((build) => {
+      const args = Object.entries(known(mappingAt(build, 'args'))).filter(([, value]) => value !== null)
+      return { ...build, args: Object.fromEntries(args) }
+    }),
+    'secrets.*': withContent,
+    'configs.*': withContent,
+  })
 }

@@ -1,11 +1,10 @@
-import { ownValue } from '../../env/own.js'
+import { mapValues, ownValue } from '../../env/own.js'
 import {
   asMapping,
   isList,
   isMapping,
-  mapValues,
-  textOf,
   PathRules,
+  textOf,
   type Mapping,
   type Path,
   type Rewrite,

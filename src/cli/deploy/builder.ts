@@ -2,8 +2,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { stripVTControlCharacters } from 'node:util'
 import type { ImageInspect } from '../../client/responses.js'
-import type { ImageBuild } from '../compose/builds/builds.js'
-import { basesOf, mergedBuilds } from '../compose/builds/order.js'
+import { basesOf, mergedBuilds, type ImageBuild } from '../compose/builds/builds.js'
 import { env } from '../env.js'
 import { readIfThere } from '../files.js'
 import { announce, secondsText } from '../progress-view.js'
@@ -13,6 +12,7 @@ import { isSameTag } from '../../model/image-reference.js'
 import { builtImageLabel } from '../../model/local-images.js'
 import type { ManagerImages, ShowStep } from '../../deploy/manager-images.js'
 import type { ImageBuilder } from '../../deploy/context.js'
+import { buildProgram } from './build-program.js'
 
 /** Builds images with the user's docker CLI. */
 export class Builder implements ImageBuilder {
@@ -39,14 +39,7 @@ export class Builder implements ImageBuilder {
     this.#builds = builds
     this.#images = images
     this.#positions = positions
-    this.#environment = {
-      ...environment,
-      // Use the default buildx builder. Others keep the result in their build cache instead of the engine's image
-      // store.
-      BUILDX_BUILDER: undefined,
-      // Disables attestations, because they contain a timestamp and so would give every build a different digest.
-      BUILDX_NO_DEFAULT_ATTESTATIONS: '1',
-    }
+    this.#environment = environment
   }
 
   /** Tries to pull each image instead of building it, if `pull_policy` allows. */
@@ -126,9 +119,10 @@ export class Builder implements ImageBuilder {
   async #run(build: ImageBuild, signal: AbortSignal, onLine?: (line: string) => void): Promise<void> {
     const { tags, call } = build
     const own = [...tags.map((tag) => `--tag=${tag}`), `--label=${builtImageLabel}=true`]
-    const docker = spawn('docker', ['build', ...own, ...call.args], {
+    const { path, variables } = buildProgram(this.#environment)
+    const docker = spawn(path, ['build', ...own, ...call.args], {
       cwd: call.directory,
-      env: { ...this.#environment, ...call.variables },
+      env: { ...variables, ...call.variables },
       stdio: onLine ? 'pipe' : ['pipe', process.stderr, process.stderr],
       signal,
     })

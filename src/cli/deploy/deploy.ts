@@ -134,11 +134,13 @@ export async function deployMissing(api: DaemonClient, project: Project, options
   const { model } = project
   const deployed = await listServices(api)
   const [missing, started]: [string[], string[]] = [[], []]
-  for (const key of selectServices(model, options.services ?? [], options.deps !== false)) {
+  const selected = selectServices(model, options.services ?? [], options.deps !== false)
+  // Dependents come first, because a service waits only for the dependencies that start together with it.
+  const reach = (key: string) => selectServices(model, [key], true).length
+  for (const key of selected.toSorted((a, b) => reach(b) - reach(a))) {
     const id = serviceNameOf(model.name, key)
     if (!deployed.some(({ name }) => name === id)) missing.push(key)
-    else if ((await call(api, 'POST /skep/v1/services/{id}/start', { id })).outcome !== 'converged')
-      started.push(id)
+    else if (await startIfDown(api, id)) started.push(id)
   }
   // A deployment waits for no dependency that it leaves out.
   const needed = selectServices(model, missing, true).map((key) => serviceNameOf(model.name, key))
@@ -149,6 +151,15 @@ export async function deployMissing(api: DaemonClient, project: Project, options
   if (missing.length === 0 || (code !== 0 && code !== exitCodes.troubled)) return code
   const rest = { ...options, services: missing, deps: false, prune: false }
   return (await deploy(api, project, rest)) || (await followReplicas(api, last)) || code
+}
+
+/** @returns whether the service has yet to come up. */
+async function startIfDown(api: DaemonClient, id: string): Promise<boolean> {
+  // A deployer may depend on an administrator's service, but not start it (e2e/cli/daily-work).
+  const found = await call(api, 'GET /skep/v1/services/{id}', { id, query: { anyRelease: true } })
+  const isRunning = found.services[0]?.state === 'converged'
+  const { outcome } = isRunning ? found : await call(api, 'POST /skep/v1/services/{id}/start', { id })
+  return outcome !== 'converged'
 }
 
 /** Writes `--scale` and `--pull` into the project. */

@@ -1,9 +1,9 @@
 import { Command, Option } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
-import type { Examination } from '../../routes/schema/types.js'
+import type { Examination, NetworkDiffResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
-import { diffText } from './network.js'
+import { table } from '../table.js'
 
 export const doctorCommand = new Command('doctor')
   .summary('Check this node or all nodes, and say how to fix faults')
@@ -65,4 +65,18 @@ function countsOf(findings: readonly Finding[]): string {
 function findingLines({ check, result, measured, fix }: Finding, width: number): readonly string[] {
   const start = `  ${result.padEnd(4)}  ${check.padEnd(width)}  `
   return [start + measured, ...(fix === '' ? [] : [' '.repeat(start.length) + fix])]
+}
+
+/** Formats the differences as a table, with the daemon's warnings. */
+export function diffText({ problem, warnings, repaired, differences }: NetworkDiffResponse): string {
+  if (problem !== '') return `Overlay networks do not work on this node: ${problem}`
+  const found =
+    differences.length === 0
+      ? ['No differences.']
+      : table([['NETWORK', 'DIFFERENCE'], ...differences.map(({ network, what }) => [network, what])])
+  return [
+    ...warnings.map((warning) => `Warning: ${warning}`),
+    ...found,
+    `Repaired since the daemon started: ${repaired}`,
+  ].join('\n')
 }

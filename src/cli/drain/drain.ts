@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { argv, inline } from '../../model/shell.js'
-import type { DrainPlan } from '../../routes/schema/drain.js'
+import type { DrainPlan } from '../../routes/schema/placement.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import type { NodeResponse } from '../../routes/schema/types.js'

@@ -4,18 +4,18 @@ import { createContext, hasContext, readContextHosts } from '../../client/contex
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { infoShape } from '../../client/responses.js'
 import { withoutBrackets } from '../../client/ssh.js'
-import { systemWeb } from '../../env/web.js'
+import { systemWeb, type Web } from '../../env/web.js'
 import { defaultResticImage } from '../../model/backups.js'
-import { hasCode } from '../../model/errors.js'
+import { errorText, hasCode } from '../../model/errors.js'
 import type { BackupTarget } from '../../model/objects.js'
 import { call } from '../../routes/call.js'
 import { statusText } from '../status/text.js'
+import { table } from '../table.js'
 import { followMove } from '../volume/move.js'
 import { followRecoveries } from '../volume/recovery.js'
 import { restoreLostData } from '../volume/restore-lost.js'
 import { pinImage } from '../deploy/pin-image.js'
 import { nodeIdOf, saveContext } from './context.js'
-import { dnsAdvice } from './dns-records.js'
 import type { HostInventory } from './facts.js'
 import type { SshHost } from './ssh-host.js'
 import { survivorsAmong } from './survivors.js'
@@ -150,4 +150,30 @@ export async function warnOfRevivedUsers(api: DaemonClient): Promise<void> {
 function publicIpOf({ destination, sshAddress }: HostInventory): string {
   const typed = withoutBrackets(new URL(`ssh://${destination}`).hostname)
   return isIP(typed) === 0 ? sshAddress : typed
+}
+
+/** Says which names of the sites do not lead only to these addresses. Returns an empty text without sites. */
+export async function dnsAdvice(
+  web: Pick<Web, 'addressesOf'>,
+  siteUrls: readonly string[],
+  ips: readonly string[],
+): Promise<string> {
+  const names = [...new Set(siteUrls.map((url) => new URL(url).hostname))].toSorted()
+  const wrong = await Promise.all(
+    names.map((name) =>
+      web.addressesOf(name).then(
+        (found) =>
+          found.length > 0 && found.every((ip) => ips.includes(ip))
+            ? []
+            : [[name, found.join(', ') || 'no record']],
+        (error: unknown) => [[name, `unknown (${errorText(error)})`]],
+      ),
+    ),
+  )
+  const rows = wrong.flat().map((row) => [...row, ips.join(', ')])
+  if (rows.length === 0) return names.length === 0 ? '' : 'The DNS records of all sites already lead here.'
+  return [
+    'Change these DNS records, or the CDN or load balancer that they lead to:',
+    ...table([['NAME', 'NOW', 'NEW'], ...rows]),
+  ].join('\n')
 }

@@ -1,12 +1,20 @@
 import { argv, inline } from '../../model/shell.js'
-import type { DrainPlan } from '../../routes/schema/drain.js'
+import type { DrainPlan } from '../../routes/schema/placement.js'
 import { moveText } from '../drain/drain.js'
 import type { ShortPath } from '../names/index.js'
 import type { SshContext } from './context.js'
 import type { HostInventory } from './facts.js'
-import { choosePromoted, isBeingPromoted, isSpare, isVoter } from './managers.js'
+import {
+  choosePromoted,
+  isBeingPromoted,
+  isManager,
+  isSpare,
+  isVoter,
+  nodeWord,
+  sshAdvice,
+  type NodeInventory,
+} from './swarm.js'
 import type { HostPlan, SshStep } from './plan.js'
-import { isManager, nodeWord, sshAdvice, type NodeInventory } from './swarm.js'
 
 export interface RemoveStep extends SshStep {
   readonly kind: 'drain' | 'promote' | 'switch' | 'demote' | 'leave' | 'remove'

@@ -147,13 +147,18 @@ async function volumesHere(
   const { model, inactive } = project
   const nameOf = (key: string) => serviceNameOf(model.name, key)
   const keys = names.length > 0 ? names : Object.keys(model.services)
-  const removed = (await servicesIn(api, subjects)).map(({ name }) => name)
-  const staying = (await listServices(api)).filter(({ name }) => !removed.includes(name))
+  const [going, deployed, { services: recorded }, { volumes = [] } = {}] = await Promise.all([
+    servicesIn(api, subjects),
+    listServices(api),
+    call(api, 'GET /skep/v1/service-data'),
+    preview(api, { kind: 'stack', name: model.name }, true),
+  ])
+  const removed = going.map(({ name }) => name)
+  const staying = deployed.filter(({ name }) => !removed.includes(name))
   const named = keys
     .flatMap((key) => (kinds === 'all' && model.services[key]?.volumes) || [])
     .map(({ source = '' }) => model.volumes[source]?.name)
   const owners = kinds === 'all' ? [...removed, ...keys.map(nameOf)] : removed
-  const { services: recorded } = await call(api, 'GET /skep/v1/service-data')
   const known = [...recorded, ...staying]
     .map(({ spec }) => spec.Name ?? '')
     .concat(removed, Object.keys({ ...model.services, ...inactive }).map(nameOf))
@@ -166,7 +171,6 @@ async function volumesHere(
     staying.some(({ spec }) =>
       spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ Source }) => Source === name),
     )
-  const { volumes = [] } = (await preview(api, { kind: 'stack', name: model.name }, true)) ?? {}
   const all = volumes.filter(({ action }) => action === 'remove')
   const copies = all.filter((one) => isChosen(one) && (subjects[0]?.kind === 'stack' || !isInUse(one)))
   return { copies, isAll: copies.length === all.length }
@@ -261,8 +265,11 @@ async function preview(
       `--volumes needs a stack, or a name from the Compose file: remove ${name} first, and then use 'skep volume rm'`,
     )
   // A removal ends the same tasks as a stop, but also deletes their anonymous volumes.
-  const stop = await call(api, 'POST /skep/v1/services/{id}/stop/plan', { id: name })
-  const named = dataTargets((await call(api, 'GET /services/{id}', { id: name })).Spec)
+  const [stop, { Spec }] = await Promise.all([
+    call(api, 'POST /skep/v1/services/{id}/stop/plan', { id: name }),
+    call(api, 'GET /services/{id}', { id: name }),
+  ])
+  const named = dataTargets(Spec)
   const effects = stop.effects.map(({ keptData, ...effect }) => ({
     ...effect,
     keptData: keptData.filter((path) => named.includes(path)),

@@ -1,6 +1,7 @@
 import { stripVTControlCharacters } from 'node:util'
 import { Command, Option } from 'commander'
 import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { readFrames } from '../../client/multiplexed.js'
 import { errorText } from '../../model/errors.js'
 import { escapedLine, foreignLineBreak } from '../../model/printable.js'
 import { argv, inline } from '../../model/shell.js'
@@ -11,7 +12,7 @@ import { findDeployed, servicesIn, stackHere } from '../names/index.js'
 import { isStdoutOpen } from '../output.js'
 import { momentMs } from '../times.js'
 import { listTasks } from '../../deploy/tasks.js'
-import { outdatedTasks, readLogLines, type LogLine } from './lines.js'
+import { byTime, mergeLogs, outdatedTasks, parseLine, type LogLine } from './lines.js'
 import { env } from '../env.js'
 
 interface ReplicaLine extends LogLine {
@@ -19,8 +20,8 @@ interface ReplicaLine extends LogLine {
   readonly replica: string
 }
 
-/** Lines wait to be sorted until there are this many, or with `--follow` for this long. */
-const sorting = { lines: 100_000, followMs: 200 }
+/** How long the lines of followed logs wait to be sorted. */
+const sortingMs = 200
 
 export const logsCommand = new Command('logs')
   .summary('Print the logs of services or of a stack')
@@ -83,41 +84,46 @@ export async function printLogs(
   options: LogOptions,
   stop = new AbortController(),
 ): Promise<void> {
-  const { follow, until = Infinity, logPrefix, timestamps, format } = options
+  const { follow, logPrefix, timestamps, format } = options
   const width = Math.max(...services.map((name) => `${name}.1`.length))
   const textOf = ({ replica, time, text }: ReplicaLine) =>
     `${logPrefix ? `${replica.padEnd(width)} | ` : ''}${timestamps ? `${time} ` : ''}${stripVTControlCharacters(text).replaceAll('\n', foreignLineBreak)}`
 
-  const waiting: ReplicaLine[] = []
-  const flush = () => {
-    const lines = waiting.splice(0).sort((a, b) => Number(a.time > b.time) - Number(a.time < b.time))
+  const print = (lines: readonly ReplicaLine[]) => {
     if (lines.length > 0)
       console.log(lines.map((line) => (format === 'json' ? JSON.stringify(line) : textOf(line))).join('\n'))
     if (!isStdoutOpen()) stop.abort()
   }
-  const print = async (service: string) => {
+  const logs = services.map(async function* (service) {
     try {
-      for await (const line of readService(api, service, options, stop.signal)) {
-        if ((parseTime(line.time) ?? 0) / 1000 >= until) continue
-        if (waiting.push(line) >= sorting.lines) flush()
-        else if (follow && waiting.length === 1) env.after(sorting.followMs, flush)
-      }
+      yield* readService(api, service, options, stop.signal)
     } catch (error) {
       if (stop.signal.aborted) return
       console.error(`! the log of ${service} is incomplete: ${escapedLine(errorText(error))}`)
       process.exitCode = 1
     }
+  })
+  if (!follow) {
+    for await (const lines of mergeLogs(logs)) print(lines)
+    return
   }
-  await Promise.all(services.map(print))
+  // A silent service must not hold up the others.
+  const waiting: ReplicaLine[][] = []
+  const flush = () => print(waiting.splice(0).flat().sort(byTime))
+  await Promise.all(
+    logs.map(async (log) => {
+      for await (const lines of log) if (waiting.push(lines) === 1) env.after(sortingMs, flush)
+    }),
+  )
   flush()
 }
 
 async function* readService(
   api: DaemonClient,
   service: string,
-  { follow, tail = 'all', since = 0, all, index }: LogOptions,
+  { follow, tail = 'all', since = 0, until, all, index }: LogOptions,
   signal: AbortSignal,
-): AsyncGenerator<ReplicaLine> {
+): AsyncGenerator<ReplicaLine[]> {
   const range = { follow, tail: String(tail), since: String(since) }
   const query = { stdout: true, stderr: true, timestamps: true, details: true, wholeLines: true, ...range }
   const [tasks, response] = await Promise.all([
@@ -126,11 +132,21 @@ async function* readService(
   ])
   const outdated = new Set(all ? [] : outdatedTasks(tasks).map(({ ID }) => ID))
   const replicas = new Map(tasks.flatMap(({ ID, Slot }) => (Slot ? [[ID, `${service}.${Slot}`]] : [])))
-  for await (const line of readLogLines(response)) {
-    if (outdated.has(line.taskId)) continue
-    const replica = replicas.get(line.taskId) ?? `${service}.${await slotOf(api, line.taskId)}`
-    replicas.set(line.taskId, replica)
-    if (index === undefined || replica === `${service}.${index}`) yield { ...line, replica }
+  for await (const frames of readFrames(response.body)) {
+    const lines: ReplicaLine[] = []
+    try {
+      for (const frame of frames) {
+        const { time, taskId, stream, text } = parseLine(frame)
+        if (outdated.has(taskId) || (until !== undefined && (parseTime(time) ?? 0) / 1000 >= until)) continue
+        const replica = replicas.get(taskId) ?? `${service}.${await slotOf(api, taskId)}`
+        replicas.set(taskId, replica)
+        if (index === undefined || replica === `${service}.${index}`)
+          lines.push({ time, taskId, stream, text, replica })
+      }
+    } finally {
+      // The lines before an error count too.
+      yield lines
+    }
   }
 }
 
@@ -141,6 +157,7 @@ async function slotOf(api: DaemonClient, id: string): Promise<string | number> {
   return (await tolerating([404], call(api, 'GET /nodes/{id}', { id: NodeID })))?.Description?.Hostname ?? id
 }
 
+/** Like Docker, also takes the output of `date +%s`. Other numbers are mistakes, such as milliseconds or `30` for `30m`. */
 function unixSeconds(text: string): number {
-  return momentMs(text, env.nowMs()) / 1000
+  return /^(0|\d{9,10})(\.\d+)?$/.test(text) ? Number(text) : momentMs(text, env.nowMs()) / 1000
 }

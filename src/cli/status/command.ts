@@ -4,8 +4,8 @@ import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
 import { findScope } from '../names/index.js'
-import { isStdoutOpen } from '../output.js'
-import { statusText } from './text.js'
+import { isStdoutOpen, printWrapped } from '../output.js'
+import { statusText, wrapStatusLine } from './text.js'
 
 const watchIntervalMs = 1000
 
@@ -32,7 +32,7 @@ every problem with its ways out. The first way out keeps the data. Exits with 0 
     for (let shown = ''; isStdoutOpen(); await wait(watchIntervalMs)) {
       const state = await call(api, 'GET /skep/v1/status', { query })
       const text = format === 'json' ? JSON.stringify(state, undefined, 2) : statusText(state, name !== '')
-      if (text !== shown) console.log(text)
+      if (text !== shown) printWrapped(text, format === 'json' ? (line) => [line] : wrapStatusLine)
       if (!watch) {
         process.exitCode = state.converged ? 0 : 1
         return

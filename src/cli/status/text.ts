@@ -54,6 +54,25 @@ export function statusText(
   ].join('\n')
 }
 
+/**
+ * Breaks a line of `statusText` between words. A table's row continues in its last column. Commands stay whole, also
+ * those in quotes, so that users can copy them. So do the lines of a log.
+ */
+export function wrapStatusLine(line: string, width: number): readonly string[] {
+  if (line.length <= width || /^( {6}\S| {2}\| )/.test(line)) return [line]
+  const indent = /^.* {3}/.exec(line.slice(0, width))?.[0].length ?? 2
+  const rows: string[] = []
+  let row = ''
+  for (const [spaced, word = ''] of line.trimEnd().matchAll(/ *((?:(['"`]).*?\2|[^ ])[^ ]*)/g)) {
+    if (row === '' || row.length + spaced.length <= width) row += spaced
+    else {
+      rows.push(row)
+      row = word.padStart(Math.min(indent + word.length, width))
+    }
+  }
+  return [...rows, row]
+}
+
 /** Returns Compose's word for a state of the API, if it has one. */
 export function stateWord({ state, hasHealthCheck }: SwarmState['services'][number]): string {
   if (state === 'converged') return hasHealthCheck ? 'healthy' : 'running'

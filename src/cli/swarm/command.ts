@@ -1,5 +1,48 @@
 import { Command } from 'commander'
-import { recoverCommand } from './recover.js'
+import { DaemonClient } from '../../client/daemon-client.js'
+import { findOwnEndpoint } from '../../client/endpoint.js'
+import type { Recovered } from '../../node/setup/recovery.js'
+import { call } from '../../routes/call.js'
+import { formatOption, hostOption } from '../flags.js'
+
+const recoverCommand = new Command('recover')
+  .summary('Let one manager continue alone when most are lost')
+  .description(
+    `Makes this manager the only one of its swarm, when most managers are gone for good. Stop any other manager first.
+The root CA, join tokens, IDs and all objects stay. Changes that this manager never received are lost.
+
+Workers reconnect by themselves. Former managers that come back later join again.`,
+  )
+  .option('--advertise-addr <ADDR>', 'New address for other nodes (default: no change)', '')
+  .option('--listen-addr <ADDR>', 'New address and port for cluster traffic (default: no change)', '')
+  .option('--force', 'Continue even if the swarm has a leader', false)
+  .addOption(hostOption())
+  .addOption(formatOption('What to print'))
+  .action(async ({ advertiseAddr, listenAddr, force, host, format }) => {
+    const daemon = new DaemonClient(findOwnEndpoint(host, process.env))
+    const recovered = await call(daemon, 'POST /skep/v1/swarm/recover', {
+      json: { advertiseAddr, listenAddr, force },
+    })
+    console.log(format === 'json' ? JSON.stringify(recovered) : describe(recovered))
+  })
+
+function describe(recovered: Recovered): string {
+  const { nodeId, advertiseAddr, formerManagers, nodes, services, secrets, configs, networks } = recovered
+  const former = formerManagers.map(({ hostname, nodeId: id }) => (hostname === '' ? id : hostname))
+  return [
+    `Swarm recovered: node ${nodeId} at ${advertiseAddr} is its only manager.`,
+    `Kept: ${nodes} nodes, ${services} services, ${networks} networks, ${secrets} secrets, ${configs} configs.`,
+    ...(former.length === 0
+      ? []
+      : [
+          '',
+          `No longer managers: ${former.join(', ')}.`,
+          'They join again when they come back. To remove one that is gone for good: docker node rm --force NODE',
+        ]),
+    '',
+    'To add managers, run "docker swarm join-token manager" here, and the command that it prints on each new manager.',
+  ].join('\n')
+}
 
 export const swarmCommand = new Command('swarm')
   .summary('Bring the swarm back after the loss of its managers')

@@ -2,7 +2,10 @@ import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { grantsOfKind, parseMountGrant } from '../../model/access.js'
 import { nearest } from '../../model/nearest.js'
+import { argv, commandLine } from '../../model/shell.js'
 import { call, type Api } from '../../routes/call.js'
+import type { CredentialResponse } from '../../routes/schema/access.js'
+import { agrees } from '../ask.js'
 import { formatOption, hostOption, printAs, repeated } from '../flags.js'
 import { listServices } from '../names/index.js'
 import { didYouMean, fullGrant, namedObjectsIn } from '../names/resolve.js'
@@ -55,4 +58,27 @@ async function changeGrants(api: Api, stack: string, added: readonly string[], r
     console.error(
       `! Stack ${stack} has no service and no user, so its grants have no effect. ${didYouMean(nearest(stack, known)) ?? "See 'skep user add'"}`,
     )
+}
+
+/**
+ * Shows what a new deployer lacks to take over a running stack, and grants it if the administrator agrees.
+ * @returns what it still lacks.
+ */
+export async function offerGrants(api: Api, needs: CredentialResponse['needs'][number], yes: boolean) {
+  const { stackName: stack, grants, obstacles } = needs
+  const show = (title: string, lines: readonly string[]) => console.error([title, ...lines].join('\n  '))
+  if (obstacles.length > 0)
+    show(
+      `! Only an administrator can change these parts of ${stack}. The user can deploy it while they stay as they are:`,
+      obstacles,
+    )
+  if (grants.length === 0) return needs
+  show(`To deploy ${stack} as it runs now, the user needs these grants:`, grants)
+  if (!yes && !(process.stdin.isTTY && (await agrees('Grant them?')))) {
+    show('Nothing was granted. To grant them, run:', [commandLine(argv('skep user grant', stack, ...grants))])
+    return needs
+  }
+  await call(api, 'POST /skep/v1/stacks/{id}/grants', { id: stack, json: { add: grants } })
+  console.error('Granted.')
+  return { ...needs, grants: [] }
 }

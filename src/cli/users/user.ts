@@ -11,8 +11,7 @@ import { formatOption, hostOption, printAs, repeated } from '../flags.js'
 import { table } from '../table.js'
 import { longDurationMs, timeText } from '../times.js'
 import { checkOutput, isContextFile, probe, writeCredential } from './credential.js'
-import { grantCommand } from './grant.js'
-import { offerGrants } from './offer.js'
+import { grantCommand, offerGrants } from './grant.js'
 
 const addCommand = new Command('add')
   .summary('Create a user, and write its credential')

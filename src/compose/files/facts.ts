@@ -1,3 +1,4 @@
+import type { NodeRef } from '../../model/objects.js'
 import type { ServiceData } from '../../model/service-data.js'
 import type { PathContent } from './binds.js'
 
@@ -7,13 +8,8 @@ export interface DeployedService extends ServiceData {
   readonly nodeId: string | undefined
 }
 
-export interface NamedNode {
-  readonly nodeId: string
-  readonly hostname: string
-}
-
 /** The paths that a node has, among those that it was asked for. `paths` is absent if the node did not answer. */
-export interface NodePaths extends NamedNode {
+export interface NodePaths extends NodeRef {
   readonly paths?: readonly string[]
   /** Those of `paths` that are not on a local disk. */
   readonly shared?: readonly string[]
@@ -27,7 +23,7 @@ export interface BindFacts {
   /** Resolves the symbolic links in a path of this machine. Returns undefined if the path is missing. */
   readonly realPath: (path: string) => string | undefined
   /** Asks the manager whether `path` on this machine is the very same file as its own `nodePath`, by default `path`. */
-  readonly compare: (path: string, nodePath?: string) => Promise<NamedNode & { readonly same: boolean }>
+  readonly compare: (path: string, nodePath?: string) => Promise<NodeRef & { readonly same: boolean }>
   /** Asks every node which of the paths it has. */
   readonly findPaths: (paths: readonly string[]) => Promise<readonly NodePaths[]>
   /**

@@ -1,5 +1,6 @@
 import { isDockerSocket } from '../../model/docker-socket.js'
 import { localMountsIn, isWithin } from '../../model/local-volumes.js'
+import type { NodeRef } from '../../model/objects.js'
 import { isGlobal } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { deployedDataMounts, withLocalDataLabels } from '../stack/local-data.js'
@@ -15,7 +16,7 @@ import {
   type Bind,
   type BindDecision,
 } from './binds.js'
-import type { BindFacts, NamedNode, NodePaths } from './facts.js'
+import type { BindFacts, NodePaths } from './facts.js'
 import { nodesOf, writtenAt } from './on-node.js'
 
 /**
@@ -76,7 +77,7 @@ async function homeOf(
   writers: readonly Bind[],
   nodes: readonly NodePaths[],
   { deployed, others, compare }: BindFacts,
-): Promise<NamedNode | undefined> {
+): Promise<NodeRef | undefined> {
   const { service, source } = reader
   if ([reader, ...writers].some(isScratchBind) || isWritable(reader)) return undefined
   const services = [service, ...writers.map((writer) => writer.service)]

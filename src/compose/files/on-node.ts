@@ -1,8 +1,18 @@
 import { isWithin } from '../../model/local-volumes.js'
-import { leaveDataFlags, mountName, type ServiceData, type StoredData } from '../../model/service-data.js'
+import type { NodeRef } from '../../model/objects.js'
+import {
+  leaveDataFlags,
+  mountName,
+  type DataHome,
+  type ServiceData,
+  type StoredData,
+} from '../../model/service-data.js'
 import { argv, inline } from '../../model/shell.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import type { Project } from '../project.js'
+import { deployedDataMounts } from '../stack/local-data.js'
 import { isPlaced, isBlank, isWritable, mountsOf, overlap, type ProjectBind } from './binds.js'
-import type { BindFacts, NamedNode } from './facts.js'
+import type { BindFacts } from './facts.js'
 
 /** A bind mount of the user's files that Skep does not ship, so that they must be on the node itself. */
 export interface NodeBind extends ProjectBind {
@@ -40,7 +50,7 @@ export function writtenAt(path: string, services: readonly ServiceData[]): reado
 }
 
 /** Returns the nodes that have the data, each once. */
-export function nodesOf(data: readonly StoredData[]): readonly NamedNode[] {
+export function nodesOf(data: readonly StoredData[]): readonly NodeRef[] {
   return [...new Map(data.flatMap(({ nodes }) => nodes).map((node) => [node.nodeId, node])).values()]
 }
 
@@ -167,8 +177,8 @@ async function managerWith(
   fresh: readonly NodeBind[],
   group: readonly NodeBind[],
   { compare }: BindFacts,
-): Promise<NamedNode | undefined> {
-  let manager: NamedNode | undefined
+): Promise<NodeRef | undefined> {
+  let manager: NodeRef | undefined
   for (const { source, nodePath, name, content, reason, wayOut, refusal } of fresh) {
     const result = await compare(source, nodePath)
     if (result.same && content.kind !== 'missing') manager = result
@@ -198,4 +208,43 @@ function needsOneNode(group: readonly NodeBind[]): boolean {
   const services = [...new Set(group.map(({ service }) => service))]
   const hasOnePath = group.every((bind) => isWritable(bind) && bind.source === group[0]?.source)
   return services.length > 1 && !hasOnePath && !services.every(isPlaced)
+}
+
+/** A service's named volume that bind-mounts a project folder via `driver_opts`. It ties the service to one node. */
+interface DeviceVolume extends DataHome {
+  /** A sentence for the deployment plan that the user sees. */
+  readonly note: string
+}
+
+/**
+ * Finds the node for each volume whose `driver_opts` bind-mount a project folder. The folder must already exist there,
+ * because container engines do not create it.
+ * @throws {ComposeError} if the manager does not have the folder, or another node has the volume's data.
+ */
+export async function locateDeviceVolumes(
+  { model, positions, directory }: Project,
+  services: readonly ServiceSpec[],
+  { compare, deployed }: BindFacts,
+): Promise<readonly DeviceVolume[]> {
+  const found = []
+  for (const [key, { name, driver_opts: options }] of Object.entries(model.volumes)) {
+    const { o = '', device = '' } = options ?? {}
+    if (!o.split(',').includes('bind') || directory === '/' || !isWithin(device, directory)) continue
+    const { nodeId, hostname, same } = await compare(device)
+    const refusal = (text: string) => positions.error(text, ['volumes', key, 'driver_opts', 'device'])
+    if (!same)
+      throw refusal(
+        `${hostname} does not have ${device}: remove driver_opts, or run skep deploy on a manager that has this folder`,
+      )
+    const homes = nodesOf(deployed.flatMap(({ data }) => data).filter(({ source }) => source === name))
+    if (homes.length > 0 && !homes.some((home) => home.nodeId === nodeId))
+      throw refusal(`the data of volume ${name} is on ${homes[0]?.hostname}: run skep deploy there`)
+    for (const service of services) {
+      const { Name: serviceName = '' } = service
+      const note = `${device} is on ${hostname}, so the service runs there`
+      for (const { source, target } of deployedDataMounts(service))
+        if (source === name) found.push({ serviceName, target, nodeId, note })
+    }
+  }
+  return found
 }

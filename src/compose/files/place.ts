@@ -21,10 +21,9 @@ import {
   type BindDecision,
   type ProjectBind,
 } from './binds.js'
-import { locateDeviceVolumes } from './device-volumes.js'
+import { locate, locateDeviceVolumes, writtenAt, type NodeBind, type WrittenPath } from './on-node.js'
 import type { BindFacts } from './facts.js'
 import { placeHostPaths } from './host-paths.js'
-import { locate, writtenAt, type NodeBind, type WrittenPath } from './on-node.js'
 import { mustNotBeNamesake, projectPathsLabels, recordedPaths } from './project-paths.js'
 
 export interface PlacedBinds {

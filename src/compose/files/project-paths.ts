@@ -2,7 +2,6 @@ import { posix } from 'node:path'
 import { repositoryOfImage } from '../../model/image-reference.js'
 import { parseProjectPaths, projectPathsLabel } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { argv, inline } from '../../model/shell.js'
 import { standardNames, type Project } from '../project.js'
 import { overlap, type ProjectBind } from './binds.js'
 import type { BindFacts, DeployedService } from './facts.js'
@@ -53,7 +52,7 @@ export function mustNotBeNamesake(
     standardNames.some((file) => realPath(posix.join(other, file)) !== undefined)
   )
     throw refusal(
-      `${name} would be the data of the project in ${other}, whose stack is also named ${model.name}. Give this project a \`name\` of its own. If both are the same project, run ${inline(argv('skep deploy', model.name))}`,
+      `${name} would be the data of the project in ${other}, whose stack is also named ${model.name}. Give this project a \`name\` of its own. If both are the same project, name it with -p ${model.name}`,
     )
 }
 

@@ -1,3 +1,4 @@
+import { mapValues } from '../../env/own.js'
 import type { ComposeModel, ServiceModel } from '../model.js'
 import type { Path } from '../tree.js'
 
@@ -19,10 +20,7 @@ export function mapServices(
   model: ComposeModel,
   change: (service: ServiceModel, key: string) => ServiceModel,
 ): ComposeModel {
-  const services = Object.entries(model.services).map(
-    ([key, service]) => [key, change(service, key)] as const,
-  )
-  return { ...model, services: Object.fromEntries(services) }
+  return { ...model, services: mapValues(model.services, change) }
 }
 
 /** Sets a service label (`deploy.labels`), as opposed to a container label. */

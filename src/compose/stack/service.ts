@@ -2,6 +2,7 @@ import { ownValue } from '../../env/own.js'
 import type {
   EndpointSpec,
   Placement,
+  PortConfig,
   ResourceRequirements,
   RestartPolicy,
   ServiceMode,
@@ -11,8 +12,10 @@ import type {
 } from '../../model/spec/index.js'
 import { stackImageLabel, stackLabel } from '../../model/stack.js'
 import type {
+  ComposeDeviceRequest,
   ComposeModel,
   DeployModel,
+  Environment,
   PortModel,
   ResourcesModel,
   ServiceModel,
@@ -20,7 +23,6 @@ import type {
 } from '../model.js'
 import { nanos, toContainerSpec } from './container.js'
 import { mustComplete } from './dependencies.js'
-import { containerOptionLabels } from './labels.js'
 import { filled, present } from './present.js'
 
 /**
@@ -181,10 +183,8 @@ function toNetworks(key: string, { network_mode: mode, networks = {} }: ServiceM
     .sort((a, b) => (a.Target < b.Target ? -1 : 1))
 }
 
-type Port = NonNullable<EndpointSpec['Ports']>[number]
-
-function toPort({ target, published, protocol, mode }: PortModel): Port {
-  return present<Port>({
+function toPort({ target, published, protocol, mode }: PortModel): PortConfig {
+  return present<PortConfig>({
     Protocol: protocol,
     TargetPort: target,
     PublishedPort: published === undefined ? undefined : Number(published),
@@ -192,6 +192,47 @@ function toPort({ target, published, protocol, mode }: PortModel): Port {
   })
 }
 
-function byPublishedPort(a: Port, b: Port): number {
+function byPublishedPort(a: PortConfig, b: PortConfig): number {
   return (a.PublishedPort ?? 0) - (b.PublishedPort ?? 0)
+}
+
+/** Converts Compose keys that have no field in Docker's service spec to Skep's own labels. */
+function containerOptionLabels(service: ServiceModel): Environment {
+  const { devices = [], security_opt: securityOptions = [], deploy } = service
+  const requests = [...(service.gpus ?? []), ...(deploy?.resources?.reservations?.devices ?? [])]
+  const isNamed = ({ driver }: ComposeDeviceRequest) => driver === 'cdi'
+  // A source that is not a path is a CDI name, such as `vendor.com/gpu=all`.
+  const paths = devices.map(({ source, target, permissions }) =>
+    source === target && !source.startsWith('/') ? source : `${source}:${target}:${permissions}`,
+  )
+  const names = requests.filter(isNamed).flatMap(({ device_ids: ids = [] }) => ids)
+  return present<Environment>({
+    'skep.devices': csv([...paths, ...names]),
+    'skep.gpus': gpus(requests.filter((request) => !isNamed(request))),
+    'skep.ipc': service.ipc || undefined,
+    'skep.pid': service.pid || undefined,
+    'skep.privileged': service.privileged === true ? 'true' : undefined,
+    'skep.security-opt': csv(securityOptions.map((option) => option.replace(/^([\w-]+):/, '$1='))),
+    'skep.shm-size': service.shm_size,
+  })
+}
+
+/** Formats a GPU request in the syntax of `docker run --gpus`. */
+function gpus([request, ...others]: readonly ComposeDeviceRequest[]): string | undefined {
+  if (others.length > 0) throw new Error('a service can request GPUs only once')
+  if (request === undefined) return undefined
+  const { count, device_ids: devices, driver, capabilities = [] } = request
+  const more = capabilities.filter((capability) => capability !== 'gpu')
+  return csv([
+    ...(devices === undefined
+      ? [count === undefined || count < 0 ? 'all' : String(count)]
+      : [`device=${devices.join(',')}`]),
+    ...(driver === undefined ? [] : [`driver=${driver}`]),
+    ...(more.length === 0 ? [] : [`capabilities=${more.join(',')}`]),
+  ])
+}
+
+function csv(items: readonly string[]): string | undefined {
+  if (items.length === 0) return undefined
+  return items.map((item) => (item.includes(',') ? `"${item}"` : item)).join(',')
 }

@@ -210,12 +210,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     const { planRestore } = await import('./manager/writes.js')
     const { view, clock } = await request.access.manager()
     const plan = planRestore(view, args, clock.nowMs())
-    const {
-      volumes,
-      from,
-      to,
-      restore: { jobs = [], rerunsJobs },
-    } = plan
+    const { volumes, from, to, restore } = plan
     const tasks = volumes
       .flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
       .filter((task) => mayRun(task) && [from.nodeId, to.nodeId].includes(task.nodeId ?? ''))
@@ -225,7 +220,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
       hostname: to.hostname,
       restoredFrom: secondOf(args.snapshot.atMs),
       stops,
-      jobs: rerunsJobs ? [] : jobs,
+      jobs: restore.rerunsJobs ? [] : (restore.jobs ?? []),
       warnings: restoreWarnings(view, plan),
     })
   })

@@ -9,5 +9,5 @@ export const https: Feature = {
   commands: {
     http: async () => (await import('./cli/command.js')).httpCommand,
   },
-  upgrade: async () => (await import('./cli/upgrade.js')).planProxyImage,
+  upgrade: async () => (await import('./cli/own-proxy.js')).planProxyImage,
 }

@@ -11,14 +11,10 @@ import { selectServices } from '../../routes/status.js'
 import { serve } from '../../routes/serve.js'
 import { sumVisits } from './calls.js'
 
-export function siteRoutes(app: FastifyInstance, context: RouteContext): void {
-  trafficRoute(app)
-  visitorsRoute(app, context)
+export function siteRoutes(app: FastifyInstance, { env }: RouteContext): void {
   probeRoute(app)
-}
 
-/** The route behind the dashboard's graphs of sites. */
-function trafficRoute(app: FastifyInstance): void {
+  // For the dashboard's graphs of sites.
   serve(app, trafficOperation, async ({ access, query }, reply) => {
     const { view, wholeView } = await access.manager()
     const services = selectServices(view, query.name ?? '').filter(({ spec }) => isSite(spec.Labels))
@@ -37,10 +33,8 @@ function trafficRoute(app: FastifyInstance): void {
     })
     return sendJson(reply, { sites, warnings })
   })
-}
 
-/** The route behind the last line of a deployment. */
-function visitorsRoute(app: FastifyInstance, { env }: RouteContext): void {
+  // For the last line of a deployment.
   serve(app, visitorsOperation, async ({ access, query: { name = '', since } }, reply) => {
     const sinceMs = since ? parseTime(since) : env.nowMs() - 60_000
     if (sinceMs === undefined) throw badRequest('since must be a time, such as 2027-01-31T09:30:00Z')

@@ -1,8 +1,7 @@
-import type { FastifyInstance } from 'fastify'
 import { reportingEvery } from '../../env/reporting.js'
 import { badRequest, errorText } from '../../model/errors.js'
 import { parseImageReference } from '../../model/image-reference.js'
-import type { RouteContext, Routes } from '../../routes/context.js'
+import type { Routes } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
 import { ResponseStream } from '../../routes/http/stream.js'
 import { storeImageOperation, uploadImageOperation } from '../../routes/schema/images.js'
@@ -11,13 +10,8 @@ import { serve } from '../../routes/serve.js'
 
 const progressEveryMs = 2000
 
-export const imageRoutes: Routes = (app, context) => {
-  storeImageRoute(app, context)
-  uploadImageRoute(app, context)
-}
-
-/** Lets `skep deploy` show the progress of a step that can take minutes. */
-function storeImageRoute(app: FastifyInstance, { env, backend, closing }: RouteContext): void {
+export const imageRoutes: Routes = (app, { env, backend, closing }) => {
+  // Lets `skep deploy` show the progress of a step that can take minutes.
   serve(app, storeImageOperation, async (request, reply) => {
     const { image: name } = request.query
     if (parseImageReference(name) === undefined) throw badRequest('invalid reference format')
@@ -36,10 +30,8 @@ function storeImageRoute(app: FastifyInstance, { env, backend, closing }: RouteC
     stream.end()
     return reply
   })
-}
 
-/** The only way in which a deployer's image gets into the swarm. */
-function uploadImageRoute(app: FastifyInstance, { backend }: RouteContext): void {
+  // The only way in which a deployer's image gets into the swarm.
   serve(app, uploadImageOperation, async ({ access, body, params: { id: stack } }, reply) => {
     const { control } = await access.manager()
     access.attempt = { action: `upload image ${stack}`, stack }

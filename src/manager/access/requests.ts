@@ -4,7 +4,7 @@ import type { User } from '../../model/objects.js'
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
 import type { View } from '../../store/store.js'
-import type { Control, StackSpec } from '../control/interface.js'
+import type { Control, StackSpec, WriteArgs } from '../control/interface.js'
 import { findConfig, findNetwork, findSecret, findService } from '../control/lookup.js'
 import {
   mustAllowSpec,
@@ -20,8 +20,7 @@ import { restrictedView } from './restricted-view.js'
 import { maxObjections } from '../deployer-rules/rule.js'
 import { withoutAutomaticNames } from '../deployer-rules/spec-rules.js'
 
-type Args<Name extends keyof Control> = Parameters<Control[Name]>[0]
-type Confiners = { readonly [Name in keyof Control]?: (args: Args<Name>) => Args<Name> }
+type Confiners = { readonly [Name in keyof Control]?: (args: WriteArgs<Name>) => WriteArgs<Name> }
 
 /**
  * Prepares a deployer's write on the manager that receives it. It resolves names among the objects that the user sees,

@@ -79,7 +79,7 @@ export class CaServer {
     const planned = requesterIn(this.#store.view, args, peer, newNodeId)
     const signedPem =
       external && (await this.#signExternally(external, seen, planned, args.csrPem, publicKeyDer))
-    const issued = await this.#store.update((tx) => {
+    const { role: issuedRole, ...issued } = await this.#store.update((tx) => {
       const cluster = clusterIn(tx)
       const requester = requesterIn(tx, args, peer, newNodeId)
       const { id, role, isWitness, isNew } = requester
@@ -116,10 +116,9 @@ export class CaServer {
     })
     const cluster = clusterIn(this.#store.view)
     return {
-      nodeId: issued.nodeId,
-      certificatePem: issued.certificatePem,
+      ...issued,
       rootPem: cluster.rootCa.certPem,
-      ...(issued.role === 'manager' && {
+      ...(issuedRole === 'manager' && {
         unlockKeyVersion: cluster.version,
         ...(cluster.unlockKey !== undefined && { unlockKey: cluster.unlockKey }),
       }),

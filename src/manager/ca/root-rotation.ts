@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { memoize } from '../../env/memoize.js'
 import { createJoinToken, parseCertificate, tlsInfo } from '../../ca/index.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import type { Cluster, Node, RootCa } from '../../model/objects.js'
+import type { Node, RootCa } from '../../model/objects.js'
 import type { Change, Tx, View } from '../../store/store.js'
 import { wholeCluster, type LoopFactory } from '../loop/loop.js'
 import type { Work } from '../loop/work.js'
@@ -24,7 +24,6 @@ export const rootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
   const askedAtMs = new Map<string, number>()
   /** Certificate of the issuer that the nodes were last asked to switch to. */
   let lastIssuerPem: string | undefined
-  let waitsFor = ''
 
   /**
    * Whether a store change means that the nodes' certificates must be checked again. When no rotation is running, a
@@ -76,15 +75,6 @@ export const rootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
     if (isDone) env.log.info({}, 'completed root rotation')
   }
 
-  /** Logs the down nodes that block the rotation, whenever that set changes, because an operator may need to act. */
-  function report(others: readonly Node[]): void {
-    const down = others.filter(({ status }) => status.state !== 'ready').map(({ id }) => id)
-    if (waitsFor === down.join()) return
-    waitsFor = down.join()
-    if (down.length > 0)
-      env.log.warn({ nodes: down }, 'the rotation of the root CA waits for nodes that are down')
-  }
-
   return {
     name: 'root rotation',
     onChange(change) {
@@ -106,7 +96,6 @@ export const rootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
       }
       const toAsk = nextToAsk(others, rotation !== undefined)
       if (toAsk.length > 0) await ask(work, toAsk)
-      if (rotation !== undefined) report(others)
     },
   }
 }
@@ -120,25 +109,20 @@ function askToRenew(tx: Tx, id: string): void {
 export function unconvergedNodes(view: Pick<View, 'clusters' | 'nodes'>): readonly Node[] {
   const cluster = clusterOf(view)
   if (cluster === undefined) return []
-  const target = clusterTlsInfo(cluster)
-  return view.nodes
-    .list()
-    .filter(({ description }) => {
-      const shown = description?.TLSInfo
-      return (
-        shown?.CertIssuerSubject !== target.CertIssuerSubject ||
-        shown.CertIssuerPublicKey !== target.CertIssuerPublicKey
-      )
-    })
-    .toSorted((a, b) => (a.id < b.id ? -1 : 1))
+  const target = clusterTlsInfo(cluster.rootCa)
+  return view.nodes.list().filter(({ description }) => {
+    const shown = description?.TLSInfo
+    return (
+      shown?.CertIssuerSubject !== target.CertIssuerSubject ||
+      shown.CertIssuerPublicKey !== target.CertIssuerPublicKey
+    )
+  })
 }
 
-/** Returns the `TLSInfo` of `GET /swarm`: the root that nodes trust, and the issuer of new certificates. */
-export function clusterTlsInfo({ rootCa }: Pick<Cluster, 'rootCa'>): ReturnType<typeof tlsInfo> {
-  return tlsInfoOf(rootCa)
-}
-
-/** Parsing the root certificate is slower than comparing the issuers of a thousand nodes. */
-const tlsInfoOf = memoize(({ certPem, rotation }: RootCa) =>
+/**
+ * Returns the `TLSInfo` of `GET /swarm`: the root that nodes trust, and the issuer of new certificates. It is cached,
+ * because parsing the root certificate is slower than comparing the issuers of a thousand nodes.
+ */
+export const clusterTlsInfo = memoize(({ certPem, rotation }: RootCa) =>
   tlsInfo(certPem, parseCertificate(rotation?.certPem ?? certPem)),
 )

@@ -4,8 +4,7 @@ import { clusterError } from '../../model/errors.js'
 import type { Task } from '../../model/objects.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { awaitState } from '../../store/await-state.js'
-import type { Store, View } from '../../store/store.js'
+import { awaitState, type Store, type View } from '../../store/store.js'
 import { findNetwork } from './lookup.js'
 
 /** A request to attach a standalone container to a swarm network. */

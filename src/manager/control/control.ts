@@ -1,5 +1,6 @@
 import type { Env } from '../../env/env.js'
 import { SwarmError } from '../../model/errors.js'
+import type { NotPromise, Tx } from '../../store/store.js'
 import { forgetCopies, useCopy } from '../data/choices.js'
 import { membersInStore, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
@@ -12,14 +13,13 @@ import { createService } from './services/create.js'
 import { runJob } from './services/cron.js'
 import { removeService } from './services/remove.js'
 import { rollbackService, updateService } from './services/update.js'
-import { requestRebalance } from './rebalance.js'
+import { requestRebalance, operateService, operateStack } from './services/operate.js'
 import { deployStack } from './stacks/deploy.js'
 import { acknowledgeProblem, noteBackup, updateSwarm } from './swarm.js'
 import { addUser, changeGrants, removeUser, uploadImage } from './users.js'
 import { cancelVolumeMove, moveVolume } from './volume-moves.js'
 import { createVolume, removeVolume, updateVolume } from './volumes.js'
-import { operateService, operateStack } from './services/operate.js'
-import { removeStack } from './stacks/remove.js'
+import { removeStack } from './stacks/prune.js'
 
 export type ControlOptions = Partial<Omit<ControlContext, 'env' | 'store'>>
 
@@ -41,44 +41,48 @@ export function createControl(
     members: options.members ?? membersInStore(store),
     parts: options.parts ?? [],
   }
+  const inTransaction =
+    <Args, Result>(write: (tx: Tx, args: Args, context: ControlContext) => NotPromise<Result>) =>
+    (args: Args) =>
+      store.update<Result>((tx) => write(tx, args, context))
   const core: Control = {
     createService: (args) => createService(context, args),
     updateService: (args) => updateService(context, args),
     rollbackService: (args) => rollbackService(context, args),
-    runJob: (args) => runJob(context, args),
+    runJob: inTransaction(runJob),
     operateService: (args) => operateService(context, args),
-    removeService: (args) => removeService(context, args),
+    removeService: inTransaction(removeService),
     requestRebalance: (args) => requestRebalance(context, args),
-    updateNode: (args) => updateNode(context, args),
-    removeNode: (args) => removeNode(context, args),
+    updateNode: inTransaction(updateNode),
+    removeNode: inTransaction(removeNode),
     createNetwork: (args) => createNetwork(context, args),
-    removeNetwork: (args) => removeNetwork(context, args),
+    removeNetwork: inTransaction(removeNetwork),
     createSecret: ({ spec }) => createFile(context, 'secret', spec),
-    updateSecret: (args) => updateFile(context, 'secret', args),
+    updateSecret: (args) => store.update((tx) => updateFile(tx, 'secret', args)),
     removeSecret: ({ id }) => store.update((tx) => removeFile(context.parts, tx, 'secret', id)),
     createConfig: ({ spec }) => createFile(context, 'config', spec),
-    updateConfig: (args) => updateFile(context, 'config', args),
+    updateConfig: (args) => store.update((tx) => updateFile(tx, 'config', args)),
     removeConfig: ({ id }) => store.update((tx) => removeFile(context.parts, tx, 'config', id)),
     createVolume: (args) => createVolume(context, args),
-    updateVolume: (args) => updateVolume(context, args),
-    removeVolume: (args) => removeVolume(context, args),
-    moveVolume: (args) => moveVolume(context, args),
-    cancelVolumeMove: (args) => cancelVolumeMove(context, args),
+    updateVolume: inTransaction(updateVolume),
+    removeVolume: inTransaction(removeVolume),
+    moveVolume: inTransaction(moveVolume),
+    cancelVolumeMove: inTransaction(cancelVolumeMove),
     useVolume: (args) => store.update((tx) => useCopy(tx, { ...args, nodeId: findNode(tx, args.nodeId).id })),
     forgetVolume: ({ name, node }) => store.update((tx) => ({ forgotten: forgetCopies(tx, name, node) })),
     deployStack: (args) => deployStack(context, args),
     operateStack: (args) => operateStack(context, args),
     removeStack: (args) => removeStack(context, args),
-    acknowledgeProblem: (args) => acknowledgeProblem(context, args),
-    noteBackup: () => noteBackup(context),
+    acknowledgeProblem: inTransaction(acknowledgeProblem),
+    noteBackup: inTransaction(noteBackup),
     setBackupTarget: lacksFeature,
     startBackup: lacksFeature,
     restoreVolume: lacksFeature,
-    rotateKeys: (args) => rotateKeys(context, args),
+    rotateKeys: inTransaction(rotateKeys),
     addUser: (args) => addUser(context, args),
-    removeUser: (args) => removeUser(context, args),
-    changeGrants: (args) => changeGrants(context, args),
-    uploadImage: (args) => uploadImage(context, args),
+    removeUser: inTransaction(removeUser),
+    changeGrants: inTransaction(changeGrants),
+    uploadImage: inTransaction(uploadImage),
     noteRequest: () => Promise.resolve(),
     updateSwarm: (args) => updateSwarm(context, args),
   }

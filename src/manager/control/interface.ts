@@ -9,7 +9,6 @@ import type {
   Cluster,
   NodeRef,
   Service,
-  Stamp,
   VolumeRestore,
 } from '../../model/objects.js'
 import type { DataHome } from '../../model/service-data.js'
@@ -24,6 +23,7 @@ import type {
 } from '../../model/spec/index.js'
 import type { AuditEntry } from '../../store/audit.js'
 import type { ServiceEffect } from '../../model/effects.js'
+import type { CopyChoice } from '../data/choices.js'
 
 /** The objects of a stack. Its services refer to its configs, secrets and networks by name. */
 export interface StackSpec {
@@ -37,6 +37,9 @@ export interface StackSpec {
   /** The names of further services that belong to the stack, and stay as they are. */
   readonly untouched?: readonly string[]
 }
+
+/** The arguments of a write. */
+export type WriteArgs<Name extends keyof Control> = Parameters<Control[Name]>[0]
 
 export type ServiceAction = 'stop' | 'start' | 'restart'
 
@@ -345,14 +348,7 @@ export interface Control {
    * @throws {SwarmError} NotFound for an unknown node; AlreadyExists while the volume is being moved; FailedPrecondition
    *   if the copy is empty or belongs to another replica, or if `from` is needed.
    */
-  useVolume(args: {
-    readonly name: string
-    readonly nodeId: string
-    /** The node whose replicas switch. */
-    readonly from?: string | undefined
-    /** The stamp that the node has just reported for its copy. */
-    readonly stamp: Stamp
-  }): Promise<{ readonly former: readonly NodeRef[]; readonly oldSinceMs?: number }>
+  useVolume(args: CopyChoice): Promise<{ readonly former: readonly NodeRef[]; readonly oldSinceMs?: number }>
   /**
    * Gives up copies of a local volume or path, so that its tasks start empty. No data is deleted. If `node` is omitted,
    * this forgets the copies on nodes that accept no tasks, or else those that were left behind, or else all. Docker has

@@ -10,33 +10,28 @@ import type { Env } from '../../env/env.js'
 import { existingCluster } from '../../model/cluster-of.js'
 import { wrongState } from '../../model/errors.js'
 import { hasReached, type RotationStep } from '../../model/key-rotation.js'
-import { type RootCa } from '../../model/objects.js'
+import type { RootCa } from '../../model/objects.js'
 import { argv } from '../../model/shell.js'
 import type { Tx } from '../../store/store.js'
 import { heldKeys, nextStep, type KeyHolder } from '../keys/inventory.js'
 import { rootObstacle, stateHolders } from '../keys/own-keys.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
-import type { Control } from './interface.js'
+import type { WriteArgs } from './interface.js'
 import { accessCaOf } from './users.js'
 import { advising, otherStep } from '../../model/remedies.js'
 
 /** Implements `Control.rotateKeys`. */
-export function rotateKeys(
-  { env, store, parts }: ControlContext,
-  request: Parameters<Control['rotateKeys']>[0],
-): Promise<void> {
+export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, parts }: ControlContext): void {
   const { step } = request
-  return store.update((tx) => {
-    if (step !== 'root' && !isDue({ view: tx, parts }, step, tx.nowMs)) return
-    for (const part of parts) part.replaceKeys?.(env, tx, request)
-    if (step === 'root') return start(env, tx)
-    const { id, keyRotation: rotation } = existingCluster(tx)
-    if (rotation === undefined) return
-    if (step === 'swarm') replaceSwarmKeys(env, tx)
-    tx.update('clusters', id, {
-      keyRotation: { ...rotation, step, ...(step === 'swarm' && { usersEndedAtMs: tx.nowMs }) },
-    })
+  if (step !== 'root' && !isDue({ view: tx, parts }, step, tx.nowMs)) return
+  for (const part of parts) part.replaceKeys?.(env, tx, request)
+  if (step === 'root') return start(env, tx)
+  const { id, keyRotation: rotation } = existingCluster(tx)
+  if (rotation === undefined) return
+  if (step === 'swarm') replaceSwarmKeys(env, tx)
+  tx.update('clusters', id, {
+    keyRotation: { ...rotation, step, ...(step === 'swarm' && { usersEndedAtMs: tx.nowMs }) },
   })
 }
 

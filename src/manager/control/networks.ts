@@ -10,7 +10,7 @@ import { isDead, isLive } from '../../model/task-predicates.js'
 import type { Tx } from '../../store/store.js'
 import { servicesNeeding, specsInUse } from '../policy/good-release.js'
 import type { ControlContext } from './context.js'
-import type { Control } from './interface.js'
+import type { WriteArgs } from './interface.js'
 import { findNetwork } from './lookup.js'
 import { normaliseNetworkSpec, validateNetworkSpec } from './network-spec.js'
 import { ingressNetwork, needsIngress } from './services/validate-cluster.js'
@@ -21,7 +21,7 @@ import { ingressNetwork, needsIngress } from './services/validate-cluster.js'
  */
 export async function createNetwork(
   { env, store }: ControlContext,
-  { spec: sent, isPlugin = false }: Parameters<Control['createNetwork']>[0],
+  { spec: sent, isPlugin = false }: WriteArgs<'createNetwork'>,
 ): Promise<{ readonly id: string }> {
   const spec = normaliseNetworkSpec(sent)
   const id = spec.Name === proxyNetwork.name ? proxyNetwork.id : newId(env)
@@ -69,16 +69,11 @@ function checkProxyNetwork(
     )
 }
 
-export async function removeNetwork(
-  { store }: ControlContext,
-  { id: ref }: { readonly id: string },
-): Promise<void> {
-  await store.update((tx) => {
-    const network = findNetwork(tx, ref)
-    const obstacle = obstacleToRemoval(tx, network)
-    if (obstacle !== undefined) throw clusterError('FailedPrecondition', obstacle)
-    tx.remove('networks', network.id)
-  })
+export function removeNetwork(tx: Tx, { id: ref }: { readonly id: string }): void {
+  const network = findNetwork(tx, ref)
+  const obstacle = obstacleToRemoval(tx, network)
+  if (obstacle !== undefined) throw clusterError('FailedPrecondition', obstacle)
+  tx.remove('networks', network.id)
 }
 
 /** Returns Docker's error text if the network cannot be removed, otherwise undefined. */

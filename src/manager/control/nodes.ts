@@ -4,12 +4,11 @@ import { nodeVersion, requireManagerVersion } from '../../model/cluster-version.
 import { badRequest, clusterError, type SwarmError } from '../../model/errors.js'
 import { hostnameOf, type Cluster, type Node } from '../../model/objects.js'
 import { canonical, NodeSpecSchema, type NodeSpec } from '../../model/spec/index.js'
-import { isDead } from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
 import { nanosPerMs } from '../../model/duration.js'
 import type { Tx } from '../../store/store.js'
+import { orphanTask } from '../policy/stop-task.js'
 import { checkVersion, type ControlContext, type RaftMembers } from './context.js'
-import type { Control } from './interface.js'
+import type { WriteArgs } from './interface.js'
 import { findNode } from './lookup.js'
 
 const dayMs = 24 * 60 * 60 * 1000
@@ -18,45 +17,44 @@ const expiredCertificateGraceMs = 7 * dayMs
 const defaultCertificateExpiryMs = 90 * dayMs
 
 /** Implements `Control.updateNode`. It only sets the desired role; the role manager carries out the change. */
-export async function updateNode(
-  { store, members }: ControlContext,
-  { id: ref, version, spec: sent }: Parameters<Control['updateNode']>[0],
-): Promise<void> {
+export function updateNode(
+  tx: Tx,
+  { id: ref, version, spec: sent }: WriteArgs<'updateNode'>,
+  { members }: ControlContext,
+): void {
   const spec = normaliseNodeSpec(sent)
-  await store.update((tx) => {
-    const node = findNode(tx, ref)
-    if (node.witness === true) checkWitness(node, spec)
-    if (node.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(tx, members, node)
-    if (node.spec.Role === 'worker' && spec.Role === 'manager') checkPromotion(tx, node)
-    checkVersion(node, version)
-    tx.update('nodes', node.id, { spec })
-  })
+  const node = findNode(tx, ref)
+  if (node.witness === true) checkWitness(node, spec)
+  if (node.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(tx, members, node)
+  if (node.spec.Role === 'worker' && spec.Role === 'manager') checkPromotion(tx, node)
+  checkVersion(node, version)
+  tx.update('nodes', node.id, { spec })
 }
 
-export async function removeNode(
-  { store, members }: ControlContext,
-  { id: ref, force }: Parameters<Control['removeNode']>[0],
-): Promise<void> {
-  await store.update((tx) => {
-    const node = findNode(tx, ref)
-    const { id } = node
-    if (node.witness === true) {
-      // A witness cannot be demoted first. Removing its node also removes it from Raft, so check the quorum here.
-      if (members.has(id) && !members.canRemove(id)) throw removalRefused()
-    } else if (members.has(id)) {
-      throw clusterError(
-        'FailedPrecondition',
-        `node ${id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
-      )
-    }
-    if (!force && (node.status.state === 'ready' || node.status.state === 'disconnected')) {
-      throw clusterError('FailedPrecondition', `node ${id} is not down and can't be removed`)
-    }
-    const cluster = clusterOf(tx)
-    if (cluster !== undefined) blacklist(tx, cluster, node)
-    orphanTasks(tx, id)
-    tx.remove('nodes', id)
-  })
+export function removeNode(
+  tx: Tx,
+  { id: ref, force }: WriteArgs<'removeNode'>,
+  { members }: ControlContext,
+): void {
+  const node = findNode(tx, ref)
+  const { id } = node
+  if (node.witness === true) {
+    // A witness cannot be demoted first. Removing its node also removes it from Raft, so check the quorum here.
+    if (members.has(id) && !members.canRemove(id)) throw removalRefused()
+  } else if (members.has(id)) {
+    throw clusterError(
+      'FailedPrecondition',
+      `node ${id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
+    )
+  }
+  if (!force && (node.status.state === 'ready' || node.status.state === 'disconnected')) {
+    throw clusterError('FailedPrecondition', `node ${id} is not down and can't be removed`)
+  }
+  const cluster = clusterOf(tx)
+  if (cluster !== undefined) blacklist(tx, cluster, node)
+  for (const task of tx.tasks.by('node', id))
+    orphanTask(tx, task.id, 'Task belonged to a node that has been deleted')
+  tx.remove('nodes', id)
 }
 
 function normaliseNodeSpec(sent: NodeSpec): NodeSpec {
@@ -111,11 +109,15 @@ function checkDemotion(tx: Tx, members: RaftMembers, node: Node): void {
   if (!members.canRemove(node.id)) throw removalRefused()
 }
 
+/** Returns the certificate blacklist without its expired entries. */
+export function unexpired(nowMs: number, { blacklistedCertificates: all }: Cluster): typeof all {
+  return Object.fromEntries(Object.entries(all).filter(([, untilMs]) => untilMs > nowMs))
+}
+
 function blacklist(tx: Tx, cluster: Cluster, node: Node): void {
-  const kept = Object.entries(cluster.blacklistedCertificates).filter(([, untilMs]) => untilMs > tx.nowMs)
   const untilMs = certificateEndMs(tx.nowMs, cluster, node) + expiredCertificateGraceMs
   tx.update('clusters', cluster.id, {
-    blacklistedCertificates: { ...Object.fromEntries(kept), [node.id]: untilMs },
+    blacklistedCertificates: { ...unexpired(tx.nowMs, cluster), [node.id]: untilMs },
   })
 }
 
@@ -125,18 +127,4 @@ function certificateEndMs(nowMs: number, cluster: Cluster, { certificate }: Node
     return parseCertificate(certificate.certificatePem).notAfterMs
   const expiryNanos = cluster.spec.CAConfig?.NodeCertExpiry ?? 0
   return nowMs + (expiryNanos > 0 ? expiryNanos / nanosPerMs : defaultCertificateExpiryMs)
-}
-
-function orphanTasks(tx: Tx, nodeId: string): void {
-  for (const task of tx.tasks.by('node', nodeId)) {
-    if (isDead(task)) continue
-    tx.update('tasks', task.id, {
-      status: {
-        ...task.status,
-        state: TaskState.Orphaned,
-        timestampMs: tx.nowMs,
-        message: 'Task belonged to a node that has been deleted',
-      },
-    })
-  }
 }

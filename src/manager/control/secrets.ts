@@ -15,7 +15,7 @@ import { isHeldBack } from '../../model/releases.js'
 import { stackOf } from '../../model/stack.js'
 import { servicesNeeding } from '../policy/good-release.js'
 import { checkVersion, type ControlContext, type ControlPart } from './context.js'
-import type { Control } from './interface.js'
+import type { WriteArgs } from './interface.js'
 import { findConfig, findSecret } from './lookup.js'
 import type { Tx } from '../../store/store.js'
 
@@ -64,17 +64,11 @@ export function checkedConfig(sent: ConfigSpec): WithName<ConfigSpec> {
   return { ...spec, Name: spec.Name }
 }
 
-export async function updateFile(
-  { store }: ControlContext,
-  kind: Kind,
-  { id: ref, version, spec }: Parameters<Control['updateSecret']>[0],
-): Promise<void> {
-  await store.update((tx) => {
-    const file = findFile(tx, kind, ref)
-    checkOnlyLabelsChange(file, spec)
-    checkVersion(file, version)
-    tx.update(`${kind}s`, file.id, { spec: relabelled(file.spec, spec) })
-  })
+export function updateFile(tx: Tx, kind: Kind, { id: ref, version, spec }: WriteArgs<'updateSecret'>): void {
+  const file = findFile(tx, kind, ref)
+  checkOnlyLabelsChange(file, spec)
+  checkVersion(file, version)
+  tx.update(`${kind}s`, file.id, { spec: relabelled(file.spec, spec) })
 }
 
 const findFile = (tx: Tx, kind: Kind, ref: string) => (kind === 'secret' ? findSecret : findConfig)(tx, ref)

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { byText } from '../../env/order.js'
 import type { Attempt, Pruned } from '../../model/deployment.js'
+import { fieldGroup } from '../../model/field-group.js'
 import type { Deployment, Service } from '../../model/objects.js'
 import { isOneOff } from '../../model/one-off.js'
 import { stackOf } from '../../model/stack.js'
@@ -136,10 +137,13 @@ export function beginDeployment(
       kind === 'service' && action === 'remove' && note ? name : [],
     )
     .concat(repeated?.displaced ?? [])
+  const joined = running?.id === own.id ? running.attempt : undefined
   const attempt: Attempt = {
-    id: running?.id === own.id ? running.attempt.id : `${own.id}.${nonce}`,
+    id: joined?.id ?? `${own.id}.${nonce}`,
     ...(author && { author }),
     ...(message && { message }),
+    // A run keeps the author and the message with which it began.
+    ...fieldGroup({ author: joined?.author, message: joined?.message }),
     state: 'running',
     startedAtUnixMs: tx.nowMs,
     startedAtMs: tx.clusterMs,

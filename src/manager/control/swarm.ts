@@ -10,7 +10,8 @@ import type { Patch } from '../../store/action.js'
 import type { Tx } from '../../store/store.js'
 import { withHiddenUrl } from '../../model/notify-url.js'
 import { checkVersion, type ControlContext } from './context.js'
-import type { Control } from './interface.js'
+import type { WriteArgs } from './interface.js'
+import { unexpired } from './nodes.js'
 import { nextRootCa } from './root-ca.js'
 import { accessCaOf } from './users.js'
 
@@ -18,7 +19,7 @@ const hourNanos = 3600e9
 /** Shortest certificate lifetime. A node needs time to renew its certificate before it expires. */
 const leastCertificateExpiry = hourNanos
 
-type Args = Parameters<Control['updateSwarm']>[0]
+type Args = WriteArgs<'updateSwarm'>
 
 /**
  * Implements `Control.updateSwarm`.
@@ -54,14 +55,6 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
   }
 }
 
-/** Returns the certificate blacklist without its expired entries. */
-function unexpired(
-  nowMs: number,
-  { blacklistedCertificates: all }: Cluster,
-): Cluster['blacklistedCertificates'] {
-  return Object.fromEntries(Object.entries(all).filter(([, untilMs]) => untilMs > nowMs))
-}
-
 /**
  * Returns the stored form of a swarm spec: canonical, and without the signing certificate and key.
  * @throws {SwarmError} InvalidArgument.
@@ -86,21 +79,14 @@ export function normaliseSwarmSpec(sent: SwarmSpec): SwarmSpec {
   })
 }
 
-export async function noteBackup({ store }: ControlContext): Promise<void> {
-  await store.update((tx) => {
-    for (const { id } of tx.clusters.list()) tx.update('clusters', id, { lastBackupMs: tx.nowMs })
-  })
+export function noteBackup(tx: Tx): void {
+  for (const { id } of tx.clusters.list()) tx.update('clusters', id, { lastBackupMs: tx.nowMs })
 }
 
-export async function acknowledgeProblem(
-  { store }: ControlContext,
-  { id, services }: Parameters<Control['acknowledgeProblem']>[0],
-): Promise<void> {
-  await store.update((tx) => {
-    const { id: clusterId, acknowledgements: known = [] } = existingCluster(tx)
-    if (known.some((other) => other.id === id)) return
-    tx.update('clusters', clusterId, { acknowledgements: [...known, { id, services, atMs: tx.nowMs }] })
-  })
+export function acknowledgeProblem(tx: Tx, { id, services }: WriteArgs<'acknowledgeProblem'>): void {
+  const { id: clusterId, acknowledgements: known = [] } = existingCluster(tx)
+  if (known.some((other) => other.id === id)) return
+  tx.update('clusters', clusterId, { acknowledgements: [...known, { id, services, atMs: tx.nowMs }] })
 }
 
 /** @throws {SwarmError} InvalidArgument. Behaviour: moby/swarmkit manager/controlapi/cluster.go, validateClusterSpec. */

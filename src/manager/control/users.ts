@@ -17,10 +17,8 @@ import { stackOf } from '../../model/stack.js'
 import { oldestFirst } from '../../model/audit.js'
 import type { Tx } from '../../store/store.js'
 import type { ControlContext } from './context.js'
-import type { Control } from './interface.js'
+import type { Control, WriteArgs } from './interface.js'
 import { advising, option } from '../../model/remedies.js'
-
-type Args<Name extends keyof Control> = Parameters<Control[Name]>[0]
 
 const dayMs = 86_400_000
 const maxLifetimeMs = 3650 * dayMs
@@ -32,7 +30,7 @@ const maxUploads = 100
 /** Implements `Control.addUser`. */
 export async function addUser(
   { env, store }: ControlContext,
-  { name, role, stacks, lifetimeMs, csrPem, replace }: Args<'addUser'>,
+  { name, role, stacks, lifetimeMs, csrPem, replace }: WriteArgs<'addUser'>,
 ): ReturnType<Control['addUser']> {
   if (!/^[a-z\d][a-z\d_.@-]{0,63}$/.test(name) || name === localCallerName)
     throw badRequest(
@@ -64,41 +62,32 @@ export async function addUser(
   })
 }
 
-export async function removeUser({ store }: ControlContext, { name }: Args<'removeUser'>): Promise<void> {
-  await store.update((tx) => {
-    if (tx.users.get(name) === undefined) throw notFound('user', name)
-    tx.remove('users', name)
-  })
+export function removeUser(tx: Tx, { name }: WriteArgs<'removeUser'>): void {
+  if (tx.users.get(name) === undefined) throw notFound('user', name)
+  tx.remove('users', name)
 }
 
 /** Implements `Control.changeGrants`. */
 export function changeGrants(
-  { store }: ControlContext,
-  { stack, add, remove }: Args<'changeGrants'>,
-): ReturnType<Control['changeGrants']> {
-  return store.update((tx) => {
-    checkStackName(tx, stack)
-    for (const grant of add) checkGrant(stack, grant)
-    const { grants: before, images } = stackAccessOf(tx, stack)
-    const missing = remove.find((grant) => !before.includes(grant))
-    if (missing !== undefined) throw notFound('grant', missing, `stack ${stack} has no grant ${missing}`)
-    const isReplaced = (grant: string) => [[grant], add].every((list) => list.some(isTaskLimit))
-    const kept = before.filter((grant) => !remove.includes(grant) && !isReplaced(grant))
-    const grants = [...new Set([...kept, ...add])].sort()
-    if (grants.length + images.length === 0) tx.remove('stacks', stack)
-    else tx.update('stacks', stack, { grants })
-    return { grants }
-  })
+  tx: Tx,
+  { stack, add, remove }: WriteArgs<'changeGrants'>,
+): { grants: readonly string[] } {
+  checkStackName(tx, stack)
+  for (const grant of add) checkGrant(stack, grant)
+  const { grants: before, images } = stackAccessOf(tx, stack)
+  const missing = remove.find((grant) => !before.includes(grant))
+  if (missing !== undefined) throw notFound('grant', missing, `stack ${stack} has no grant ${missing}`)
+  const isReplaced = (grant: string) => [[grant], add].every((list) => list.some(isTaskLimit))
+  const kept = before.filter((grant) => !remove.includes(grant) && !isReplaced(grant))
+  const grants = [...new Set([...kept, ...add])].sort()
+  if (grants.length + images.length === 0) tx.remove('stacks', stack)
+  else tx.update('stacks', stack, { grants })
+  return { grants }
 }
 
-export async function uploadImage(
-  { store }: ControlContext,
-  { stack, digest }: Args<'uploadImage'>,
-): Promise<void> {
-  await store.update((tx) => {
-    const others = stackAccessOf(tx, stack).images.filter((image) => image !== digest)
-    tx.update('stacks', stack, { images: [...others, digest].slice(-maxUploads) })
-  })
+export function uploadImage(tx: Tx, { stack, digest }: WriteArgs<'uploadImage'>): void {
+  const others = stackAccessOf(tx, stack).images.filter((image) => image !== digest)
+  tx.update('stacks', stack, { images: [...others, digest].slice(-maxUploads) })
 }
 
 /** Returns the CA of the port for users, and creates it if the swarm has none. */

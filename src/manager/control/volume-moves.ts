@@ -32,7 +32,7 @@ import { dataMountsOf, mayMount } from '../data/mounts.js'
 import { abandonMove, activeMoveOf, mustNotBeMoving } from '../data/moves.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
-import type { Control } from './interface.js'
+import type { WriteArgs } from './interface.js'
 import { findNode } from './lookup.js'
 import { advising, option, otherStep } from '../../model/remedies.js'
 
@@ -42,29 +42,28 @@ const keptMoves = 50
 const isActive = ({ spec }: Node) => (spec.Availability ?? 'active') === 'active'
 
 export function moveVolume(
-  { env, store }: ControlContext,
-  { name, to, from, replace }: Parameters<Control['moveVolume']>[0],
-): Promise<{ id: string }> {
-  return store.update((tx) => {
-    if (!restoredNamePattern.test(name))
-      throw badRequest(`"${name}" is neither a volume's name nor a plain absolute path`)
-    const target = findNode(tx, to)
-    const running = activeMoveOf(tx, name)
-    const chosen = from === undefined ? undefined : findNode(tx, from)
-    if (running?.to.nodeId === target.id && (chosen === undefined || chosen.id === running.from.nodeId)) {
-      return { id: running.id }
-    }
-    mustNotBeMoving(tx, name)
-    const source = chosen ?? nodeOfOnlyCopy(tx, name)
-    if (source.id === target.id) throw wrongState(`volume ${name} is already on ${hostnameOf(target)}`)
-    const volumes = checkMove(tx, name, source, target)
-    return createMove(tx, {
-      id: newId(env),
-      volumes,
-      from: { nodeId: source.id, hostname: hostnameOf(source) },
-      to: { nodeId: target.id, hostname: hostnameOf(target) },
-      replace,
-    })
+  tx: Tx,
+  { name, to, from, replace }: WriteArgs<'moveVolume'>,
+  { env }: ControlContext,
+): { id: string } {
+  if (!restoredNamePattern.test(name))
+    throw badRequest(`"${name}" is neither a volume's name nor a plain absolute path`)
+  const target = findNode(tx, to)
+  const running = activeMoveOf(tx, name)
+  const chosen = from === undefined ? undefined : findNode(tx, from)
+  if (running?.to.nodeId === target.id && (chosen === undefined || chosen.id === running.from.nodeId)) {
+    return { id: running.id }
+  }
+  mustNotBeMoving(tx, name)
+  const source = chosen ?? nodeOfOnlyCopy(tx, name)
+  if (source.id === target.id) throw wrongState(`volume ${name} is already on ${hostnameOf(target)}`)
+  const volumes = checkMove(tx, name, source, target)
+  return createMove(tx, {
+    id: newId(env),
+    volumes,
+    from: { nodeId: source.id, hostname: hostnameOf(source) },
+    to: { nodeId: target.id, hostname: hostnameOf(target) },
+    replace,
   })
 }
 
@@ -128,16 +127,11 @@ export function findMove(view: View, ref: string): VolumeMove {
   return move
 }
 
-export function cancelVolumeMove(
-  { store }: ControlContext,
-  { ref }: Parameters<Control['cancelVolumeMove']>[0],
-): Promise<{ id: string }> {
-  return store.update((tx) => {
-    const move = findMove(tx, ref)
-    if (hasEnded(move)) throw wrongState(`move ${move.id} has already ended: its state is ${move.state}`)
-    abandonMove(tx, move)
-    return { id: move.id }
-  })
+export function cancelVolumeMove(tx: Tx, { ref }: WriteArgs<'cancelVolumeMove'>): { id: string } {
+  const move = findMove(tx, ref)
+  if (hasEnded(move)) throw wrongState(`move ${move.id} has already ended: its state is ${move.state}`)
+  abandonMove(tx, move)
+  return { id: move.id }
 }
 
 /**

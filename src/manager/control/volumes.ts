@@ -5,7 +5,7 @@ import type { Volume } from '../../model/objects.js'
 import { canonical, ClusterVolumeSpecSchema, type ClusterVolumeSpec } from '../../model/spec/index.js'
 import type { Tx } from '../../store/store.js'
 import { checkVersion, type ControlContext } from './context.js'
-import type { Control } from './interface.js'
+import type { WriteArgs } from './interface.js'
 import { findVolume } from './lookup.js'
 
 /**
@@ -14,7 +14,7 @@ import { findVolume } from './lookup.js'
  */
 export async function createVolume(
   { env, store }: ControlContext,
-  { options }: Parameters<Control['createVolume']>[0],
+  { options }: WriteArgs<'createVolume'>,
 ): Promise<{ readonly id: string }> {
   const { Name = '', Driver = '', DriverOpts = {}, Labels = {}, ClusterVolumeSpec: sent = {} } = options
   if (Name === '') throw badSpec('meta: name must be provided')
@@ -33,12 +33,6 @@ export async function createVolume(
   const id = newId(env)
   await store.update((tx) => {
     const secrets = spec.Secrets && { Secrets: withSecretIds(tx, spec.Secrets) }
-    if (tx.volumes.by('name', Name.toLowerCase()).length > 0) {
-      throw clusterError(
-        'AlreadyExists',
-        `name conflicts with an existing object: volume ${Name} already exists`,
-      )
-    }
     tx.create('volumes', { id, spec: { ...spec, ...secrets } })
   })
   return { id }
@@ -94,36 +88,22 @@ function withSecretIds(tx: Tx, secrets: NonNullable<ClusterVolumeSpec['Secrets']
   throw clusterError('NotFound', `${what} not found: [${missing.join(' ')}]`)
 }
 
-export async function updateVolume(
-  { store }: ControlContext,
-  { id: ref, version, availability }: Parameters<Control['updateVolume']>[0],
-): Promise<void> {
-  await store.update((tx) => {
-    const volume = findVolume(tx, ref)
-    checkVersion(volume, version)
-    if (availability === undefined || availability === volume.spec.Availability) return
-    checkWord('availability', availability, availabilities)
-    tx.update('volumes', volume.id, {
-      spec: { ...volume.spec, Availability: availability },
-    })
+export function updateVolume(tx: Tx, { id: ref, version, availability }: WriteArgs<'updateVolume'>): void {
+  const volume = findVolume(tx, ref)
+  checkVersion(volume, version)
+  if (availability === undefined || availability === volume.spec.Availability) return
+  checkWord('availability', availability, availabilities)
+  tx.update('volumes', volume.id, {
+    spec: { ...volume.spec, Availability: availability },
   })
 }
 
-export async function removeVolume(
-  { store }: ControlContext,
-  { id: ref, force }: Parameters<Control['removeVolume']>[0],
-): Promise<void> {
-  await store.update((tx) => {
-    const volume = force ? findIfThere(tx, ref) : findVolume(tx, ref)
-    if (volume === undefined) return
-    if (!force && (volume.unconfirmed ?? volume.publishStatus ?? []).length > 0) {
-      throw clusterError('FailedPrecondition', 'volume is still in use')
-    }
-    if (force || volume.info === undefined) tx.remove('volumes', volume.id)
-    else tx.update('volumes', volume.id, { pendingDelete: true })
-  })
-}
-
-function findIfThere(tx: Tx, ref: string): Volume | undefined {
-  return tryOr(undefined, () => findVolume(tx, ref), 'NotFound')
+export function removeVolume(tx: Tx, { id: ref, force }: WriteArgs<'removeVolume'>): void {
+  const volume = force ? tryOr(undefined, () => findVolume(tx, ref), 'NotFound') : findVolume(tx, ref)
+  if (volume === undefined) return
+  if (!force && (volume.unconfirmed ?? volume.publishStatus ?? []).length > 0) {
+    throw clusterError('FailedPrecondition', 'volume is still in use')
+  }
+  if (force || volume.info === undefined) tx.remove('volumes', volume.id)
+  else tx.update('volumes', volume.id, { pendingDelete: true })
 }

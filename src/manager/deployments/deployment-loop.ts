@@ -1,19 +1,26 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { DeploymentCause } from '../../model/deployment.js'
+import type { Service } from '../../model/objects.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
 import { runsAsDesired } from '../../model/task-predicates.js'
 import type { Change, Tx, View } from '../../store/store.js'
 import type { ControlPart } from '../control/context.js'
 import { prune, pruneForRoom } from '../control/stacks/prune.js'
 import type { LoopFactory } from '../loop/loop.js'
+import { relatedServices } from '../orchestrator/dependencies/related.js'
 import { withLastLines, type ReadLogs } from '../orchestrator/first-failure-loop.js'
-import { deployedServices, openDeployment, storeVerdict, type Attempted } from '../policy/deployments.js'
+import { hasReached } from '../orchestrator/status/stability.js'
+import {
+  deployedServices,
+  openDeployment,
+  storeVerdict,
+  type Attempted,
+  hasChanged,
+} from '../policy/deployments.js'
 import { settleDisplaced } from './bring-back.js'
 import type { DeploymentCheck, CheckFailure } from './check.js'
-import { halt } from './halt.js'
-import { LateChecks } from './late-checks.js'
-import { hasUndoneItself, type ReleaseVerdict } from './service-verdict.js'
-import { planUndo, undo } from './undo.js'
+import { judgeService, hasUndoneItself, type ReleaseVerdict } from './service-verdict.js'
+import { halt, planUndo, undo } from './undo.js'
 import { judgeDeployment, judgeRepair } from './verdict.js'
 
 /** Intervals between the features' checks. A failed deployment is checked less often, because it may stay for days. */
@@ -114,9 +121,7 @@ export function deploymentLoop(
         const concerned = change.table === 'nodes' ? open.values() : [open.get(stackIn(change) ?? '')]
         for (const one of concerned) if (one !== undefined) queue.add(one.id)
       },
-      tick() {
-        for (const id of queue.take()) queue.run(id, (signal) => advance(id, signal))
-      },
+      tick: () => queue.runEach(advance),
     }
   }
 }
@@ -167,4 +172,52 @@ function end(tx: Tx, deployment: Attempted, state: 'failed' | 'superseded', caus
   if (state === 'failed' && undo(tx, deployment, cause)) return
   const isHalted = state === 'failed' && halt(tx, deployment, cause.serviceName)
   storeVerdict(tx, deployment, { state, cause, ...(isHalted && { isHalted }) })
+}
+
+/**
+ * Tries the other new releases of a deployment that has failed before its checks. One broken image may crash a worker,
+ * and make a site answer with errors. Each release gets one result, so a site that has worked stays.
+ */
+export class LateChecks {
+  readonly #deployment: Attempted
+  readonly #check: DeploymentCheck
+  /** When each service was first tried, in cluster time, by its ID. */
+  readonly #firstMs = new Map<string, number>()
+  /** The IDs of the services that have their result. */
+  readonly #tried = new Set<string>()
+
+  /** @param deployment as it was before its verdict. */
+  constructor(deployment: Attempted, check: DeploymentCheck) {
+    this.#deployment = deployment
+    this.#check = check
+  }
+
+  /**
+   * Tries each release that is stable by now.
+   * @param nowMs cluster time.
+   * @returns the final objections, and whether time alone may bring more.
+   */
+  async run(view: View, nowMs: number, signal: AbortSignal) {
+    const deployment = this.#deployment
+    const serves = (service: Service) => hasReached(view, service, 'serving', nowMs)
+    const causes: DeploymentCause[] = []
+    let isPending = false
+    for (const service of deployedServices(view, deployment)) {
+      const { id, spec } = service
+      if (this.#tried.has(id) || !hasChanged(deployment, spec.Name)) continue
+      // A site is not to blame while its database is down.
+      if (![service, ...relatedServices(view, [service], 'dependencies')].every(serves)) continue
+      const { state } = judgeService(view, service, nowMs)
+      isPending ||= state === 'running'
+      if (state !== 'done') continue
+      const firstMs = this.#firstMs.get(id) ?? nowMs
+      this.#firstMs.set(id, firstMs)
+      const trial = { deployment, services: [service], checkedForMs: nowMs - firstMs }
+      const objection = await this.#check(trial, signal)
+      if (objection?.isFinal) causes.push(objection.cause)
+      if (objection?.isFinal === false) isPending = true
+      else this.#tried.add(id)
+    }
+    return { causes, isPending }
+  }
 }

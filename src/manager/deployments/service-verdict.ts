@@ -1,7 +1,9 @@
 import type { DeploymentCause, Stage } from '../../model/deployment.js'
 import { monitorPeriodMs } from '../../model/monitor-period.js'
-import type { Service, Task } from '../../model/objects.js'
+import { type Service, type Task, createdClusterMs } from '../../model/objects.js'
+import { protectsStart } from '../../model/protected-start.js'
 import { registryFailure } from '../../model/registry-failure.js'
+import { stackOf } from '../../model/stack.js'
 import {
   endedByItself,
   hasCompleted,
@@ -13,8 +15,9 @@ import {
   isRunning,
   newestTask,
   runsAsDesired,
+  hasHealthCheck,
+  runsOnlyOnce,
 } from '../../model/task-predicates.js'
-import { stackOf } from '../../model/stack.js'
 import { TaskState } from '../../model/task-state.js'
 import { isPaused, isRollback, isUpdating } from '../../model/update-state.js'
 import type { View } from '../../store/schema.js'
@@ -30,13 +33,11 @@ import {
   whyUndone,
 } from '../orchestrator/status/service-state.js'
 import { causeOfTask } from '../orchestrator/status/cause.js'
-import { slotFacts, slotState } from '../orchestrator/status/slot-state.js'
-import { hasReached, slotStability, stabilityOf } from '../orchestrator/status/stability.js'
-import { watchedSinceMs } from '../orchestrator/status/trial.js'
+import { slotFacts, slotState, lifetimeMs } from '../orchestrator/status/slot-state.js'
+import { hasReached, slotStability, stabilityOf, watchedSinceMs } from '../orchestrator/status/stability.js'
 import { mustComplete } from '../policy/completion.js'
 import { openDeployment } from '../policy/deployments.js'
 import { candidateOf, holderOf } from '../policy/holder.js'
-import { crashesWithoutExcuse } from './crashes.js'
 
 /** `recheckMs` is how soon the verdict may change merely because time passes, or Infinity. */
 export type ReleaseVerdict =
@@ -209,4 +210,50 @@ function keepsFailing(
   if (isRejected && registryFailure(last.status.err ?? '').kind === 'denied') return true
   const first = tasks.find(({ id }) => id === restart?.firstFailureId)
   return nowMs - Math.max(first ? statusTimeMs(first) : 0, sinceMs) >= graceMs
+}
+
+/** A replica that keeps crashing, with the start of its last attempt. Or any other, with the time when it came up. */
+type Replica = { readonly triedAtMs: number } | { readonly upAtMs: number }
+
+/**
+ * Whether nothing but its release can explain why a service crashes. Many programs crash until another service is up,
+ * often without `depends_on`. So each replica of the stack must be up, or have crashed again since the last one came up.
+ * @param nowMs cluster time.
+ * @param slowestStartMs how long a task counts as starting if nothing shows that it is ready.
+ */
+function crashesWithoutExcuse(view: View, service: Service, nowMs: number, slowestStartMs: number): boolean {
+  const replicas = [...new Set([service, ...view.services.by('stack', stackOf(service))])]
+    .filter(({ isStopped, cron, waitsFor }) => !isStopped && cron === undefined && waitsFor === undefined)
+    .flatMap((one) => slotsOf(view, one).flatMap((tasks) => replicaOf(one, tasks) ?? []))
+  const allUpAtMs = replicas.reduce(
+    (latestMs, one) => Math.max(latestMs, 'upAtMs' in one ? one.upAtMs : 0),
+    0,
+  )
+  const crashes = replicas.filter((one) => 'triedAtMs' in one)
+  return crashes.length > 0 && crashes.every(({ triedAtMs }) => triedAtMs >= allUpAtMs)
+
+  function replicaOf(owner: Service, tasks: readonly Task[]): Replica | undefined {
+    const { state, ended } = slotState(tasks, slotFacts(view, owner, nowMs)) ?? {}
+    if (state === undefined || state === 'resting' || state === 'exited') return undefined
+    const task = newestTask(tasks.filter(isDesired)) ?? newestTask(tasks)
+    if (task === undefined) return undefined
+    // A single crash may be chance, such as two replicas that create the same table.
+    if (
+      state === 'failing' &&
+      ended?.status.state === TaskState.Failed &&
+      (task.restart?.quickFailures ?? 0) > 1
+    )
+      return { triedAtMs: statusTimeMs(ended) - lifetimeMs(ended) }
+    if (state === 'done') return { upAtMs: statusTimeMs(task) }
+    if (state !== 'running' || task.status.state !== TaskState.Running || mustComplete(view, owner))
+      return { upAtMs: Infinity }
+    const { portWait } = task.status
+    const isWorker = portWait?.kind === 'starting' && portWait.namesNoPort && !runsOnlyOnce(task)
+    // Some databases listen while they initialize (`waits.test.ts`).
+    const mayInitialize = protectsStart(owner.spec.Labels) && !hasHealthCheck(task)
+    if ((portWait !== undefined && !isWorker) || mayInitialize)
+      return { upAtMs: statusTimeMs(task) + slowestStartMs }
+    // The status keeps its time when the ports open, so this takes the time of the task's last change.
+    return { upAtMs: createdClusterMs(task) + task.updatedAtMs - task.createdAtMs }
+  }
 }

@@ -2,7 +2,6 @@ import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { restartGraceMs } from '../../model/node-absence.js'
 import type { Evidence } from '../../model/objects.js'
-import { verdictTimer } from './verdict-timer.js'
 
 /** Probes are this far apart because Linux sends each peer only one ICMP error per second. */
 export const probeIntervalMs = 1000
@@ -97,4 +96,21 @@ export class Absence {
       this.#host.onExpired()
     })
   }
+}
+
+/** If a timer fires at least this late, we assume that this process was suspended. */
+const lateMs = 1000
+const resumeGraceMs = 2000
+
+/**
+ * Like `Env.after`, for timers that declare a node dead. If the timer fires late because this process was suspended,
+ * `fn` is postponed so that queued messages from nodes are read first.
+ */
+export function verdictTimer(env: Env, delayMs: number, fn: () => void): () => void {
+  const dueMs = env.monotonicMs() + delayMs
+  let cancel = env.after(delayMs, () => {
+    if (env.monotonicMs() - dueMs < lateMs) fn()
+    else cancel = env.after(resumeGraceMs, fn)
+  })
+  return () => cancel()
 }

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { AttachedVolume } from '../../model/cluster-volumes.js'
+import { fieldGroup } from '../../model/field-group.js'
 import type { Config, Secret, Task } from '../../model/objects.js'
 import { isAssigned, isDead } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -19,8 +20,8 @@ export class AssignmentSet {
   readonly #nodeId: string
   /** Tasks already sent to the agent, by ID. */
   readonly #tasks = new Map<string, Task>()
-  /** For each secret or config sent to the agent, the tasks that use it. Keys are `kind/id`. */
-  readonly #users = new Map<string, { readonly ref: FileRef; readonly taskIds: Set<string> }>()
+  /** The secrets and configs already sent to the agent, by `fileKey`. */
+  readonly #files = new Set<string>()
   /** The `clusterVolumes` already sent to the agent, by task ID. */
   readonly #volumes = new Map<string, AssignedTask['clusterVolumes']>()
   readonly #touched = new Set<string>()
@@ -51,7 +52,7 @@ export class AssignmentSet {
   /** Forgets what was sent, and returns the node's complete set of assignments. */
   complete(): AssignmentChange[] {
     this.#tasks.clear()
-    this.#users.clear()
+    this.#files.clear()
     this.#volumes.clear()
     this.#touched.clear()
     for (const { id } of this.#view.tasks.by('node', this.#nodeId)) this.#touched.add(id)
@@ -90,9 +91,8 @@ export class AssignmentSet {
         this.#onError(id, error)
       }
     }
-    const touched = new Set(this.#touched)
     this.#touched.clear()
-    return [...files, ...tasks, ...this.#release(maybeUnused, touched)]
+    return [...files, ...tasks, ...this.#release(maybeUnused)]
   }
 
   #assigned(id: string): Task | undefined {
@@ -113,37 +113,22 @@ export class AssignmentSet {
 
   #use(task: Task): AssignmentChange[] {
     return fileRefs(task).flatMap((ref) => {
-      const key = `${ref.kind}/${ref.id}`
-      const known = this.#users.get(key)
-      if (known !== undefined) {
-        known.taskIds.add(task.id)
-        return []
-      }
-      const file = fileAssignment(this.#view, ref)
+      const file = this.#files.has(fileKey(ref)) ? undefined : fileAssignment(this.#view, ref)
       if (file === undefined) return []
-      this.#users.set(key, { ref, taskIds: new Set([task.id]) })
+      this.#files.add(fileKey(ref))
       return [{ op: 'update' as const, kind: ref.kind, file }]
     })
   }
 
-  #release(refs: readonly FileRef[], touched: ReadonlySet<string>): AssignmentChange[] {
-    const gone: AssignmentChange[] = []
-    for (const { kind, id } of refs) {
-      const key = `${kind}/${id}`
-      const users = this.#users.get(key)
-      if (users === undefined) continue
-      for (const taskId of users.taskIds) {
-        if (!touched.has(taskId)) continue
-        const task = this.#tasks.get(taskId)
-        if (task === undefined || !needsFiles(task)) users.taskIds.delete(taskId)
-      }
-      if (users.taskIds.size > 0) continue
-      this.#users.delete(key)
-      gone.push({ op: 'remove', kind, id })
-    }
-    return gone
+  #release(refs: readonly FileRef[]): AssignmentChange[] {
+    if (refs.length === 0) return []
+    const needed = new Set([...this.#tasks.values()].filter(needsFiles).flatMap(fileRefs).map(fileKey))
+    const gone = refs.filter((ref) => !needed.has(fileKey(ref)) && this.#files.delete(fileKey(ref)))
+    return gone.map(({ kind, id }) => ({ op: 'remove', kind, id }))
   }
 }
+
+const fileKey = ({ kind, id }: FileRef) => `${kind}/${id}`
 
 /** Whether a task change may need to be sent to its node. Most changes are the node's own status reports. */
 export function concernsNode(before: Task | undefined, after: Task | undefined): boolean {
@@ -199,16 +184,7 @@ export function taskAssignment(view: View, task: Task): AssignedTask {
       const network = view.networks.get(networkId)
       if (network === undefined) return []
       const { id, spec, driverState, ipam } = network
-      return {
-        network: {
-          id,
-          spec,
-          ...(driverState === undefined ? {} : { driverState }),
-          ...(ipam === undefined ? {} : { ipam }),
-        },
-        addresses,
-        aliases,
-      }
+      return { network: { id, spec, ...fieldGroup({ driverState, ipam }) }, addresses, aliases }
     }),
   }
 }

@@ -1,8 +1,11 @@
 import { isDeepStrictEqual } from 'node:util'
+import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 import { ErrorBoundary, type FailureSink, type KeyGuard } from '../../env/error-boundary.js'
+import { getOrInsert } from '../../env/maps.js'
+import { clusterOf } from '../../model/cluster-of.js'
 import { epochProblem } from '../../model/data-format.js'
-import { clusterError, hasCode } from '../../model/errors.js'
+import { clusterError, hasCode, SwarmError } from '../../model/errors.js'
 import type { LogBatch, LogRequest } from '../../model/logs.js'
 import type { StopScope } from '../../model/node-absence.js'
 import type { NodeFacts } from '../../model/node-facts.js'
@@ -10,10 +13,9 @@ import { createdClusterMs, type TaskReport } from '../../model/objects.js'
 import { checkedDataPath } from '../../model/peer-checks.js'
 import { TaskState } from '../../model/task-state.js'
 import type { TableChange } from '../../store/apply.js'
-import type { View } from '../../store/schema.js'
 import { recordStamps } from '../data/copies.js'
 import { recordInit } from '../data/failed-init.js'
-import type { Change, Commit, Store, Tx } from '../../store/store.js'
+import type { Change, Commit, Store, Tx, View } from '../../store/store.js'
 import {
   CloseCode,
   type AgentMessage,
@@ -33,7 +35,6 @@ import { LogBroker } from './logs/log-broker.js'
 import { NetworkFeed } from './networks/network-feed.js'
 import { NodeLiveness } from './node-liveness.js'
 import { PushQueue } from './push-queue.js'
-import { RateLimit } from './rate-limit.js'
 import { RelayLink } from './relay/relay-link.js'
 import { SessionRelay } from './relay/session-relay.js'
 import { neededImages, recordPruned } from './needed-images.js'
@@ -73,6 +74,8 @@ const notLeaderText = 'this manager does not lead the swarm'
 
 /** Heartbeats are scheduled at multiples of this interval, so that they arrive in batches. */
 const beatStepMs = 100
+/** Without a limit, two hosts that share a certificate would keep replacing each other's session. */
+const registrationLimits = { perSecond: 1, burst: 7 }
 
 /**
  * The manager's side of all agent sessions: node liveness, assignments, task statuses and logs. The leader serves
@@ -168,8 +171,11 @@ export class Dispatcher {
    * @throws {SwarmError} InvalidArgument for an empty selector; Unavailable if this manager is not, or no longer, the
    * leader; Unknown (`warning: incomplete log stream. …`) at the end if some logs are missing.
    */
-  logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
-    return LogBroker.read(this.#term?.logs, request, signal)
+  async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
+    if (request.selector.serviceIds.length === 0 && request.selector.taskIds.length === 0)
+      throw clusterError('InvalidArgument', 'log selector must not be empty')
+    if (this.#term === undefined) throw new SwarmError('Unavailable', notLeaderText)
+    yield* this.#term.logs.read(request, signal)
   }
 }
 
@@ -185,7 +191,8 @@ class Term implements SessionHost {
   readonly #writer: StoreWriter
   readonly #liveness: NodeLiveness
   readonly #facts: SessionFacts
-  readonly #rateLimit: RateLimit
+  /** By node ID. */
+  readonly #registrations = new Map<string, Budget>()
   readonly #unwatch: () => void
   /** All connections, including those that have not sent `hello` yet. */
   readonly #connections = new Set<Session>()
@@ -218,7 +225,6 @@ class Term implements SessionHost {
     this.#store = store
     this.#options = options
     this.#writer = new StoreWriter(env, store)
-    this.#rateLimit = new RateLimit(env)
     this.#facts = new SessionFacts(store.view, options.managerId)
     this.#liveness = new NodeLiveness(env, store, this.#writer, {
       isAlive: (nodeId) => nodeId === options.managerId && options.isOwnAgentAlive?.() === true,
@@ -381,16 +387,18 @@ class Term implements SessionHost {
   #hello(session: Session, hello: Hello): void {
     const { nodeId } = session
     session.greeted()
+    const budget = getOrInsert(this.#registrations, nodeId, () => new Budget(this.#env, registrationLimits))
     const problem = epochProblem(hello.protocol)
     if (problem !== undefined) {
       session.close(CloseCode.Version, problem)
-    } else if (this.#isBlacklisted(nodeId)) {
+    } else if (Object.hasOwn(clusterOf(this.#store.view)?.blacklistedCertificates ?? {}, nodeId)) {
       session.close(CloseCode.NodeRemoved, `node ${nodeId} was removed from swarm`)
     } else if (this.#store.view.nodes.get(nodeId) === undefined) {
       session.close(CloseCode.NotFound, `node ${nodeId} not found`)
-    } else if (!this.#rateLimit.take(nodeId)) {
+    } else if (budget.waitMs > 0) {
       session.close(CloseCode.RateLimit, `node ${nodeId} exceeded rate limit count of registrations`)
     } else {
+      budget.spend(1)
       // Store the node's skepd version before registering the node, so that the scheduler never sees a ready node with
       // an outdated version.
       this.#logged(session, 'build', this.#noteBuild(nodeId, hello))
@@ -534,7 +542,7 @@ class Term implements SessionHost {
     const session = this.#sessions.get(nodeId)
     this.#sessions.delete(nodeId)
     this.#liveness.forget(nodeId)
-    this.#rateLimit.forget(nodeId)
+    this.#registrations.delete(nodeId)
     this.logs.onNodeLost(nodeId)
     session?.close(CloseCode.NodeRemoved, `node ${nodeId} was removed from swarm`)
   }
@@ -567,12 +575,6 @@ class Term implements SessionHost {
     const stepMs = Math.min(beatStepMs, spreadMs)
     const drawnMs = periodMs - spreadMs + stepMs + this.#env.randomInt(2 * spreadMs - stepMs + 1)
     return Math.ceil(drawnMs - ((this.#env.monotonicMs() + drawnMs) % stepMs))
-  }
-
-  #isBlacklisted(nodeId: string): boolean {
-    return this.#store.view.clusters
-      .list()
-      .some(({ blacklistedCertificates }) => Object.hasOwn(blacklistedCertificates, nodeId))
   }
 
   /**

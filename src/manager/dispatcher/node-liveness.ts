@@ -4,14 +4,14 @@ import { awaitsMigration, type StopScope } from '../../model/node-absence.js'
 import type { NodeFacts } from '../../model/node-facts.js'
 import { statusAddress } from '../../model/node-address.js'
 import type { Evidence, Node } from '../../model/objects.js'
+import { mayRun } from '../../model/task-predicates.js'
 import type { Store, View } from '../../store/store.js'
 import { CloseCode, type LostNode } from '../../wire/index.js'
-import { Absence, probeIntervalMs, type AbsenceFacts, type HostProbe } from './absence.js'
+import { orphanTask } from '../policy/stop-task.js'
+import { Absence, probeIntervalMs, type AbsenceFacts, type HostProbe, verdictTimer } from './absence.js'
 import { claimsOf } from './networks/claims.js'
 import { dataPathAddress } from './networks/rows.js'
-import { Orphans } from './orphans.js'
 import type { StoreWriter } from './store-writer.js'
-import { verdictTimer } from './verdict-timer.js'
 
 /** Time that a healthy agent needs to connect to another manager. */
 const reconnectMs = 3000
@@ -28,6 +28,7 @@ const missedHeartbeats = 3
 /** Number of heartbeat periods that a new leader gives nodes to reconnect. */
 const unknownGracePeriods = 4
 const twoProbesMs = 1.5 * probeIntervalMs
+const orphanAfterMs = 24 * 60 * 60 * 1000
 
 /** `Status.Message` of a disconnected node. */
 const disconnectMessages: Readonly<Record<Evidence | 'none', string>> = {
@@ -70,7 +71,8 @@ export class NodeLiveness {
   readonly #watched = new Map<string, Watched>()
   /** Nodes without a session that are not marked as down yet. */
   readonly #absences = new Map<string, Absence>()
-  readonly #orphans: Orphans
+  /** For each node that is down, cancels the timer of `#orphanLater`. */
+  readonly #orphans = new Map<string, () => void>()
   #stopped = false
 
   constructor(
@@ -84,7 +86,6 @@ export class NodeLiveness {
     this.#view = store.view
     this.#writer = writer
     this.#host = host
-    this.#orphans = new Orphans(env, store, writer)
   }
 
   /** Starts tracking nodes when this manager becomes the leader. At that point it does not know which are alive. */
@@ -94,7 +95,7 @@ export class NodeLiveness {
     for (const node of this.#view.nodes.list()) {
       const { state, evidence, sinceMs = nowMs } = node.status
       if (state === 'down') {
-        this.#orphans.schedule(node)
+        this.#orphanLater(node)
       } else if (state === 'disconnected') {
         this.#awaitReturn(node.id, { cause: 'unknown', graceMs, evidence, elapsedMs: nowMs - sinceMs })
       } else {
@@ -107,11 +108,8 @@ export class NodeLiveness {
 
   stop(): void {
     this.#stopped = true
-    for (const { cancelTimer } of this.#watched.values()) cancelTimer()
-    for (const absence of this.#absences.values()) absence.cancel()
-    this.#orphans.stop()
-    this.#watched.clear()
-    this.#absences.clear()
+    for (const nodes of [this.#watched, this.#absences, this.#orphans])
+      for (const nodeId of nodes.keys()) this.forget(nodeId)
   }
 
   /** Marks a node as ready after it opens a session. Resolves after the commit. */
@@ -209,7 +207,8 @@ export class NodeLiveness {
     this.#watched.delete(nodeId)
     this.#absences.get(nodeId)?.cancel()
     this.#absences.delete(nodeId)
-    this.#orphans.cancel(nodeId)
+    this.#orphans.get(nodeId)?.()
+    this.#orphans.delete(nodeId)
   }
 
   describe(nodeId: string, facts: NodeFacts): Promise<void> {
@@ -298,6 +297,23 @@ export class NodeLiveness {
     this.#write(nodeId, { state: 'down', message, ...more })
   }
 
+  /** Marks a node's tasks as ORPHANED once it has been down for `orphanAfterMs`, even if partly under another leader. */
+  #orphanLater({ id, status }: Node): void {
+    const nowMs = this.#store.clock.nowMs()
+    const delayMs = Math.max(0, (status.sinceMs ?? nowMs) + orphanAfterMs - nowMs)
+    const orphanAll = () => {
+      for (const task of this.#view.tasks.by('node', id).filter(mayRun))
+        this.#writer
+          .write((tx) => {
+            if (this.#orphans.has(id))
+              orphanTask(tx, task.id, 'Task belonged to a node that was down for 24 hours')
+          })
+          .catch((err: unknown) => this.#env.log.warn({ task: task.id, err }, 'could not orphan the task'))
+    }
+    this.#orphans.get(id)?.()
+    this.#orphans.set(id, verdictTimer(this.#env, delayMs, orphanAll))
+  }
+
   #write(nodeId: string, status: Omit<Node['status'], 'addr' | 'sinceMs'>): void {
     const { state } = status
     this.#writer
@@ -314,7 +330,7 @@ export class NodeLiveness {
       .then(() => {
         const node = this.#view.nodes.get(nodeId)
         if (node?.status.state === 'down' && !this.#watched.has(nodeId) && !this.#stopped)
-          this.#orphans.schedule(node)
+          this.#orphanLater(node)
       })
       .catch((error: unknown) => {
         // The write fails only if leadership is lost. The next leader detects the node's state by itself.

@@ -1,6 +1,10 @@
+import { isDeepStrictEqual } from 'node:util'
+import { clusterOf } from '../../model/cluster-of.js'
 import { cleanAbovePercent } from '../../model/disk.js'
-import type { Cluster, Node } from '../../model/objects.js'
-import type { Commit, View } from '../../store/store.js'
+import { nanosPerMs } from '../../model/duration.js'
+import { fieldGroup } from '../../model/field-group.js'
+import type { Node } from '../../model/objects.js'
+import type { Commit, View, Change } from '../../store/store.js'
 import type { SessionMessage } from '../../wire/index.js'
 
 /** Docker's default. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
@@ -18,13 +22,9 @@ const sessionsPerMs = 1
 /** Maximum random delay before an agent reconnects. Must be less than the timeout for marking a node as down. */
 const maxReconnectSpreadMs = 1500
 
-/** The part of the `session` message that is the same for all nodes, updated incrementally from commits. */
+/** The part of the `session` message that is the same for all nodes, kept up to date by `onCommit`. */
 export class SessionFacts {
-  readonly #managerAddrs = new Map<string, string>()
-  #managers: SessionMessage['managers'] = []
-  #heartbeatPeriodMs = defaultHeartbeatMs
-  #rootCaPem = ''
-  #cleanAbovePercent: number | undefined
+  #facts: ReturnType<typeof readFacts>
   readonly #view: View
   readonly #leaderId: string
 
@@ -32,44 +32,37 @@ export class SessionFacts {
   constructor(view: View, leaderId: string) {
     this.#view = view
     this.#leaderId = leaderId
-    for (const node of view.nodes.list()) this.#learnNode(node.id, node)
-    for (const cluster of view.clusters.list()) this.#learnCluster(cluster)
-    this.#listManagers()
+    this.#facts = readFacts(view, leaderId)
   }
 
   /** The heartbeat period before jitter. It comes from the cluster's spec, but is longer in large clusters. */
   get heartbeatPeriodMs(): number {
-    return Math.max(this.#heartbeatPeriodMs, this.#view.nodes.size / heartbeatsPerMs)
+    return Math.max(this.#facts.heartbeatPeriodMs, this.#view.nodes.size / heartbeatsPerMs)
   }
 
   get configuredPeriodMs(): number {
-    return this.#heartbeatPeriodMs
+    return this.#facts.heartbeatPeriodMs
   }
 
   /** @returns whether all nodes need a new `session` message. */
-  onCommit(commit: Commit): boolean {
-    let changed = false
-    for (const change of commit.changes) {
-      if (change.table === 'nodes') {
-        if (this.#learnNode(change.id, change.after)) {
-          this.#listManagers()
-          changed = true
-        }
-      } else if (change.table === 'clusters' && change.after !== undefined) {
-        if (this.#learnCluster(change.after)) changed = true
-      }
-    }
-    return changed
+  onCommit({ changes }: Commit): boolean {
+    const matters = ({ table, before, after }: Change) =>
+      table === 'clusters' || (table === 'nodes' && before?.managerAddr !== after?.managerAddr)
+    if (!changes.some(matters)) return false
+    const known = this.#facts
+    this.#facts = readFacts(this.#view, this.#leaderId)
+    return !isDeepStrictEqual(known, this.#facts)
   }
 
   /** The managers, sorted by node ID. Each has a weight that sets its share of the sessions. */
   get managers(): SessionMessage['managers'] {
-    return this.#managers
+    return this.#facts.managers
   }
 
   message(sessionId: string, node: Node): SessionMessage & { readonly type: 'session' } {
     const { id, spec, role, certificate } = node
     return {
+      ...this.#facts,
       type: 'session',
       sessionId,
       heartbeatPeriodMs: this.heartbeatPeriodMs,
@@ -79,43 +72,24 @@ export class SessionFacts {
         role,
         ...(certificate === undefined ? {} : { certificateStatus: certificate.status }),
       },
-      managers: this.#managers,
       reconnectSpreadMs: Math.min(this.#view.nodes.size / sessionsPerMs, maxReconnectSpreadMs),
-      rootCaPem: this.#rootCaPem,
-      ...(this.#cleanAbovePercent !== undefined && { cleanAbovePercent: this.#cleanAbovePercent }),
     }
   }
+}
 
-  #learnNode(id: string, node: Node | undefined): boolean {
-    const addr = node?.managerAddr
-    if (this.#managerAddrs.get(id) === addr) return false
-    if (addr === undefined) this.#managerAddrs.delete(id)
-    else this.#managerAddrs.set(id, addr)
-    return true
-  }
-
-  #learnCluster({ spec, rootCa }: Cluster): boolean {
-    const periodNs = spec.Dispatcher?.HeartbeatPeriod
-    const periodMs = periodNs === undefined || periodNs === 0 ? defaultHeartbeatMs : periodNs / 1e6
-    const percent = cleanAbovePercent(spec.Labels)
-    const changed =
-      periodMs !== this.#heartbeatPeriodMs ||
-      rootCa.certPem !== this.#rootCaPem ||
-      percent !== this.#cleanAbovePercent
-    this.#cleanAbovePercent = percent
-    this.#heartbeatPeriodMs = periodMs
-    this.#rootCaPem = rootCa.certPem
-    return changed
-  }
-
-  #listManagers(): void {
-    this.#managers = [...this.#managerAddrs]
-      .sort(([a], [b]) => (a < b ? -1 : 1))
-      .map(([nodeId, addr]) => ({
-        nodeId,
-        addr,
-        weight: nodeId === this.#leaderId ? leaderWeight : managerWeight,
-      }))
+function readFacts(view: View, leaderId: string) {
+  const { spec, rootCa } = clusterOf(view) ?? {}
+  return {
+    managers: view.nodes
+      .list()
+      .flatMap(({ id: nodeId, managerAddr: addr }) =>
+        addr === undefined
+          ? []
+          : { nodeId, addr, weight: nodeId === leaderId ? leaderWeight : managerWeight },
+      ),
+    heartbeatPeriodMs: (spec?.Dispatcher?.HeartbeatPeriod ?? 0) / nanosPerMs || defaultHeartbeatMs,
+    rootCaPem: rootCa?.certPem ?? '',
+    ...fieldGroup({ cleanAbovePercent: spec && cleanAbovePercent(spec.Labels) }),
   }
 }
 

@@ -11,7 +11,6 @@ import {
   decodeAgentMessage,
   encodeMessage,
   type AgentMessage,
-  type AssignmentChange,
   type Connection,
   type LogFrame,
   type ManagerMessage,
@@ -179,13 +178,13 @@ export class Session {
   }
 
   #pushAssignments(): void {
-    if (this.#wantsComplete) {
-      this.#wantsComplete = false
-      this.#sendAssignments('complete', this.#assignments.complete())
-      return
-    }
-    const changes = this.#assignments.takeChanges()
-    if (changes.length > 0) this.#sendAssignments('incremental', changes)
+    const kind = this.#wantsComplete ? 'complete' : 'incremental'
+    this.#wantsComplete = false
+    const changes = kind === 'complete' ? this.#assignments.complete() : this.#assignments.takeChanges()
+    if (kind === 'incremental' && changes.length === 0) return
+    const appliesTo = kind === 'complete' ? 0 : this.#position
+    this.#position++
+    this.send({ type: 'assignments', kind, appliesTo, resultsIn: this.#position, changes })
   }
 
   #pushTables(): void {
@@ -194,12 +193,6 @@ export class Session {
     const appliesTo = changes.kind === 'complete' ? 0 : this.#tablesRevision
     this.#tablesRevision = changes.revision
     this.send({ type: 'network-tables', appliesTo, ...changes })
-  }
-
-  #sendAssignments(kind: 'complete' | 'incremental', changes: AssignmentChange[]): void {
-    const appliesTo = kind === 'complete' ? 0 : this.#position
-    this.#position++
-    this.send({ type: 'assignments', kind, appliesTo, resultsIn: this.#position, changes })
   }
 
   /**

@@ -53,11 +53,6 @@ export class StoreWriter {
     for (const { reject } of this.#queue.splice(0)) reject(stoppedError())
   }
 
-  /** Like `write`, for a change that the next leader makes too, so that a failure is only logged. */
-  writeOrWarn(fields: object, failure: string, fn: (tx: Tx) => void): void {
-    this.write(fn).catch((error: unknown) => this.#env.log.warn({ ...fields, err: error }, failure))
-  }
-
   async #flush(): Promise<void> {
     await ownTurn(this.#env)
     await inSlices(this.#env, this.#groups(), (group) => this.#run(group))

@@ -27,15 +27,8 @@ export function reportedStatus(
     state,
     timestampMs,
     message,
-    ...(why === undefined ? {} : { err: why }),
-    ...(failure === undefined ? {} : { failure }),
-    ...(container === undefined ? {} : { container }),
+    ...fieldGroup({ err: why, failure, container, portWait, mainPort, data, proxy, isolated }),
     ...(ports === undefined || ports.length === 0 ? {} : { ports: ports.slice(0, mostPorts(task)) }),
-    ...(portWait === undefined ? {} : { portWait }),
-    ...(mainPort === undefined ? {} : { mainPort }),
-    ...(data === undefined ? {} : { data }),
-    ...(proxy === undefined ? {} : { proxy }),
-    ...(isolated === undefined ? {} : { isolated }),
   }
   const { applied: before, ...known } = task.status
   if (state === known.state && isDeepStrictEqual(known, status)) return undefined

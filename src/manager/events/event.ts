@@ -19,45 +19,42 @@ export interface SwarmEvent {
  * daemon/events.go.
  */
 export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
-  const object = change.after ?? change.before
-  if (object === undefined) return undefined
-  const made = (type: SwarmEvent['type'], attributes: Readonly<Record<string, string>>): SwarmEvent => ({
+  const { table, id, before, after } = change
+  const made = (type: SwarmEvent['type'], attributes: Attributes): SwarmEvent => ({
     type,
     action: actionOf(change),
-    id: change.id,
-    attributes: Object.fromEntries(Object.entries(attributes).sort(([a], [b]) => (a < b ? -1 : 1))),
+    id,
+    attributes,
     timeNs: BigInt(Math.round(timeMs(change, nowMs))) * 1_000_000n,
   })
-  switch (change.table) {
-    case 'nodes': {
-      const node = change.after ?? change.before
-      return made('node', { name: nodeName(node), ...nodeChanges(change.before, change.after) })
-    }
-    case 'services': {
-      const service = change.after ?? change.before
-      return made('service', {
-        name: service?.spec.Name ?? '',
-        ...serviceChanges(change.before, change.after),
-      })
-    }
+  switch (table) {
+    case 'nodes':
+      return made('node', sorted({ name: nodeName(after ?? before), ...nodeChanges(before, after) }))
+    case 'services':
+      return made('service', sorted({ name: nameOf(after ?? before), ...serviceChanges(before, after) }))
     case 'networks':
-      if (change.after !== undefined && change.after.lastAddress !== change.before?.lastAddress)
-        return undefined
-      return made('network', { name: nameOf(change.after ?? change.before) })
+      if (after !== undefined && after.lastAddress !== before?.lastAddress) return undefined
+      return made('network', { name: nameOf(after ?? before) })
     case 'secrets':
-      return made('secret', { name: nameOf(change.after ?? change.before) })
+      return made('secret', { name: nameOf(after ?? before) })
     case 'configs':
-      return made('config', { name: nameOf(change.after ?? change.before) })
-    case 'tasks':
-      return toTaskEvent(change.before, change.after, nowMs)
+      return made('config', { name: nameOf(after ?? before) })
+    case 'tasks': {
+      const attributes = taskAttributes(before, after)
+      return attributes && made('task', attributes)
+    }
     default:
       return undefined
   }
 }
 
-function actionOf({ before, after }: Change): SwarmEvent['action'] {
+const sorted = (attributes: Attributes) =>
+  Object.fromEntries(Object.entries(attributes).sort(([a], [b]) => (a < b ? -1 : 1)))
+
+function actionOf({ table, before, after }: Change): SwarmEvent['action'] {
   if (after === undefined) return 'remove'
-  return before === undefined ? 'create' : 'update'
+  if (before === undefined) return 'create'
+  return table === 'tasks' ? 'state' : 'update'
 }
 
 /** Returns the time of a change. A removed object has no timestamp, so a removal uses the current time. */
@@ -77,27 +74,19 @@ function nodeName(node: Node | undefined): string {
 
 type Attributes = Record<string, string>
 
-/** Builds a task event. Task events are very frequent, so this skips the attribute sorting that other events get. */
-function toTaskEvent(
-  before: Task | undefined,
-  after: Task | undefined,
-  nowMs: number,
-): SwarmEvent | undefined {
+/** Returns undefined for an update that changes no state. Task events are too frequent to sort their attributes. */
+function taskAttributes(before: Task | undefined, after: Task | undefined): Attributes | undefined {
   const task = after ?? before
   if (task === undefined) return undefined
   const attributes: Attributes = {}
   if (before !== undefined && after !== undefined) {
-    const isOtherState = before.status.state !== after.status.state
-    const isOtherDesired = before.desiredState !== after.desiredState
-    if (!isOtherState && !isOtherDesired) return undefined
-    if (isOtherState) {
-      attributes['state.old'] = taskStateName(before.status.state)
-      attributes['state.new'] = taskStateName(after.status.state)
-    }
-    if (isOtherDesired) {
-      attributes['desiredstate.old'] = taskStateName(before.desiredState)
-      attributes['desiredstate.new'] = taskStateName(after.desiredState)
-    }
+    if (before.status.state === after.status.state && before.desiredState === after.desiredState)
+      return undefined
+    Object.assign(
+      attributes,
+      changed('state', taskStateName(before.status.state), taskStateName(after.status.state)),
+      changed('desiredstate', taskStateName(before.desiredState), taskStateName(after.desiredState)),
+    )
   }
   const { err, container } = task.status
   if (err !== undefined && err !== '') attributes['error'] = err
@@ -107,14 +96,7 @@ function toTaskEvent(
   if (task.serviceId !== undefined) attributes['service'] = task.serviceId
   attributes['service.name'] = task.serviceAnnotations.name
   if (task.slot !== 0) attributes['slot'] = String(task.slot)
-  const changedAtMs = before === undefined ? task.createdAtMs : task.updatedAtMs
-  return {
-    type: 'task',
-    action: before === undefined ? 'create' : after === undefined ? 'remove' : 'state',
-    id: task.id,
-    attributes,
-    timeNs: BigInt(Math.round(after === undefined ? nowMs : changedAtMs)) * 1_000_000n,
-  }
+  return attributes
 }
 
 function changed(name: string, before: string | undefined, after: string | undefined): Attributes {

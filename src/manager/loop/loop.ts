@@ -203,9 +203,7 @@ class LoopRun {
 /** Keeps the errors of the leader's loops in the cluster object, so that every manager's status has them. */
 function recordErrors(env: Env, store: Store): { readonly errors: LoopErrors; stop(): void } {
   const { view } = store
-  const queue: WorkQueue = new WorkQueue(env, () => {
-    for (const key of queue.take()) queue.run(key, () => store.update(record))
-  })
+  const queue: WorkQueue = new WorkQueue(env, () => queue.runEach(() => store.update(record)))
   // A timer starts the write, because an error may come from within a transaction.
   const errors = new LoopErrors(
     env.log,

@@ -59,9 +59,7 @@ export function firstFailureLoop(readLogs: ReadLogs): LoopFactory {
       onChange({ table, before, after }) {
         if (table === 'tasks' && before === undefined && after !== undefined) note(after)
       },
-      tick() {
-        for (const id of services.take()) services.run(id, () => keepLines(id))
-      },
+      tick: () => services.runEach(keepLines),
     }
   }
 }

@@ -31,7 +31,8 @@ export function shouldRestart(task: Task): boolean {
   if (rules.maxAttempts === 0 || task.restart === undefined) return true
   if (rules.windowMs === 0) return task.restart.attempts < rules.maxAttempts
   const endMs = statusTimeMs(task)
-  return withinWindow(task.restart.timesMs ?? [], endMs, rules.windowMs).length < rules.maxAttempts
+  const recent = (task.restart.timesMs ?? []).filter((atMs) => atMs > endMs - rules.windowMs && atMs < endMs)
+  return recent.length < rules.maxAttempts
 }
 
 /**
@@ -50,10 +51,6 @@ export function withExcusedAttempts(task: Task, lacksDependency: () => boolean):
   if (task.restart === undefined || restartRules(task.spec.RestartPolicy).maxAttempts === 0) return task
   const isExcused = task.status.failure === 'lost' || lacksDependency()
   return isExcused ? { ...task, restart: { ...task.restart, attempts: 0, timesMs: [] } } : task
-}
-
-function withinWindow(timesMs: readonly number[], endMs: number, windowMs: number): readonly number[] {
-  return timesMs.filter((timeMs) => timeMs > endMs - windowMs && timeMs < endMs)
 }
 
 /** A task counts as stable after running this long, or for its restart delay if that is longer. */

@@ -21,22 +21,13 @@ import { keepRevision } from '../policy/revisions.js'
 import { predecessorOf } from '../policy/successors.js'
 import { type Change, type Store, type Tx, type TimedView, timedViewOf } from '../../store/store.js'
 import { hasDoneItsWork } from './completion.js'
-import { lacksDependency } from './dependencies/unavailable.js'
-import { planGlobalSlot } from './global/plan.js'
+import { lacksDependency } from './dependencies/related.js'
+import { planGlobalSlot, isDue, planSlot, type SlotView } from './plan-slot.js'
 import { returnsToProven } from './dirty.js'
 import { DirtySet } from './dirty-set.js'
 import { belongsOn, isInvalidNode, type NodeOf } from './node.js'
 import { planReplicated, replicatedView } from './replicated/plan.js'
-import { isDue, planSlot, type SlotView } from './plan-slot.js'
-import {
-  fillingTasks,
-  fillSlot,
-  groupByNode,
-  groupBySlot,
-  isLeaving,
-  parseSlotKey,
-  keyOfSlot,
-} from './slot.js'
+import { fillingTasks, fillSlot, groupByNode, groupBySlot, parseSlotKey, keyOfSlot } from './slot.js'
 import { updateRules } from './spec.js'
 import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from './steps.js'
 import type { SlotId } from './task.js'
@@ -299,8 +290,11 @@ class ServiceLoop implements Loop {
       switch (action.kind) {
         case 'create':
           write.create(service, slotId, action.options)
-          // An update begins only once a slot needs it, which for a global service may be when a node returns.
-          if (service.updateStatus === undefined && action.options.release !== service)
+          // An update begins only once a slot needs it, which for a global service may be when a node joins or returns.
+          if (
+            action.options.release !== service &&
+            (service.updateStatus === undefined || !tasks.some(isLive))
+          )
             this.#marks.services.add(serviceId)
           break
         case 'start':
@@ -324,8 +318,6 @@ class ServiceLoop implements Loop {
       }
     }
     const after = tx.tasks.by('slot', key)
-    for (const task of after.filter(runsAsDesired))
-      if (!isLeaving(task, view.nodeOf)) write.setWaitsToLeave([task.id], false)
     if ('slot' in slotId && fillingTasks(service, after).length === 0) this.#marks.services.add(serviceId)
     rollout?.touch(key)
     if (rollout !== undefined) this.#marks.rollouts.add(serviceId)
@@ -376,7 +368,6 @@ class ServiceLoop implements Loop {
       if (create !== undefined) write.create(service, slotId, create)
       else this.#marks.markSlot(id, slotId)
     }
-    write.setWaitsToLeave(step.waitingTaskIds, true)
     const { updateStatus, hasWorked } = step
     const patch = {
       ...(updateStatus && { updateStatus }),

@@ -1,7 +1,7 @@
 import { memoize } from '../../env/memoize.js'
 import type { Env } from '../../env/env.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import type { Release, Service, Task, TaskStatus } from '../../model/objects.js'
+import type { Release, Service, Task } from '../../model/objects.js'
 import { liveReleases } from '../../model/releases.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { TaskState } from '../../model/task-state.js'
@@ -104,20 +104,6 @@ export class TaskWriter {
       // Its wait for the old task begins now.
       ...(waits && { notBeforeMs: Math.max(notBeforeMs, this.#tx.clusterMs) }),
     })
-  }
-
-  /** Sets or clears `TaskStatus.waitsToLeave` of running tasks, with a message for the user. */
-  setWaitsToLeave(taskIds: readonly string[], waits: boolean): void {
-    for (const id of taskIds) {
-      const task = this.#tx.tasks.get(id)
-      if (task === undefined) continue
-      const { waitsToLeave = false, ...known } = task.status
-      if (waitsToLeave === waits) continue
-      const status: TaskStatus = waits
-        ? { ...known, waitsToLeave: true, message: 'waits to be moved off its node, which is being drained' }
-        : { ...known, message: 'started' }
-      this.#update(id, { status })
-    }
   }
 
   #update(id: string, patch: Patch<Task>): void {

@@ -28,7 +28,7 @@ import { isRunning } from '../../model/task-predicates.js'
 import { isRollback } from '../../model/update-state.js'
 import { hasEnded } from '../../model/volume-move.js'
 import { homesOf, requiredCopies } from '../data/homes.js'
-import { hasReturned } from '../data/leases.js'
+import { hasReturned, isDownOrRemoved } from '../data/leases.js'
 import { dataMountsOf, declaringSpec, mayMount } from '../data/mounts.js'
 import { droppedMounts } from '../data/services.js'
 import { nodeArgument } from '../policy/node-argument.js'
@@ -341,9 +341,7 @@ export function moveProblems(view: View): readonly Problem[] {
     moves.some((other) => other.createdAtMs > createdAtMs && other.volumes.some((v) => volumes.includes(v)))
   return moves.flatMap((move): Problem | readonly [] => {
     const { id, volumes, from, to, state, replace, restore } = move
-    const lost = neededNodes(move).find(
-      ({ nodeId }) => (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down',
-    )
+    const lost = neededNodes(move).find(({ nodeId }) => isDownOrRemoved(view, nodeId))
     const error = move.error ?? (lost && `node ${lost.hostname} is down`)
     const isStuck = !hasEnded(move) && error !== undefined
     if (!isStuck && (state !== 'failed' || isRetried(move) || hasLostNode(move) || hasReturned(view, move)))
@@ -361,12 +359,10 @@ export function moveProblems(view: View): readonly Problem[] {
       services,
     } as const
     const outcome = `${isStuck ? 'is stuck' : 'failed'}: ${error}`
+    const cancel = argv('skep volume move', name, { '--cancel': true })
     if (restore !== undefined) {
       const advice = isStuck
-        ? {
-            text: 'Remove the cause, or cancel the restore.',
-            command: argv('skep volume move', name, { '--cancel': true }),
-          }
+        ? { text: 'Remove the cause, or cancel the restore.', command: cancel }
         : { text: 'Nothing was replaced. Remove the cause, and restore it again.' }
       return { ...base, text: `the restore of ${name} on ${to.hostname} ${outcome}`, advice: [advice] }
     }
@@ -377,10 +373,7 @@ export function moveProblems(view: View): readonly Problem[] {
       text: `the move of volume ${name} from ${from.hostname} to ${to.hostname} ${outcome}`,
       advice: isStuck
         ? [
-            {
-              text: `Cancel the move. The data stays on ${source}.`,
-              command: argv('skep volume move', name, { '--cancel': true }),
-            },
+            { text: `Cancel the move. The data stays on ${source}.`, command: cancel },
             { text: 'Remove the cause. The move then continues by itself.' },
           ]
         : [

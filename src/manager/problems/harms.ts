@@ -44,7 +44,7 @@ export function harmFindings(view: View): Findings {
 const placed = (text: string, nodes: readonly Node[]) =>
   `on ${nodes.map(hostnameOf).sort().join(', ')}: ${text.replaceAll('\n', ' ').replace(/\.$/, '')}`
 
-const examine: Advice = {
+export const examine: Advice = {
   text: 'Examine the nodes, and do what the result says.',
   command: argv('skep doctor --all'),
 }

@@ -15,6 +15,7 @@ import type { View } from '../../store/schema.js'
 import { isCutOff, isSettled, suspectsOf } from '../policy/broken-networks.js'
 import { hasRejoined } from '../data/copies.js'
 import { nodeArgument } from '../policy/node-argument.js'
+import { examine } from './harms.js'
 import { problemId, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
 
 export const noLeader: Problem = {
@@ -124,9 +125,7 @@ export function networkProblems(facts: ProblemFacts): readonly Problem[] {
       topic: problemId('network', node.id),
       kind: 'network-broken',
       text: `the network ${where} is broken: ${first.replaceAll('\n', ' ')}${more}${effect}`,
-      advice: [
-        { text: 'Examine the nodes, and do what the result says.', command: argv('skep doctor --all') },
-      ],
+      advice: [examine],
       // If no node has a data path, the networks work as they always have, within each node.
       services: lacksDataPath && !nodes.some(isOnDataPath) ? [] : harmedServices(facts, node),
     }

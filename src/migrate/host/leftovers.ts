@@ -1,6 +1,6 @@
 import { BlockList } from 'node:net'
 import { forgetConnections } from '../../worker/dataplane/apply/connections.js'
-import { enter } from '../../worker/dataplane/apply/kernel.js'
+import { enter, KernelError, type ConnectionTable } from '../../worker/dataplane/apply/kernel.js'
 import { ProgramError, type Programs } from '../../worker/dataplane/apply/programs.js'
 
 /**
@@ -9,9 +9,9 @@ import { ProgramError, type Programs } from '../../worker/dataplane/apply/progra
  * dockerd is stopped. Calling it again is safe.
  *
  * Behaviour: moby libnetwork, service_linux.go, and encryption.go and ov_network.go in drivers/overlay.
- * @throws {ProgramError} when a listing or a removal fails. A missing program or kernel feature is not an error.
+ * @throws {ProgramError | KernelError} when a listing or a removal fails. A missing program or kernel feature is not an error.
  */
-export async function removeLeftovers(programs: Programs): Promise<void> {
+export async function removeLeftovers(programs: Programs, table: ConnectionTable): Promise<void> {
   const [rules, rules6, states, policies, mounts, addresses] = await Promise.all([
     list(programs, 'iptables-save'),
     list(programs, 'ip6tables-save'),
@@ -31,8 +31,7 @@ export async function removeLeftovers(programs: Programs): Promise<void> {
   ]
   for (const command of commands) await programs.run(...command)
   // List conntrack entries only now: Docker's NAT rules kept creating new ones until they were removed above.
-  const connections = await list(programs, 'conntrack', '-L', '--dst-nat')
-  await forgetConnections(programs, undefined, formerTargets(addresses, connections))
+  await forgetFormerTasks(table, addresses)
 }
 
 /** Returns the lines that a program prints, or none if the host lacks the program or its kernel feature. */
@@ -40,12 +39,11 @@ async function list(programs: Programs, program: string, ...args: string[]): Pro
   try {
     return (await programs.run(program, args)).split('\n')
   } catch (error) {
-    if (error instanceof ProgramError && (error.isMissing || missingFeature.test(error.stderr))) return []
+    if (error instanceof ProgramError && (error.isMissing || error.stderr.includes('not supported')))
+      return []
     throw error
   }
 }
-
-const missingFeature = /not supported|Operation failed: invalid parameters/
 
 type Lines = readonly string[]
 type Command = Parameters<Programs['run']>
@@ -126,16 +124,19 @@ function namespaceRemovals(paths: Lines): readonly Command[] {
 }
 
 /**
- * Returns the `docker_gwbridge` addresses that conntrack entries still DNAT to. These entries must be deleted, because
- * a UDP flow keeps its old destination for as long as its sender keeps sending.
+ * Deletes the conntrack entries that still lead into `docker_gwbridge`, because a UDP flow keeps its old destination for
+ * as long as its sender keeps sending.
  */
-function formerTargets(addresses: Lines, connections: Lines): readonly string[] {
+async function forgetFormerTasks(table: ConnectionTable, addresses: Lines): Promise<void> {
   const bridge = new BlockList()
   for (const subnet of captures(addresses, /^\d+: docker_gwbridge\s+inet (\S+)/)) {
     const [address = '', length] = subnet.split('/')
     bridge.addSubnet(address, Number(length))
   }
-  return [...new Set(captures(connections, / src=.* src=(\S+)/))].filter((address) => bridge.check(address))
+  await forgetConnections(table, undefined, (address) => bridge.check(address)).catch((error: unknown) => {
+    // A kernel without nf_conntrack_netlink answers like this.
+    if (!(error instanceof KernelError && error.code === 'EINVAL')) throw error
+  })
 }
 
 /** Returns the captured groups of each matching line, joined by spaces. */

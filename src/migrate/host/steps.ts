@@ -5,7 +5,7 @@ import { inTime } from '../../env/deadline.js'
 import { sleep } from '../../env/env.js'
 import { errorText, wrongState } from '../../model/errors.js'
 import { Iptables } from '../../worker/dataplane/apply/iptables.js'
-import { HostPrograms } from '../../worker/dataplane/apply/programs.js'
+import { hostKernel } from '../../worker/dataplane/apply/host-kernel.js'
 import { namespaceOf } from '../../worker/dataplane/interface.js'
 import { gatewayNetworkId } from '../../worker/dataplane/local-endpoint.js'
 import { tolerating } from '../../client/client.js'
@@ -75,7 +75,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await stopped
     await stopDaemons()
     await folders.save()
-    await removeLeftovers(new HostPrograms())
+    await removeLeftovers(hostKernel, hostKernel)
   },
 
   async 'start-skep'(host) {
@@ -131,7 +131,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
         () => execute('nft', ['delete', 'table', 'inet', 'skep']),
         // The host's interface goes with this namespace. Docker needs its name for the bridge.
         () => execute('ip', ['netns', 'delete', namespaceOf(gatewayNetworkId)]),
-        () => new Iptables(new HostPrograms()).repair([]),
+        () => new Iptables(hostKernel).repair([]),
       )
     }
     await removeSkepNetworks(dockerd).catch(async (error: unknown) => {

@@ -1,4 +1,4 @@
-import type { LabelParser } from './parsers.js'
+import { commaList, type LabelParser } from './parsers.js'
 
 /** Selects services by their exact name or by a label. */
 export type ServiceSelector =
@@ -16,22 +16,17 @@ export interface AffinityTerm {
 
 export const affinityTerms: LabelParser<readonly AffinityTerm[]> = {
   expected: 'comma-separated service names or labels of services (web, tier=cache, prefer batch)',
-  parse: readTerms,
+  parse: commaList(readTerm),
 }
 
 const namePattern = /^[a-zA-Z0-9](?:[\w-]*[a-zA-Z0-9])?$/
 const labelPattern = /^[^\s=,]+$/
 
-/** Parses affinity terms such as `web, tier=cache, prefer tier=*`. Returns undefined if they are invalid. */
-function readTerms(value: string): readonly AffinityTerm[] | undefined {
-  const terms: AffinityTerm[] = []
-  for (const part of value.split(',')) {
-    const [, prefer, text = ''] = /^\s*(prefer\s+)?(\S+)\s*$/.exec(part) ?? []
-    const selector = readSelector(text)
-    if (selector === undefined) return undefined
-    terms.push({ selector, preferred: prefer !== undefined, text })
-  }
-  return terms
+/** Parses a term such as `web`, `tier=cache` or `prefer tier=*`. Returns undefined if it is invalid. */
+function readTerm(term: string): AffinityTerm | undefined {
+  const [, prefer, text = ''] = /^(prefer\s+)?(\S+)$/.exec(term) ?? []
+  const selector = readSelector(text)
+  return selector && { selector, preferred: prefer !== undefined, text }
 }
 
 function readSelector(text: string): ServiceSelector | undefined {

@@ -1,5 +1,5 @@
 import { parseBytes } from '../units.js'
-import type { LabelParser } from './parsers.js'
+import { commaList, oneOf, type LabelParser } from './parsers.js'
 
 /**
  * Options of `docker run` that a service spec lacks. Users set them with service labels named after the flags. The
@@ -48,8 +48,7 @@ export const allowed: LabelParser<readonly string[]> = {
   expected: `all, none, or some of ${optionNames.join(', ')}`,
   parse(text) {
     if (text === 'all' || text === 'none') return text === 'all' ? optionNames : []
-    const names = text.split(',').map((name) => name.trim())
-    return names.every((name) => optionNames.some((known) => known === name)) ? names : undefined
+    return commaList(oneOf(...optionNames).parse)(text)
   },
 }
 

@@ -3,7 +3,7 @@ import { nearest } from '../nearest.js'
 import type { LabelParser } from './parsers.js'
 import { labelTable, type LabelDefinition, type LabelName, type LabelScope } from './table.js'
 
-type Labels = Readonly<Record<string, string>> | null | undefined
+export type Labels = Readonly<Record<string, string>> | null | undefined
 
 /** The parsed value of a label. It is undefined if the label is not set and has no default. */
 export type LabelValue<Name extends LabelName> =

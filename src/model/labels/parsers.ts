@@ -1,7 +1,9 @@
 import { posix } from 'node:path'
 import { tryOr } from '../../env/expected-errors.js'
 import { parseDurationMs } from '../duration.js'
+import { parseIp } from '../ip.js'
 import { tryParseJson } from '../json.js'
+import { parseBytes } from '../units.js'
 
 /** The parser of a label's value. */
 export interface LabelParser<T> {
@@ -18,6 +20,14 @@ export function oneOf<const T extends string>(...values: readonly T[]): LabelPar
 
 export function matching(pattern: RegExp, expected: string): LabelParser<string> {
   return { expected, parse: (text) => (pattern.test(text) ? text : undefined) }
+}
+
+/** Returns a parser of comma-separated items. The list is invalid if one of them is. */
+export function commaList<T>(parseItem: (item: string) => T | undefined): LabelParser<readonly T[]>['parse'] {
+  return (text) => {
+    const items = text.split(',').map((item) => parseItem(item.trim()))
+    return items.every((item) => item !== undefined) ? items : undefined
+  }
 }
 
 /** Accepts any text. The code that uses it must check it. */
@@ -53,9 +63,44 @@ export const stringList: LabelParser<readonly string[]> = {
 /** Parses paths in a container, and normalises them. The word `all` stays as it is. */
 export const mountPaths: LabelParser<readonly string[]> = {
   expected: 'all, or absolute paths, comma-separated',
+  parse: commaList((name) => (name.startsWith('/') ? posix.resolve(name) : oneOf('all').parse(name))),
+}
+
+/** `host` is empty if the label names only a port. */
+export const listenAddress: LabelParser<{ readonly host: string; readonly port: number }> = {
+  expected: 'a port with an optional IP address (:2376, 10.0.0.1:2376, [::]:2376)',
   parse(text) {
-    const names = text.split(',').map((name) => name.trim())
-    if (!names.every((name) => name === 'all' || name.startsWith('/'))) return undefined
-    return names.map((name) => (name === 'all' ? name : posix.resolve(name)))
+    const [, ipv6, ipv4 = '', digits] = /^(?:\[(.+)\]|([\d.]*)):(\d{1,5})$/.exec(text) ?? []
+    const [host, port] = [ipv6 ?? ipv4, Number(digits)]
+    return port > 0 && port < 65_536 && (host === '' || parseIp(host)) ? { host, port } : undefined
+  },
+}
+
+export const hostNames: LabelParser<readonly string[]> = {
+  expected: 'host names or IP addresses, comma-separated',
+  parse: commaList((name) =>
+    (parseIp(name) ?? /^[a-z\d-]+(\.[a-z\d-]+)*$/i.test(name)) ? name.toLowerCase() : undefined,
+  ),
+}
+
+export const percentOrOff: LabelParser<number | 'off'> = {
+  expected: '1% to 99%, or off',
+  parse: (text) => (text === 'off' ? text : /^[1-9]\d?%$/.test(text) ? Number.parseInt(text) : undefined),
+}
+
+/** Parses a size in bytes. `off` is 0. */
+export const sizeOrOff: LabelParser<number> = {
+  expected: 'off or a size of at least 1m, such as 100m or 2g',
+  parse(text) {
+    const bytes = parseBytes(text) ?? 0
+    return text === 'off' ? 0 : bytes >= 2 ** 20 ? bytes : undefined
+  },
+}
+
+export const webUrl: LabelParser<URL> = {
+  expected: 'an http or https URL',
+  parse(text) {
+    const url = URL.canParse(text) ? new URL(text) : undefined
+    return url?.protocol === 'http:' || url?.protocol === 'https:' ? url : undefined
   },
 }

@@ -1,4 +1,4 @@
-import { oneOf, type LabelParser } from './parsers.js'
+import { commaList, oneOf, type LabelParser } from './parsers.js'
 
 const names = ['socket', 'proxy', 'host-network', 'memory-volume', 'missing-path'] as const
 const cause = oneOf(...names)
@@ -8,8 +8,5 @@ export type PinCause = (typeof names)[number]
 
 export const pinCauses: LabelParser<readonly PinCause[]> = {
   expected: `${cause.expected}, comma-separated`,
-  parse(text) {
-    const parsed = text.split(',').map(cause.parse)
-    return parsed.every((one) => one !== undefined) ? parsed : undefined
-  },
+  parse: commaList(cause.parse),
 }

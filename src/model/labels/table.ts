@@ -1,10 +1,20 @@
-import { hostNames, listenAddress } from './access.js'
+import {
+  anyText,
+  duration,
+  hostNames,
+  listenAddress,
+  matching,
+  mountPaths,
+  oneOf,
+  percentOrOff,
+  sizeOrOff,
+  stringList,
+  webUrl,
+  type LabelParser,
+} from './parsers.js'
 import { affinityTerms } from './affinity.js'
 import * as option from './container-options.js'
-import { percentOrOff, sizeOrOff } from './disk.js'
 import { httpsUrl, redirectedNames, routes, secretName, fraction, subnets, tls } from './http.js'
-import { webUrl } from './notify.js'
-import { anyText, duration, matching, mountPaths, oneOf, stringList, type LabelParser } from './parsers.js'
 import { pinCauses } from './pins.js'
 import { publishAddrs } from './publish-addr.js'
 import * as simulated from './simulation.js'
@@ -37,14 +47,10 @@ export const strategies = ['spread', 'binpack', 'random'] as const
 const ofSwarm = { of: ['swarm'], actsOn: 'managers' } as const
 const ofService = { of: ['service'], actsOn: 'managers' } as const
 const withSwarmDefault = { of: ['service', 'swarm'], actsOn: 'managers' } as const
-const ofNetworking = { of: ['service'], actsOn: 'workers' } as const
+const forWorkers = { of: ['service'], actsOn: 'workers' } as const
 const ofContainer = { of: ['container'], actsOn: 'containers' } as const
-const runOption = (flag: string) =>
-  ({
-    of: ['service'],
-    actsOn: 'containers',
-    doc: `[\`docker run --${flag}\`](containers.md)`,
-  }) as const
+const replacingTasks = { of: ['service'], actsOn: 'containers' } as const
+const runOption = (flag: string) => ({ ...replacingTasks, doc: `[\`docker run --${flag}\`](containers.md)` })
 
 /** Every label of Skep. The checks, the errors, the gates for versions and docs/reference/labels.md follow from this table. */
 export const labelTable = {
@@ -153,60 +159,56 @@ export const labelTable = {
   },
 
   'skep.container-name': {
-    ...ofNetworking,
+    ...forWorkers,
     value: matching(/^[\w.-]+$/, 'a name of letters, digits, dots, dashes and underscores'),
     doc: '[Another DNS name of the service](compose.md#keys-that-skep-translates)',
   },
   'skep.drain-delay': {
-    ...ofNetworking,
+    ...forWorkers,
     value: duration('0s', '1h'),
     default: '0s',
     doc: '[How long a container runs on after it gets no new connections](networks.md#change-how-connections-are-spread)',
   },
   'skep.ingress': {
-    ...ofNetworking,
+    ...forWorkers,
     value: oneOf('preserve', 'snat', 'local'),
     default: 'preserve',
     doc: '[How the routing mesh treats clients](networks.md#change-how-connections-are-spread)',
   },
   'skep.lb': {
-    ...ofNetworking,
+    ...forWorkers,
     value: oneOf('roundrobin', 'sourcehash'),
     default: 'roundrobin',
     doc: '[How connections are spread](networks.md#change-how-connections-are-spread)',
   },
   'skep.lb.idle': {
-    ...ofNetworking,
+    ...forWorkers,
     value: duration('1s', '168h'),
     doc: '[How long an idle connection lasts](networks.md#change-how-connections-are-spread)',
   },
   'skep.publish-addr': {
-    ...ofNetworking,
+    ...forWorkers,
     value: publishAddrs,
     doc: '[The addresses at which ports are published](networks.md#change-how-connections-are-spread)',
   },
 
   'skep.http': {
-    of: ['service'],
-    actsOn: 'containers',
+    ...replacingTasks,
     value: routes,
     doc: '[Serves the service over HTTPS](../https.md)',
   },
   'skep.http.allow': {
-    of: ['service'],
-    actsOn: 'containers',
+    ...replacingTasks,
     value: subnets,
     doc: '[The only clients that reach the site](../https.md#protect-a-site)',
   },
   'skep.http.auth': {
-    of: ['service'],
-    actsOn: 'containers',
+    ...replacingTasks,
     value: secretName,
     doc: "[The site's users and passwords](../https.md#protect-a-site)",
   },
   'skep.http.proxy': {
-    of: ['service'],
-    actsOn: 'containers',
+    ...replacingTasks,
     value: oneOf('true'),
     doc: 'The service is a [Traefik that gets the routes and certificates](proxy.md#your-own-traefik)',
   },
@@ -223,21 +225,18 @@ export const labelTable = {
   },
 
   'skep.api': {
-    of: ['service'],
-    actsOn: 'containers',
+    ...replacingTasks,
     value: oneOf('discover'),
     doc: '[The mounted Docker socket serves only what Traefik and Prometheus need](socket.md#a-safe-socket-for-traefik-and-prometheus)',
   },
   'skep.confined': {
-    of: ['service'],
-    actsOn: 'workers',
+    ...forWorkers,
     value: oneOf('true'),
     isInternal: true,
     doc: 'Set for a deployer: [nodes check its volumes and images](users.md#what-a-deployer-may-use)',
   },
   'skep.image': {
-    of: ['service'],
-    actsOn: 'workers',
+    ...forWorkers,
     value: oneOf('local'),
     doc: '[Nodes get the image from each other](images.md#without-a-registry), not from a registry',
   },
@@ -260,8 +259,7 @@ export const labelTable = {
     doc: "Set by `skep deploy`: [where the project's folders are on the node](deployments.md#deploy-from-several-machines)",
   },
   'skep.start.protect': {
-    of: ['service'],
-    actsOn: 'workers',
+    ...forWorkers,
     value: oneOf('true', 'false'),
     default: 'false',
     doc: '[Skep does not stop a task that is still starting](deployments.md#the-first-start-of-a-database)',

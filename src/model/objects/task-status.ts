@@ -8,8 +8,6 @@ import type { Stamp } from './local-volume.js'
 export interface TaskStatus extends TaskReport {
   /** Set by the scheduler if `err` is about the task's local data. */
   readonly dataWait?: DataWait
-  /** Set by the orchestrator while the task keeps running on a drained node, until the rollout reaches its slot. */
-  readonly waitsToLeave?: true
   /** When this status was stored, in cluster time. `by` is the manager that received it, if it came from the node. */
   readonly applied?: { readonly atMs: number; readonly by?: string }
 }

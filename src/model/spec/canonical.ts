@@ -1,13 +1,6 @@
 import type { TSchema } from 'typebox'
 import { memoize } from '../../env/memoize.js'
-import type { Presence, Spec } from './schema.js'
-
-interface Node {
-  readonly type?: string
-  readonly properties?: Readonly<Record<string, Node>>
-  readonly items?: Node
-  readonly presence?: Presence
-}
+import type { SchemaNode, Spec } from './schema.js'
 
 /**
  * Normalizes a spec to the form that Docker returns after storing it. Fields follow the order of the Go struct, zero
@@ -21,7 +14,7 @@ export function canonical<S extends TSchema>(schema: S, value: Spec<S>): Spec<S>
 type Writer = (value: unknown) => unknown
 
 /** Compiles a schema into a function that normalizes values. Cached, because compiling is slower than normalizing. */
-const writerOf = memoize((schema: Node): Writer => {
+const writerOf = memoize((schema: SchemaNode): Writer => {
   if (schema.properties !== undefined) return structWriter(schema.properties)
   if (schema.type === 'array') {
     const writeItem = writerOf(schema.items ?? {})
@@ -39,7 +32,7 @@ function sorted(map: Readonly<Record<string, unknown>>): object {
   return Object.fromEntries(names.sort().map((name) => [name, map[name]]))
 }
 
-function structWriter(properties: Readonly<Record<string, Node>>): Writer {
+function structWriter(properties: Readonly<Record<string, SchemaNode>>): Writer {
   const fields = Object.entries(properties).map(([name, schema]) => ({
     name,
     write: writerOf(schema),

@@ -35,7 +35,7 @@ export const HealthConfigSchema = struct(
       'Number of consecutive failures that make the container unhealthy. 0 takes the value of the image, or 3.',
     ),
   },
-  { description: 'How the engine checks whether a container works. Replaces the health check of the image.' },
+  'How the engine checks whether a container works. Replaces the health check of the image.',
 )
 export type HealthConfig = Spec<typeof HealthConfigSchema>
 
@@ -46,9 +46,7 @@ export const CredentialSpecSchema = struct(
     File: text('Name of a file in the `CredentialSpecs` folder of the engine’s data root.', 'always'),
     Registry: text('Name of a value in the Windows registry of the node.', 'always'),
   },
-  {
-    description: 'Where a Windows container finds its group managed service account. Set exactly one member.',
-  },
+  'Where a Windows container finds its group managed service account. Set exactly one member.',
 )
 
 export const SELinuxContextSchema = struct(
@@ -60,7 +58,7 @@ export const SELinuxContextSchema = struct(
     Type: text('SELinux type.', 'always'),
     Level: text('SELinux level.', 'always'),
   },
-  { description: 'SELinux labels of the container’s processes.' },
+  'SELinux labels of the container’s processes.',
 )
 
 export const SeccompOptsSchema = struct(
@@ -72,13 +70,13 @@ export const SeccompOptsSchema = struct(
     ),
     Profile: base64('Seccomp profile, a JSON document, in base64. Only for mode `custom`.'),
   },
-  { description: 'Filter for the system calls of the container.' },
+  'Filter for the system calls of the container.',
 )
 
 export const AppArmorOptsSchema = struct(
   'AppArmorOpts',
   { Mode: word(['default', 'disabled'], 'Whether the engine’s AppArmor profile applies.') },
-  { description: 'AppArmor settings of the container.' },
+  'AppArmor settings of the container.',
 )
 
 export const PrivilegesSchema = struct(
@@ -93,7 +91,7 @@ export const PrivilegesSchema = struct(
       'always',
     ),
   },
-  { description: 'Security options of the container.' },
+  'Security options of the container.',
 )
 export type Privileges = Spec<typeof PrivilegesSchema>
 
@@ -104,7 +102,7 @@ export const DNSConfigSchema = struct(
     Search: example(['example.com'], texts('Domains in which short host names are searched.')),
     Options: example(['ndots:1'], texts('Options of the resolver, as in `resolv.conf`.')),
   },
-  { description: 'DNS settings of the container. Empty members take the settings of the engine.' },
+  'DNS settings of the container. Empty members take the settings of the engine.',
 )
 
 const fileOwner = {
@@ -119,7 +117,7 @@ export const SecretReferenceFileTargetSchema = struct(
     Name: text('Path of the file. A relative path starts at `/run/secrets`.', 'always'),
     ...fileOwner,
   },
-  { description: 'The file in the container that contains the secret.' },
+  'The file in the container that contains the secret.',
 )
 
 export const SecretReferenceSchema = struct(
@@ -129,22 +127,19 @@ export const SecretReferenceSchema = struct(
     SecretID: text('ID of the secret. Required.', 'always'),
     SecretName: text('Name of the secret. It must be the name of the secret with this ID.', 'always'),
   },
-  { description: 'Gives the containers of a service access to a secret.' },
+  'Gives the containers of a service access to a secret.',
 )
 
 export const ConfigReferenceFileTargetSchema = struct(
   'ConfigReferenceFileTarget',
   { Name: text('Path of the file. A relative path starts at `/`.', 'always'), ...fileOwner },
-  { description: 'The file in the container that contains the config.' },
+  'The file in the container that contains the config.',
 )
 
 export const ConfigReferenceRuntimeTargetSchema = struct(
   'ConfigReferenceRuntimeTarget',
   {},
-  {
-    description:
-      'Marks a config that the engine reads itself, such as a credential spec. It is not mounted into the container.',
-  },
+  'Marks a config that the engine reads itself, such as a credential spec. It is not mounted into the container.',
 )
 
 export const ConfigReferenceSchema = struct(
@@ -155,7 +150,7 @@ export const ConfigReferenceSchema = struct(
     ConfigID: text('ID of the config. Required.', 'always'),
     ConfigName: text('Name of the config. It must be the name of the config with this ID.', 'always'),
   },
-  { description: 'Gives the containers of a service a config. Set either `File` or `Runtime`.' },
+  'Gives the containers of a service a config. Set either `File` or `Runtime`.',
 )
 export type ConfigReference = Spec<typeof ConfigReferenceSchema>
 
@@ -166,7 +161,7 @@ export const UlimitSchema = struct(
     Hard: int64('Hard limit: processes cannot raise the soft limit above it. -1 means no limit.', 'always'),
     Soft: int64('Soft limit: the one that applies. -1 means no limit.', 'always'),
   },
-  { description: 'A resource limit of the container’s processes, as set by `ulimit`.' },
+  'A resource limit of the container’s processes, as set by `ulimit`.',
 )
 
 export const ContainerSpecSchema = struct(
@@ -221,6 +216,6 @@ export const ContainerSpecSchema = struct(
       'Preference of the kernel for killing the container when memory runs out, from -1000 (never) to 1000 (first).',
     ),
   },
-  { description: 'The containers of a service.' },
+  'The containers of a service.',
 )
 export type ContainerSpec = Spec<typeof ContainerSpecSchema>

@@ -6,6 +6,6 @@ export const DriverSchema = struct(
     Name: text('Name of the driver or plugin. If empty, the default applies.'),
     Options: stringMap('Options of the driver. Their names and values depend on the driver.'),
   },
-  { description: 'A driver and its options.' },
+  'A driver and its options.',
 )
 export type Driver = Spec<typeof DriverSchema>

@@ -18,7 +18,7 @@ export const BindOptionsSchema = struct(
       'If the mount is read-only, refuses to start when the mounts below the source cannot be made read-only, too.',
     ),
   },
-  { description: 'Options of mounts of type `bind`.' },
+  'Options of mounts of type `bind`.',
 )
 
 export const VolumeDriverSchema = struct(
@@ -27,7 +27,8 @@ export const VolumeDriverSchema = struct(
     Name: text('Volume driver. If empty, `local`.'),
     Options: stringMap('Options of the volume driver, as for `docker volume create --opt`.'),
   },
-  { componentName: 'VolumeDriver', description: 'Driver that creates a missing volume.' },
+  'Driver that creates a missing volume.',
+  { componentName: 'VolumeDriver' },
 )
 
 export const VolumeOptionsSchema = struct(
@@ -40,13 +41,14 @@ export const VolumeOptionsSchema = struct(
     Subpath: text('Folder inside the volume to mount instead of the whole volume. It must exist.'),
     DriverConfig: VolumeDriverSchema,
   },
-  { componentName: 'MountVolumeOptions', description: 'Options of mounts of type `volume`.' },
+  'Options of mounts of type `volume`.',
+  { componentName: 'MountVolumeOptions' },
 )
 
 export const ImageOptionsSchema = struct(
   'ImageOptions',
   { Subpath: text('Folder inside the image to mount instead of the whole image.') },
-  { description: 'Options of mounts of type `image`.' },
+  'Options of mounts of type `image`.',
 )
 
 export const TmpfsOptionsSchema = struct(
@@ -59,13 +61,13 @@ export const TmpfsOptionsSchema = struct(
       list(list(Type.String()), 'Mount options. Each is a list: a flag, or a key and its value.'),
     ),
   },
-  { description: 'Options of mounts of type `tmpfs`.' },
+  'Options of mounts of type `tmpfs`.',
 )
 
 export const ClusterOptionsSchema = struct(
   'ClusterOptions',
   {},
-  { description: 'Options of mounts of type `cluster`. There are none yet.' },
+  'Options of mounts of type `cluster`. There are none yet.',
 )
 
 export const MountSchema = struct(
@@ -87,6 +89,6 @@ export const MountSchema = struct(
     TmpfsOptions: TmpfsOptionsSchema,
     ClusterOptions: ClusterOptionsSchema,
   },
-  { description: 'Something that a container mounts into its file system.' },
+  'Something that a container mounts into its file system.',
 )
 export type Mount = Spec<typeof MountSchema>

@@ -14,9 +14,11 @@ export const ipamConfigFields = {
   ),
 }
 
-export const IPAMConfigSchema = struct('IPAMConfig', ipamConfigFields, {
-  description: 'One subnet of a network. An empty `Subnet` takes a free one from the address pools.',
-})
+export const IPAMConfigSchema = struct(
+  'IPAMConfig',
+  ipamConfigFields,
+  'One subnet of a network. An empty `Subnet` takes a free one from the address pools.',
+)
 export type IPAMConfig = Spec<typeof IPAMConfigSchema>
 
 export const IPAMSchema = struct(
@@ -29,17 +31,15 @@ export const IPAMSchema = struct(
       'Subnets of the network. If empty, the network gets a free subnet from the address pools.',
     ),
   },
-  { description: 'How a network gets its subnets and addresses (IP address management).' },
+  'How a network gets its subnets and addresses (IP address management).',
 )
 export type IPAM = Spec<typeof IPAMSchema>
 
 export const NetworkConfigReferenceSchema = struct(
   'ConfigReference',
   { Network: text('Name of a network that was created with `ConfigOnly`. Empty if there is none.') },
-  {
-    componentName: 'NetworkConfigReference',
-    description: 'The configuration-only network that a network takes its settings from.',
-  },
+  'The configuration-only network that a network takes its settings from.',
+  { componentName: 'NetworkConfigReference' },
 )
 
 /** The fields that requests and responses have in common. */
@@ -76,6 +76,7 @@ export const NetworkSpecSchema = struct(
     Options: stringMap('Options of the network driver.'),
     Labels: stringMap('Labels of the network.'),
   },
-  { componentName: 'NetworkCreateRequest', description: 'A network to create.' },
+  'A network to create.',
+  { componentName: 'NetworkCreateRequest' },
 )
 export type NetworkSpec = Spec<typeof NetworkSpecSchema>

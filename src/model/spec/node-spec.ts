@@ -23,7 +23,7 @@ export const NodeSpecSchema = struct(
     Role: word(['worker', 'manager'], 'Desired role. Changing it promotes or demotes the node.'),
     Availability: word(['active', 'pause', 'drain'], availabilityText),
   },
-  { description: 'The settings of a node that users can change.' },
+  'The settings of a node that users can change.',
 )
 export type NodeSpec = Spec<typeof NodeSpecSchema>
 
@@ -33,7 +33,7 @@ export const PluginDescriptionSchema = struct(
     Type: example('Network', text('`Network`, `Volume`, `Log`, `Authorization` or `Csi`.')),
     Name: example('overlay', text('Name of the driver or plugin.')),
   },
-  { description: 'A driver or plugin of a node’s engine.' },
+  'A driver or plugin of a node’s engine.',
 )
 
 export const EngineDescriptionSchema = struct(
@@ -45,7 +45,7 @@ export const EngineDescriptionSchema = struct(
     ),
     Plugins: list(PluginDescriptionSchema, 'Drivers and plugins that tasks on this node can use.'),
   },
-  { description: 'The engine that runs the containers of a node.' },
+  'The engine that runs the containers of a node.',
 )
 
 export const TLSInfoSchema = struct(
@@ -55,7 +55,7 @@ export const TLSInfoSchema = struct(
     CertIssuerSubject: base64('Subject of the CA that issued the certificate: DER, in base64.'),
     CertIssuerPublicKey: base64('Public key of this CA: DER, in base64.'),
   },
-  { description: 'The certification authority of the swarm, as a node knows it.' },
+  'The certification authority of the swarm, as a node knows it.',
 )
 export type TLSInfo = Spec<typeof TLSInfoSchema>
 
@@ -67,7 +67,7 @@ export const NodeCSIInfoSchema = struct(
     MaxVolumesPerNode: int64('Maximum number of volumes of this plugin on the node. 0 means no limit.'),
     AccessibleTopology: TopologySchema,
   },
-  { description: 'A CSI plugin on a node, which mounts volumes of the swarm.' },
+  'A CSI plugin on a node, which mounts volumes of the swarm.',
 )
 
 export const NodeDescriptionSchema = struct(
@@ -80,6 +80,6 @@ export const NodeDescriptionSchema = struct(
     TLSInfo: TLSInfoSchema,
     CSIInfo: list(NodeCSIInfoSchema, 'CSI plugins on the node.'),
   },
-  { description: 'What a node reports about itself.' },
+  'What a node reports about itself.',
 )
 export type NodeDescription = Spec<typeof NodeDescriptionSchema>

@@ -5,22 +5,19 @@ const kind = example('GPU', text('Kind of resource. The administrator of the nod
 export const NamedGenericResourceSchema = struct(
   'NamedGenericResource',
   { Kind: kind, Value: example('UUID1', text('Name of this one resource.')) },
-  { description: 'One resource with a name of its own, such as a certain GPU.' },
+  'One resource with a name of its own, such as a certain GPU.',
 )
 
 export const DiscreteGenericResourceSchema = struct(
   'DiscreteGenericResource',
   { Kind: kind, Value: int64('Number of resources of this kind.') },
-  { description: 'A number of interchangeable resources.' },
+  'A number of interchangeable resources.',
 )
 
 export const GenericResourceSchema = struct(
   'GenericResource',
   { NamedResourceSpec: NamedGenericResourceSchema, DiscreteResourceSpec: DiscreteGenericResourceSchema },
-  {
-    description:
-      'A resource that nodes declare with `--node-generic-resource`, such as GPUs. It has exactly one of the members.',
-  },
+  'A resource that nodes declare with `--node-generic-resource`, such as GPUs. It has exactly one of the members.',
 )
 export type GenericResource = Spec<typeof GenericResourceSchema>
 
@@ -37,7 +34,7 @@ export const ResourcesSchema = struct(
     MemoryBytes: memoryBytes,
     GenericResources: list(GenericResourceSchema, 'Other resources, such as GPUs.'),
   },
-  { description: 'Resources that a node has, or that a task reserves on its node.' },
+  'Resources that a node has, or that a task reserves on its node.',
 )
 export type Resources = Spec<typeof ResourcesSchema>
 
@@ -48,7 +45,7 @@ export const LimitSchema = struct(
     MemoryBytes: memoryBytes,
     Pids: int64('Maximum number of processes in the container. 0 means no limit.'),
   },
-  { description: 'What a container can use at most. The scheduler ignores limits.' },
+  'What a container can use at most. The scheduler ignores limits.',
 )
 export type Limit = Spec<typeof LimitSchema>
 
@@ -66,9 +63,6 @@ export const ResourceRequirementsSchema = struct(
       'pointer',
     ),
   },
-  {
-    description:
-      'Resources of each task. A task only runs on nodes where its reservations are free. Limits apply to the running container.',
-  },
+  'Resources of each task. A task only runs on nodes where its reservations are free. Limits apply to the running container.',
 )
 export type ResourceRequirements = Spec<typeof ResourceRequirementsSchema>

@@ -1,4 +1,5 @@
 import { Type, type Static, type TOptional, type TProperties, type TSchema } from 'typebox'
+import { mapValues } from '../../env/own.js'
 
 /**
  * Building blocks of the schemas in this folder.
@@ -25,7 +26,6 @@ type DeepReadonly<T> = T extends readonly (infer Item)[]
 type AllOptional<P extends TProperties> = { [K in keyof P]: TOptional<P[K]> }
 
 interface StructOptions {
-  readonly description: string
   /** The name of the OpenAPI component, if it differs from `title`. */
   readonly componentName?: string
   /** If `always`, an unset struct is serialized as `{}` instead of being omitted, as in Go. */
@@ -33,11 +33,14 @@ interface StructOptions {
 }
 
 /** Defines the schema of a Go struct: an object whose fields are all optional. */
-export function struct<P extends TProperties>(title: string, fields: P, options: StructOptions) {
-  const optional = Object.fromEntries(
-    Object.entries(fields).map(([name, schema]) => [name, Type.Optional(schema)]),
-  ) as AllOptional<P>
-  return Type.Object(optional, { title, ...options })
+export function struct<P extends TProperties>(
+  title: string,
+  fields: P,
+  description: string,
+  options?: StructOptions,
+) {
+  const optional = mapValues(fields, (schema) => Type.Optional(schema)) as AllOptional<P>
+  return Type.Object(optional, { title, description, ...options })
 }
 
 /** Returns the name of a struct's OpenAPI component. */
@@ -98,6 +101,7 @@ export interface SchemaNode {
   readonly type?: string
   readonly format?: string
   readonly title?: string
+  readonly presence?: Presence
   readonly multiline?: boolean
   readonly default?: unknown
   readonly const?: unknown

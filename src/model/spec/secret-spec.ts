@@ -15,10 +15,7 @@ export const SecretSpecSchema = struct(
     Driver: DriverSchema,
     Templating: DriverSchema,
   },
-  {
-    description:
-      'A secret to store. `Templating` with the name `golang` fills in placeholders when a container starts. `Driver` must be absent, because Skep has no plugins for secrets.',
-  },
+  'A secret to store. `Templating` with the name `golang` fills in placeholders when a container starts. `Driver` must be absent, because Skep has no plugins for secrets.',
 )
 export type SecretSpec = Spec<typeof SecretSpecSchema>
 
@@ -30,9 +27,6 @@ export const ConfigSpecSchema = struct(
     Data: data('Content of the config in base64, less than 1000 KiB.'),
     Templating: DriverSchema,
   },
-  {
-    description:
-      'A config to store. `Templating` with the name `golang` fills in placeholders when a container starts.',
-  },
+  'A config to store. `Templating` with the name `golang` fills in placeholders when a container starts.',
 )
 export type ConfigSpec = Spec<typeof ConfigSpecSchema>

@@ -16,12 +16,12 @@ import { NetworkAttachmentConfigSchema, TaskSpecSchema } from './task-spec.js'
 export const ReplicatedServiceSchema = struct(
   'ReplicatedService',
   { Replicas: uint64('Number of tasks to keep running. If absent, 1.', 'pointer') },
-  { description: 'Runs a fixed number of tasks.' },
+  'Runs a fixed number of tasks.',
 )
 export const GlobalServiceSchema = struct(
   'GlobalService',
   {},
-  { description: 'Runs one task on every node that meets the constraints.' },
+  'Runs one task on every node that meets the constraints.',
 )
 export const ReplicatedJobSchema = struct(
   'ReplicatedJob',
@@ -29,12 +29,12 @@ export const ReplicatedJobSchema = struct(
     MaxConcurrent: uint64('Maximum number of tasks that run at the same time. If absent, 1.', 'pointer'),
     TotalCompletions: uint64('Number of tasks that must complete. If absent, `MaxConcurrent`.', 'pointer'),
   },
-  { description: 'Runs tasks until a certain number has completed.' },
+  'Runs tasks until a certain number has completed.',
 )
 export const GlobalJobSchema = struct(
   'GlobalJob',
   {},
-  { description: 'Runs one task to completion on every node that meets the constraints.' },
+  'Runs one task to completion on every node that meets the constraints.',
 )
 
 export const ServiceModeSchema = struct(
@@ -45,11 +45,8 @@ export const ServiceModeSchema = struct(
     ReplicatedJob: ReplicatedJobSchema,
     GlobalJob: GlobalJobSchema,
   },
-  {
-    description:
-      'How many tasks a service has. Set at most one member; without any, the service has one replica. An update cannot change the kind.',
-    presence: 'always',
-  },
+  'How many tasks a service has. Set at most one member; without any, the service has one replica. An update cannot change the kind.',
+  { presence: 'always' },
 )
 export type ServiceMode = Spec<typeof ServiceModeSchema>
 
@@ -75,7 +72,7 @@ export const UpdateConfigSchema = struct(
       'always',
     ),
   },
-  { description: 'How an update or a rollback replaces the tasks of a service.' },
+  'How an update or a rollback replaces the tasks of a service.',
 )
 export type UpdateConfig = Spec<typeof UpdateConfigSchema>
 
@@ -96,7 +93,7 @@ export const PortConfigSchema = struct(
       '`ingress` opens the port on every node and balances connections over all tasks. `host` opens it only on the nodes that run a task, for that task. If empty, `ingress`.',
     ),
   },
-  { description: 'A port of a service that is reachable from outside the swarm.' },
+  'A port of a service that is reachable from outside the swarm.',
 )
 export type PortConfig = Spec<typeof PortConfigSchema>
 
@@ -112,7 +109,7 @@ export const EndpointSpecSchema = struct(
       'Published ports. With mode `dnsrr`, only ports in mode `host` are possible.',
     ),
   },
-  { description: 'How clients reach a service.' },
+  'How clients reach a service.',
 )
 export type EndpointSpec = Spec<typeof EndpointSpecSchema>
 
@@ -134,6 +131,6 @@ export const ServiceSpecSchema = struct(
     ),
     EndpointSpec: EndpointSpecSchema,
   },
-  { description: 'The desired state of a service.' },
+  'The desired state of a service.',
 )
 export type ServiceSpec = Spec<typeof ServiceSpecSchema>

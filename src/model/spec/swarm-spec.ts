@@ -25,7 +25,8 @@ export const OrchestrationConfigSchema = struct(
       'always',
     ),
   },
-  { presence: 'always', description: 'Settings for the tasks of all services.' },
+  'Settings for the tasks of all services.',
+  { presence: 'always' },
 )
 
 export const RaftConfigSchema = struct(
@@ -37,11 +38,8 @@ export const RaftConfigSchema = struct(
     ElectionTick: int('Number of ticks without a leader after which an election starts.', 'always'),
     HeartbeatTick: int('Number of ticks between two heartbeats of the leader.', 'always'),
   },
-  {
-    presence: 'always',
-    description:
-      'Settings of Docker’s Raft implementation. Skep stores them for its clients and does not use them.',
-  },
+  'Settings of Docker’s Raft implementation. Skep stores them for its clients and does not use them.',
+  { presence: 'always' },
 )
 
 export const DispatcherConfigSchema = struct(
@@ -51,7 +49,8 @@ export const DispatcherConfigSchema = struct(
       'Time between two heartbeats of a node. A node that misses several is down. 0 means 5 seconds.',
     ),
   },
-  { presence: 'always', description: 'How managers keep in touch with the nodes.' },
+  'How managers keep in touch with the nodes.',
+  { presence: 'always' },
 )
 
 export const ExternalCASchema = struct(
@@ -68,7 +67,7 @@ export const ExternalCASchema = struct(
       'always',
     ),
   },
-  { description: 'A CA outside of the swarm that issues the certificates of nodes.' },
+  'A CA outside of the swarm that issues the certificates of nodes.',
 )
 
 export const CAConfigSchema = struct(
@@ -85,14 +84,16 @@ export const CAConfigSchema = struct(
       'A counter. An update that changes it replaces the root certificate, and then the certificates of all nodes.',
     ),
   },
-  { presence: 'always', description: 'Settings of the swarm’s certification authority.' },
+  'Settings of the swarm’s certification authority.',
+  { presence: 'always' },
 )
 export type CAConfig = Spec<typeof CAConfigSchema>
 
 export const TaskDefaultsSchema = struct(
   'TaskDefaults',
   { LogDriver: DriverSchema },
-  { presence: 'always', description: 'Settings of tasks whose service does not choose them.' },
+  'Settings of tasks whose service does not choose them.',
+  { presence: 'always' },
 )
 
 export const EncryptionConfigSchema = struct(
@@ -103,7 +104,8 @@ export const EncryptionConfigSchema = struct(
       'always',
     ),
   },
-  { presence: 'always', description: 'How managers protect their data on disk.' },
+  'How managers protect their data on disk.',
+  { presence: 'always' },
 )
 
 export const SwarmSpecSchema = struct(
@@ -119,7 +121,8 @@ export const SwarmSpecSchema = struct(
     TaskDefaults: TaskDefaultsSchema,
     EncryptionConfig: EncryptionConfigSchema,
   },
-  { componentName: 'SwarmSpec', description: 'The settings of the whole swarm.' },
+  'The settings of the whole swarm.',
+  { componentName: 'SwarmSpec' },
 )
 export type SwarmSpec = Spec<typeof SwarmSpecSchema>
 
@@ -154,10 +157,8 @@ export const SwarmInitRequestSchema = struct(
     ),
     SubnetSize: uint32('Prefix length of these subnets, at most 29. 0 means 24.'),
   },
-  {
-    componentName: 'SwarmInitRequest',
-    description: 'A swarm to create, with this node as its first manager.',
-  },
+  'A swarm to create, with this node as its first manager.',
+  { componentName: 'SwarmInitRequest' },
 )
 export type SwarmInitRequest = Spec<typeof SwarmInitRequestSchema>
 
@@ -174,7 +175,8 @@ export const SwarmJoinRequestSchema = struct(
     ),
     Availability: firstAvailability,
   },
-  { componentName: 'SwarmJoinRequest', description: 'The swarm that this node joins.' },
+  'The swarm that this node joins.',
+  { componentName: 'SwarmJoinRequest' },
 )
 export type SwarmJoinRequest = Spec<typeof SwarmJoinRequestSchema>
 
@@ -186,5 +188,6 @@ export const SwarmUnlockRequestSchema = struct(
       text('Unlock key of the swarm.'),
     ),
   },
-  { componentName: 'SwarmUnlockRequest', description: 'The key of a locked manager.' },
+  'The key of a locked manager.',
+  { componentName: 'SwarmUnlockRequest' },
 )

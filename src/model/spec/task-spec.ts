@@ -32,7 +32,7 @@ export const RestartPolicySchema = struct(
     ),
     Window: nanoseconds('Period in which restarts are counted. 0 counts all restarts.', 'pointer'),
   },
-  { description: 'Whether and when tasks that ended are replaced.' },
+  'Whether and when tasks that ended are replaced.',
 )
 export type RestartPolicy = Spec<typeof RestartPolicySchema>
 
@@ -47,13 +47,13 @@ export const SpreadOverSchema = struct(
       ),
     ),
   },
-  { description: 'Spreads tasks evenly over groups of nodes, such as data centres.' },
+  'Spreads tasks evenly over groups of nodes, such as data centres.',
 )
 
 export const PlacementPreferenceSchema = struct(
   'PlacementPreference',
   { Spread: SpreadOverSchema },
-  { description: 'A preference of the scheduler. `Spread` is the only kind.' },
+  'A preference of the scheduler. `Spread` is the only kind.',
 )
 export type PlacementPreference = Spec<typeof PlacementPreferenceSchema>
 
@@ -63,7 +63,7 @@ export const PlatformSchema = struct(
     Architecture: example('x86_64', text('CPU architecture. Empty matches every one.')),
     OS: example('linux', text('Operating system. Empty matches every one.')),
   },
-  { description: 'CPU architecture and operating system of a node or an image.' },
+  'CPU architecture and operating system of a node or an image.',
 )
 export type Platform = Spec<typeof PlatformSchema>
 
@@ -84,7 +84,7 @@ export const PlacementSchema = struct(
       'Platforms that the image supports. If empty, tasks can run on all nodes.',
     ),
   },
-  { description: 'Which nodes can run the tasks, and which of them the scheduler prefers.' },
+  'Which nodes can run the tasks, and which of them the scheduler prefers.',
 )
 export type Placement = Spec<typeof PlacementSchema>
 
@@ -95,17 +95,14 @@ export const NetworkAttachmentConfigSchema = struct(
     Aliases: texts('Additional DNS names of the service on this network.'),
     DriverOpts: stringMap('Options of the network driver for this connection.'),
   },
-  { description: 'Connects the tasks of a service to a network.' },
+  'Connects the tasks of a service to a network.',
 )
 export type NetworkAttachmentConfig = Spec<typeof NetworkAttachmentConfigSchema>
 
 export const NetworkAttachmentSpecSchema = struct(
   'NetworkAttachmentSpec',
   { ContainerID: text('ID of the container.', 'always') },
-  {
-    description:
-      'For tasks that stand for a container outside of any service, which has joined an attachable network. Services cannot have it.',
-  },
+  'For tasks that stand for a container outside of any service, which has joined an attachable network. Services cannot have it.',
 )
 
 export const RuntimePrivilegeSchema = struct(
@@ -115,7 +112,8 @@ export const RuntimePrivilegeSchema = struct(
     description: text('What the permission is for.'),
     value: texts('What the plugin may use, such as the names of networks or paths.'),
   },
-  { componentName: 'PluginPrivilege', description: 'A permission that an engine plugin needs.' },
+  'A permission that an engine plugin needs.',
+  { componentName: 'PluginPrivilege' },
 )
 
 export const PluginSpecSchema = struct(
@@ -127,10 +125,8 @@ export const PluginSpecSchema = struct(
     disabled: flag('Installs the plugin without enabling it.'),
     env: texts('Settings of the plugin as `NAME=value`.'),
   },
-  {
-    componentName: 'PluginSpec',
-    description: 'For services that install an engine plugin on the nodes. Skep refuses them.',
-  },
+  'For services that install an engine plugin on the nodes. Skep refuses them.',
+  { componentName: 'PluginSpec' },
 )
 
 export const TaskSpecSchema = struct(
@@ -153,9 +149,7 @@ export const TaskSpecSchema = struct(
       'What the tasks are. Services can only have `container`, which is the default.',
     ),
   },
-  {
-    presence: 'always',
-    description: 'The tasks of a service. An update that changes it replaces the running tasks.',
-  },
+  'The tasks of a service. An update that changes it replaces the running tasks.',
+  { presence: 'always' },
 )
 export type TaskSpec = Spec<typeof TaskSpecSchema>

@@ -8,7 +8,7 @@ export const TopologySchema = struct(
       stringMap('Segments by domain, as the CSI plugin defines them.'),
     ),
   },
-  { description: 'A part of the infrastructure from which a volume is reachable, such as a zone.' },
+  'A part of the infrastructure from which a volume is reachable, such as a zone.',
 )
 
 export const TopologyRequirementSchema = struct(
@@ -17,7 +17,7 @@ export const TopologyRequirementSchema = struct(
     Requisite: list(TopologySchema, 'The volume must be reachable from at least one of these.'),
     Preferred: list(TopologySchema, 'Where the volume should be reachable from, the most important first.'),
   },
-  { description: 'From where a volume must be reachable.' },
+  'From where a volume must be reachable.',
 )
 
 export const CapacityRangeSchema = struct(
@@ -26,7 +26,7 @@ export const CapacityRangeSchema = struct(
     RequiredBytes: int64('Minimum size in bytes. 0 means no minimum.'),
     LimitBytes: int64('Maximum size in bytes. 0 means no maximum.'),
   },
-  { description: 'Size of the volume to create.' },
+  'Size of the volume to create.',
 )
 
 export const VolumeSecretSchema = struct(
@@ -35,7 +35,8 @@ export const VolumeSecretSchema = struct(
     Key: text('Name under which the plugin expects the secret.'),
     Secret: text('Name or ID of the secret. Responses have the ID.'),
   },
-  { componentName: 'ClusterVolumeSecret', description: 'A secret that the CSI plugin needs for a volume.' },
+  'A secret that the CSI plugin needs for a volume.',
+  { componentName: 'ClusterVolumeSecret' },
 )
 
 export const TypeMountSchema = struct(
@@ -44,14 +45,10 @@ export const TypeMountSchema = struct(
     FsType: example('ext4', text('File system. If empty, the plugin chooses.')),
     MountFlags: example(['noatime'], texts('Mount options.')),
   },
-  { description: 'Access to the volume as a file system.' },
+  'Access to the volume as a file system.',
 )
 
-export const TypeBlockSchema = struct(
-  'TypeBlock',
-  {},
-  { description: 'Access to the volume as a block device.' },
-)
+export const TypeBlockSchema = struct('TypeBlock', {}, 'Access to the volume as a block device.')
 
 export const AccessModeSchema = struct(
   'AccessMode',
@@ -67,7 +64,7 @@ export const AccessModeSchema = struct(
     MountVolume: TypeMountSchema,
     BlockVolume: TypeBlockSchema,
   },
-  { description: 'How tasks use the volume. Either `MountVolume` or `BlockVolume` is required.' },
+  'How tasks use the volume. Either `MountVolume` or `BlockVolume` is required.',
 )
 
 export const ClusterVolumeSpecSchema = struct(
@@ -83,9 +80,7 @@ export const ClusterVolumeSpecSchema = struct(
       '`active` accepts new tasks, `pause` keeps only those that use the volume already, `drain` moves them away from it. If empty, `active`.',
     ),
   },
-  {
-    description: 'A volume of the swarm, which a CSI plugin creates and connects to the node of each task.',
-  },
+  'A volume of the swarm, which a CSI plugin creates and connects to the node of each task.',
 )
 export type ClusterVolumeSpec = Spec<typeof ClusterVolumeSpecSchema>
 export type Topology = Spec<typeof TopologySchema>
@@ -102,12 +97,12 @@ export const VolumeCreateOptionsSchema = struct(
     Labels: stringMap('Labels of the volume.'),
     ClusterVolumeSpec: ClusterVolumeSpecSchema,
   },
-  { description: 'A volume to create.' },
+  'A volume to create.',
 )
 export type VolumeCreateOptions = Spec<typeof VolumeCreateOptionsSchema>
 
 export const VolumeUpdateOptionsSchema = struct(
   'VolumeUpdateOptions',
   { Spec: ClusterVolumeSpecSchema },
-  { description: 'The new settings of a volume of the swarm.' },
+  'The new settings of a volume of the swarm.',
 )

@@ -1,8 +1,10 @@
+import { ignoring } from '../../env/expected-errors.js'
 import type { Restriction } from '../../manager/access/index.js'
 import type { Control } from '../../manager/control/interface.js'
 import { controlOf, writeOf } from '../../manager/forwarding-control.js'
 import type { ApiCaller } from '../../model/access.js'
 import { administrators, type Audience } from '../../model/audience.js'
+import { SwarmError } from '../../model/errors.js'
 import type { AuditRecord } from '../../model/objects.js'
 import type { RequestKey } from '../../model/request-key.js'
 import type { AuditAttempt } from '../../store/audit.js'
@@ -135,4 +137,12 @@ export class RequestAccess {
       },
     }
   }
+}
+
+/**
+ * Returns the cluster's state, or undefined if this node cannot read it (on a worker, for example). The network and
+ * volume routes use it, because they must still serve the engine's own objects in that case.
+ */
+export async function viewIfManager(access: RequestAccess): Promise<View | undefined> {
+  return (await access.read().catch(ignoring(SwarmError)))?.view
 }

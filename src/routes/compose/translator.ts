@@ -1,3 +1,4 @@
+import { spawn } from 'node:child_process'
 import { setMaxListeners } from 'node:events'
 import { Readable } from 'node:stream'
 import { DaemonConnection } from '../../client/connection.js'
@@ -6,13 +7,20 @@ import { withAnySignal } from '../../env/any-signal.js'
 import { Condition } from '../../env/condition.js'
 import { ownTurn } from '../../env/turns.js'
 import { pressureText } from '../../model/disk.js'
-import { badRequest, SwarmError } from '../../model/errors.js'
+import { badRequest, errorText, SwarmError } from '../../model/errors.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import { EngineApi } from '../../worker/engine/api.js'
 import type { RequestAccess } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
-import type { ImageQuestion, Translation, TranslationJob, TranslatorQuestion } from './messages.js'
-import { runTranslator } from './process.js'
+import { httpStatus } from '../http/errors.js'
+import type {
+  ImageQuestion,
+  Translation,
+  TranslationJob,
+  TranslatorAnswer,
+  TranslatorMessage,
+  TranslatorQuestion,
+} from './messages.js'
 
 /** The time limit of a translation, including the wait for a free process and the image pulls. */
 const longestMinutes = 15
@@ -99,4 +107,60 @@ export class Translator {
     }
     return engine.call({ method: 'GET', path: `/images/${image}/json` }, signal)
   }
+}
+
+const limits = { cpuSeconds: 20, heapMegabytes: 192 }
+/**
+ * Limits the process's CPU time, disables core dumps, which would hold secrets, and makes it the OOM killer's first
+ * choice.
+ */
+const confine = `ulimit -t ${limits.cpuSeconds}; ulimit -c 0; echo 1000 > /proc/self/oom_score_adj; exec "$@"`
+
+/**
+ * Translates a model in a process of its own, so that no model can block skepd or use up its memory.
+ * @throws {SwarmError} the refusal of the model; InvalidArgument if it exceeds a limit; or the reason of `signal`.
+ */
+function runTranslator(
+  program: string,
+  job: TranslationJob,
+  answer: (question: TranslatorQuestion) => Promise<EngineResponse>,
+  signal: AbortSignal,
+): Promise<Translation> {
+  const node = [process.execPath, `--max-old-space-size=${limits.heapMegabytes}`, program]
+  const child = spawn('/bin/sh', ['-c', confine, 'sh', ...node], {
+    env: {},
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    serialization: 'advanced',
+    signal,
+  })
+  let output = ''
+  child.stderr?.on('data', (chunk: Buffer) => (output = (output + chunk.toString()).slice(-2000)))
+  // A message gets lost only if the process has ended, and `close` reports that.
+  const send = (message: TranslationJob | TranslatorAnswer) => child.send(message, () => undefined)
+  return new Promise<Translation>((resolve, reject) => {
+    child.on('error', (error) => reject(signal.aborted ? signal.reason : error))
+    child.once('spawn', () => send(job))
+    child.on('message', (message: TranslatorMessage) => {
+      if ('translation' in message) resolve(message.translation)
+      else if ('refusal' in message)
+        reject(new SwarmError(message.refusal.code, message.refusal.message, message.refusal))
+      else
+        void answer(message.question)
+          .catch(asResponse)
+          .then((response) => send({ ...response, id: message.id }))
+    })
+    child.once('close', (_code, killedBy) =>
+      reject(
+        killedBy === null || killedBy === 'SIGTERM'
+          ? new SwarmError('Internal', `the translation of the model ended early: ${killedBy ?? output}`)
+          : badRequest(
+              `the model needs more time or memory than a manager has for it (at most ${limits.cpuSeconds} s and ${limits.heapMegabytes} MB): split the project into several stacks`,
+            ),
+      ),
+    )
+  }).finally(() => child.kill())
+}
+
+function asResponse(error: unknown): EngineResponse {
+  return { status: httpStatus(error), headers: {}, body: Buffer.from(errorText(error)) }
 }

@@ -1,3 +1,4 @@
+import { tryOr } from '../../env/expected-errors.js'
 import { findStack } from '../../manager/control/lookup.js'
 import {
   isSettled,
@@ -45,14 +46,10 @@ export function stackNames(view: View): readonly string[] {
 /** @throws {SwarmError} NotFound. */
 export function summariseStack({ view, clock }: TimedView, stackName: string) {
   const services = findStack(view, stackName)
-  const states = services.map((one) => {
-    try {
-      return shownState(one, serviceState(view, one, clock.nowMs())).state
-    } catch {
-      // One service must not end every watch. The status reports its error.
-      return unknownState.state
-    }
-  })
+  // One service must not end every watch. The status reports its error.
+  const states = services.map((one) =>
+    tryOr(unknownState.state, () => shownState(one, serviceState(view, one, clock.nowMs())).state),
+  )
   const worst = serviceStateNames.findLast((state) => states.includes(state) && !isSettled({ state }))
   const last = deploymentsOf(view, stackName).findLast(isAttempted)
   return {

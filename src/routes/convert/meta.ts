@@ -16,16 +16,14 @@ export function head({ id, version, createdAtMs, updatedAtMs }: Meta) {
   }
 }
 
-/** Returns `{ [name]: value }`, or `{}` if Go's `omitempty` would omit the value. */
-export function unlessEmpty<N extends string, T>(name: N, value: T | undefined): { readonly [K in N]?: T } {
-  const isEmpty =
-    value === undefined ||
-    value === null ||
-    value === '' ||
-    value === 0 ||
-    value === false ||
-    (typeof value === 'object' && Object.keys(value).length === 0)
-  return (isEmpty ? {} : { [name]: value }) as { readonly [K in N]?: T }
+/** Leaves out the fields that Go's `omitempty` would omit. */
+export function omitEmpty<T extends object>(fields: T): Partial<T> {
+  const kept: Partial<T> = {}
+  for (const name in fields) {
+    const value = fields[name]
+    if (value && (typeof value !== 'object' || Object.keys(value).length > 0)) kept[name] = value
+  }
+  return kept
 }
 
 /** Strips the braces from an encoded JSON object, so that its fields can be spliced into another object. */

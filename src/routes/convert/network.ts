@@ -1,9 +1,10 @@
 import { memoize } from '../../env/memoize.js'
 import { formatIpSubnet, parseIpSubnet } from '../../model/ip.js'
 import type { Network } from '../../model/objects.js'
+import type { IPAM } from '../../model/spec/index.js'
 import { formatTime } from '../../model/time.js'
 import { stringifyExact } from './json.js'
-import { head, unlessEmpty } from './meta.js'
+import { head, omitEmpty } from './meta.js'
 
 type StringMap = Readonly<Record<string, string>>
 
@@ -22,6 +23,7 @@ export interface NetworkInspect {
 /** Converts a cluster network to the JSON that engines use for their own networks. Shape: moby api/types/network. */
 export const toNetworkInspect = memoize((network: Network): NetworkInspect => {
   const { spec, driverState } = network
+  const { Driver = '', Options, Config = [] } = currentIpam(network)
   return {
     Name: spec.Name,
     Id: network.id,
@@ -30,7 +32,11 @@ export const toNetworkInspect = memoize((network: Network): NetworkInspect => {
     Driver: driverState?.name ?? spec.Driver ?? '',
     EnableIPv4: spec.EnableIPv4 ?? true,
     EnableIPv6: spec.EnableIPv6 ?? false,
-    IPAM: toIpam(network),
+    IPAM: {
+      Driver,
+      Options: nullIfEmpty(Options),
+      Config: network.ipam || Config.length > 0 ? Config : null,
+    },
     Internal: spec.Internal ?? false,
     Attachable: spec.Attachable ?? false,
     Ingress: spec.Ingress ?? false,
@@ -50,86 +56,48 @@ export function toSummary({ Containers: _containers, ...summary }: NetworkInspec
 /** Encodes a network as it appears in a task's attachments. Shape: moby api/types/swarm/network.go. */
 export const encodeAttachedNetwork = memoize((network: Network) => {
   const { spec, driverState, ipam } = network
+  // The default ingress network, which is created with the cluster, shows no driver name.
+  const isDefaultIngress = spec.Ingress === true && (spec.IPAM?.Driver ?? '') === ''
   return stringifyExact({
     ...head(network),
     Spec: {
-      ...unlessEmpty('Name', spec.Name),
+      ...omitEmpty({ Name: spec.Name }),
       Labels: spec.Labels ?? {},
-      DriverConfiguration: driverConfiguration(network),
-      ...unlessEmpty('IPv6Enabled', spec.EnableIPv6),
-      ...unlessEmpty('Internal', spec.Internal),
-      ...unlessEmpty('Attachable', spec.Attachable),
-      ...unlessEmpty('Ingress', spec.Ingress),
-      ...(spec.IPAM !== undefined && { IPAMOptions: requestedIpam(spec.IPAM) }),
-      ...unlessEmpty('ConfigFrom', spec.ConfigFrom),
+      DriverConfiguration: isDefaultIngress ? {} : omitEmpty({ Name: spec.Driver, Options: spec.Options }),
+      ...omitEmpty({
+        IPv6Enabled: spec.EnableIPv6,
+        Internal: spec.Internal,
+        Attachable: spec.Attachable,
+        Ingress: spec.Ingress,
+        IPAMOptions: spec.IPAM && toIpamOptions(spec.IPAM),
+        ConfigFrom: spec.ConfigFrom,
+      }),
       Scope: 'swarm',
     },
-    DriverState:
-      driverState === undefined
-        ? {}
-        : { ...unlessEmpty('Name', driverState.name), ...unlessEmpty('Options', driverState.options) },
-    ...(ipam !== undefined && {
-      IPAMOptions: {
-        Driver: { ...unlessEmpty('Name', ipam.driver), ...unlessEmpty('Options', spec.IPAM?.Options) },
-        ...unlessEmpty(
-          'Configs',
-          ipam.configs.map(({ subnet, range, gateway }) => ({
-            Subnet: subnet,
-            ...unlessEmpty('Range', range),
-            Gateway: gateway,
-          })),
-        ),
-      },
-    }),
+    DriverState: omitEmpty({ Name: driverState?.name, Options: driverState?.options }),
+    IPAMOptions: ipam && toIpamOptions(currentIpam(network)),
   })
 })
 
-/** The default ingress network, which is created with the cluster, shows no driver name. */
-function driverConfiguration({ spec }: Network): object {
-  const isDefaultIngress = spec.Ingress === true && (spec.IPAM?.Driver ?? '') === ''
-  return isDefaultIngress
-    ? {}
-    : { ...unlessEmpty('Name', spec.Driver), ...unlessEmpty('Options', spec.Options) }
-}
-
-function requestedIpam({
-  Driver: name,
-  Options: options,
-  Config: configs,
-}: NonNullable<Network['spec']['IPAM']>) {
-  return {
-    Driver: { ...unlessEmpty('Name', name), ...unlessEmpty('Options', options) },
-    ...unlessEmpty(
-      'Configs',
-      (configs ?? []).map((config) => ({
-        ...unlessEmpty('Subnet', config.Subnet),
-        ...unlessEmpty('Range', config.IPRange),
-        ...unlessEmpty('Gateway', config.Gateway),
-      })),
-    ),
-  }
+function toIpamOptions({ Driver: Name, Options, Config = [] }: IPAM) {
+  const Configs = Config.map(({ Subnet, IPRange: Range, Gateway }) => omitEmpty({ Subnet, Range, Gateway }))
+  return { Driver: omitEmpty({ Name, Options }), ...omitEmpty({ Configs }) }
 }
 
 /** Combines the subnets that the allocator assigned with the IPAM settings that exist only in the spec. */
-function toIpam({ spec: { IPAM: requested = {} }, ipam }: Network) {
-  const { Driver = '', Options, Config: asked = [] } = requested
+function currentIpam({ spec: { IPAM: requested = {} }, ipam }: Network): IPAM {
   // Either the allocator has not processed the network yet, or each node allocates it locally.
-  if (ipam === undefined) {
-    return { Driver, Options: nullIfEmpty(Options), Config: asked.length === 0 ? null : asked }
-  }
+  if (ipam === undefined) return requested
   const auxiliary = new Map(
-    asked.map(({ Subnet = '', AuxiliaryAddresses }) => {
+    requested.Config?.map(({ Subnet = '', AuxiliaryAddresses }) => {
       const subnet = parseIpSubnet(Subnet)
       return [subnet && formatIpSubnet(subnet), AuxiliaryAddresses]
     }),
   )
-  const configs = ipam.configs.map(({ subnet, range, gateway }) => ({
-    ...unlessEmpty('Subnet', subnet),
-    ...unlessEmpty('IPRange', range),
-    ...unlessEmpty('Gateway', gateway),
-    ...unlessEmpty('AuxiliaryAddresses', auxiliary.get(subnet)),
-  }))
-  return { Driver: ipam.driver, Options: nullIfEmpty(Options), Config: configs }
+  const Config = ipam.configs.map(({ subnet: Subnet, range: IPRange = '', gateway: Gateway }) =>
+    omitEmpty({ Subnet, IPRange, Gateway, AuxiliaryAddresses: auxiliary.get(Subnet) ?? {} }),
+  )
+  return { ...requested, Driver: ipam.driver, Config }
 }
 
 function nullIfEmpty(map: StringMap | undefined): StringMap | null {

@@ -3,7 +3,7 @@ import type { Node } from '../../model/objects.js'
 import { canonical, NodeDescriptionSchema, NodeSpecSchema } from '../../model/spec/index.js'
 import type { ManagerStatus } from '../backend.js'
 import { stringifyExact } from './json.js'
-import { head, unlessEmpty } from './meta.js'
+import { head, omitEmpty } from './meta.js'
 
 const encodeWorker = memoize((node: Node) => Buffer.from(`${withoutManager(node)}}`))
 
@@ -11,11 +11,7 @@ const encodeWorker = memoize((node: Node) => Buffer.from(`${withoutManager(node)
 export function encodeNode(node: Node, manager: ManagerStatus | undefined): Buffer {
   if (manager === undefined) return encodeWorker(node)
   // The manager status is not cached, because it changes independently of the node object. Managers are few.
-  const status = {
-    ...unlessEmpty('Leader', manager.leader),
-    Reachability: manager.reachability,
-    ...unlessEmpty('Addr', manager.addr),
-  }
+  const status = omitEmpty({ Leader: manager.leader, Reachability: manager.reachability, Addr: manager.addr })
   return Buffer.from(`${withoutManager(node)},"ManagerStatus":${stringifyExact(status)}}`)
 }
 
@@ -26,18 +22,18 @@ const withoutManager = memoize((node: Node) => {
     ...head(node),
     Spec: canonical(NodeSpecSchema, node.spec),
     Description: toDescription(node),
-    Status: { State: state, ...unlessEmpty('Message', message), ...unlessEmpty('Addr', addr) },
+    Status: { State: state, ...omitEmpty({ Message: message, Addr: addr }) },
   }).slice(0, -1)
 })
 
 function toDescription({ description }: Node): object {
   const known = canonical(NodeDescriptionSchema, description ?? {})
   return {
-    ...unlessEmpty('Hostname', known.Hostname),
+    ...omitEmpty({ Hostname: known.Hostname }),
     Platform: known.Platform ?? {},
     Resources: known.Resources ?? {},
     Engine: known.Engine ?? {},
     TLSInfo: known.TLSInfo ?? {},
-    ...unlessEmpty('CSIInfo', known.CSIInfo),
+    ...omitEmpty({ CSIInfo: known.CSIInfo }),
   }
 }

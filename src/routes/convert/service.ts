@@ -1,18 +1,21 @@
 import { memoize } from '../../env/memoize.js'
-import type { JobStatus, Service, UpdateStatus } from '../../model/objects.js'
-import { canonical, ServiceSpecSchema, type ServiceSpec } from '../../model/spec/index.js'
+import type { Endpoint, JobStatus, Service, UpdateStatus } from '../../model/objects.js'
+import {
+  canonical,
+  EndpointSpecSchema,
+  PortConfigSchema,
+  ServiceSpecSchema,
+  type PortConfig,
+  type ServiceSpec,
+} from '../../model/spec/index.js'
 import { formatTime } from '../../model/time.js'
 import { isPaused } from '../../model/update-state.js'
-import { toEndpoint } from './endpoint.js'
+import type { ServiceResponse } from '../schema/types.js'
 import { stringifyExact } from './json.js'
-import { head, unlessEmpty, versionObject } from './meta.js'
+import { head, omitEmpty, versionObject } from './meta.js'
 
 /** Counts of a service's tasks, as `GET /services?status=true` shows them. */
-export interface ServiceStatus {
-  readonly RunningTasks: number
-  readonly DesiredTasks: number
-  readonly CompletedTasks: number
-}
+export type ServiceStatus = NonNullable<ServiceResponse['ServiceStatus']>
 
 /** Encodes a service as Docker's JSON. Shape: moby api/types/swarm/service.go. */
 export const encodeService = memoize((service: Service) => Buffer.concat(parts(service)))
@@ -46,9 +49,9 @@ function encode(service: Service): readonly [before: Buffer, after: Buffer] {
   const first = {
     ...head(service),
     Spec: service.spec,
-    ...unlessEmpty('PreviousSpec', service.previousSpec),
+    ...omitEmpty({ PreviousSpec: service.previousSpec }),
     Endpoint: toEndpoint(service.endpoint),
-    ...unlessEmpty('UpdateStatus', update && toUpdateStatus(update)),
+    ...omitEmpty({ UpdateStatus: update && toUpdateStatus(update) }),
   }
   const jobStatus =
     service.jobStatus === undefined ? '' : `,"JobStatus":${stringifyExact(toJobStatus(service.jobStatus))}`
@@ -60,10 +63,26 @@ function toUpdateStatus({ state, startedAtMs, completedAtMs, message }: UpdateSt
     State: state,
     ...(startedAtMs !== undefined && { StartedAt: formatTime(startedAtMs) }),
     ...(completedAtMs !== undefined && { CompletedAt: formatTime(completedAtMs) }),
-    ...unlessEmpty('Message', message),
+    ...omitEmpty({ Message: message }),
   }
 }
 
 function toJobStatus({ iteration, lastExecutionMs }: JobStatus): object {
   return { JobIteration: versionObject(iteration), LastExecution: formatTime(lastExecutionMs) }
+}
+
+export function toPorts(ports: readonly PortConfig[] | undefined): readonly object[] {
+  return (ports ?? []).map((port) => canonical(PortConfigSchema, port))
+}
+
+/** Converts to Docker's `Endpoint`. The result is empty until the allocator has processed the service. */
+function toEndpoint(endpoint: Endpoint | undefined): object {
+  if (endpoint === undefined) return { Spec: {} }
+  const VirtualIPs = endpoint.virtualIPs.map(({ networkId: NetworkID, addr: Addr }) =>
+    omitEmpty({ NetworkID, Addr }),
+  )
+  return {
+    Spec: canonical(EndpointSpecSchema, endpoint.spec),
+    ...omitEmpty({ Ports: toPorts(endpoint.ports), VirtualIPs }),
+  }
 }

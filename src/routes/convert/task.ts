@@ -4,9 +4,9 @@ import type { TaskSpec } from '../../model/spec/index.js'
 import { awaitsPorts, portFaultOf } from '../../model/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/task-state.js'
 import { formatTime } from '../../model/time.js'
-import { toPorts } from './endpoint.js'
+import { toPorts } from './service.js'
 import { stringifyExact } from './json.js'
-import { head, withoutBraces, unlessEmpty, versionObject } from './meta.js'
+import { head, omitEmpty, versionObject, withoutBraces } from './meta.js'
 import { encodeAttachedNetwork } from './network.js'
 
 /** Finds a network by ID. The JSON of a task embeds a copy of each of its networks. */
@@ -24,14 +24,12 @@ const encodeOnce = memoize((task: Task, ...networks: readonly (Network | undefin
 function encode(task: Task, networks: readonly (Network | undefined)[]): string {
   const start = { ...head(task), Labels: {} }
   const middle = {
-    ...unlessEmpty('ServiceID', task.serviceId),
-    ...unlessEmpty('Slot', task.slot),
-    ...unlessEmpty('NodeID', task.nodeId),
+    ...omitEmpty({ ServiceID: task.serviceId, Slot: task.slot, NodeID: task.nodeId }),
     Status: toTaskStatus(task),
     DesiredState: taskStateName(task.desiredState),
   }
   const end = {
-    ...unlessEmpty('GenericResources', task.assignment?.genericResources),
+    ...omitEmpty({ GenericResources: task.assignment?.genericResources }),
     ...(task.jobIteration !== undefined && { JobIteration: versionObject(task.jobIteration) }),
     Volumes:
       task.assignment?.volumes?.map(({ id, source, target }) => ({
@@ -80,18 +78,18 @@ function toTaskStatus(task: Task): object {
   return {
     Timestamp: formatTime(status.timestampMs),
     State: taskStateName(status.state),
-    ...unlessEmpty('Message', status.message),
-    ...unlessEmpty('Err', status.err),
-    ...unlessEmpty('Failure', status.failure),
-    ...unlessEmpty('StopFirstReason', rollout?.overlap?.obstacle),
-    ...(container !== undefined && {
-      ContainerStatus: {
-        ContainerID: container.containerId,
-        PID: container.pid,
-        ExitCode: container.exitCode,
-      },
+    ...omitEmpty({
+      Message: status.message,
+      Err: status.err,
+      Failure: status.failure,
+      StopFirstReason: rollout?.overlap?.obstacle,
     }),
-    PortStatus: { ...unlessEmpty('Ports', toPorts(status.ports)) },
+    ContainerStatus: container && {
+      ContainerID: container.containerId,
+      PID: container.pid,
+      ExitCode: container.exitCode,
+    },
+    PortStatus: omitEmpty({ Ports: toPorts(status.ports) }),
   }
 }
 

@@ -1,7 +1,7 @@
 import type { Volume } from '../../model/objects.js'
 import { canonical, ClusterVolumeSpecSchema } from '../../model/spec/index.js'
 import { formatTime } from '../../model/time.js'
-import { head, unlessEmpty } from './meta.js'
+import { head, omitEmpty } from './meta.js'
 
 /**
  * Converts a cluster volume to Docker's JSON: an ordinary volume with an extra `ClusterVolume` field. `Status` reports
@@ -13,26 +13,24 @@ export function toVolume(volume: Volume) {
   const errors = [volume, ...(publishStatus ?? []), ...(volume.unconfirmed ?? [])].flatMap(
     ({ error }) => error ?? [],
   )
+  const PublishStatus = publishStatus?.map(({ nodeId, state, publishContext }) => ({
+    NodeID: nodeId,
+    State: state,
+    ...omitEmpty({ PublishContext: publishContext }),
+  }))
   return {
     ClusterVolume: {
       ...head(volume),
       Spec: canonical(ClusterVolumeSpecSchema, clusterSpec),
-      ...unlessEmpty(
-        'PublishStatus',
-        publishStatus?.map(({ nodeId, state, publishContext }) => ({
-          NodeID: nodeId,
-          State: state,
-          ...unlessEmpty('PublishContext', publishContext),
-        })),
-      ),
-      ...(info !== undefined && {
-        Info: {
-          ...unlessEmpty('CapacityBytes', info.capacityBytes),
-          ...unlessEmpty('VolumeContext', info.volumeContext),
-          ...unlessEmpty('VolumeID', info.volumeId),
-          ...unlessEmpty('AccessibleTopology', info.accessibleTopology),
-        },
-      }),
+      ...omitEmpty({ PublishStatus }),
+      Info:
+        info &&
+        omitEmpty({
+          CapacityBytes: info.capacityBytes,
+          VolumeContext: info.volumeContext,
+          VolumeID: info.volumeId,
+          AccessibleTopology: info.accessibleTopology,
+        }),
     },
     CreatedAt: formatTime(volume.createdAtMs),
     Driver: Driver.Name,

@@ -12,7 +12,7 @@ export function base64Fault(text: string): number | undefined {
     const char = text.charAt(at)
     if (char === '\n' || char === '\r') continue
     if (char === '=') return paddingFault(text, at, digits % 4)
-    if (!alphabet.test(char)) return byteIndex(text, at)
+    if (!alphabet.test(char)) return at
     digits++
   }
   return digits % 4 === 0 ? undefined : text.length - (digits % 4)
@@ -33,8 +33,4 @@ function paddingFault(text: string, at: number, digits: number): number | undefi
   }
   skipBreaks()
   return next === text.length ? undefined : next
-}
-
-function byteIndex(text: string, at: number): number {
-  return Buffer.byteLength(text.slice(0, at))
 }

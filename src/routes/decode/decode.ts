@@ -167,9 +167,8 @@ function zero(schema: SchemaNode): unknown {
   return zeros[schema.type ?? ''] ?? null
 }
 
+/** The ranges of Go's integer types, besides `int` and `int64`. */
 const ranges: Readonly<Record<string, readonly [min: bigint, max: bigint]>> = {
-  int: [-(2n ** 63n), 2n ** 63n - 1n],
-  int64: [-(2n ** 63n), 2n ** 63n - 1n],
   uint64: [0n, 2n ** 64n - 1n],
   int32: [-(2n ** 31n), 2n ** 31n - 1n],
   uint32: [0n, 2n ** 32n - 1n],
@@ -242,4 +241,13 @@ export function toPlain(value: JsonValue): unknown {
     return Object.fromEntries(value.fields.map(([name, field]) => [name, toPlain(field)]))
   }
   return Array.isArray(value) ? (value as readonly JsonValue[]).map(toPlain) : value
+}
+
+const strictlyTrue: ReadonlySet<string> = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
+const strictlyFalse: ReadonlySet<string> = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])
+
+/** Parses like Go's strconv.ParseBool. Returns undefined where that fails. */
+export function parseGoBoolean(value: string): boolean | undefined {
+  if (strictlyTrue.has(value)) return true
+  return strictlyFalse.has(value) ? false : undefined
 }

@@ -1,7 +1,10 @@
 import { DockerClient } from '../../client/client.js'
 import { readLines } from '../../client/multiplexed.js'
+import type { Env } from '../../env/env.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
+import type { NetworkInspect } from '../convert/network.js'
 import type { Query } from '../http/query.js'
+import { localNetworks } from '../local-networks.js'
 
 /**
  * Calls `onLine` for each of the engine's events, until the stream ends or `signal` aborts.
@@ -22,5 +25,36 @@ export async function engineEvents(
   for await (const line of readLines(body)) {
     // A line without its end is the rest of a stream that broke off.
     if (line.length > 1 && line.includes('\n')) await onLine(line.toString().trimEnd())
+  }
+}
+
+/** Matches the start of a network event. Engines write the fields in this order. */
+const networkEvent = /^\{"Type":"network","Action":"\w+","Actor":\{"ID":"(\w+)"/
+
+/**
+ * Returns a function that rewrites the engine's network events to use the swarm's network IDs, names and drivers. The
+ * IDs must match those in `docker inspect`, because proxies compare the two. An event passes through unchanged if its
+ * network was removed before we could look it up.
+ */
+export function networkEventRewriter(env: Env, engine: HostEngine): (line: string) => Promise<string> {
+  /** Networks by engine ID. A removed network stays in the map until its `destroy` event. */
+  const known = new Map<string, NetworkInspect>()
+  const learn = async () => {
+    for (const { engineId, network } of await localNetworks(env, engine)) known.set(engineId, network)
+  }
+  const learned = learn()
+  return async (line) => {
+    const [, engineId] = networkEvent.exec(line) ?? []
+    if (engineId === undefined) return line
+    await learned
+    if (!known.has(engineId)) await learn()
+    const network = known.get(engineId)
+    if (line.includes('"Action":"destroy"')) known.delete(engineId)
+    if (network === undefined || network.Id === engineId) return line
+    // Edit the JSON as text, because parsing it would round the nanosecond timestamp.
+    return line
+      .replace(engineId, network.Id)
+      .replace(/"name":"[^"]*"/, () => `"name":${JSON.stringify(network.Name)}`)
+      .replace(/"type":"[^"]*"/, () => `"type":${JSON.stringify(network.Driver)}`)
   }
 }

@@ -11,13 +11,11 @@ import { isOlderThan } from '../../model/api-version.js'
 import { badRequest } from '../../model/errors.js'
 import type { RouteContext } from '../context.js'
 import { Filters } from '../../model/filters.js'
-import type { Query } from '../http/query.js'
+import { timestampNs, type Query } from '../http/query.js'
 import { ResponseStream } from '../http/stream.js'
-import { timestampNs } from '../http/timestamps.js'
 import { systemOperations } from '../schema/system.js'
 import { withEngineNetworks } from '../swarm-filters.js'
-import { engineEvents } from './engine.js'
-import { networkEventRewriter } from './networks.js'
+import { engineEvents, networkEventRewriter } from './engine.js'
 import { serve, type RequestOf } from '../serve.js'
 
 const engineEndMs = 2000
@@ -49,8 +47,8 @@ async function streamEvents(
     filters.has('network') && restriction === undefined
       ? { ...query, filters: JSON.stringify(await withEngineNetworks(env, backend.engine, filters)) }
       : query
-  const format = new EventFormat(request.apiVersion, request.headers.accept)
-  const queue = new EventQueue(maxWaitingEvents, () => {
+  const format = eventFormat(request.apiVersion, request.headers.accept)
+  const queue = new EventQueue(() => {
     env.log.warn({ client: request.ip }, 'a client reads events too slowly; closing its connection')
   })
   const tasks = wantsTasks(filters)
@@ -134,24 +132,14 @@ const recordSeparator = '\u001e'
 
 const byAccept = ['application/jsonl', 'application/x-ndjson', 'application/json-seq'] as const
 
-/** Encodes events in the format that a client's API version and `Accept` header require. */
-class EventFormat {
-  readonly contentType: string
-  readonly #isLegacy: boolean
-
-  /** @param accept the request's `Accept` header. */
-  constructor(apiVersion: string, accept: string | undefined) {
-    this.#isLegacy = isOlderThan(apiVersion, currentFormSince)
-    const accepted = (accept ?? '').split(',').map((part) => part.split(';')[0]?.trim().toLowerCase())
-    const chosen = byAccept.find((type) => accepted.includes(type))
-    this.contentType = this.#isLegacy ? 'application/json' : (chosen ?? 'application/jsonl')
-  }
-
-  /** @param line one event as JSON, without a trailing newline. */
-  encode(line: string): string {
-    const text = this.#isLegacy ? line : withoutLegacyFields(line)
-    return `${this.contentType === 'application/json-seq' ? recordSeparator : ''}${text}\n`
-  }
+/** Returns the media type that a client's API version and `Accept` header require, and the encoder of an event's JSON. */
+function eventFormat(apiVersion: string, accept = '') {
+  if (isOlderThan(apiVersion, currentFormSince))
+    return { contentType: 'application/json', encode: (json: string) => `${json}\n` }
+  const accepted = accept.split(',').map((part) => part.split(';')[0]?.trim().toLowerCase())
+  const contentType = byAccept.find((type) => accepted.includes(type)) ?? 'application/jsonl'
+  const start = contentType === 'application/json-seq' ? recordSeparator : ''
+  return { contentType, encode: (json: string) => `${start}${withoutLegacyFields(json)}\n` }
 }
 
 const legacyFields = /^\{(?:"(?:status|id|from)":"(?:[^"\\]|\\.)*",)+/
@@ -208,22 +196,20 @@ function isOf(key: string, { attributes }: SwarmEvent, filters: Filters): boolea
 
 /** A bounded queue of events for a client that may read more slowly than they arrive. */
 class EventQueue {
-  readonly #limit: number
   readonly #onOverflow: () => void
   readonly #change = new Condition()
   readonly #events: QueuedEvent[] = []
   #isClosed = false
 
-  /** @param onOverflow called once if more than `limit` events are queued. The queue then closes. */
-  constructor(limit: number, onOverflow: () => void) {
-    this.#limit = limit
+  /** @param onOverflow called once if more than `maxWaitingEvents` are queued. The queue then closes. */
+  constructor(onOverflow: () => void) {
     this.#onOverflow = onOverflow
   }
 
   push(event: QueuedEvent): void {
     if (this.#isClosed) return
     this.#events.push(event)
-    if (this.#events.length > this.#limit) {
+    if (this.#events.length > maxWaitingEvents) {
       this.close()
       this.#onOverflow()
     }

@@ -1,9 +1,8 @@
 import type { FastifyReply } from 'fastify'
 import { bodyOf } from '../../client/client.js'
-import type { EngineResponse } from '../../client/transport.js'
+import { parseResponse, type EngineResponse } from '../../client/transport.js'
 import type { HostEngine, LatestResponse } from '../../worker/engine/interface.js'
 import { isTransient } from '../../model/errors.js'
-import { parseResponse } from '../../client/transport.js'
 
 /**
  * Sends a GET request to the engine. If the engine does not answer in time, returns the cached response for that path.
@@ -28,4 +27,10 @@ export function relay(reply: FastifyReply, { status, headers, body }: EngineResp
   const type = headers['content-type'] ?? headers['Content-Type']
   if (typeof type === 'string') reply.raw.setHeader('Content-Type', type)
   return body.length === 0 ? reply.code(status).send() : reply.code(status).send(body)
+}
+
+/** Detaches the response from Fastify and removes Skep's headers, so that the caller controls all of it. */
+export function takeOver(reply: FastifyReply): void {
+  reply.hijack()
+  for (const name of reply.raw.getHeaderNames()) reply.raw.removeHeader(name)
 }

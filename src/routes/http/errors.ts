@@ -1,9 +1,9 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
+import { isOlderThan } from '../../model/api-version.js'
 import { SwarmError, errorText, hasReason, withoutRpcPrefix, type ErrorCode } from '../../model/errors.js'
 import { DaemonError } from '../../client/client.js'
 import { mediaTypeFault } from '../decode/body.js'
-import { hasPlainTextErrors } from './versions.js'
 import { isOwnPath } from '../schema/route-name.js'
 import { inApiWords } from '../../model/remedies.js'
 
@@ -57,7 +57,8 @@ export function sendError(env: Env, thrown: unknown, request: FastifyRequest, re
     env.log.error({ method: request.method, path: request.url, err: text }, 'a request failed')
   }
   reply.code(status)
-  if (hasPlainTextErrors(request.apiVersion)) {
+  // Older clients expect their errors as plain text.
+  if (isOlderThan(request.apiVersion, '1.24')) {
     reply.raw.setHeader('Content-Type', 'text/plain; charset=utf-8')
     reply.raw.setHeader('X-Content-Type-Options', 'nosniff')
     reply.send(Buffer.from(`${text}\n`))

@@ -1,5 +1,5 @@
-import { badRequest, errorText } from '../../model/errors.js'
-import { parseGoBoolean } from '../decode/boolean.js'
+import { badRequest } from '../../model/errors.js'
+import { parseGoBoolean } from '../decode/decode.js'
 
 /** Query parameters. If one is repeated, the first value wins, as in Go's `FormValue`. */
 export type Query = Readonly<Record<string, string | undefined>>
@@ -30,8 +30,7 @@ export function lenientBoolean<Q extends Readonly<Record<string, string | boolea
  * @throws {SwarmError} InvalidArgument `invalid value for status: zz: strconv.ParseBool: …`.
  */
 export function strictBoolean<Q extends Query>(query: Q, name: keyof Q & string): boolean {
-  const value = query[name] ?? ''
-  if (value === '') return false
+  const value = query[name] || 'false'
   const parsed = parseGoBoolean(value)
   if (parsed !== undefined) return parsed
   throw badRequest(
@@ -44,8 +43,7 @@ export function strictBoolean<Q extends Query>(query: Q, name: keyof Q & string)
  * @throws {SwarmError} InvalidArgument.
  */
 export function rotateFlag<Q extends Query>(query: Q, name: keyof Q & string): boolean {
-  const value = query[name] ?? ''
-  if (value === '') return false
+  const value = query[name] || 'false'
   const parsed = parseGoBoolean(value)
   if (parsed === undefined) throw badRequest(`invalid value for ${name}: ${value}`)
   return parsed
@@ -55,28 +53,28 @@ export function rotateFlag<Q extends Query>(query: Q, name: keyof Q & string): b
  * Parses the `version` parameter: the object version that an update is based on.
  * @throws {SwarmError} InvalidArgument `invalid service version 'x': strconv.ParseUint: …`.
  */
-export function objectVersion(query: Query, kind: 'service' | 'node' | 'swarm' | 'swarm object'): number {
-  const text = query.version ?? ''
-  try {
-    return parseUint64(text)
-  } catch (error) {
-    throw badRequest(`invalid ${kind} version '${text}': ${errorText(error)}`)
-  }
+export function objectVersion({ version = '' }: Query, kind: string): number {
+  const isNumber = /^\d+$/.test(version)
+  // This rounds above 2^53, which no version reaches.
+  if (isNumber && BigInt(version) < 2n ** 64n) return Number(version)
+  if (kind === 'secret' || kind === 'config') throw badRequest(`invalid ${kind} version`)
+  const reason = `parsing ${JSON.stringify(version)}: ${isNumber ? 'value out of range' : 'invalid syntax'}`
+  throw badRequest(`invalid ${kind} version '${version}': strconv.ParseUint: ${reason}`)
 }
 
-/** Like `objectVersion`, with Docker's error message for secrets and configs. @throws {SwarmError} InvalidArgument. */
-export function dataVersion(query: Query, kind: 'secret' | 'config'): number {
-  try {
-    return parseUint64(query.version ?? '')
-  } catch {
-    throw badRequest(`invalid ${kind} version`)
+/**
+ * Parses a query parameter that holds a Unix time, such as `1700000000` or `1700000000.123456789`.
+ * Behaviour: moby api/types/time, ParseTimestamps.
+ * @returns nanoseconds, or undefined if the parameter is absent.
+ * @throws {SwarmError} InvalidArgument, with a message that begins with `what`.
+ */
+export function timestampNs(query: Query, name: string, what: string): bigint | undefined {
+  const text = query[name] ?? ''
+  if (text === '') return undefined
+  const [seconds = '', fraction = ''] = text.split(/\.(.*)/s)
+  for (const part of [seconds, ...(text.includes('.') ? [fraction] : [])]) {
+    if (/^[+-]?\d{1,18}$/.test(part)) continue
+    throw badRequest(`${what}: strconv.ParseInt: parsing ${JSON.stringify(part)}: invalid syntax`)
   }
-}
-
-/** Parses like Go's strconv.ParseUint, with the same errors. Rounds above 2^53, which no object version reaches. */
-function parseUint64(text: string): number {
-  const quoted = JSON.stringify(text)
-  if (!/^\d+$/.test(text)) throw new Error(`strconv.ParseUint: parsing ${quoted}: invalid syntax`)
-  if (BigInt(text) >= 2n ** 64n) throw new Error(`strconv.ParseUint: parsing ${quoted}: value out of range`)
-  return Number(text)
+  return BigInt(seconds) * 1_000_000_000n + BigInt(fraction.slice(0, 9).padEnd(9, '0'))
 }

@@ -6,13 +6,6 @@ export const maxApiVersion = '1.56'
 /** The oldest API version that Skep supports. dockerd accepts it too, but only if configured to. */
 export const minApiVersion = '1.24'
 
-/** Clients that use an older API version get errors as plain text instead of JSON. */
-const firstVersionWithJsonErrors = '1.24'
-
-export function hasPlainTextErrors(version: string): boolean {
-  return isOlderThan(version, firstVersionWithJsonErrors)
-}
-
 /**
  * Rejects an API version that Skep does not support.
  * @throws {SwarmError} InvalidArgument. Texts: moby daemon/server/middleware/version.go.

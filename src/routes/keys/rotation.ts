@@ -46,10 +46,10 @@ export function keyList(manager: KeyHolder, nowMs: number): KeyList {
   return {
     keys: keys.map(({ kind, names, refusals, advice, ...key }) => ({
       kind,
-      names: [...names],
+      names,
       replacedBy: key.step === undefined ? 'user' : 'skep',
-      refusals: [...refusals],
-      advice: [...advice],
+      refusals,
+      advice,
     })),
     ...(keyRotation && {
       rotation: { startedAt: formatTime(keyRotation.startedAtMs), ...(step && { nextStep: step }), waitsFor },

@@ -18,8 +18,7 @@ import type { RequestAccess } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
 import { sendJson } from '../http/response.js'
 import { localVolumeOperations as operations, type VolumeMoveResponse } from '../schema/local-volumes.js'
-import { inspectorOf } from './inspector.js'
-import { listVolumes } from './list.js'
+import { inspectorOf, listVolumes } from './list.js'
 import { removeVolume } from './remove.js'
 import { serve, serveWithPlan } from '../serve.js'
 
@@ -79,13 +78,9 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
   })
   serve(app, operations.move, async ({ access, query }, reply) => {
     const { view, control } = await access.manager()
-    const args = {
-      name: query.volume,
-      to: query.to,
-      replace: query.replace,
-    }
-    const from = query.from || (await findUnrecorded(access, view, args.name))
-    const { id } = await control.moveVolume({ ...args, from })
+    const { volume: name, to, replace } = query
+    const from = query.from || (await findUnrecorded(access, view, name))
+    const { id } = await control.moveVolume({ name, from, to, replace })
     return sendJson(reply, await readMove(id))
   })
   serve(app, operations.inspect, async ({ params }, reply) => sendJson(reply, await readMove(params.id)))
@@ -135,19 +130,7 @@ async function findUnrecorded(access: RequestAccess, view: View, name: string): 
 
 export function moveResponse(view: View, ref: string): VolumeMoveResponse {
   const move = findMove(view, ref)
-  const {
-    id,
-    volumes,
-    from,
-    to,
-    state,
-    totalBytes,
-    copiedBytes,
-    error = '',
-    setAsideVolumes,
-    restore,
-    recovery,
-  } = move
+  const { volumes, from, to, state, restore, recovery } = move
   const tasks = volumes.flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
   // The task of a new release may wait beside the one that runs. Replicas with other copies are not the move's.
   const unaffected = new Set([
@@ -189,15 +172,15 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
     }),
   }
   return {
-    id,
+    id: move.id,
     volumes,
     from,
     to,
     state,
-    totalBytes,
-    copiedBytes,
-    error,
-    setAsideVolumes,
+    totalBytes: move.totalBytes,
+    copiedBytes: move.copiedBytes,
+    error: move.error ?? '',
+    setAsideVolumes: move.setAsideVolumes,
     waiting,
     ...(left.length > 0 && { warnings: [...new Set(left)] }),
     ...restored,

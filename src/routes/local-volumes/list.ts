@@ -1,3 +1,4 @@
+import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { secondOf } from '../../model/data-check.js'
 import {
@@ -13,6 +14,7 @@ import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
 import { copyOn, isUnknown, tasksUsing } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'
 import { activeMoveOf } from '../../manager/data/moves.js'
+import { inspectThrough, type InspectData } from '../../wire/calls/inspect-data.js'
 import { volumeCalls, type NodeVolume } from '../../wire/calls/volume-calls.js'
 import type { RequestAccess } from '../access/request-access.js'
 import { groupBy } from '../../env/group-by.js'
@@ -140,4 +142,9 @@ function absenceOf(copy: LocalVolume, report: NodeReport | undefined): Row['abse
     (copy.users.length === 0 && !copy.stamp)
     ? undefined
     : 'missing'
+}
+
+/** Returns the function with which a route asks a node about its volumes and paths. */
+export function inspectorOf(env: Env, access: RequestAccess): InspectData {
+  return inspectThrough(env, (nodeId) => access.calleeOf(nodeId))
 }

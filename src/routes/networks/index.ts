@@ -12,16 +12,14 @@ import { relay } from '../http/engine.js'
 import { Filters } from '../../model/filters.js'
 import { strictBoolean, type Query } from '../http/query.js'
 import type { ResponseOf } from '../schema/infer.js'
-import { networkDiffOperation } from '../schema/network-diff.js'
 import { networkOperations as operations, type networkOperations } from '../schema/networks.js'
-import { viewIfManager } from '../view-if-manager.js'
+import { viewIfManager, type CallerManager, type RequestAccess } from '../access/request-access.js'
 import { connectRoutes } from './connect.js'
 import { createRoute } from './create.js'
 import { findNetworkToInspect, findNetworkToRemove, union, visibleNetworks } from '../find-network.js'
 import { localNetwork, localNetworks } from '../local-networks.js'
 import { listFilterKeys, selectNetworks, wantsDangling } from './match.js'
 import { ipamStatusOf, membersOf } from './members.js'
-import type { CallerManager, RequestAccess } from '../access/request-access.js'
 import { serve } from '../serve.js'
 
 const filterKeys = ['label', 'label!', 'until']
@@ -94,16 +92,6 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
   )
 
   connectRoutes(app, context)
-}
-
-/**
- * Registers the route for `skep doctor --network`, which compares this node's actual network setup with the desired one. It
- * works on both managers and workers.
- */
-export function networkDiffRoute(app: FastifyInstance, { backend: { network } }: RouteContext): void {
-  serve(app, networkDiffOperation, async ({ query }, reply) =>
-    sendJson(reply, await network.diff(query.network || undefined)),
-  )
 }
 
 /**

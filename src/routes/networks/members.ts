@@ -6,31 +6,20 @@ import { isRunning } from '../../model/task-predicates.js'
 import type { View } from '../../store/store.js'
 import { isIpv6, macOf } from '../../worker/dataplane/addresses.js'
 
-/** The containers, peers and services that `docker network inspect` shows for a cluster network. */
-export interface NetworkMembers {
-  /** This node's containers, by ID. Docker also omits the containers of other nodes. */
-  readonly Containers: Readonly<Record<string, object>>
-  readonly Peers?: readonly { readonly Name: string; readonly IP: string }[]
-  readonly Services?: Readonly<Record<string, object>>
-}
-
 /**
- * Lists a network's members from the store, so it also works on managers that have no container in the network.
+ * Lists the containers, peers and services that `docker network inspect` shows for a cluster network. They come from the
+ * store, so this also works on managers that have no container in the network.
  * Shapes: moby api/types/network; texts: daemon/libnetwork/agent.go, Services.
  * @param nodeId the ID of this node.
  */
-export function membersOf(
-  view: View,
-  network: Network,
-  nodeId: string | undefined,
-  verbose: boolean,
-): NetworkMembers {
+export function membersOf(view: View, network: Network, nodeId: string | undefined, verbose: boolean) {
   const tasks = view.tasks
     .by('network', network.id)
     .filter((task) => isRunning(task) && containerIdOf(task) !== '')
   const own = tasks.filter((task) => task.nodeId === nodeId)
   const peers = peersOf(view, network, tasks)
   return {
+    // Docker also omits the containers of other nodes.
     Containers: Object.fromEntries(own.map((task) => [containerIdOf(task), endpointOf(task, network)])),
     ...(peers.length > 0 && {
       Peers: peers.map((node) => ({ Name: node.id.slice(0, 12), IP: dataPathAddress(node) ?? '' })),

@@ -14,10 +14,16 @@ import { awaitOutcome, type WaitingRequest } from './wait.js'
 
 const loadReaders = () => import('./read.js')
 
+async function readRouted(context: RouteContext, manager: CallerManager, id: string) {
+  const { readDeployment, untilRouted } = await loadReaders()
+  const deployment = readDeployment(context.env, manager, id)
+  await untilRouted(context, manager, deployment.stack, deployment.reached)
+  return deployment
+}
+
 /** Reads a deployment, after its outcome if the request has `wait`. @throws as `awaitOutcome`. */
-export async function awaitDeployment(context: RouteContext, request: WaitingRequest, id: string) {
-  const { readDeployment } = await loadReaders()
-  return awaitOutcome(context, request, (manager) => readDeployment(context.env, manager, id))
+export function awaitDeployment(context: RouteContext, request: WaitingRequest, id: string) {
+  return awaitOutcome(context, request, (manager) => readRouted(context, manager, id))
 }
 
 /** The routes that read deployments, stacks and services, and that stop, start and restart the last two. */
@@ -31,7 +37,9 @@ export function progressRoutes(app: FastifyInstance, context: RouteContext): voi
   ) =>
     awaitOutcome(context, request, async (manager) => {
       const readers = await loadReaders()
-      return readers.withLog(env, manager, read(readers, manager))
+      const report = read(readers, manager)
+      await readers.untilRouted(context, manager, report)
+      return readers.withLog(env, manager, report)
     })
   const awaitStack = (request: Request, { anyRelease = false }) =>
     awaitProgress(request, ({ readStack }, manager) => readStack(env, manager, request.params.id, anyRelease))
@@ -67,15 +75,13 @@ export function progressRoutes(app: FastifyInstance, context: RouteContext): voi
       return sendJson(reply, await report)
     })
     serve(app, planStack, async ({ access, params: { id: name } }, reply) => {
-      const { effects = [] } = await (
-        await access.manager()
-      ).control.operateStack({ name, action, dryRun: true })
+      const { control } = await access.manager()
+      const { effects = [] } = await control.operateStack({ name, action, dryRun: true })
       return sendJson(reply, { effects })
     })
     serve(app, planService, async ({ access, params: { id } }, reply) => {
-      const { effects = [] } = await (
-        await access.manager()
-      ).control.operateService({ id, action, dryRun: true })
+      const { control } = await access.manager()
+      const { effects = [] } = await control.operateService({ id, action, dryRun: true })
       return sendJson(reply, { effects })
     })
   }
@@ -86,12 +92,11 @@ export function progressRoutes(app: FastifyInstance, context: RouteContext): voi
 
   serve(app, deploymentOperations.watch, async (request, reply) => {
     const { access, socket, params, query } = request
-    const { readDeployment } = await loadReaders()
     let stream: ResponseStream | undefined
     let sent = { line: '', atMs: 0 }
     try {
       await awaitOutcome(context, { access, socket, query: { ...query, wait: true } }, async (manager) => {
-        const deployment = readDeployment(env, manager, params.id)
+        const deployment = await readRouted(context, manager, params.id)
         const line = `${stringifyExact(deployment)}\n`
         stream ??= new ResponseStream(request, reply, 'application/jsonl', closing)
         if (line !== sent.line || env.monotonicMs() - sent.atMs >= heartbeatMs) {

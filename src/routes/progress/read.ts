@@ -1,5 +1,7 @@
 // Describes a deployment, a stack or a service with its outcome. Only managers load this code.
+import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
+import { isIngress } from '../../manager/allocator/port-space.js'
 import { findService, findStack } from '../../manager/control/lookup.js'
 import { restartedWith } from '../../manager/control/services/operate.js'
 import {
@@ -10,6 +12,7 @@ import {
 } from '../../manager/deployments/service-verdict.js'
 import { incidentsOf } from '../../manager/deployments/incidents.js'
 import { judgeDeployment, worstOf } from '../../manager/deployments/verdict.js'
+import { endpointRow } from '../../manager/dispatcher/networks/rows.js'
 import { withLastLines } from '../../manager/orchestrator/first-failure-loop.js'
 import { statusTimeMs } from '../../manager/orchestrator/spec.js'
 import {
@@ -21,20 +24,20 @@ import {
   type Attempted,
 } from '../../manager/policy/deployments.js'
 import { findProblems } from '../../manager/problems/index.js'
-import { outcomeOf, stages, type Attempt } from '../../model/deployment.js'
-import { SwarmError } from '../../model/errors.js'
+import { outcomeOf, stages, type Attempt, type Stage } from '../../model/deployment.js'
+import { notFound } from '../../model/errors.js'
 import { monitorPeriodMs } from '../../model/monitor-period.js'
-import type { Service } from '../../model/objects.js'
+import type { Service, Task } from '../../model/objects.js'
 import { runsNewRelease } from '../../manager/problems/deployments.js'
 import { isPaused } from '../../model/update-state.js'
 import { slowStartMs } from '../../model/sites.js'
 import { runsAsDesired } from '../../model/task-predicates.js'
 import type { CallerManager } from '../access/request-access.js'
+import type { RouteContext } from '../context.js'
 import { summariseStack, toDeployment } from '../convert/deployment.js'
 import type { ProgressReport } from '../schema/progress.js'
 import type { DeploymentResponse } from '../schema/types.js'
 import { describeServices, problemFacts, scopeOf } from '../status.js'
-import { conclude } from './conclude.js'
 
 type Verdict = Pick<Attempt, 'state' | 'cause'> & Partial<Pick<Attempt, 'startedAtMs'>>
 
@@ -42,10 +45,7 @@ type Verdict = Pick<Attempt, 'state' | 'cause'> & Partial<Pick<Attempt, 'started
 export function readDeployment(env: Env, manager: CallerManager, id: string): DeploymentResponse {
   const { view } = manager
   const found = findAttempt(view, id)
-  if (found === undefined)
-    throw new SwarmError('NotFound', `deployment ${id} not found`, {
-      details: { kind: 'deployment', name: id },
-    })
+  if (found === undefined) throw notFound('deployment', id)
   const reached =
     found.attempt.state === 'running' &&
     stages.findLast((stage) => judgeDeployment(view, found, manager.clock.nowMs(), stage).state === 'done')
@@ -131,6 +131,29 @@ export async function withLog<T extends ProgressReport>(
   return report.cause ? { ...report, cause: await withLastLines(env, logs, report.cause) } : report
 }
 
+/** A node that has lost its session gets no tables, and must still answer. */
+const routingTimeoutMs = 5000
+
+/**
+ * Delays a report of success until this node's published ports lead to its tasks. The kernel follows the store by a
+ * moment, in which `skep start && curl` would be refused (e2e/deploy/first-request).
+ */
+export async function untilRouted(
+  { env, backend }: RouteContext,
+  { view }: CallerManager,
+  report: ProgressReport | undefined,
+  reached: Stage = 'started',
+): Promise<void> {
+  if (report === undefined || (report.outcome !== 'converged' && reached === 'started')) return
+  const isRouted = (task: Task) =>
+    task.endpoint?.ports.some(isIngress) === true &&
+    task.networks.some((network) => endpointRow(task, network, view.nodes.get(task.nodeId))?.serving)
+  const taskIds = report.services
+    .flatMap(({ serviceId }) => view.tasks.by('service', serviceId).filter(isRouted))
+    .map(({ id }) => id)
+  await withDeadline(env, routingTimeoutMs, (late) => backend.network.untilRouted(taskIds, late))
+}
+
 const nameOf = ({ spec }: Service) => spec.Name
 
 function progressOfReplicas(env: Env, manager: CallerManager, name: string, services: readonly Service[]) {
@@ -174,4 +197,43 @@ function progressOf(
       : one,
   )
   return { ...progress, services, ...conclude(progress, names, mayBeStarting) }
+}
+
+type Findings = Pick<ProgressReport, 'services' | 'problems'>
+
+/** The kinds of problems that are shown, but do not affect the outcome, because no deployment can repair them. */
+const tolerated: readonly string[] = ['backup', 'failover', 'no-failover']
+
+/**
+ * Decides the outcome of services that have all become stable. Pure.
+ * @param watched their names. `services` may have others of the stack too.
+ * @param mayBeStarting whether a slow start may still explain a problem.
+ */
+export function conclude(
+  { services, problems }: Findings,
+  watched: readonly string[],
+  mayBeStarting: boolean,
+): Pick<ProgressReport, 'outcome' | 'problems' | 'awaited'> {
+  const byName = new Map(services.map((one) => [one.serviceName, one]))
+  // The leader needs a while to notice the end of an outage.
+  const passing = problems.find(
+    (one) =>
+      one.kind === 'not-listening' ||
+      (one.kind === 'site' && one.services.some((name) => byName.get(name)?.state === 'failing')),
+  )
+  if (passing !== undefined && mayBeStarting) return { outcome: 'running', problems, awaited: passing.text }
+  const sites = services.flatMap((one) => (one.state === 'stopped' ? [] : (one.sites ?? [])))
+  if (sites.some(({ certificate }) => certificate === 'ordering')) return { outcome: 'running', problems }
+  // The verdict has seen these services stay up, while the status remembers a failure for a while.
+  const hasRecovered = (name: string) => {
+    const { outcome, cron } = byName.get(name) ?? {}
+    return watched.includes(name) && cron === undefined && outcome !== 'failed'
+  }
+  const left = problems.filter(
+    (one) => !['service', 'deploying', 'deployment'].includes(one.kind) || !one.services.some(hasRecovered),
+  )
+  return {
+    outcome: left.every(({ kind }) => tolerated.includes(kind)) ? 'converged' : 'troubled',
+    problems: left,
+  }
 }

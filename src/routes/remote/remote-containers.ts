@@ -23,12 +23,10 @@ import { bodyOfUpgrade, refusedUpgrade } from '../../client/upgrade-request.js'
 import type { RequestAccess } from '../access/request-access.js'
 import type { SwarmBackend } from '../backend.js'
 import { readBody } from '../http/body.js'
-import { contentOf, relay } from '../http/engine.js'
+import { contentOf, relay, takeOver } from '../http/engine.js'
 import { closingOf } from '../http/stream.js'
-import { takeOver } from '../http/take-over.js'
-import { confinedExecBody } from './exec-options.js'
+import { confinedExecBody, RemoteExecs, type RemoteExec } from './remote-execs.js'
 import { locate, type TaskContainer } from '../task-container.js'
-import { RemoteExecs, type RemoteExec } from './remote-execs.js'
 
 /** A request for a container on another node. */
 export interface RemoteCall {
@@ -232,14 +230,13 @@ export class RemoteContainers {
       purpose = `${verb} by ${client}: ${command}`
     }
     try {
-      const opened = await call.access
+      return await call.access
         .calleeOf(container.nodeId)
         .open(
           engineCallOf(verb),
           { ...relayed, method: request.method ?? 'GET', path },
           { ...options, purpose },
         )
-      return opened
     } catch (error) {
       throw hasCode(error, 'FailedPrecondition')
         ? new SwarmError('PermissionDenied', error.message)

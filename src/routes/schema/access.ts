@@ -2,7 +2,7 @@ import { Type } from 'typebox'
 import { userRoles } from '../../model/access.js'
 import { example, flag, int64, list, struct, text, texts, type Spec } from '../../model/spec/schema.js'
 import { operation } from './operation.js'
-import { listResponse, oneOf, optional, responseStruct, time, requestStruct } from './response.js'
+import { objectResponse, oneOf, optional, requestStruct, responseStruct, time } from './response.js'
 
 const stacks = texts('The stacks of the user. Empty for an administrator, and for a viewer of all stacks.')
 
@@ -84,7 +84,7 @@ const GrantRequestSchema = struct(
     ),
     remove: grants('Grants to take back. Running services keep what they have.'),
   },
-  { description: 'A change of the grants of a stack.' },
+  'A change of the grants of a stack.',
 )
 
 const GrantsSchema = responseStruct(
@@ -113,9 +113,6 @@ const AuditRecordSchema = responseStruct(
 )
 export type AuditResponse = Spec<typeof AuditRecordSchema>
 
-const name = (description: string) => Type.Object({ id: Type.String({ description }) })
-const errors = [400, 500, 503]
-
 export const accessOperations = {
   whoami: operation({
     route: 'GET /skep/v1/whoami',
@@ -133,8 +130,7 @@ export const accessOperations = {
     id: 'UserList',
     summary: 'List users',
     description: 'The list includes users who have expired.',
-    responses: listResponse('UserList', { users: list(UserSchema, 'Sorted by name.') }, 'The users.'),
-    errors,
+    responses: objectResponse('UserList', { users: list(UserSchema, 'Sorted by name.') }, 'The users.'),
   }),
   add: operation({
     route: 'POST /skep/v1/users',
@@ -145,7 +141,7 @@ export const accessOperations = {
     description: 'The swarm must have the label `skep.access.listen`.',
     body: UserRequestSchema,
     responses: { 201: { description: 'The credential.', schema: CredentialSchema } },
-    errors: [...errors, 409],
+    errors: [409],
   }),
   remove: operation({
     route: 'DELETE /skep/v1/users/{id}',
@@ -154,9 +150,7 @@ export const accessOperations = {
     id: 'UserDelete',
     summary: 'Remove a user',
     description: 'Its open streams end within two seconds.',
-    params: name('Name of the user.'),
     responses: { 204: 'The user is removed.' },
-    errors: [...errors, 404],
   }),
   grants: operation({
     route: 'GET /skep/v1/grants',
@@ -165,12 +159,11 @@ export const accessOperations = {
     id: 'GrantList',
     summary: 'List the grants of stacks',
     description: 'A user with stacks gets only their grants.',
-    responses: listResponse(
+    responses: objectResponse(
       'GrantList',
       { stacks: list(GrantsSchema, 'The stacks that have grants.') },
       'The grants.',
     ),
-    errors,
   }),
   grant: operation({
     route: 'POST /skep/v1/stacks/{id}/grants',
@@ -179,10 +172,8 @@ export const accessOperations = {
     id: 'GrantUpdate',
     summary: 'Open ports, networks or host names to the deployers of a stack',
     description: 'No grant opens a path or the network of a host.',
-    params: name('Name of the stack.'),
     body: GrantRequestSchema,
     responses: { 200: { description: 'The grants after the change.', schema: GrantsSchema } },
-    errors: [...errors, 404],
   }),
   audit: operation({
     route: 'GET /skep/v1/audit',
@@ -192,8 +183,8 @@ export const accessOperations = {
     summary: 'Read the audit log',
     description: 'A user with stacks gets only their records.',
     query: {
-      stack: Type.String({ description: 'Only the records of this stack.' }),
-      user: Type.String({ description: 'Only the records of this user.' }),
+      stack: text('Only the records of this stack.'),
+      user: text('Only the records of this user.'),
       since: Type.Integer({
         format: 'int64',
         minimum: 0,
@@ -201,7 +192,7 @@ export const accessOperations = {
       }),
       limit: Type.Integer({ minimum: 0, description: 'The most records of a page. Default: 100.' }),
     },
-    responses: listResponse(
+    responses: objectResponse(
       'AuditPage',
       {
         version: int64('Pass it as `since`, on any manager, to get the records after these.'),
@@ -209,6 +200,5 @@ export const accessOperations = {
       },
       'A page of the audit log.',
     ),
-    errors,
   }),
 }

@@ -2,9 +2,9 @@ import { Type } from 'typebox'
 import { backupSteps } from '../../model/objects.js'
 import { example, flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { VolumeMoveSchema } from './local-volumes.js'
-import { flagArgument, operation } from './operation.js'
+import { operation } from './operation.js'
 import { BackupManifestSchema, restoreAddresses } from './recovery.js'
-import { listResponse, oneOf, optional, responseStruct, time, requestStruct } from './response.js'
+import { objectResponse, oneOf, optional, requestStruct, responseStruct, time } from './response.js'
 
 const image = text('An image with restic 0.18 or newer and a shell. If empty, restic’s own.')
 const target = {
@@ -133,115 +133,100 @@ export const backupOperations = {
   list: operation({
     route: 'GET /skep/v1/backups',
     role: 'view',
-    tag: 'Backup',
     id: 'BackupList',
     summary: 'List the local data and its backups',
     description:
       'Has an entry for each replica with local data, even without a backup, and for the jobs of the swarm itself.',
     responses: { 200: { description: 'The backups.', schema: BackupListSchema } },
-    errors: [500, 503],
   }),
   setTarget: operation({
     route: 'POST /skep/v1/backups/target',
     role: 'admin',
-    tag: 'Backup',
     id: 'BackupTargetSet',
     summary: 'Set the target of backups',
     description: 'This manager first writes to the target, and reads it. If that fails, nothing changes.',
     body: BackupTargetSchema,
     responses: { 204: 'The target is set, and a backup of the swarm will start.' },
-    errors: [400, 500, 503],
   }),
   setImage: operation({
     route: 'POST /skep/v1/backups/image',
     role: 'admin',
-    tag: 'Backup',
     id: 'BackupImageSet',
     summary: 'Change the image that makes backups',
     description: 'This manager first tries the target with the image. If that fails, nothing changes.',
     body: BackupImageSchema,
     responses: { 204: 'The image is set, and a backup of the swarm will start.' },
-    errors: [400, 500, 503],
   }),
   takeOver: operation({
     route: 'POST /skep/v1/backups/take-over',
     role: 'admin',
-    tag: 'Backup',
     id: 'BackupTakeOver',
     summary: 'Let a restored swarm make backups',
     description:
       'The original swarm must be gone. Refused while data is missing that has a backup, and if this manager cannot write to the target.',
     responses: { 204: 'The swarm writes to its target, and a backup of the swarm will start.' },
-    errors: [400, 500, 503],
   }),
   removeTarget: operation({
     route: 'DELETE /skep/v1/backups/target',
     role: 'admin',
-    tag: 'Backup',
     id: 'BackupTargetDelete',
     summary: 'End all backups',
     description: 'A running backup ends too, and the tasks that it has stopped start again.',
     responses: { 204: 'The swarm has forgotten the target and its key. The backups there stay.' },
-    errors: [500, 503],
   }),
   run: operation({
     route: 'POST /skep/v1/backups/run',
     role: 'admin',
-    tag: 'Backup',
     id: 'BackupRun',
     summary: 'Start backups now',
     description: 'Does not wait for them. `BackupList` shows their progress and results.',
     query: {
       name: text('Name of a service or stack. If absent, all backups start.'),
-      check: flagArgument('Checks the repositories and deletes old backups instead.'),
+      check: flag('Checks the repositories and deletes old backups instead.'),
     },
     responses: { 202: { description: 'The backups are requested.', schema: StartedBackupsSchema } },
-    errors: [400, 404, 500, 503],
+    errors: [404],
   }),
   snapshots: operation({
     route: 'GET /skep/v1/backups/snapshots',
     role: 'admin',
-    tag: 'Backup',
     id: 'BackupSnapshotList',
     summary: 'List the backups of a volume',
     description: 'This manager reads the list from the target. Unfinished copies are left out.',
     query: { volume: text('Name of a volume, a host path, or `(swarm)`.'), replica },
     required: ['volume'],
-    responses: listResponse(
+    responses: objectResponse(
       'BackupSnapshotList',
       { snapshots: list(BackupSnapshotSchema, 'Oldest first.') },
       'The copies in the target.',
     ),
-    errors: [400, 404, 500, 503],
+    errors: [404],
   }),
   planRestore: operation({
     route: 'POST /skep/v1/backups/restore-volumes/plan',
     role: 'admin',
     isReadOnly: true,
-    tag: 'Backup',
     id: 'BackupRestorePlan',
     summary: 'Preview the restore of volumes',
     description: 'Makes the checks of `BackupRestoreVolumes`, and changes nothing.',
     body: VolumeRestoreRequestSchema,
     responses: { 200: { description: 'The plan.', schema: RestorePlanSchema } },
-    errors: [400, 404, 409, 500, 503],
+    errors: [404, 409],
   }),
   restoreVolumes: operation({
     route: 'POST /skep/v1/backups/restore-volumes',
     role: 'admin',
-    tag: 'Backup',
     id: 'BackupRestoreVolumes',
     summary: 'Restore volumes from a backup',
     description:
       'Starts a move whose files come from the target. The tasks stop only after the files are verified. Replaced files stay under another name.',
     body: VolumeRestoreRequestSchema,
     responses: { 202: { description: 'The move.', schema: VolumeMoveSchema } },
-    errors: [400, 404, 409, 500, 503],
+    errors: [404, 409],
   }),
   restoreSwarm: operation({
     route: 'POST /skep/v1/backups/restore-swarm',
     role: 'admin',
-    tag: 'Backup',
     id: 'BackupRestoreSwarm',
     repeats: 'unchecked',
     summary: 'Restore a swarm from its target',
@@ -249,6 +234,5 @@ export const backupOperations = {
       'This node becomes the only manager of the swarm, with its built images. Tasks wait for their data. The swarm only reads the target until `BackupTakeOver`. Refused if the node is in a swarm.',
     body: SwarmRestoreRequestSchema,
     responses: { 200: { description: 'The swarm has been restored.', schema: BackupManifestSchema } },
-    errors: [400, 500, 503],
   }),
 }

@@ -1,5 +1,6 @@
 // Derives the types of a Compose model in the OpenAPI document from the schema of the Compose Specification.
 import { resolvedSchema } from '../../compose/schema.js'
+import { mapValues } from '../../env/own.js'
 
 interface SpecNode {
   readonly $ref?: string
@@ -49,8 +50,6 @@ function longForm(node: SpecNode, title: string): Readonly<Record<string, unknow
     const [entry] = Object.values(node.patternProperties ?? {})
     return { type, description, additionalProperties: entry ? longForm(entry, `${title}Entry`) : true }
   }
-  const fields = Object.entries(node.properties).map(
-    ([key, field]) => [key, longForm(field, title + pascalCase(key))] as const,
-  )
-  return { type, title, description, properties: Object.fromEntries(fields) }
+  const properties = mapValues(node.properties, (field, key) => longForm(field, title + pascalCase(key)))
+  return { type, title, description, properties }
 }

@@ -1,7 +1,7 @@
 import { runResults } from '../../model/cron.js'
-import { int64, text, type Spec } from '../../model/spec/schema.js'
+import { flag, int64, text, type Spec } from '../../model/spec/schema.js'
 import { serviceId } from './objects.js'
-import { flagArgument, idParams, operation } from './operation.js'
+import { operation } from './operation.js'
 import { oneOf, optional, responseStruct, time } from './response.js'
 
 const iteration = int64('Number of the run, and `JobIteration` of its tasks.')
@@ -46,15 +46,13 @@ export const cronOperations = {
   run: operation({
     route: 'POST /skep/v1/services/{id}/run',
     role: 'deploy',
-    tag: 'Service',
     id: 'ServiceRun',
     summary: 'Run a cron job now',
     description:
       'Starts a run of a job with the label `skep.cron`. `GET /skep/v1/status` shows its result. During another run, the ' +
       'call fails with 409, unless it has `replace`, or the job has the label `skep.cron.overlap=replace`.',
-    params: idParams('service'),
-    query: { replace: flagArgument('Stops a run that is in progress, whatever the labels say.') },
+    query: { replace: flag('Stops a run that is in progress, whatever the labels say.') },
     responses: { 200: { description: 'The run has started.', schema: ServiceRunResultSchema } },
-    errors: [400, 404, 409, 500, 503],
+    errors: [409],
   }),
 }

@@ -1,7 +1,6 @@
 import { Type } from 'typebox'
 import { causeKinds, deploymentStatuses, outcomes } from '../../model/deployment.js'
-import { example, int64, list, text } from '../../model/spec/schema.js'
-import { flagArgument } from './operation.js'
+import { example, flag, int64, list, text } from '../../model/spec/schema.js'
 import { oneOf, optional, responseStruct, time } from './response.js'
 
 export const CauseSchema = responseStruct(
@@ -61,7 +60,7 @@ export const timeoutSeconds = Type.Integer({
   description: 'The longest wait. The swarm goes on with its work afterwards.',
 })
 export const waitArguments = {
-  wait: flagArgument(
+  wait: flag(
     'Responds when `status` and `outcome` are no longer `running`, or the time is up. The HTTP status is 200 even for a failure. Meanwhile, spaces keep the connection open.',
   ),
   timeoutSeconds,

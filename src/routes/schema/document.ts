@@ -1,5 +1,6 @@
 import type { FastifySchema } from 'fastify'
 import { Type, type TSchema } from 'typebox'
+import { mapValues } from '../../env/own.js'
 import { errorCodes, errorReasons } from '../../model/errors.js'
 import { list, text, texts } from '../../model/spec/schema.js'
 import { tarBody } from './engine/operation.js'
@@ -13,6 +14,7 @@ import {
 } from './operation.js'
 import { responseStruct, oneOf, optional } from './response.js'
 import { isOwnPath, splitRoute } from './route-name.js'
+import { tags } from './tags.js'
 
 const RemedySchema = responseStruct(
   'Remedy',
@@ -82,8 +84,7 @@ const keyArgument = {
 export function documentedSchema(op: Operation): FastifySchema & { readonly 'x-skep-role': string } {
   const headers =
     isOwnWrite(op) && op.repeats !== 'unchecked' ? { ...keyArgument, ...op.headers } : op.headers
-  const responses: Record<number, unknown> = {}
-  for (const [status, given] of Object.entries(op.responses)) responses[Number(status)] = responseOf(given)
+  const responses: Record<number, unknown> = mapValues(op.responses, responseOf)
   for (const status of new Set([...commonErrors(op), ...(op.errors ?? [])])) {
     const isStale = status === 500 && op.query?.version !== undefined
     const description = isStale ? staleText : (errorTexts[status] ?? '')
@@ -92,10 +93,10 @@ export function documentedSchema(op: Operation): FastifySchema & { readonly 'x-s
   return {
     'x-skep-role': op.role === 'discover' ? 'view' : op.role,
     operationId: op.id,
-    tags: [op.tag],
+    tags: [op.tag ?? tagIn(op.id)],
     summary: op.summary,
     ...(op.description !== undefined && { description: op.description }),
-    ...(op.params !== undefined && { params: op.params }),
+    ...(op.route.includes('{id}') && { params: Type.Object({ id: text(op.idText ?? idTextOf(op)) }) }),
     ...(op.query !== undefined && { querystring: argumentsOf(op.query, op.required) }),
     ...(headers !== undefined && { headers: argumentsOf(headers, op.required) }),
     ...(op.body !== undefined && { body: op.body }),
@@ -104,7 +105,32 @@ export function documentedSchema(op: Operation): FastifySchema & { readonly 'x-s
   }
 }
 
-/** Returns the error statuses that come from access checks, decoding, repeats and internal failures. */
+function tagIn(id: string): string {
+  const tag = tags.find(({ name }) => id.startsWith(name))
+  if (tag === undefined) throw new Error(`operation ${id} needs a tag`)
+  return tag.name
+}
+
+/** What `{id}` means after each of these paths. After any other, it names an object of the swarm. */
+const idTexts: Readonly<Record<string, string>> = {
+  '/containers': 'ID or name of the container, or the beginning of its ID.',
+  '/exec': 'ID of the command, as `ContainerExec` returned it.',
+  '/images': 'Reference or ID of the image, such as `busybox:latest`.',
+  '/skep/v1/deployments': 'ID of the deployment, from `StackDeploy`.',
+  '/skep/v1/problems': 'ID of the problem.',
+  '/skep/v1/stacks': 'Name of the stack.',
+  '/skep/v1/users': 'Name of the user.',
+  '/skep/v1/volumes': 'Name of the volume.',
+  '/skep/v1/volume-moves': 'ID of the move, or the name of a volume that is being moved.',
+}
+
+function idTextOf({ route }: Operation): string {
+  const [path = ''] = splitRoute(route)[1].split('/{id}')
+  const kind = /(\w+)s$/.exec(path)?.[1]
+  return idTexts[path] ?? `ID or name of the ${kind}, or an unambiguous beginning of its ID.`
+}
+
+/** Returns the error statuses that come from access checks, decoding, lookups, repeats and internal failures. */
 function commonErrors(op: Operation): readonly number[] {
   const { route, role, body, repeats, responses } = op
   const [method, path] = splitRoute(route)
@@ -116,6 +142,8 @@ function commonErrors(op: Operation): readonly number[] {
     500,
     ...(role === 'admin' ? [] : [429]),
     ...(isChecked ? [400, 503] : []),
+    ...(op.query === undefined ? [] : [400]),
+    ...(path.includes('{id}') ? [404] : []),
     ...(readsBody ? [400, 413] : []),
     ...(isOwnWrite(op) && repeats === undefined && !(204 in responses) ? [409] : []),
   ]
@@ -135,8 +163,7 @@ function responseOf(given: ResponseSpec): unknown {
 }
 
 function argumentsOf(fields: Readonly<Record<string, TSchema>>, required: readonly string[] = []): TSchema {
-  const entries = Object.entries(fields).map(
-    ([name, schema]) => [name, required.includes(name) ? schema : Type.Optional(schema)] as const,
+  return Type.Object(
+    mapValues(fields, (schema, name) => (required.includes(name) ? schema : optional(schema))),
   )
-  return Type.Object(Object.fromEntries(entries))
 }

@@ -1,10 +1,40 @@
 import { Type } from 'typebox'
+import { downtimes } from '../../model/effects.js'
 import { ServiceSpecSchema } from '../../model/spec/index.js'
 import { example, flag, int64, list, text, texts } from '../../model/spec/schema.js'
-import { responseStruct, nullable, oneOf, optional, time } from './response.js'
+import { nullable, objectResponse, oneOf, optional, responseStruct, time } from './response.js'
 import { serviceId } from './objects.js'
-import { idParams, operation } from './operation.js'
-import { effects } from './effects.js'
+import { operation } from './operation.js'
+
+const ServiceEffectSchema = responseStruct(
+  'ServiceEffect',
+  {
+    serviceName: example('shop_db', text('Name of the service.')),
+    started: int64('Replicas that do not run now, and get a task.'),
+    restarted: int64('Running replicas that get a new task.'),
+    stopped: int64('Running replicas that get no new task.'),
+    runsAgain: flag('The service is meant to end, like a migration, and runs once more.'),
+    downtime: oneOf(
+      downtimes,
+      'Whether the change leaves no replica running. `temporary`: until a new task is ready. `if-memory-is-short`: the same, but only if a node lacks the memory to run the old and the new task together.',
+    ),
+    interruptedAddresses: texts(
+      'Sites and published ports that do not answer for a while, such as `https://example.org` or `port 5432/tcp`.',
+    ),
+    closedAddresses: texts('Sites and published ports that no longer answer afterwards.'),
+    dependents: texts('Services that run during its downtime, and name it in `depends_on`.'),
+    keptData: texts('Container paths of the data that stays with the service.'),
+    leftData: texts('Container paths of the data that it no longer mounts. The files remain.'),
+    lostData: texts('Container paths of anonymous volumes, whose files no later task gets.'),
+    sharedData: texts('Container paths of the data that several replicas will write, while one does now.'),
+  },
+  'What a change does to a service, provided that its new tasks work.',
+)
+
+export const effects = list(
+  ServiceEffectSchema,
+  'The existing services that the change affects, sorted by name.',
+)
 
 const ImageReleaseSchema = responseStruct(
   'ImageRelease',
@@ -81,20 +111,13 @@ const revision = Type.Integer({ minimum: 1, description: '`revision` from the hi
 
 const planning = {
   role: 'deploy',
-  tag: 'Service',
   isReadOnly: true,
-  params: idParams('service'),
-  responses: {
-    200: {
-      description: 'The plan.',
-      schema: responseStruct(
-        'ServiceUpdatePlan',
-        { changes: list(SpecChangeSchema, 'What changes in the spec.'), effects },
-        'What a new spec would do to a service.',
-      ),
-    },
-  },
-  errors: [400, 403, 404, 500, 501, 503],
+  responses: objectResponse(
+    'ServiceUpdatePlan',
+    { changes: list(SpecChangeSchema, 'What changes in the spec.'), effects },
+    'What a new spec would do to a service.',
+  ),
+  errors: [501],
 } as const
 
 export const historyOperations = {
@@ -119,27 +142,21 @@ export const historyOperations = {
   history: operation({
     route: 'GET /skep/v1/services/{id}/history',
     role: 'view',
-    tag: 'Service',
     id: 'ServiceHistory',
     summary: 'List the revisions of a service',
     description: 'Shows when and why the spec of a service changed, and what changed.',
-    params: idParams('service'),
     responses: { 200: { description: 'The revisions.', schema: ServiceHistorySchema } },
-    errors: [400, 404, 500, 503],
   }),
   rollback: operation({
     route: 'POST /skep/v1/services/{id}/rollback',
     role: 'deploy',
-    tag: 'Service',
     id: 'ServiceRollback',
     summary: 'Roll back a service to any revision',
     description:
       'Replaces the tasks as the `RollbackConfig` of that revision says. The restored spec becomes the newest revision. `ServiceProgress` waits for the outcome.',
-    params: idParams('service'),
     query: { revision, leaveData },
     repeats: 'answered',
     required: ['revision'],
     responses: { 200: { description: 'The rollback has started.', schema: ServiceRollbackResultSchema } },
-    errors: [400, 404, 500, 503],
   }),
 }

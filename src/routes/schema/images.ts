@@ -1,4 +1,3 @@
-import { Type } from 'typebox'
 import { int64, text } from '../../model/spec/schema.js'
 import { linesOf, operation } from './operation.js'
 import { optional, responseStruct } from './response.js'
@@ -16,19 +15,17 @@ const StoreProgressSchema = responseStruct(
 export const storeImageOperation = operation({
   route: 'POST /skep/v1/images/store',
   role: 'admin',
-  tag: 'Image',
   id: 'ImageStore',
   repeats: 'unchecked',
   summary: "Store an image of this manager's engine for a deployment",
   description:
     'A write of a service with the label `skep.image=local` stores its image too, but shows no progress. If no service uses the image within an hour, Skep releases it.',
-  query: { image: Type.String({ description: 'Tag or ID of the image.' }) },
+  query: { image: text('Tag or ID of the image.') },
   required: ['image'],
   responses: linesOf(
     StoreProgressSchema,
     'One `ImageStoreProgress` per line, every two seconds and at the end.',
   ),
-  errors: [400, 500, 503],
 })
 
 const UploadSchema = responseStruct(
@@ -41,13 +38,10 @@ export const uploadImageOperation = operation({
   route: 'POST /skep/v1/stacks/{id}/images',
   role: 'deploy',
   takesArchive: true,
-  tag: 'Image',
   id: 'ImageUpload',
   repeats: 'unchecked',
   summary: 'Upload a built image for a stack',
   description:
     'The body is the output of `docker save` for one image. Its tags are ignored. Within an hour, and on the same manager, a service of the stack can use it as `NAME@DIGEST` with the label `skep.image=local`. A deployer’s upload may have 10 GiB.',
-  params: Type.Object({ id: Type.String({ description: 'Name of the stack.' }) }),
   responses: { 201: { description: 'The image is stored.', schema: UploadSchema } },
-  errors: [400, 500, 503],
 })

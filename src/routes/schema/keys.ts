@@ -44,8 +44,6 @@ const RotationRequestSchema = requestStruct(
   'One step of a rotation of the keys.',
 )
 
-const errors = [400, 500, 503]
-
 export const keyOperations = {
   list: operation({
     route: 'GET /skep/v1/keys',
@@ -55,7 +53,6 @@ export const keyOperations = {
     summary: 'List the keys that the managers hold',
     description: 'It also shows the progress of their rotation.',
     responses: { 200: { description: 'The keys.', schema: KeyListSchema } },
-    errors,
   }),
   rotate: operation({
     route: 'POST /skep/v1/keys/rotate',
@@ -67,6 +64,5 @@ export const keyOperations = {
       'A step that is done changes nothing. The step `swarm` replaces the unlock key, and ends the credentials of all users. So users cannot call this.',
     body: RotationRequestSchema,
     responses: { 204: 'The step is committed.' },
-    errors,
   }),
 }

@@ -2,13 +2,14 @@
 import Type from 'typebox'
 import type { ServiceAction } from '../../manager/control/interface.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
-import { example, int64, list, text, type Spec } from '../../model/spec/schema.js'
+import { example, flag, int64, list, text, type Spec } from '../../model/spec/schema.js'
 import { deploymentId, timeoutSeconds, waitArguments } from './deployments.js'
-import { flagArgument, idParams, operation, planOf } from './operation.js'
+import { nodeRef } from './objects.js'
+import { operation, planOf } from './operation.js'
 import { message, progressFields, ProgressSchema, stackName } from './progress.js'
-import { listResponse, oneOf, optional, responseStruct } from './response.js'
-import { stackChanges, stackParams } from './stacks.js'
-import { effects } from './effects.js'
+import { objectResponse, oneOf, optional, responseStruct } from './response.js'
+import { stackChanges } from './stacks.js'
+import { effects } from './history.js'
 
 const summaryFields = {
   stackName,
@@ -27,8 +28,7 @@ const StackVolumeSchema = responseStruct(
   'StackVolume',
   {
     name: example('shop_data', text('Name of the volume, or a path on the node.')),
-    nodeId: text('ID of the node.'),
-    hostname: text('Host name of the node.'),
+    ...nodeRef,
     sizeBytes: optional(int64('Size of its files, if the request has `volumes`.')),
     action: oneOf(['remove', 'leave'], 'What happens to it.'),
     note: optional(text('Why it stays even with `volumes`.')),
@@ -37,39 +37,18 @@ const StackVolumeSchema = responseStruct(
 )
 export type StackVolume = Spec<typeof StackVolumeSchema>
 
-const waiting = { query: waitArguments, errors: [400, 404, 500, 503] } as const
 const inspectArguments = {
   ...waitArguments,
-  anyRelease: flagArgument(
+  anyRelease: flag(
     'Asks only whether the replicas run, as a start does. A failed release then gives `troubled`, not `failed`.',
   ),
 }
-const ofStack = {
-  ...waiting,
-  tag: 'Stack',
-  params: stackParams,
-  responses: {
-    200: {
-      description: 'The stack.',
-      schema: responseStruct('Stack', { ...summaryFields, ...progressFields }, summary),
-    },
-  },
-} as const
-const ofService = {
-  ...waiting,
-  tag: 'Service',
-  params: idParams('service'),
-  responses: { 200: { description: 'The state of the service.', schema: ProgressSchema } },
-} as const
+const stackResponse = objectResponse('Stack', { ...summaryFields, ...progressFields }, summary)
+const serviceResponse = { 200: { description: 'The state of the service.', schema: ProgressSchema } }
 
 const planning = {
   query: {},
-  responses: {
-    200: {
-      description: 'The plan.',
-      schema: responseStruct('ActionPlan', { effects }, 'What a stop, a start or a restart would do.'),
-    },
-  },
+  responses: objectResponse('ActionPlan', { effects }, 'What a stop, a start or a restart would do.'),
 } as const
 
 const stopSeconds = Type.Integer({
@@ -86,18 +65,18 @@ function actionOperations<const A extends ServiceAction>(
   const query = { ...waitArguments, ...(action !== 'start' && { stopSeconds }) }
   const shared = { role: 'deploy', description, query, repeats: 'answered' } as const
   const stack = operation({
-    ...ofStack,
     ...shared,
     route: `POST /skep/v1/stacks/{id}/${action}`,
     id: `Stack${verb}`,
     summary: `${verb} a stack`,
+    responses: stackResponse,
   })
   const service = operation({
-    ...ofService,
     ...shared,
     route: `POST /skep/v1/services/{id}/${action}`,
     id: `Service${verb}`,
     summary: `${verb} a service`,
+    responses: serviceResponse,
   })
   return {
     action,
@@ -135,57 +114,47 @@ export const serviceActions = [
 const remove = operation({
   route: 'DELETE /skep/v1/stacks/{id}',
   role: 'deploy',
-  tag: 'Stack',
   id: 'StackDelete',
   summary: 'Remove a stack',
   description:
     'Removes its services, networks, secrets, configs and history in one transaction, except what others use. After 503, some containers or volumes may be left: send the request again.',
-  params: stackParams,
   query: {
-    volumes: flagArgument(
+    volumes: flag(
       'Also deletes its volumes on all nodes, even if the stack was removed earlier. External volumes, host paths and backups stay. Implies `wait`.',
     ),
     basis: text('`basis` of a plan. A volume then stays unless that plan has listed it for deletion.'),
-    wait: flagArgument('Responds when its tasks have ended.'),
+    wait: flag('Responds when its tasks have ended.'),
     timeoutSeconds,
   },
   repeats: 'answered',
-  responses: {
-    200: {
-      description: 'The objects and volumes of the stack.',
-      schema: responseStruct(
-        'StackRemoval',
-        {
-          changes: stackChanges,
-          effects: optional(effects),
-          volumes: list(StackVolumeSchema, 'Its data. Only in a plan, or with `volumes`.'),
-          warnings: list(text('A sentence.'), 'The nodes that could not be asked for their volumes.'),
-          basis: optional(text('Identifies the volumes to delete. Only in a plan with `volumes`.')),
-        },
-        'What the removal of a stack deletes, and what it leaves.',
-      ),
+  responses: objectResponse(
+    'StackRemoval',
+    {
+      changes: stackChanges,
+      effects: optional(effects),
+      volumes: list(StackVolumeSchema, 'Its data. Only in a plan, or with `volumes`.'),
+      warnings: list(text('A sentence.'), 'The nodes that could not be asked for their volumes.'),
+      basis: optional(text('Identifies the volumes to delete. Only in a plan with `volumes`.')),
     },
-  },
-  errors: [400, 403, 404, 409, 500, 503],
+    'What the removal of a stack deletes, and what it leaves.',
+  ),
+  errors: [409],
 })
 
 export const lifecycleOperations = {
   list: operation({
     route: 'GET /skep/v1/stacks',
     role: 'view',
-    tag: 'Stack',
     id: 'StackList',
     summary: 'List stacks',
     description: 'Includes the stacks of `docker stack deploy`, and stopped ones.',
-    responses: listResponse(
+    responses: objectResponse(
       'StackList',
       { stacks: list(StackSummarySchema, 'Sorted by name.') },
       'The stacks that have services.',
     ),
-    errors: [500, 503],
   }),
   inspect: operation({
-    ...ofStack,
     route: 'GET /skep/v1/stacks/{id}',
     role: 'view',
     id: 'StackInspect',
@@ -193,15 +162,16 @@ export const lifecycleOperations = {
     summary: 'Get a stack, or wait for its services',
     description:
       'Shows how its services are doing now. For the outcome of a release, use `DeploymentInspect`.',
+    responses: stackResponse,
   }),
   inspectService: operation({
-    ...ofService,
     route: 'GET /skep/v1/services/{id}',
     role: 'view',
     id: 'ServiceProgress',
     query: inspectArguments,
     summary: 'Get the state of a service, or wait for it',
     description: 'Use this after `ServiceCreate` or `ServiceUpdate`, which respond before any task runs.',
+    responses: serviceResponse,
   }),
   remove,
   planRemoval: {

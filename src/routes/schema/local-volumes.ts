@@ -1,20 +1,17 @@
 import { Type } from 'typebox'
-import { example, flag, int64, list, text, type Spec } from '../../model/spec/schema.js'
+import { example, flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { moveStates, recoverySteps } from '../../model/volume-move.js'
+import { nodeRef } from './objects.js'
 import { responseStruct, oneOf, optional, time } from './response.js'
-import { nodeId } from './objects.js'
-import { flagArgument, operation, planOf } from './operation.js'
+import { operation, planOf } from './operation.js'
 
-const node = { nodeId, hostname: text('Host name of the node.') }
-const names = (description: string) => list(Type.String(), description)
-
-const VolumeNodeSchema = responseStruct('VolumeNode', node, 'A node that has or gets a volume.')
+const VolumeNodeSchema = responseStruct('VolumeNode', nodeRef, 'A node that has or gets a volume.')
 
 const NodeVolumeSchema = responseStruct(
   'NodeVolume',
   {
     name: example('db_data', text('Name of the volume, or the path of a bind mount.')),
-    ...node,
+    ...nodeRef,
     driver: text('Driver of the volume, or `bind`.'),
     options: optional(
       Type.Record(Type.String(), Type.String(), {
@@ -25,9 +22,9 @@ const NodeVolumeSchema = responseStruct(
     stackName: optional(text('The stack whose task has created it. Only administrators get it.')),
     isPlain: optional(flag('True for a plain folder: the driver `local` without mount options.')),
     sizeBytes: optional(int64('Bytes in its files, without holes. Absent if unknown.')),
-    users: names('Slots whose data this is, such as `db.1`, and other services that mount it now.'),
-    removedUsers: names('Those of `users` whose service no longer exists.'),
-    containers: names('Standalone containers that mount it, running or not.'),
+    users: texts('Slots whose data this is, such as `db.1`, and other services that mount it now.'),
+    removedUsers: texts('Those of `users` whose service no longer exists.'),
+    containers: texts('Standalone containers that mount it, running or not.'),
     recorded: flag('The scheduler knows this copy, and sends tasks to it.'),
     absence: optional(
       oneOf(
@@ -44,7 +41,7 @@ const NodeVolumeListSchema = responseStruct(
   'NodeVolumes',
   {
     volumes: list(NodeVolumeSchema, 'Sorted by name, then by host name.'),
-    warnings: names('Why nodes did not respond. The list has only their recorded volumes.'),
+    warnings: texts('Why nodes did not respond. The list has only their recorded volumes.'),
   },
   'The volumes of all nodes.',
 )
@@ -58,7 +55,7 @@ const RecoverySchema = responseStruct(
       recoverySteps,
       '`starting` brings the application up, and `saving` makes a new backup. That is `deferred` until a restored swarm takes over.',
     ),
-    restarted: names('The jobs and stopped services that it has started again.'),
+    restarted: texts('The jobs and stopped services that it has started again.'),
     awaited: text('The service that `starting` waits for. Otherwise empty.'),
     obstacle: text('Why that service does not come up, or why the new backup has failed. Otherwise empty.'),
   },
@@ -69,23 +66,23 @@ export const VolumeMoveSchema = responseStruct(
   'VolumeMove',
   {
     id: text('ID of the move.'),
-    volumes: names('The requested volume, and those that share a task with it.'),
+    volumes: texts('The requested volume, and those that share a task with it.'),
     from: VolumeNodeSchema,
     to: VolumeNodeSchema,
     state: oneOf(moveStates, 'The current step, or the outcome. `copying` includes the verification.'),
     totalBytes: int64('Size of the volumes when the move began.'),
     copiedBytes: int64('Bytes sent so far, including metadata. An interrupted copy starts again.'),
     error: text('Why the move failed, or why its step is being retried. Otherwise empty.'),
-    setAsideVolumes: names('Volumes on the target that keep the replaced files.'),
-    waiting: names('Users of the volumes that should run, but do not run yet.'),
+    setAsideVolumes: texts('Volumes on the target that keep the replaced files.'),
+    waiting: texts('Users of the volumes that should run, but do not run yet.'),
     lacking: optional(
-      names('Lost data of the replica that this restore does not bring back. The replica waits for it.'),
+      texts('Lost data of the replica that this restore does not bring back. The replica waits for it.'),
     ),
     restoredFrom: optional(
       time('Set for a restore: the time of the backup. `from` is the node that had the data.'),
     ),
     warnings: optional(
-      names(
+      texts(
         'For a restore: the lost writes and jobs, and an old task that may still write. For a move: the anonymous volumes that stay behind.',
       ),
     ),
@@ -115,7 +112,6 @@ const UsedVolumeSchema = responseStruct(
 )
 export type UsedVolume = Spec<typeof UsedVolumeSchema>
 
-const moveParams = Type.Object({ id: text('ID of the move, or the name of a volume that is being moved.') })
 const theMove = { description: 'The move.', schema: VolumeMoveSchema }
 
 const remove = operation({
@@ -127,12 +123,11 @@ const remove = operation({
   summary: 'Delete a volume on its nodes',
   description:
     'Deletes nothing if a service or a container needs one of the copies, even a stopped one. Backups stay. After 503, send the request again.',
-  params: Type.Object({ id: text('Name of the volume.') }),
   query: {
     node: text('ID or name of the only node whose copy goes. Default: all nodes.'),
   },
   responses: { 200: { description: 'The copies to delete.', schema: NodeVolumeListSchema } },
-  errors: [400, 404, 409, 500, 503],
+  errors: [409],
 })
 
 export const localVolumeOperations = {
@@ -143,9 +138,8 @@ export const localVolumeOperations = {
     id: 'NodeVolumeList',
     summary: 'List the volumes of all nodes',
     description: 'Asks every node for its volumes and their sizes, and adds what the swarm has recorded.',
-    query: { skipSizes: flagArgument('Leaves out the sizes, which take long to measure.') },
+    query: { skipSizes: flag('Leaves out the sizes, which take long to measure.') },
     responses: { 200: { description: 'The volumes.', schema: NodeVolumeListSchema } },
-    errors: [500, 503],
   }),
   remove,
   planRemoval: planOf('POST /skep/v1/volumes/{id}/remove/plan', 'Preview the deletion of a volume', remove),
@@ -164,7 +158,7 @@ export const localVolumeOperations = {
     },
     required: ['volume', 'node'],
     responses: { 200: { description: 'The chosen copy.', schema: UsedVolumeSchema } },
-    errors: [400, 404, 409, 500, 503],
+    errors: [404, 409],
   }),
   forget: operation({
     route: 'POST /skep/v1/volumes/forget',
@@ -181,7 +175,7 @@ export const localVolumeOperations = {
     },
     required: ['volume'],
     responses: { 200: { description: 'The forgotten copies.', schema: ForgottenVolumeSchema } },
-    errors: [400, 404, 409, 500, 503],
+    errors: [404, 409],
   }),
   move: operation({
     route: 'POST /skep/v1/volume-moves',
@@ -195,13 +189,11 @@ export const localVolumeOperations = {
       volume: text('Name of the volume.'),
       to: text('ID or name of the target node.'),
       from: text('ID or name of the source node. Needed if several nodes have the volume.'),
-      replace: flagArgument(
-        'Accepts a target that has files in this volume, and keeps them under another name.',
-      ),
+      replace: flag('Accepts a target that has files in this volume, and keeps them under another name.'),
     },
     required: ['volume', 'to'],
     responses: { 202: theMove },
-    errors: [400, 404, 409, 500, 503],
+    errors: [404, 409],
   }),
   inspect: operation({
     route: 'GET /skep/v1/volume-moves/{id}',
@@ -210,9 +202,7 @@ export const localVolumeOperations = {
     id: 'VolumeMoveInspect',
     summary: 'Get the progress of a move',
     description: 'The swarm also keeps the latest moves that have ended.',
-    params: moveParams,
     responses: { 200: theMove },
-    errors: [404, 500, 503],
   }),
   cancel: operation({
     route: 'POST /skep/v1/volume-moves/{id}/cancel',
@@ -221,8 +211,6 @@ export const localVolumeOperations = {
     id: 'VolumeMoveCancel',
     summary: 'Cancel a move',
     description: 'The tasks start again on the source. This also works while source or target is down.',
-    params: moveParams,
     responses: { 200: theMove },
-    errors: [400, 404, 500, 503],
   }),
 }

@@ -1,4 +1,3 @@
-import { Type } from 'typebox'
 import {
   ipamConfigFields,
   NetworkConfigReferenceSchema,
@@ -19,7 +18,7 @@ import {
 } from '../../model/spec/schema.js'
 import { responseStruct, mapOf, nullable, oneOf, optional, time } from './response.js'
 import { EndpointSettingsSchema } from './engine/endpoint.js'
-import { filtersArgument, idParams, operation } from './operation.js'
+import { filtersArgument, operation } from './operation.js'
 
 export const networkScopes = ['swarm', 'global', 'local'] as const
 
@@ -174,7 +173,7 @@ export const NetworkConnectRequestSchema = struct(
     Container: text('ID or name of the container.'),
     EndpointConfig: EndpointSettingsSchema,
   },
-  { description: 'The container to connect.' },
+  'The container to connect.',
 )
 
 export const NetworkDisconnectRequestSchema = struct(
@@ -183,98 +182,79 @@ export const NetworkDisconnectRequestSchema = struct(
     Container: text('ID or name of the container.'),
     Force: flag('Disconnects the container even if it no longer exists or does not respond.'),
   },
-  { description: 'The container to disconnect.' },
+  'The container to disconnect.',
 )
-
-const params = idParams('network')
 
 export const networkOperations = {
   list: operation({
     route: 'GET /networks',
     role: 'discover',
-    tag: 'Network',
     id: 'NetworkList',
     summary: 'List networks',
     description:
       'Lists the networks of this host. On a manager, the list also contains the networks of the swarm.',
     query: { filters: filtersArgument('`id`, `name`, `driver`, `scope`, `label`, `type`, `dangling`') },
-    responses: { 200: { description: 'The networks.', schema: Type.Array(NetworkSummarySchema) } },
-    errors: [400, 500],
+    responses: { 200: { description: 'The networks.', schema: list(NetworkSummarySchema) } },
   }),
   inspect: operation({
     route: 'GET /networks/{id}',
     role: 'view',
     hasSlashes: true,
-    tag: 'Network',
     id: 'NetworkInspect',
     summary: 'Inspect a network',
     description: 'Finds networks of this host and, on a manager, networks of the swarm.',
-    params,
     query: {
-      verbose: Type.Boolean({ description: 'Adds `Services` for a network of the swarm.' }),
-      scope: Type.String({ description: 'Only finds networks of this scope: `local` or `swarm`.' }),
+      verbose: flag('Adds `Services` for a network of the swarm.'),
+      scope: text('Only finds networks of this scope: `local` or `swarm`.'),
     },
     responses: { 200: { description: 'The network.', schema: NetworkInspectSchema } },
-    errors: [400, 404, 500],
   }),
   create: operation({
     route: 'POST /networks/create',
     role: 'deploy',
-    tag: 'Network',
     id: 'NetworkCreate',
     summary: 'Create a network',
     description:
       'A network with the driver `overlay` or the scope `swarm` belongs to the swarm. Only managers can create it. Any other network belongs to this host.',
     body: NetworkSpecSchema,
     responses: { 201: { description: 'The network has been created.', schema: NetworkCreateResultSchema } },
-    errors: [400, 403, 404, 409, 500, 501, 503],
+    errors: [404, 409, 501],
   }),
   remove: operation({
     route: 'DELETE /networks/{id}',
     role: 'deploy',
     hasSlashes: true,
-    tag: 'Network',
     id: 'NetworkDelete',
     summary: 'Remove a network',
     description: 'Refused while containers or services use the network.',
-    params,
     responses: { 204: 'The network has been removed.' },
-    errors: [400, 403, 404, 500, 503],
   }),
   prune: operation({
     route: 'POST /networks/prune',
     role: 'admin',
     since: '1.25',
-    tag: 'Network',
     id: 'NetworkPrune',
     summary: 'Remove unused networks',
     description: 'Removes the networks that no container and no service uses.',
     query: { filters: filtersArgument('`until`, `label`, `label!`') },
     responses: { 200: { description: 'The removed networks.', schema: NetworkPruneResultSchema } },
-    errors: [400, 500],
   }),
   connect: operation({
     route: 'POST /networks/{id}/connect',
     role: 'admin',
-    tag: 'Network',
     id: 'NetworkConnect',
     summary: 'Connect a container to a network',
     description: 'A network of the swarm must be attachable.',
-    params,
     body: NetworkConnectRequestSchema,
     responses: { 200: 'The container is connected.' },
-    errors: [400, 403, 404, 500],
   }),
   disconnect: operation({
     route: 'POST /networks/{id}/disconnect',
     role: 'admin',
-    tag: 'Network',
     id: 'NetworkDisconnect',
     summary: 'Disconnect a container from a network',
     description: 'The container keeps its other networks.',
-    params,
     body: NetworkDisconnectRequestSchema,
     responses: { 200: 'The container is disconnected.' },
-    errors: [403, 404, 500],
   }),
 }

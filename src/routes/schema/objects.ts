@@ -56,6 +56,7 @@ export const networkId = id('network')
 export const nodeId = id('node')
 export const serviceId = id('service')
 export const taskId = id('task')
+export const nodeRef = { nodeId, hostname: text('Host name of the node.') }
 
 export const head = {
   ID: example(

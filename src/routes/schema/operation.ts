@@ -1,5 +1,6 @@
 import { Type, type TSchema } from 'typebox'
 import type { userRoles } from '../../model/access.js'
+import { text } from '../../model/spec/schema.js'
 import { isOwnPath, splitRoute, type RouteName } from './route-name.js'
 import type { Tag } from './tags.js'
 
@@ -28,13 +29,15 @@ export interface RouteDefinition {
 
 /** A route of the OpenAPI document. Its handler and its clients take their types from it. */
 export interface Operation extends RouteDefinition {
-  readonly tag: Tag
+  /** By default, the tag with which `id` begins. */
+  readonly tag?: Tag
   /** Name of the function in generated clients, and of the example in `examples/`. */
   readonly id: string
   /** A one-line summary. */
   readonly summary: string
   readonly description?: string
-  readonly params?: TSchema
+  /** Describes the `{id}` in the path, if it means something else than in the neighbouring routes. */
+  readonly idText?: string
   readonly query?: Readonly<Record<string, TSchema>>
   readonly headers?: Readonly<Record<string, TSchema>>
   /** The required parameters in `query` and `headers`. */
@@ -49,7 +52,7 @@ export interface Operation extends RouteDefinition {
   readonly repeats?: 'answered' | 'unchecked'
   /** Successful responses by HTTP status. A plain string describes a response without a body. */
   readonly responses: Readonly<Record<number, ResponseSpec>>
-  /** The HTTP statuses of expected errors, besides those that any route can have. */
+  /** The HTTP statuses of expected errors, besides the `commonErrors` of `document.ts`. */
   readonly errors?: readonly number[]
 }
 
@@ -99,23 +102,13 @@ export const archiveType = 'application/x-tar'
 /** The only media type for bytes that all code generators know. */
 export const bytesType = 'application/octet-stream'
 
-/** Returns the schema of the `{id}` path parameter for an object type. */
-export function idParams(kind: string): TSchema {
-  return Type.Object({
-    id: Type.String({ description: `ID or name of the ${kind}, or an unambiguous beginning of its ID.` }),
-  })
-}
-
 /** Shared text for the API descriptions of list endpoints. */
 export const listOrder = 'The list is sorted by ID or, with the filter `name`, by name.'
 
 export const filtersArgument = (keys: string) =>
-  Type.String({
-    description: `Selects objects, by JSON in the form \`{"key": ["value"]}\`. An object must match every key, with one of its values. Labels have the form \`name\` or \`name=value\`, and must all match. Keys: ${keys}.`,
-  })
-
-/** A boolean query parameter. */
-export const flagArgument = (description: string) => Type.Boolean({ description })
+  text(
+    `Selects objects, by JSON in the form \`{"key": ["value"]}\`. An object must match every key, with one of its values. Labels have the form \`name\` or \`name=value\`, and must all match. Keys: ${keys}.`,
+  )
 
 export const versionArgument = Type.Integer({
   format: 'int64',

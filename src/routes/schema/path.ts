@@ -1,6 +1,6 @@
-import { Type } from 'typebox'
 import { flag, list, text, texts } from '../../model/spec/schema.js'
-import { optional, responseStruct } from './response.js'
+import { nodeRef } from './objects.js'
+import { objectResponse, optional, responseStruct } from './response.js'
 import { operation } from './operation.js'
 
 const compare = operation({
@@ -12,39 +12,31 @@ const compare = operation({
   description:
     'A bind mount shows the files of the client only if the client runs on the node. `skep deploy` asks this before it ties a service to the node.',
   query: {
-    path: Type.String({ description: 'Absolute path of a file or folder.' }),
-    identity: Type.String({
-      description:
-        'The file as the client sees it: the boot ID of its kernel, the device and the inode, joined by colons.',
-    }),
+    path: text('Absolute path of a file or folder.'),
+    identity: text(
+      'The file as the client sees it: the boot ID of its kernel, the device and the inode, joined by colons.',
+    ),
   },
   required: ['path'],
-  responses: {
-    200: {
-      description: 'The result.',
-      schema: responseStruct(
-        'PathComparison',
-        {
-          nodeId: text('ID of this node. Empty outside of a swarm.'),
-          hostname: text('Hostname of this node.'),
-          same: flag('This node has the very same file at the path.'),
-        },
-        'Whether a node has a file of the client.',
-      ),
+  responses: objectResponse(
+    'PathComparison',
+    {
+      nodeId: text('ID of this node. Empty outside of a swarm.'),
+      hostname: text('Hostname of this node.'),
+      same: flag('This node has the very same file at the path.'),
     },
-  },
-  errors: [400, 500],
+    'Whether a node has a file of the client.',
+  ),
 })
 
 const NodePathsSchema = responseStruct(
   'NodePaths',
   {
-    nodeId: text('ID of the node.'),
-    hostname: text('Host name of the node.'),
+    ...nodeRef,
     paths: optional(list(text('A path.'), 'The paths that the node has. Absent if it did not answer.')),
     shared: optional(list(text('A path.'), 'Those of `paths` that are not on a local disk.')),
     repoDigests: optional(
-      list(Type.String(), 'The `RepoDigests` of `image` in its engine, if it has files in one of the paths.'),
+      texts('The `RepoDigests` of `image` in its engine, if it has files in one of the paths.'),
     ),
     withData: optional(list(text('A path.'), 'Those of them that are on a local disk, and are not empty.')),
   },
@@ -61,19 +53,13 @@ const find = operation({
   query: {
     paths: texts('Absolute paths or names of volumes.'),
     constraints: texts('Placement constraints. If any nodes meet them, asks only those.'),
-    image: Type.String({ description: 'A tag to look up on the nodes that have files there.' }),
+    image: text('A tag to look up on the nodes that have files there.'),
   },
-  responses: {
-    200: {
-      description: 'The answers.',
-      schema: responseStruct(
-        'PathSearch',
-        { nodes: list(NodePathsSchema, 'All nodes.') },
-        'Where paths exist.',
-      ),
-    },
-  },
-  errors: [400, 500, 503],
+  responses: objectResponse(
+    'PathSearch',
+    { nodes: list(NodePathsSchema, 'All nodes.') },
+    'Where paths exist.',
+  ),
 })
 
 export const pathOperations = { compare, find }

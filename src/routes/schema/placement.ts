@@ -1,9 +1,8 @@
-import { Type } from 'typebox'
 import { strategies } from '../../model/labels/table.js'
-import { example, flag, int64, list, text } from '../../model/spec/schema.js'
+import { example, flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
+import { nodeRef, serviceId, taskId, taskStates } from './objects.js'
+import { operation, planOf } from './operation.js'
 import { responseStruct, oneOf, optional } from './response.js'
-import { nodeId, serviceId, taskId, taskStates } from './objects.js'
-import { idParams, operation, planOf } from './operation.js'
 
 const use = {
   total: int64('Amount that the node has.'),
@@ -38,8 +37,7 @@ const taskName = example('web.1.r1pvusemvnc6xx3k0hykrliyc', text('Name of the ta
 const NodeVerdictSchema = responseStruct(
   'NodeVerdict',
   {
-    nodeId,
-    hostname: text('Host name of the node.'),
+    ...nodeRef,
     fits: flag('The node can run the task.'),
     reasons: list(PlacementReasonSchema, 'Why the node cannot run the task. Empty if it can.'),
     nanoCpus: ResourceUseSchema,
@@ -127,12 +125,10 @@ const rebalance = operation({
   description:
     'Moves tasks of replicated services to less loaded nodes, a few at a time. The new task starts before the old one stops.',
   query: {
-    service: Type.String({
-      description: 'ID or name of a service. If absent, tasks of all services can move.',
-    }),
+    service: text('ID or name of a service. If absent, tasks of all services can move.'),
   },
   responses: { 200: { description: 'The moves.', schema: RebalancePreviewSchema } },
-  errors: [400, 404, 500, 503],
+  errors: [404],
 })
 
 export const placementOperations = {
@@ -145,8 +141,83 @@ export const placementOperations = {
     id: 'TaskExplain',
     summary: 'Explain why a task does not run, or runs on its node',
     description: 'Checks for each node whether it can run the task now.',
-    params: idParams('task'),
     responses: { 200: { description: 'The explanation.', schema: TaskExplanationSchema } },
-    errors: [400, 404, 500, 503],
   }),
 }
+
+const users = texts('Slots whose data this is, such as `db.1`.')
+
+const DrainedTaskSchema = responseStruct(
+  'DrainedTask',
+  {
+    taskName: text('Name of the task.'),
+    outcome: oneOf(
+      ['move', 'move with its data', 'move without its data', 'wait', 'be stranded', 'stop'] as const,
+      'What happens to the task. `wait`: it stops, and its successor waits. `be stranded`: the same, but only because no other node suits it.',
+    ),
+    reason: example('volume db_data is on node-2', text('Why it waits or stops, or which data it leaves.')),
+    leavesData: optional(
+      flag('Present if the task waits or moves while its data stays. `reason` names that data.'),
+    ),
+    hostnames: texts('The nodes that it can move to.'),
+  },
+  'The effect of a drain on one task.',
+)
+
+const MoveTargetSchema = responseStruct(
+  'MoveTarget',
+  {
+    ...nodeRef,
+    replace: flag('The node has an outdated copy, so the move needs `replace`.'),
+  },
+  'A node on which all users of the volumes fit.',
+)
+
+const PlannedMoveSchema = responseStruct(
+  'PlannedMove',
+  {
+    volumes: texts('Volumes that move together, because they share a task.'),
+    users,
+    targets: list(MoveTargetSchema, 'The best target first.'),
+  },
+  'A move of volumes that empties the node.',
+)
+
+const DrainObstacleSchema = responseStruct(
+  'DrainObstacle',
+  {
+    name: text('Name of the volume, or the path of a bind mount.'),
+    users,
+    reason: text('Why it cannot move, and the way out.'),
+  },
+  'Data that cannot leave the node.',
+)
+
+const DrainPlanSchema = responseStruct(
+  'DrainPlan',
+  {
+    tasks: list(DrainedTaskSchema, 'The tasks on the node, sorted by name.'),
+    moves: list(PlannedMoveSchema, 'Empty without `moveData`.'),
+    obstacles: list(DrainObstacleSchema, 'Empty without `moveData`.'),
+  },
+  'What a drain does to the tasks and the data of a node.',
+)
+export type DrainPlan = Spec<typeof DrainPlanSchema>
+
+export const drainPlanOperation = operation({
+  route: 'POST /skep/v1/nodes/{id}/drain/plan',
+  role: 'admin',
+  isReadOnly: true,
+  tag: 'Placement',
+  id: 'NodeDrainPlan',
+  summary: 'Predict what a drain does',
+  description:
+    'Says for each task of the node whether it moves or waits, and which data it leaves. Changes no object and no data.',
+  query: {
+    moveData: flag('Also chooses a target for each volume that services keep on the node.'),
+    askNodes: flag(
+      'Lets the nodes make the checks of each move. They measure the data, and the target pulls the images.',
+    ),
+  },
+  responses: { 200: { description: 'The plan.', schema: DrainPlanSchema } },
+})

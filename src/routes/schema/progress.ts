@@ -1,4 +1,3 @@
-import { Type } from 'typebox'
 import { stages } from '../../model/deployment.js'
 import { example, int64, list, text, type Spec } from '../../model/spec/schema.js'
 import { CauseSchema, outcome, timeoutSeconds, verdictFields, waitArguments } from './deployments.js'
@@ -83,8 +82,6 @@ export const DeploymentSchema = responseStruct(
   'A deployment of a stack. Once `status` is final, only `stack` changes.',
 )
 
-const params = Type.Object({ id: Type.String({ description: 'ID of the deployment, from `StackDeploy`.' }) })
-
 export const deploymentOperations = {
   inspect: operation({
     route: 'GET /skep/v1/deployments/{id}',
@@ -93,10 +90,8 @@ export const deploymentOperations = {
     id: 'DeploymentInspect',
     summary: 'Get a deployment, or wait for its verdict',
     description: 'The swarm forgets a deployment when it leaves the history, or its stack is removed.',
-    params,
     query: waitArguments,
     responses: { 200: { description: 'The deployment.', schema: DeploymentSchema } },
-    errors: [400, 404, 500, 503],
   }),
   watch: operation({
     route: 'GET /skep/v1/deployments/{id}/watch',
@@ -106,9 +101,7 @@ export const deploymentOperations = {
     summary: 'Follow the progress of a deployment',
     description:
       'Sends the deployment whenever it changes, and every few seconds, until `status` and `stack.outcome` are no longer `running`. If the stream ends earlier, ask again.',
-    params,
     query: { timeoutSeconds },
     responses: linesOf(DeploymentSchema, 'One `Deployment` per line.'),
-    errors: [400, 404, 500, 503],
   }),
 }

@@ -1,6 +1,5 @@
-import { Type } from 'typebox'
-import { int64, list, text, type Spec } from '../../model/spec/schema.js'
-import { nodeId } from './objects.js'
+import { int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
+import { nodeRef } from './objects.js'
 import { operation, planOf } from './operation.js'
 import { optional, responseStruct } from './response.js'
 
@@ -13,8 +12,7 @@ const KeptDataSchema = responseStruct(
 const PrunedNodeSchema = responseStruct(
   'PrunedNode',
   {
-    nodeId,
-    hostname: text('Host name of the node.'),
+    ...nodeRef,
     usedPercent: optional(
       int64('Use of the disk with the images before the request: of bytes or of inodes.'),
     ),
@@ -37,7 +35,7 @@ const PruneResultSchema = responseStruct(
   'PruneResult',
   {
     nodes: list(PrunedNodeSchema, 'The nodes that answered, sorted by name.'),
-    errors: list(Type.String(), 'The nodes that did not answer, and the images that could not be removed.'),
+    errors: texts('The nodes that did not answer, and the images that could not be removed.'),
   },
   'What was removed from the nodes.',
 )
@@ -56,7 +54,7 @@ const prune = operation({
     node: text('Only this node. An ID or a name.'),
   },
   responses: { 200: { description: 'What was removed.', schema: PruneResultSchema } },
-  errors: [400, 404, 500, 503],
+  errors: [404],
 })
 
 export const pruneOperations = [

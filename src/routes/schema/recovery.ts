@@ -1,8 +1,8 @@
-import { Type } from 'typebox'
 import { flag, int64, list, struct, text } from '../../model/spec/schema.js'
+import { tarResponse } from './engine/operation.js'
+import { nodeRef } from './objects.js'
 import { responseStruct, oneOf, time, optional } from './response.js'
-import { nodeId } from './objects.js'
-import { operation, archiveType } from './operation.js'
+import { operation } from './operation.js'
 
 const listenAddr = (otherwise: string) =>
   text(`Address and port where this node accepts connections of other nodes. If empty, ${otherwise}.`)
@@ -21,7 +21,7 @@ const RecoverRequestSchema = struct(
     listenAddr: listenAddr('the current one'),
     advertiseAddr: advertiseAddr('the current one'),
   },
-  { description: 'How to recover a swarm.' },
+  'How to recover a swarm.',
 )
 
 const BackupRequestSchema = struct(
@@ -32,14 +32,12 @@ const BackupRequestSchema = struct(
     ),
     stale: flag('Makes a backup even without a leader. It may lack the latest changes.'),
   },
-  { description: 'How to make a backup.' },
+  'How to make a backup.',
 )
-
-const hostname = text('Host name of the node.')
 
 const FormerManagerSchema = responseStruct(
   'FormerManager',
-  { nodeId, hostname },
+  nodeRef,
   'A manager that is no longer part of the swarm’s Raft cluster. It joins again when it comes back.',
 )
 
@@ -76,8 +74,6 @@ export const BackupManifestSchema = responseStruct(
   'The restored backup.',
 )
 
-const archive = Type.String({ format: 'binary' })
-
 export const recoveryOperations = {
   recover: operation({
     route: 'POST /skep/v1/swarm/recover',
@@ -90,7 +86,6 @@ export const recoveryOperations = {
       'Makes this node the only manager, when at least half of the managers will never come back. All objects, certificates and join tokens remain. Refused while the swarm has a leader.',
     body: RecoverRequestSchema,
     responses: { 200: { description: 'The swarm has been recovered.', schema: RecoveredSchema } },
-    errors: [400, 500, 503],
   }),
   backup: operation({
     route: 'POST /skep/v1/swarm/backup',
@@ -102,8 +97,7 @@ export const recoveryOperations = {
     description:
       'Returns a tar archive with all objects of the swarm and the identity of this manager. Secrets and keys in it are encrypted.',
     body: BackupRequestSchema,
-    responses: { 200: { description: 'The backup.', schema: archive, mediaTypes: [archiveType] } },
-    errors: [400, 500, 503],
+    responses: { 200: tarResponse('The backup.') },
   }),
   restore: operation({
     route: 'POST /skep/v1/swarm/restore',
@@ -117,6 +111,5 @@ export const recoveryOperations = {
       'The body is the backup. This node becomes a locked manager, and the only one of the swarm: unlock it with the key of the backup. Refused if the node is in a swarm.',
     query: restoreAddresses,
     responses: { 200: { description: 'The backup has been restored.', schema: BackupManifestSchema } },
-    errors: [400, 500, 503],
   }),
 }

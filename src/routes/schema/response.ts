@@ -9,8 +9,8 @@ export const responseStruct = <P extends TProperties>(title: string, fields: P, 
 /** The same for a request to one of Skep's own routes. */
 export const requestStruct = responseStruct
 
-/** The response of a list. Its items are one member of an object, so that a later version can add others. */
-export const listResponse = <P extends TProperties>(title: string, fields: P, description: string) => ({
+/** A response with its own type. Even a list is a member of an object, so that a later version can add others. */
+export const objectResponse = <P extends TProperties>(title: string, fields: P, description: string) => ({
   200: { description, schema: responseStruct(title, fields, description) },
 })
 

@@ -1,7 +1,7 @@
-import { Type } from 'typebox'
 import { ConfigSpecSchema, SecretSpecSchema } from '../../model/spec/index.js'
+import { list } from '../../model/spec/schema.js'
 import { ConfigSchema, IdResponseSchema, SecretSchema } from './objects.js'
-import { filtersArgument, idParams, listOrder, operation, versionArgument } from './operation.js'
+import { filtersArgument, listOrder, operation, versionArgument } from './operation.js'
 
 const kinds = {
   secret: {
@@ -20,11 +20,6 @@ const kinds = {
   },
 } as const
 
-const about = {
-  secret: 'The answer does not contain the data.',
-  config: 'The answer contains the data.',
-} as const
-
 function dataOperations<Kind extends keyof typeof kinds>(kind: Kind) {
   const { tag, since, keys } = kinds[kind]
   const object: (typeof kinds)[Kind]['object'] = kinds[kind].object
@@ -34,64 +29,52 @@ function dataOperations<Kind extends keyof typeof kinds>(kind: Kind) {
       route: `GET /${kind}s`,
       role: 'view',
       since,
-      tag,
       id: `${tag}List`,
       summary: `List ${kind}s`,
       description: listOrder,
       query: { filters: filtersArgument(keys) },
-      responses: { 200: { description: `The ${kind}s.`, schema: Type.Array(object) } },
-      errors: [400, 500, 503],
+      responses: { 200: { description: `The ${kind}s.`, schema: list(object) } },
     }),
     inspect: operation({
       route: `GET /${kind}s/{id}`,
       role: 'view',
       since,
-      tag,
       id: `${tag}Inspect`,
       summary: `Inspect a ${kind}`,
-      description: about[kind],
-      params: idParams(kind),
+      description: `The answer ${kind === 'secret' ? 'does not contain' : 'contains'} the data.`,
       responses: { 200: { description: `The ${kind}.`, schema: object } },
-      errors: [400, 404, 500, 503],
     }),
     create: operation({
       route: `POST /${kind}s/create`,
       role: 'deploy',
       since,
-      tag,
       id: `${tag}Create`,
       summary: `Create a ${kind}`,
       description: `Containers can read it if their service refers to it in \`TaskTemplate.ContainerSpec.${tag}s\`.`,
       body: spec,
       responses: { 201: { description: `The ${kind} has been created.`, schema: IdResponseSchema } },
-      errors: [400, 409, 500, 503],
+      errors: [409],
     }),
     update: operation({
       route: `POST /${kind}s/{id}/update`,
       role: 'deploy',
       since,
-      tag,
       id: `${tag}Update`,
       summary: `Update a ${kind}`,
       description: `Changes the labels. The body must contain the current name. To change the data, create another ${kind}.`,
-      params: idParams(kind),
       query: { version: versionArgument },
       required: ['version'],
       body: spec,
       responses: { 200: `The ${kind} has been updated.` },
-      errors: [400, 404, 500, 503],
     }),
     remove: operation({
       route: `DELETE /${kind}s/{id}`,
       role: 'deploy',
       since,
-      tag,
       id: `${tag}Delete`,
       summary: `Remove a ${kind}`,
       description: `Refused while a service refers to the ${kind}.`,
-      params: idParams(kind),
       responses: { 204: `The ${kind} has been removed.` },
-      errors: [400, 404, 500, 503],
     }),
   }
 }

@@ -1,8 +1,7 @@
-import { Type } from 'typebox'
 import { certificateStates, siteFailures } from '../../model/sites.js'
 import { flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
-import { idParams, operation } from './operation.js'
-import { oneOf, optional, responseStruct, time } from './response.js'
+import { operation } from './operation.js'
+import { objectResponse, oneOf, optional, responseStruct, time } from './response.js'
 
 export const SiteStateSchema = responseStruct(
   'SiteState',
@@ -33,20 +32,13 @@ export const probeOperation = operation({
   summary: 'Try a route of a site',
   description:
     'Has a few proxies send a GET request to a task that is meant to run. Any status but 502 and 504 counts as an answer, unless the task speaks another scheme than its route says. It needs neither DNS records nor a certificate.',
-  params: idParams('service'),
-  query: { url: Type.String({ description: '`url` of one of the `sites` of the service in the status.' }) },
+  query: { url: text('`url` of one of the `sites` of the service in the status.') },
   required: ['url'],
-  responses: {
-    200: {
-      description: 'The result.',
-      schema: responseStruct(
-        'SiteProbe',
-        { reached: flag('A task has answered.'), reason: optional(text('Why none has.')) },
-        'The result of a request through the proxies.',
-      ),
-    },
-  },
-  errors: [400, 404, 500, 503],
+  responses: objectResponse(
+    'SiteProbe',
+    { reached: flag('A task has answered.'), reason: optional(text('Why none has.')) },
+    'The result of a request through the proxies.',
+  ),
 })
 
 const SiteHistorySchema = responseStruct(
@@ -76,7 +68,7 @@ export const trafficOperation = operation({
   description: 'Asks the nodes that run a proxy now. A node forgets its counts when its daemon restarts.',
   query: { name: text('Only this service or stack.') },
   responses: { 200: { description: 'The counts.', schema: TrafficHistorySchema } },
-  errors: [400, 404, 500, 503],
+  errors: [404],
 })
 
 const VisitorsSchema = responseStruct(
@@ -104,5 +96,5 @@ export const visitorsOperation = operation({
     since: text('`until` of an answer from the last hour. The default is a minute ago.'),
   },
   responses: { 200: { description: 'The counts.', schema: VisitorsSchema } },
-  errors: [400, 404, 500, 503],
+  errors: [404],
 })

@@ -8,13 +8,13 @@ import {
   type Spec,
 } from '../../model/spec/index.js'
 import { example, flag, int64, list, struct, text, word } from '../../model/spec/schema.js'
-import { responseStruct, oneOf, optional, time, requestStruct } from './response.js'
+import { nodeRef } from './objects.js'
+import { objectResponse, oneOf, optional, requestStruct, responseStruct, time } from './response.js'
 import { verdictFields, waitArguments } from './deployments.js'
-import { leaveData, SpecChangeSchema } from './history.js'
-import { flagArgument, operation } from './operation.js'
+import { effects, leaveData, SpecChangeSchema } from './history.js'
+import { operation } from './operation.js'
 import { logArguments, logResponse } from './services.js'
 import { DeploymentSchema, message } from './progress.js'
-import { effects } from './effects.js'
 
 const DependencySchema = struct(
   'StackDependency',
@@ -27,10 +27,7 @@ const DependencySchema = struct(
       'A deployment that replaces the tasks of the other service also replaces the tasks of this one.',
     ),
   },
-  {
-    description:
-      'A service that waits for another service of its stack. It waits in deployments that change it, but not after restarts or `docker service update`.',
-  },
+  'A service that waits for another service of its stack. It waits in deployments that change it, but not after restarts or `docker service update`.',
 )
 
 const ComposeServiceSchema = struct(
@@ -41,10 +38,7 @@ const ComposeServiceSchema = struct(
     overlapsRollbacks: flag('The same for rollbacks.'),
     rollsBack: flag('If the service fails in a deployment, it returns to its previous release.'),
   },
-  {
-    description:
-      'A service with the defaults of `skep deploy`. Without a port, a route or a restart policy, it is done when it exits with 0. Its replicas with data keep their host names. `start-first` applies only if the old task accepts connections, and the node has the memory for both.',
-  },
+  'A service with the defaults of `skep deploy`. Without a port, a route or a restart policy, it is done when it exits with 0. Its replicas with data keep their host names. `start-first` applies only if the old task accepts connections, and the node has the memory for both.',
 )
 
 const DataHomeSchema = struct(
@@ -54,7 +48,7 @@ const DataHomeSchema = struct(
     target: example('/data', text("Path of the service's data mount in the container.")),
     nodeId: text('ID of the node.'),
   },
-  { description: 'The node that has, or will get, the files of a mount.' },
+  'The node that has, or will get, the files of a mount.',
 )
 
 /** `compose-model.ts` describes the members, and `src/compose` checks them. */
@@ -152,10 +146,7 @@ const UnplacedServiceSchema = responseStruct(
 
 const basis = text('Identifies the plan and the current state of the stack. Pass it to `StackDeploy`.')
 export const stackChanges = list(StackChangeSchema, 'All objects of the stack.')
-export const stackParams = Type.Object({ id: Type.String({ description: 'Name of the stack.' }) })
-const prune = flagArgument(
-  'Removes services and networks that the stack no longer has, once the deployment is done.',
-)
+const prune = flag('Removes services and networks that the stack no longer has, once the deployment is done.')
 
 const StackRevisionSchema = responseStruct(
   'StackRevision',
@@ -182,11 +173,7 @@ const StoredDataSchema = responseStruct(
     source: example('shop_data', text('Name of the volume, or path on the node.')),
     target: example('/data', text('Path in the container.')),
     nodes: list(
-      responseStruct(
-        'DataNode',
-        { nodeId: text('ID of the node.'), hostname: text('Host name of the node.') },
-        'A node that has data of a service.',
-      ),
+      responseStruct('DataNode', nodeRef, 'A node that has data of a service.'),
       'Empty if the swarm keeps no record, as for NFS or scratch.',
     ),
     slots: list(int64('A slot.'), 'The replicas that have written to it, according to that record.'),
@@ -239,31 +226,23 @@ const deployment = Type.Integer({
 })
 
 const deployArguments = {
-  basis: Type.String({
-    description: '`basis` of a plan. The request is refused if the stack has changed since then.',
-  }),
-  author: Type.String({
-    description:
-      'Who deploys the stack, for its history. The name in the client certificate takes precedence.',
-  }),
-  message: Type.String({
-    description: 'Describes the deployment in the history, for example with its Git commit.',
-  }),
+  basis: text('`basis` of a plan. The request is refused if the stack has changed since then.'),
+  author: text(
+    'Who deploys the stack, for its history. The name in the client certificate takes precedence.',
+  ),
+  message: text('Describes the deployment in the history, for example with its Git commit.'),
   ...waitArguments,
 }
 
 const registryConfig = {
-  'X-Registry-Config': Type.String({
-    description:
-      'Credentials with which the nodes pull the images: a JSON object with one object per registry, such as `{"docker.io":{"username":"…","password":"…"}}`, in URL-safe base64.',
-  }),
+  'X-Registry-Config': text(
+    'Credentials with which the nodes pull the images: a JSON object with one object per registry, such as `{"docker.io":{"username":"…","password":"…"}}`, in URL-safe base64.',
+  ),
 }
 
-const pull = flagArgument('Gives services with data the newest image of their tag, too.')
+const pull = flag('Gives services with data the newest image of their tag, too.')
 const takingSpecs = {
   role: 'deploy',
-  tag: 'Stack',
-  params: stackParams,
   takesPorts: true,
   body: StackSpecSchema,
 } as const
@@ -275,7 +254,7 @@ const takingModel = {
 const planning = {
   isReadOnly: true,
   responses: { 200: { description: 'The plan.', schema: StackPlanSchema } },
-  errors: [404, 409],
+  errors: [409],
 } as const
 
 /** The common fields of the operations that begin a deployment. */
@@ -296,7 +275,7 @@ const deploying = {
       ),
     },
   },
-  errors: [400, 403, 404, 409, 500, 503],
+  errors: [409],
 } as const
 
 export const stackOperations = {
@@ -307,73 +286,53 @@ export const stackOperations = {
     id: 'ServiceDataList',
     summary: 'List the services that have data',
     description: '`skep deploy` reads this list to keep each service with its data and its image.',
-    responses: {
-      200: {
-        description: 'The services.',
-        schema: responseStruct(
-          'ServiceDataList',
-          { services: list(ServiceDataSchema, 'Existing services, and removed services of stacks.') },
-          'The services that have data.',
-        ),
-      },
-    },
-    errors: [500, 503],
+    responses: objectResponse(
+      'ServiceDataList',
+      { services: list(ServiceDataSchema, 'Existing services, and removed services of stacks.') },
+      'The services that have data.',
+    ),
   }),
   history: operation({
     route: 'GET /skep/v1/stacks/{id}/history',
     role: 'view',
-    tag: 'Stack',
     id: 'StackHistory',
     summary: 'List the deployments of a stack',
     description:
       '`StackRollback` goes back to one of them. Secrets and configs are kept as long as a deployment in the list uses them.',
-    params: stackParams,
     responses: {
       200: { description: 'The deployments.', schema: StackHistorySchema },
     },
-    errors: [400, 404, 500, 503],
   }),
   model: operation({
     route: 'GET /skep/v1/stacks/{id}/model',
     role: 'deploy',
-    tag: 'Stack',
     id: 'StackModel',
     summary: 'Get the Compose model of a stack',
     description:
       'Returns what `StackDeploy` has received. A deployment from specs, such as one of `skep deploy`, has no model. `StackHistory` has its specs.',
-    params: stackParams,
     query: {
       deployment: { ...deployment, description: 'Number of the deployment. By default, the latest.' },
     },
-    responses: {
-      200: {
-        description: 'The model.',
-        schema: responseStruct(
-          'StackModel',
-          {
-            deployment: int64('Number of the deployment.'),
-            model: byKey(
-              'The `ComposeModel` as it was sent, with any short forms. Its secrets lack their `content`.',
-            ),
-          },
-          'The Compose model of a deployment.',
+    responses: objectResponse(
+      'StackModel',
+      {
+        deployment: int64('Number of the deployment.'),
+        model: byKey(
+          'The `ComposeModel` as it was sent, with any short forms. Its secrets lack their `content`.',
         ),
       },
-    },
-    errors: [400, 404, 500, 503],
+      'The Compose model of a deployment.',
+    ),
   }),
   logs: operation({
     route: 'GET /skep/v1/stacks/{id}/logs',
     role: 'view',
-    tag: 'Stack',
     id: 'StackLogs',
     summary: 'Get the logs of a stack',
     description:
       'Like `ServiceLogs`, for all services that the stack has now. Every message has a header, even one from a terminal.',
-    params: stackParams,
     query: logArguments,
     responses: { 200: logResponse },
-    errors: [400, 404, 500, 503],
   }),
   plan: operation({
     ...planning,
@@ -419,11 +378,9 @@ export const stackOperations = {
     ...planning,
     route: 'POST /skep/v1/stacks/{id}/rollback/plan',
     role: 'deploy',
-    tag: 'Stack',
     id: 'StackRollbackPlan',
     summary: 'Preview the rollback of a stack',
     description: 'Makes all checks of a rollback and changes nothing.',
-    params: stackParams,
     query: { deployment, leaveData },
     required: ['deployment'],
   }),
@@ -431,12 +388,10 @@ export const stackOperations = {
     ...deploying,
     route: 'POST /skep/v1/stacks/{id}/rollback',
     role: 'deploy',
-    tag: 'Stack',
     id: 'StackRollback',
     summary: 'Roll back a stack',
     description:
       'Deploys the specs of an earlier deployment, with `prune` and by default with its message. The data in volumes does not go back.',
-    params: stackParams,
     query: { deployment, leaveData, ...deployArguments },
     required: ['deployment'],
   }),

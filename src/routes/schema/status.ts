@@ -1,8 +1,8 @@
-import { Type } from 'typebox'
 import { flag, int64, list, text } from '../../model/spec/schema.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
 import { stabilityNames } from '../../manager/orchestrator/status/stability.js'
 import { problemKinds } from '../../manager/problems/problem.js'
+import { nodeRef } from './objects.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { CronStateSchema } from './cron.js'
 import { SpecChangeSchema } from './history.js'
@@ -121,14 +121,7 @@ const ManagerCountSchema = responseStruct(
   'How many managers the swarm has, and how many of them it can lose.',
 )
 
-const DownNodeSchema = responseStruct(
-  'DownNode',
-  {
-    nodeId: text('ID of the node.'),
-    hostname: text('Hostname of the node.'),
-  },
-  'A node that the managers cannot reach.',
-)
+const DownNodeSchema = responseStruct('DownNode', nodeRef, 'A node that the managers cannot reach.')
 
 export const AdviceSchema = responseStruct(
   'ProblemAdvice',
@@ -204,12 +197,10 @@ export const statusOperations = {
     description:
       'Returns the problems, and the state of every service. For services that have not converged, also the reason and the last change.',
     query: {
-      name: Type.String({
-        description: 'ID or name of a service, or name of a stack. If absent, all services are returned.',
-      }),
+      name: text('ID or name of a service, or name of a stack. If absent, all services are returned.'),
     },
     responses: { 200: { description: 'The state of the swarm.', schema: SwarmStateSchema } },
-    errors: [400, 404, 500, 503],
+    errors: [404],
   }),
   acknowledge: operation({
     route: 'POST /skep/v1/problems/{id}/acknowledge',
@@ -219,9 +210,7 @@ export const statusOperations = {
     summary: 'Accept a problem',
     description:
       'Moves a problem from `problems` to `acknowledged` in the status, until it ends. If it occurs again, it is a new problem. The kinds `backup` and `notify-failed` return after a day.',
-    params: Type.Object({ id: Type.String({ description: 'ID of the problem.' }) }),
     responses: { 200: { description: 'The accepted problem.', schema: ProblemSchema } },
-    errors: [404, 500, 503],
   }),
   testNotification: operation({
     route: 'POST /skep/v1/notify/test',
@@ -241,6 +230,5 @@ export const statusOperations = {
         ),
       },
     },
-    errors: [400, 500, 503],
   }),
 }

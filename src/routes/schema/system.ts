@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { example, flag, int64, list, stringMap, text } from '../../model/spec/schema.js'
 import { responseStruct, optional } from './response.js'
-import { filtersArgument, flagArgument, operation } from './operation.js'
+import { filtersArgument, operation } from './operation.js'
 import { SystemInfoSchema } from './system-info.js'
 
 export const EventActorSchema = responseStruct(
@@ -73,7 +73,6 @@ export const systemOperations = {
   ping: operation({
     route: 'GET /_ping',
     role: 'discover',
-    tag: 'System',
     id: 'SystemPing',
     summary: 'Check whether the daemon responds',
     description: pingText,
@@ -82,7 +81,6 @@ export const systemOperations = {
   pingHead: operation({
     route: 'HEAD /_ping',
     role: 'discover',
-    tag: 'System',
     id: 'SystemPingHead',
     summary: 'Check whether the daemon responds, without a body',
     description: pingText,
@@ -91,7 +89,6 @@ export const systemOperations = {
   version: operation({
     route: 'GET /version',
     role: 'discover',
-    tag: 'System',
     id: 'SystemVersion',
     summary: 'Get versions',
     description: 'Returns the versions of Skep, of the engine and of the API.',
@@ -100,12 +97,11 @@ export const systemOperations = {
   info: operation({
     route: 'GET /info',
     role: 'view',
-    tag: 'System',
     id: 'SystemInfo',
     summary: 'Get information about this host',
     description: 'Describes the host, its engine, and its role in the swarm. Works on every node.',
     query: {
-      skipEngine: flagArgument(
+      skipEngine: flag(
         'Only in Skep. Leaves the fields of the engine empty, because an engine starts programs to fill them.',
       ),
     },
@@ -114,16 +110,13 @@ export const systemOperations = {
   events: operation({
     route: 'GET /events',
     role: 'view',
-    tag: 'System',
     id: 'SystemEvents',
     summary: 'Monitor events',
     description:
       'Sends one JSON object per line for each event, until `until` or until the client disconnects. Events of the swarm’s objects only appear on managers, and those of tasks only with the filter `type=task`.',
     query: {
-      since: Type.String({
-        description: 'Unix time in seconds. Also returns events since then, if they are still stored.',
-      }),
-      until: Type.String({ description: 'Unix time in seconds at which the stream ends.' }),
+      since: text('Unix time in seconds. Also returns events since then, if they are still stored.'),
+      until: text('Unix time in seconds at which the stream ends.'),
       filters: filtersArgument(
         '`type`, `event`, `scope`, `label`, `image`, and kinds of objects with their names or IDs, such as `service`',
       ),
@@ -136,6 +129,5 @@ export const systemOperations = {
         mediaTypes: ['application/jsonl', 'application/x-ndjson', 'application/json-seq'],
       },
     },
-    errors: [400, 500],
   }),
 }

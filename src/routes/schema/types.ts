@@ -1,31 +1,21 @@
-import type { Spec } from '../../model/spec/schema.js'
-import type { ServiceRunResultSchema } from './cron.js'
-import type { ExaminationSchema } from './doctor.js'
-import type { ServiceHistorySchema, SpecChangeSchema } from './history.js'
-import type { NetworkDiffSchema } from './network-diff.js'
-import type { NetworkSummarySchema } from './networks.js'
-import type { NodeSchema, ServiceSchema, TaskSchema } from './objects.js'
-import type { RebalancePreviewSchema, TaskExplanationSchema } from './placement.js'
-import type { DeploymentSchema } from './progress.js'
-import type { StackHistorySchema, StackPlanSchema } from './stacks.js'
-import type { SwarmStateSchema } from './status.js'
+import type { AnswerOf } from './index.js'
 
 /** The types of the API's responses. The routes, `skep` and the dashboard share them. */
 
-export type NodeResponse = Spec<typeof NodeSchema>
-export type ServiceResponse = Spec<typeof ServiceSchema>
-export type TaskResponse = Spec<typeof TaskSchema>
-export type NetworkResponse = Spec<typeof NetworkSummarySchema>
+export type NodeResponse = AnswerOf<'GET /nodes/{id}'>
+export type ServiceResponse = AnswerOf<'GET /services/{id}'>
+export type TaskResponse = AnswerOf<'GET /tasks/{id}'>
+export type NetworkResponse = AnswerOf<'GET /networks'>[number]
 
-export type SwarmState = Spec<typeof SwarmStateSchema>
-export type History = Spec<typeof ServiceHistorySchema>
-export type SpecChange = Spec<typeof SpecChangeSchema>
-export type DeploymentResponse = Spec<typeof DeploymentSchema>
-export type StackHistory = Spec<typeof StackHistorySchema>
-export type DeployPlan = Spec<typeof StackPlanSchema>
+export type SwarmState = AnswerOf<'GET /skep/v1/status'>
+export type History = AnswerOf<'GET /skep/v1/services/{id}/history'>
+export type SpecChange = PlannedChange['changes'][number]
+export type DeploymentResponse = AnswerOf<'GET /skep/v1/deployments/{id}'>
+export type StackHistory = AnswerOf<'GET /skep/v1/stacks/{id}/history'>
+export type DeployPlan = AnswerOf<'POST /skep/v1/stacks/{id}/plan'>
 export type PlannedChange = DeployPlan['changes'][number]
-export type StartedRun = Spec<typeof ServiceRunResultSchema>
-export type Explanation = Spec<typeof TaskExplanationSchema>
-export type RebalanceResponse = Spec<typeof RebalancePreviewSchema>
-export type Examination = Spec<typeof ExaminationSchema>
-export type NetworkDiffResponse = Spec<typeof NetworkDiffSchema>
+export type StartedRun = AnswerOf<'POST /skep/v1/services/{id}/run'>
+export type Explanation = AnswerOf<'GET /skep/v1/tasks/{id}/explain'>
+export type RebalanceResponse = AnswerOf<'POST /skep/v1/rebalance'>
+export type Examination = AnswerOf<'GET /skep/v1/doctor'>
+export type NetworkDiffResponse = AnswerOf<'GET /skep/v1/network/diff'>

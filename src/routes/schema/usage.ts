@@ -1,7 +1,6 @@
-import { Type } from 'typebox'
-import { example, int64, list, text, type Spec } from '../../model/spec/schema.js'
-import { nodeId } from './objects.js'
-import { flagArgument, operation } from './operation.js'
+import { example, flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
+import { nodeRef } from './objects.js'
+import { operation } from './operation.js'
 import { optional, responseStruct } from './response.js'
 
 const ResourceUsageSchema = responseStruct(
@@ -18,7 +17,6 @@ const ResourceUsageSchema = responseStruct(
 export type ResourceUsage = Spec<typeof ResourceUsageSchema>
 
 const resources = { nanoCpus: ResourceUsageSchema, memoryBytes: ResourceUsageSchema }
-const node = { nodeId, hostname: text('Host name of the node.') }
 const serviceId = text('ID of the service.')
 
 const NodeDiskSchema = responseStruct(
@@ -39,7 +37,7 @@ const NodeHourSchema = responseStruct(
 
 const NodeUsageSchema = responseStruct(
   'NodeUsage',
-  { ...node, ...resources, disk: optional(NodeDiskSchema), lastHour: optional(NodeHourSchema) },
+  { ...nodeRef, ...resources, disk: optional(NodeDiskSchema), lastHour: optional(NodeHourSchema) },
   'What a host uses, including the processes that belong to no task.',
 )
 
@@ -70,7 +68,7 @@ const TaskUsageSchema = responseStruct(
     taskId: text('ID of the task.'),
     taskName: example('web.1', text('Name of the service, with the slot if the task has one.')),
     serviceId,
-    ...node,
+    ...nodeRef,
     ...resources,
   },
   'What a running task uses.',
@@ -93,7 +91,7 @@ const UsageSchema = responseStruct(
     services: list(ServiceUsageSchema, 'The services with running tasks, sorted by name.'),
     tasks: list(TaskUsageSchema, 'Sorted by name. Empty without `name` and `node`.'),
     history: UsageSeriesSchema,
-    warnings: list(Type.String(), 'The reasons why values are missing.'),
+    warnings: texts('The reasons why values are missing.'),
   },
   'The use of CPUs, memory and disks.',
 )
@@ -110,8 +108,8 @@ export const usageOperation = operation({
   query: {
     name: text('Only the tasks of this service or stack.'),
     node: text('Only this node and its tasks. An ID or a name.'),
-    lastHour: flagArgument('Adds `lastHour` to each node.'),
+    lastHour: flag('Adds `lastHour` to each node.'),
   },
   responses: { 200: { description: 'What is used.', schema: UsageSchema } },
-  errors: [400, 404, 500, 503],
+  errors: [404],
 })

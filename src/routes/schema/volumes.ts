@@ -5,10 +5,10 @@ import {
   VolumeCreateOptionsSchema,
   VolumeUpdateOptionsSchema,
 } from '../../model/spec/index.js'
-import { int64, list, stringMap, text, texts } from '../../model/spec/schema.js'
+import { flag, int64, list, stringMap, text, texts } from '../../model/spec/schema.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { head, nodeId } from './objects.js'
-import { filtersArgument, flagArgument, idParams, operation, versionArgument } from './operation.js'
+import { filtersArgument, operation, versionArgument } from './operation.js'
 
 const VolumePublishStatusSchema = responseStruct(
   'PublishStatus',
@@ -89,76 +89,64 @@ const VolumeListResultSchema = responseStruct(
   'A list of volumes.',
 )
 
-const params = idParams('volume')
-
 export const volumeOperations = {
   list: operation({
     route: 'GET /volumes',
     role: 'view',
-    tag: 'Volume',
     id: 'VolumeList',
     summary: 'List volumes',
     description:
       'Lists the volumes of this host. On a manager, the list also contains the volumes of the swarm.',
     query: { filters: filtersArgument('`name`, `driver`, `label`, `dangling`') },
     responses: { 200: { description: 'The volumes.', schema: VolumeListResultSchema } },
-    errors: [400, 500],
   }),
   inspect: operation({
     route: 'GET /volumes/{id}',
     role: 'view',
     hasSlashes: true,
-    tag: 'Volume',
     id: 'VolumeInspect',
     summary: 'Inspect a volume',
     description: 'Finds volumes of this host and, on a manager, volumes of the swarm.',
-    params,
     responses: { 200: { description: 'The volume.', schema: VolumeSchema } },
-    errors: [400, 404, 500],
   }),
   create: operation({
     route: 'POST /volumes/create',
     role: 'admin',
-    tag: 'Volume',
     id: 'VolumeCreate',
     summary: 'Create a volume',
     description:
       'Creates a volume of this host or, with `ClusterVolumeSpec`, of the swarm. A CSI plugin creates the storage of such a volume afterwards.',
     body: VolumeCreateOptionsSchema,
     responses: { 201: { description: 'The volume has been created.', schema: VolumeSchema } },
-    errors: [400, 404, 409, 500, 503],
+    errors: [404, 409, 503],
   }),
   update: operation({
     route: 'PUT /volumes/{id}',
     role: 'admin',
     hasSlashes: true,
     since: '1.42',
-    tag: 'Volume',
     id: 'VolumeUpdate',
     summary: 'Update a volume of the swarm',
     description: 'Changes the availability. Other members of the body are ignored.',
-    params,
     query: { version: versionArgument },
     required: ['version'],
     body: VolumeUpdateOptionsSchema,
     responses: { 200: 'The volume has been updated.' },
-    errors: [400, 404, 500, 503],
+    errors: [503],
   }),
   remove: operation({
     route: 'DELETE /volumes/{id}',
     role: 'admin',
     hasSlashes: true,
-    tag: 'Volume',
     id: 'VolumeDelete',
     summary: 'Remove a volume',
     description: 'Deletes the data of the volume. Refused while a container uses it.',
-    params,
     query: {
-      force: flagArgument(
+      force: flag(
         'Does not fail if the volume does not exist. Also removes a volume of the swarm that is in use.',
       ),
     },
     responses: { 204: 'The volume has been removed.' },
-    errors: [400, 404, 409, 500],
+    errors: [409],
   }),
 }

@@ -70,5 +70,4 @@ export const watchOperation = operation({
     }),
   },
   responses: linesOf(WatchMessageSchema, 'The changes, one `WatchMessage` per line.'),
-  errors: [400, 500, 503],
 })

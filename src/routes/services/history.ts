@@ -1,12 +1,16 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
+import { currentRevision, revisionsOf } from '../../manager/policy/revisions.js'
+import type { RevisionCause, Service } from '../../model/objects.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
 import { formatTime } from '../../model/time.js'
+import type { View } from '../../store/store.js'
 import { sendJson } from '../http/response.js'
 import { historyOperations as operations } from '../schema/history.js'
-import { revisionEntries } from './revision-entries.js'
+import type { SpecChange } from '../schema/types.js'
+import { namedChanges } from './named-changes.js'
 import { serve } from '../serve.js'
 import { writeOnce } from '../repeats.js'
-import { namedChanges } from './named-changes.js'
 
 /** Skep's own routes that list a service's earlier specs, preview a change, and roll back to one of them. */
 export function historyRoutes(app: FastifyInstance): void {
@@ -57,4 +61,31 @@ export function historyRoutes(app: FastifyInstance): void {
     await writeOnce(request, ({ control }) => control.rollbackService({ id, revision, leaveData }))
     return sendJson(reply, { serviceId: id, revision })
   })
+}
+
+/** A current or former spec of a service. */
+interface RevisionEntry {
+  readonly number: number
+  /** When the service got this spec, in Unix ms. */
+  readonly setAtMs: number
+  /**
+   * The cause of this revision: `create`, `update`, `rollback`, or `failure` for an automatic rollback. Absent if that
+   * is no longer known.
+   */
+  readonly cause?: 'create' | RevisionCause
+  readonly spec: ServiceSpec
+  /** The differences from the previous revision. Null for the oldest revision that is kept. */
+  readonly changes: readonly SpecChange[] | null
+}
+
+/** Yields the current spec and all former specs of a service, newest first. Each one costs a comparison. */
+export function* revisionEntries(view: View, service: Service): Generator<RevisionEntry, void> {
+  const kept = revisionsOf(view, service.id)
+  const all = [...kept, { ...currentRevision(view, service), spec: service.spec }]
+  for (const [at, { number, setAtMs, spec }] of [...all.entries()].reverse()) {
+    const before = all[at - 1]
+    const cause = number === 1 ? 'create' : kept[at - 1]?.replacedBy
+    const changes = before === undefined ? null : namedChanges(view, before.spec, spec)
+    yield { number, setAtMs, ...(cause !== undefined && { cause }), spec, changes }
+  }
 }

@@ -2,7 +2,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
 import { second } from '../../model/duration.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
-import type { ContainerSpec, ServiceSpec, UpdateConfig } from '../../model/spec/index.js'
+import type { ServiceSpec, UpdateConfig } from '../../model/spec/index.js'
 import type { RouteContext } from '../context.js'
 import { encodeService, encodeServiceWithSpec } from '../convert/service.js'
 import { gateServiceSpec } from '../decode/gates.js'
@@ -111,7 +111,9 @@ function withDefaults(spec: ServiceSpec): ServiceSpec {
     ...spec,
     TaskTemplate: {
       ...task,
-      ...(task.ContainerSpec !== undefined && { ContainerSpec: containerWithDefaults(task.ContainerSpec) }),
+      ...(task.ContainerSpec && {
+        ContainerSpec: { StopGracePeriod: 10 * second, DNSConfig: {}, ...task.ContainerSpec },
+      }),
       Resources: task.Resources ?? {},
       RestartPolicy: { Condition: 'any', Delay: 5 * second, MaxAttempts: 0, ...task.RestartPolicy },
       Placement: task.Placement ?? {},
@@ -119,10 +121,6 @@ function withDefaults(spec: ServiceSpec): ServiceSpec {
     UpdateConfig: updateWithDefaults(spec.UpdateConfig),
     RollbackConfig: updateWithDefaults(spec.RollbackConfig),
   }
-}
-
-function containerWithDefaults(container: ContainerSpec): ContainerSpec {
-  return { StopGracePeriod: 10 * second, DNSConfig: {}, ...container }
 }
 
 function updateWithDefaults(config: UpdateConfig | undefined): UpdateConfig {

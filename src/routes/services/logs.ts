@@ -13,9 +13,8 @@ import {
 import type { Service, Task } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
 import type { RouteContext } from '../context.js'
-import { lenientBoolean } from '../http/query.js'
+import { lenientBoolean, timestampNs } from '../http/query.js'
 import { ResponseStream } from '../http/stream.js'
-import { timestampNs } from '../http/timestamps.js'
 import { LogEncoder } from './log-encoder.js'
 import type { serviceOperations } from '../schema/services.js'
 import type { stackOperations } from '../schema/stacks.js'
@@ -105,19 +104,22 @@ function absenceNotice(env: Env, view: View, location: TaskLocation): TaskLogMes
   }
 }
 
+/** Nodes send log times as 64-bit nanoseconds, which end in the year 2262. A later position would end their session. */
+const latestSinceMs = 9.2e12
+
 function logOptions(query: LogQuery): Pick<LogOptions, 'follow' | 'sinceMs' | 'tail'> {
   const tail = query.tail ?? ''
   const sinceNs = timestampNs({ since: query.since }, 'since', 'invalid value for "since"')
   return {
     follow: lenientBoolean(query, 'follow'),
-    ...(sinceNs !== undefined && sinceNs !== 0n && { sinceMs: Number(sinceNs) / 1e6 }),
+    ...(sinceNs !== undefined && sinceNs > 0n && { sinceMs: Math.min(Number(sinceNs) / 1e6, latestSinceMs) }),
     ...(tail !== '' && tail !== 'all' && { tail: parseTail(tail) }),
   }
 }
 
 /** Parses the `tail` parameter. @throws {SwarmError} Unknown, because Docker also responds with status 500. */
 function parseTail(text: string): number {
-  if (!/^[+-]?\d+$/.test(text)) {
+  if (!/^[+-]?\d{1,18}$/.test(text)) {
     throw new SwarmError('Unknown', 'tail value must be a positive integer or "all"')
   }
   const tail = Number(text)

@@ -48,26 +48,18 @@ export function namedChanges(
   })
 }
 
-/** The placeholder for the value of an environment variable, which may be a password. */
-
 /**
  * Returns the fields that differ between two specs, sorted by path. Lists are compared as a whole. The exception is the
  * environment, which is compared by variable and whose values are never shown.
  */
 export function specChanges(before: ServiceSpec, after: ServiceSpec): readonly SpecChange[] {
-  const left = flatten(before)
-  const right = flatten(after)
+  const left = new Map(leavesOf(before))
+  const right = new Map(leavesOf(after))
   const paths = [...new Set([...left.keys(), ...right.keys()])].sort()
   return paths.flatMap((path) => {
     const [old, now] = [left.get(path), right.get(path)]
     if (old?.compared === now?.compared) return []
-    return [
-      {
-        path,
-        ...(old !== undefined && { before: old.shown }),
-        ...(now !== undefined && { after: now.shown }),
-      },
-    ]
+    return { path, ...(old && { before: old.shown }), ...(now && { after: now.shown }) }
   })
 }
 
@@ -76,35 +68,18 @@ interface Leaf {
   readonly shown: unknown
 }
 
-function flatten(spec: ServiceSpec): Map<string, Leaf> {
-  const leaves = new Map<string, Leaf>()
-  visit(spec, '', leaves)
-  return leaves
-}
-
-function visit(value: unknown, path: string, leaves: Map<string, Leaf>): void {
-  if (value === undefined || value === null) return
-  if (path.endsWith('.Env') && Array.isArray(value)) visitEnv(value, path, leaves)
-  else if (typeof value === 'object' && !Array.isArray(value)) visitFields(value, path, leaves)
-  else leaves.set(path, { compared: JSON.stringify(value), shown: value })
-}
-
-function visitFields(value: object, path: string, leaves: Map<string, Leaf>): void {
+/** Lists the values in a spec, each with its path. */
+function leavesOf(value: unknown, path = ''): readonly (readonly [string, Leaf])[] {
+  if (value === undefined || value === null) return []
+  if (path.endsWith('.Env') && Array.isArray(value))
+    return value.map((text: string) => [`${path}[${text.split('=')[0]}]`, { compared: text, shown: hidden }])
   // Map keys go in brackets, because users choose them and they may contain dots.
   const isMap = /(Labels|Options|Sysctls)$/.test(path)
-  const fields = Object.entries(value)
   // An empty object differs from a missing one, as in `Mode: { Global: {} }`.
-  if (fields.length === 0 && !isMap) leaves.set(path, { compared: '{}', shown: {} })
-  for (const [name, field] of fields) {
-    const below = path === '' ? name : `${path}.${name}`
-    visit(field, isMap ? `${path}[${name}]` : below, leaves)
-  }
-}
-
-function visitEnv(variables: readonly unknown[], path: string, leaves: Map<string, Leaf>): void {
-  for (const variable of variables) {
-    const text = String(variable)
-    const [name = ''] = text.split('=')
-    leaves.set(`${path}[${name}]`, { compared: text, shown: hidden })
-  }
+  if (typeof value !== 'object' || Array.isArray(value) || (!isMap && Object.keys(value).length === 0))
+    return [[path, { compared: JSON.stringify(value), shown: value }]]
+  const prefix = path === '' ? '' : `${path}.`
+  return Object.entries(value).flatMap(([name, field]) =>
+    leavesOf(field, isMap ? `${path}[${name}]` : prefix + name),
+  )
 }

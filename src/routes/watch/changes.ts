@@ -7,7 +7,7 @@ import type { View } from '../../store/store.js'
 import type { ManagerReader } from '../backend.js'
 import { stackNames, summariseStack, toDeployment } from '../convert/deployment.js'
 import { stringifyExact } from '../convert/json.js'
-import { toNetworkInspect } from '../convert/network.js'
+import { toNetworkInspect, toSummary } from '../convert/network.js'
 import { encodeNode } from '../convert/node.js'
 import { encodeConfig, encodeSecret } from '../convert/secret.js'
 import { encodeService } from '../convert/service.js'
@@ -171,8 +171,7 @@ function encodeObject(manager: ManagerReader, table: WatchedTable, id: string): 
     case 'networks': {
       const network = view.networks.get(id)
       if (network === undefined || !isVisibleNetwork(network)) return undefined
-      const { Containers: _containers, ...summary } = toNetworkInspect(network)
-      return stringifyExact(summary)
+      return stringifyExact(toSummary(toNetworkInspect(network)))
     }
     case 'secrets': {
       const secret = view.secrets.get(id)

@@ -15,16 +15,11 @@ export class BootFile<T> {
     this.#path = path
   }
 
+  /** Returns undefined if the file is missing or from an earlier boot. */
   async read(): Promise<T | undefined> {
-    const text = await this.readText()
-    return text === undefined ? undefined : (JSON.parse(text) as T)
-  }
-
-  /** Returns the file's content after the boot ID, or undefined if the file is missing or from an earlier boot. */
-  async readText(): Promise<string | undefined> {
     const content = systemFiles.read(this.#path)
     const boot = await bootId()
-    return content?.startsWith(boot) === true ? content.slice(boot.length + 1) : undefined
+    return content?.startsWith(boot) === true ? (JSON.parse(content.slice(boot.length)) as T) : undefined
   }
 
   /** Saves the state. Resolves when the file contains this state or a later one. */

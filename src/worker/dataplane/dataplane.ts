@@ -13,7 +13,7 @@ import type {
 import { errorText, wrongState } from '../../model/errors.js'
 import type { Harm } from '../../model/harm.js'
 import { proxyNetwork } from '../../model/sites.js'
-import { forgetUnaccepted, resetConnections } from './apply/connections.js'
+import { forgetUnaccepted, isOneOf, resetConnections } from './apply/connections.js'
 import { Firewalld } from './apply/firewalld.js'
 import { findUnderlay, isIpv6Enabled, routedSubnets } from './apply/host-addresses.js'
 import type { HostFacts } from './apply/probe.js'
@@ -86,6 +86,12 @@ interface Reservation {
 
 /** How long an `openNetwork` error is reported in `failures`. Usually a new task tries the network again sooner. */
 const failedOpenMs = 60_000
+
+/**
+ * How long the rules of a drained container may outlive it. Tasks that stop together then share one call of `nft`,
+ * instead of waiting for each other's (`npm run bench -- --suite daily`).
+ */
+const drainedCleanupMs = 200
 
 /** The parts that all networks share. Their plans have the same inputs. */
 const sharedParts = [gatewayNetworkId, hostPart]
@@ -323,7 +329,8 @@ export class KernelDataPath implements DataPath {
       )
       return local?.addresses ?? meshAddresses(now.network, proxy, this.#hasIpv6Mesh)
     })
-    await resetConnections(this.#kernel, namespaceOf(gatewayNetworkId), addresses)
+    if (addresses.length > 0)
+      await resetConnections(this.#kernel, namespaceOf(gatewayNetworkId), isOneOf(addresses))
   }
 
   async setSilentPeers(nodeIds: ReadonlySet<string>): Promise<void> {
@@ -337,11 +344,12 @@ export class KernelDataPath implements DataPath {
       const addressesOf = (endpoint: DataPathEndpoint) =>
         network.ingress ? meshAddresses(network, endpoint, this.#hasIpv6Mesh) : endpoint.addresses
       const name = namespaceOf(network.ingress ? gatewayNetworkId : id)
-      await forgetUnaccepted(this.#kernel, name, behind.flatMap(addressesOf))
+      await forgetUnaccepted(this.#kernel, name, isOneOf(behind.flatMap(addressesOf)))
       // Reset only the connections to proxies. A browser would hang on its one connection, while others may survive a
       // short fault.
       const proxies = behind.filter(({ isProxy }) => isProxy === true && network.ingress)
-      await resetConnections(this.#kernel, name, proxies.flatMap(addressesOf))
+      if (proxies.length > 0)
+        await resetConnections(this.#kernel, name, isOneOf(proxies.flatMap(addressesOf)))
     }
   }
 
@@ -477,7 +485,10 @@ export class KernelDataPath implements DataPath {
     })
     // Update the firewall rules and DNS in the background. A new container can safely reuse the addresses, because
     // changes to a namespace run in order, so its setup comes after this cleanup.
-    update().catch((error: unknown) => this.#logRetry(error))
+    const cleanUp = () => void update().catch((error: unknown) => this.#logRetry(error))
+    const listed = this.#tables?.networks.get(endpoint.networkId)?.endpoints.get(endpoint.taskId ?? '')
+    if (listed?.serving === false && listed.phase !== 'started') this.#env.after(drainedCleanupMs, cleanUp)
+    else cleanUp()
     await this.#save()
   }
 

@@ -2,9 +2,10 @@ import { chmodSync, mkdirSync, statSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
+import { Condition } from '../../env/condition.js'
 import type { Env } from '../../env/env.js'
 import { lockFile } from '../../env/file-lock.js'
-import type { DataPathDescription, NetworkTables } from '../../model/data-path.js'
+import type { DataPathDescription, NetworkTable, NetworkTables } from '../../model/data-path.js'
 import { SwarmError } from '../../model/errors.js'
 import type { TakenPort, WantedPort } from '../../model/host-ports.js'
 import { hostKernel } from './apply/host-kernel.js'
@@ -15,30 +16,45 @@ import { KernelDataPath, type KernelDataPathOptions } from './dataplane.js'
 import { DnsSupervisor } from './dns/supervisor.js'
 import { Tunnel } from './encryption/tunnel.js'
 import type { DataPath } from './interface.js'
-import { NoDataPath } from './no-data-path.js'
 import { ProbeResponder } from './peers/host-probe.js'
 import { PeerProbes } from './peers/peer-probes.js'
 import { probePeer } from './peers/probe.js'
 import { ingressTable } from './plan/mesh.js'
 import { hostListeners, listenersInTheWay } from './ports/host-listeners.js'
 
+/** This host cannot carry traffic between nodes, so its networks stay local to it. */
+class NoDataPathError extends Error {
+  readonly description: DataPathDescription
+
+  constructor(problem: string, cause?: DataPathDescription['cause']) {
+    super(problem)
+    this.description = { addr: '', problem, ...(cause && { cause }) }
+  }
+}
+
 /** Combines a daemon's data path, DNS server, network plugin for the engine, and probes of other nodes. */
 export class NodeNetwork {
-  readonly dataPath: DataPath
+  /** Undefined if this host cannot have one. `description` then has the reason. */
+  readonly dataPath: DataPath | undefined
+  readonly #opened: DataPath | NoDataPathError
   readonly #plugin: NetworkPlugin | undefined
   readonly #probes: PeerProbes
   /** Makes this host respond to the managers' probes. Undefined on a host without overlay networking. */
   readonly #responder: ProbeResponder | undefined
+  readonly #applied = new Condition()
+  /** The tasks of the ingress network, as the kernel has them. */
+  #routed: NetworkTable['endpoints'] | undefined
   #tables: NetworkTables | undefined
   #onSilent: (nodeIds: ReadonlySet<string>) => void = () => undefined
 
-  private constructor(env: Env, dataPath: DataPath, plugin: NetworkPlugin | undefined) {
-    this.dataPath = dataPath
+  private constructor(env: Env, opened: DataPath | NoDataPathError, plugin?: NetworkPlugin) {
+    this.#opened = opened
+    this.dataPath = opened instanceof NoDataPathError ? undefined : opened
     this.#plugin = plugin
     if (plugin !== undefined) this.#responder = new ProbeResponder(env, hostKernel)
     this.#probes = new PeerProbes(env, probePeer, (silent) => {
       this.#onSilent(silent)
-      dataPath.setSilentPeers(silent).catch((error: unknown) => {
+      this.dataPath?.setSilentPeers(silent).catch((error: unknown) => {
         env.log.warn(
           { err: error },
           'data path: could not stop using the nodes that do not answer; retrying later',
@@ -55,23 +71,22 @@ export class NodeNetwork {
   static async open(env: Env, stateDir: string, runFolder?: string): Promise<NodeNetwork> {
     await mkdir(stateDir, { recursive: true, mode: 0o700 })
     const dns = new DnsSupervisor(env, stateDir)
-    const dataPath = await openDataPath({ env, stateDir, addr: '', dns }, runFolder)
+    const recordsPath = join(stateDir, 'engine-networks.json')
+    let dataPath: DataPath | undefined
     try {
-      const { problem } = dataPath.description
-      const recordsPath = join(stateDir, 'engine-networks.json')
-      const plugin =
-        problem === undefined ? await NetworkPlugin.start({ env, dataPath, recordsPath }) : undefined
-      return new NodeNetwork(env, dataPath, plugin)
+      dataPath = await openDataPath({ env, stateDir, addr: '', dns }, runFolder)
+      return new NodeNetwork(env, dataPath, await NetworkPlugin.start({ env, dataPath, recordsPath }))
     } catch (error) {
-      await dataPath.close()
-      if (!(error instanceof SwarmError)) throw error
+      await dataPath?.close()
+      if (error instanceof NoDataPathError) return new NodeNetwork(env, error)
+      if (dataPath === undefined || !(error instanceof SwarmError)) throw error
       // If another daemon already serves the plugin's socket, this one runs without a data path.
-      return new NodeNetwork(env, new NoDataPath('', error.message), undefined)
+      return new NodeNetwork(env, new NoDataPathError(error.message))
     }
   }
 
   get description(): DataPathDescription {
-    return this.dataPath.description
+    return this.#opened.description
   }
 
   /** The latest network state from the managers. Undefined until it first arrives. */
@@ -87,8 +102,7 @@ export class NodeNetwork {
   /** Returns the programs and containers of this host that have one of the ports. @throws if `ss` fails. */
   async findTakenPorts(wanted: readonly WantedPort[]): Promise<readonly TakenPort[]> {
     // skepd itself holds the ports of containers in overlay networks.
-    const held = this.dataPath
-      .endpoints()
+    const held = (this.dataPath?.endpoints() ?? [])
       .flatMap(({ hostPorts = [] }) => hostPorts)
       .map(({ protocol, hostPort: port, hostAddr: address = '*' }) => ({
         protocol,
@@ -106,7 +120,17 @@ export class NodeNetwork {
     // Liveness probes to other nodes travel over the ingress network. If there is none, turn them off, or every peer
     // would appear to be down.
     this.#probes.update(ingressTable(tables) && tables)
-    await Promise.all([this.dataPath.setTables(tables), this.#responder?.respondAs(tables)])
+    await Promise.all([this.dataPath?.setTables(tables), this.#responder?.respondAs(tables)]).finally(() => {
+      // A failure ends the wait too, because the node reports it as a problem.
+      this.#routed = ingressTable(tables)?.endpoints
+      this.#applied.notify()
+    })
+  }
+
+  /** Waits until the routing mesh of this host leads to these tasks, if the host has one. */
+  untilRouted(taskIds: readonly string[], signal: AbortSignal): Promise<void> {
+    const isRouted = (id: string) => this.#routed === undefined || this.#routed.get(id)?.serving === true
+    return this.#applied.until(() => taskIds.every(isRouted), signal)
   }
 
   /** Reports the nodes that do not respond on the data path, now and after each change. Replaces the last listener. */
@@ -119,7 +143,7 @@ export class NodeNetwork {
   async remove(): Promise<void> {
     this.#tables = undefined
     this.#probes.update(undefined)
-    await Promise.all([this.dataPath.remove(), this.#responder?.remove()])
+    await Promise.all([this.dataPath?.remove(), this.#responder?.remove()])
   }
 
   /** Stops managing the network. The kernel's state stays, so containers remain connected. */
@@ -127,22 +151,18 @@ export class NodeNetwork {
     this.#probes.close()
     await this.#responder?.close()
     await this.#plugin?.stop()
-    await this.dataPath.close()
+    await this.dataPath?.close()
   }
 }
 
-/**
- * Sets up container networking on this host. If the host cannot support it, returns a `NoDataPath` stub that reports
- * why.
- */
+/** Sets up container networking on this host. @throws {NoDataPathError} if the host cannot support it. */
 export async function openDataPath(options: KernelDataPathOptions, runFolder = '/run'): Promise<DataPath> {
-  const { env, addr, stateDir } = options
+  const { env, stateDir } = options
   const probed = await probeHost(hostKernel, new BootFile(join(stateDir, 'trials.json')))
-  if ('problem' in probed) return new NoDataPath(addr, probed.problem, probed.cause)
+  if ('problem' in probed) throw new NoDataPathError(probed.problem, probed.cause)
   const release = lockHostNetwork(runFolder)
   if (release === undefined) {
-    return new NoDataPath(
-      addr,
+    throw new NoDataPathError(
       'another skepd carries the networks of this host: end it, then restart this one',
     )
   }

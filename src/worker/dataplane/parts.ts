@@ -211,17 +211,11 @@ export class Parts {
     this.#removed.delete(id)
     this.#observer.observe(id, desired, namespace.applied)
     try {
-      return await this.#bringTo(desired, id, namespace)
+      if (this.#doubted.delete(id)) return this.noteRepairs(id, await namespace.repair(desired))
+      await namespace.apply(desired)
+      return []
     } finally {
       this.#observer.observe(id, desired, namespace.applied)
     }
-  }
-
-  async #bringTo(desired: DesiredNamespace, id: string, namespace: Namespace): Promise<readonly Drift[]> {
-    if (!this.#doubted.delete(id)) {
-      await namespace.apply(desired)
-      return []
-    }
-    return this.noteRepairs(id, await namespace.repair(desired))
   }
 }

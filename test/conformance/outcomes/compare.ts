@@ -20,6 +20,8 @@ export interface Difference {
   readonly service?: Service
   /** How the command ended with Skep. */
   readonly exit?: Exit
+  /** How many more containers of the service Skep started than its rival. */
+  readonly extraStarts?: number
   readonly aspect: keyof typeof states | keyof typeof histories | 'fails' | 'succeeds'
   /** Whether it may still pass if the step goes on. */
   readonly canPass: boolean
@@ -119,6 +121,7 @@ export function compare(
             step,
             turn,
             service,
+            extraStarts: skep.starts - rival.starts,
             aspect: name as Difference['aspect'],
             canPass: name in states,
             text,

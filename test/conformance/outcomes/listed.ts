@@ -35,6 +35,13 @@ function revivedIn(difference: Difference): Service | undefined {
   return ended?.deploy['restart_policy']?.includes('none') ? ended : undefined
 }
 
+/** Whether the service with the crashing release started each replica at most once more. */
+function returnsBriefly(difference: Difference): boolean {
+  const { aspect, turn, service, extraStarts = Infinity } = difference
+  const hasCrashed = turn.what === 'correct a crashing release' && !isUnchanged(difference)
+  return hasCrashed && aspect === 'starts more often' && extraStarts <= (service?.replicas ?? 0)
+}
+
 const restarts: readonly EventName[] = ['Docker restarts', 'reboot', 'power failure', 'the host boots']
 
 export const accepted: readonly Accepted[] = [
@@ -95,6 +102,16 @@ export const accepted: readonly Accepted[] = [
       const lastRestart = turns.findLastIndex(({ what }) => restarts.some((event) => event === what))
       return lastChange > 0 && lastRestart > Math.max(lastChange, lastStart)
     },
+  },
+  {
+    page: 'docs/contributing/minor-differences.md',
+    quote: 'Second update, after the first has stopped a task',
+    covers: (difference) => difference.round.rival === 'swarm' && returnsBriefly(difference),
+  },
+  {
+    page: 'docs/reference/compose.md',
+    quote: 'A release that crashes',
+    covers: (difference) => difference.round.rival === 'compose' && returnsBriefly(difference),
   },
   {
     page: 'docs/reference/compose.md',

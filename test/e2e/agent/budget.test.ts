@@ -30,17 +30,19 @@ type Budget = { readonly [Kind in keyof Work]: number }
 
 /**
  * Budgets for a task in an overlay network that already has a task on the node. A start runs 3 programs and makes 9
- * engine calls, and a stop 4 and 5. The margin covers work that ends late. Lower these numbers when you can. Counts that
+ * engine calls, and a stop 2 and 5. The margin covers work that ends late. Lower these numbers when you can. Counts that
  * depend on timing here, such as those of 30 tasks at once, have unit tests: `bench/README.md` lists them.
  */
 const budgets = {
   start: { programs: 4, engineCalls: 10 },
-  stop: { programs: 5, engineCalls: 6 },
+  stop: { programs: 4, engineCalls: 6 },
   // An idle node runs programs only if the data plane's full comparison falls within the minute.
   idleMinute: { programs: 20, engineCalls: 28 },
-  // The first deployment of `project` makes 21 requests, runs 31 programs and makes 89 engine calls. The margin covers
+  // The first deployment of `project` makes 19 requests, runs 24 programs and makes 85 engine calls. The margin covers
   // a slow machine, on which fewer changes share a call of `nft`, and stamps are renewed meanwhile.
-  deployment: { requests: 26, programs: 38, engineCalls: 104 },
+  deployment: { requests: 26, programs: 32, engineCalls: 104 },
+  // Repeating it makes 14 requests, runs no program and makes 9 engine calls. The margin covers an idle node's work.
+  unchanged: { requests: 14, programs: 20, engineCalls: 18 },
 } satisfies Record<string, Budget>
 
 const server = {
@@ -121,6 +123,14 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
   })
 
   test('for a deployment stays within its budget', async (t) => {
+    assertWithin(t, budgets.deployment, await deploy(t))
+  })
+
+  test('for an unchanged deployment stays within its budget', async (t) => {
+    assertWithin(t, budgets.unchanged, await deploy(t))
+  })
+
+  async function deploy(t: TestContext): Promise<Work> {
     const proxy = await EngineProxy.start(skepd.socketPath)
     t.after(() => proxy.stop())
     const file = join(host.dir, 'compose.yaml')
@@ -129,8 +139,8 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
       const { code, stderr } = await skep({ skepd: proxy }, ['deploy', '--file', file, 'shop'])
       assert.equal(code, 0, stderr)
     })
-    assertWithin(t, budgets.deployment, { ...cheapest([work]), requests: proxy.calls })
-  })
+    return { ...cheapest([work]), requests: proxy.calls }
+  }
 
   async function call(method: string, path: string, body?: object): Promise<string> {
     const { status, text } = await skepd.request(method, path, { body })

@@ -31,6 +31,8 @@ test("a removal on a full disk fails if another node's container stays", { skip 
   )
   await manager.docker.ok('service rm quick')
   await eventually('its container to go', async () => !(await worker.docker.ok('ps -a')).includes('quick'))
+  // A pause closes the database, and its write-ahead log alone is enough room on this disk.
+  fillDisk(manager.skepd.dataRoot)
   const { code, stderr } = await manager.docker.run(['service', 'rm', 'slow'])
   assert.equal(code, 1)
   assert.match(stderr, /the service is removed, but containers stay on node-2/)

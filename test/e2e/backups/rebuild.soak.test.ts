@@ -16,7 +16,7 @@ const [, database = ''] = /```yaml\n(.*?)```/s.exec(readFileSync('docs/backups.m
 const noData = '{ type: tmpfs, target: /var/lib/postgresql/data }'
 /** The page's database, and a built application that adds a row for each visit and answers with their number. */
 const composeFile = database
-  .replace('    volumes:', '    environment: { POSTGRES_HOST_AUTH_METHOD: trust }\n$&')
+  .replace('POSTGRES_PASSWORD: change-me', 'POSTGRES_HOST_AUTH_METHOD: trust')
   .replace(
     'services:\n',
     `$&  web: { build: ., ports: ['8080:80'], stop_signal: SIGKILL, volumes: [${noData}] }\n`,

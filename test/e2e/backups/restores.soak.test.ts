@@ -8,7 +8,7 @@ import { needs } from '../../lib/needs.js'
 
 const [, page = ''] =
   /## Back up a dump.*?```yaml\n(.*?)```/s.exec(readFileSync('docs/backups.md', 'utf8')) ?? []
-const composeFile = page.replace('    volumes:', '    environment: { POSTGRES_HOST_AUTH_METHOD: trust }\n$&')
+const composeFile = page.replace('POSTGRES_PASSWORD: change-me', 'POSTGRES_HOST_AUTH_METHOD: trust')
 const skip = needs('cli', 'engine', 'nftables', 'apt', 'conda')
 
 suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {

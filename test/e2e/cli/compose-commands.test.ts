@@ -117,6 +117,9 @@ test('skep logs takes one replica, and an end', async () => {
       lines.findIndex((line) => line.includes(until)),
     ),
   )
+  const [sinceUnix] = await linesOf('--index=2', 'pair', '--since', String((Date.parse(until) - 1) / 1000))
+  assert.equal(sinceUnix, lines[2])
+  assert.match((await run('logs', '--since', String(Date.now()), 'pair')).stderr, /It must be like 24h/)
   assert.match((await run('logs', '--index=3', 'pair')).stderr, /shop_pair has no replica 3/)
 })
 

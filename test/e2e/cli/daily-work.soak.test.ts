@@ -76,8 +76,12 @@ suite(
     const lab = new BackupLab()
     let registry: Registry
     const admin = (line: string, code = 0) => lab.run(`cd home/gitea && ${line}`, code)
+    // Both folders are on one machine here, so CI must name the stack to get its data.
     const ci = (line: string, code = 0) =>
-      lab.run(`cd ci/gitea && unset DOCKER_HOST && export DOCKER_CONTEXT=prod && ${line}`, code)
+      lab.run(
+        `cd ci/gitea && unset DOCKER_HOST && export DOCKER_CONTEXT=prod && ${line.replace('skep ', 'skep -p gitea ')}`,
+        code,
+      )
     const addUser = (name: string) =>
       ci(
         `skep run -u git server gitea admin user create --username ${name} --email ${name}@example.org --random-password`,
@@ -142,8 +146,7 @@ suite(
       await admin('skep label skep.access.listen=:2376')
       assert.match(await admin(command.text.replace(' --yes', '')), /Nothing was granted/)
       await admin('docker context import prod ci.dockercontext')
-      // Both folders are on one machine here, so CI must name the stack to get its data.
-      const refusal = await ci('RELEASE=2 skep deploy gitea', 1)
+      const refusal = await ci('RELEASE=2 skep deploy', 1)
       t.diagnostic(refusal)
       assert.match(refusal, /only an administrator can change the service/)
 
@@ -160,7 +163,7 @@ suite(
       const withVolume = `${composeFile.replace('./gitea:/data', 'data:/data')}volumes: { data: }\n`
       for (const folder of ['home', 'ci']) lab.laptop.write(`${folder}/gitea/compose.yaml`, withVolume)
       await admin(follow('--leave-data'))
-      assert.doesNotMatch(await ci('RELEASE=2 skep deploy gitea'), /may lose data/)
+      assert.doesNotMatch(await ci('echo RELEASE=2 >.env && skep deploy'), /may lose data/)
       assert.equal(await ci(`skep exec server sh -c 'echo $RELEASE; ls /data/first'`), '2\n/data/first\n')
     })
 
@@ -256,7 +259,7 @@ suite(
       t.diagnostic(await admin('skep drain --move-data --wait node-2'))
       assert.match(await admin('skep volume move gitea node-1'), /already on node-1/)
       await admin('docker -H 10.201.0.2 swarm leave && docker node rm --force node-2')
-      await ci('RELEASE=3 skep deploy gitea')
+      await ci('echo RELEASE=3 >.env && skep deploy')
       assert.deepEqual(await users(), ['ann', 'eve'])
       await ci('skep run server ls /data/first')
       await admin('skep backup now && skep status')

@@ -87,7 +87,7 @@ async function lifeCycle(t: TestContext, swarm: 'docker' | 'skep'): Promise<Reco
     })
   const status = (pattern: RegExp) => shows('volume ls --cluster', pattern)
   const tasks = 'service ps --no-trunc --format {{.Node}}:{{.CurrentState}}:{{.Error}}'
-  const container = async ({ docker: engine }: Host) => (await engine.ok('ps -qf name=app')).trim()
+  const container = async ({ docker: engine }: Host) => (await engine.ok('ps -qf name=^app')).trim()
   const note = async (name: string) => {
     const text = (await docker.run(['volume', 'inspect', '-f', '{{json .ClusterVolume}}', 'data'])).stdout
     const {

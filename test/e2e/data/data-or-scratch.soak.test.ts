@@ -92,7 +92,7 @@ test('data waits for its host, and scratch does not', { skip }, async (t) => {
   await t.test('a node that is cut off reports docker volume rm later, also after a restart', async () => {
     const { host } = await lab.task('db')
     await lab.run('docker service scale -d db=0')
-    await eventually('the end of db', async () => (await host.docker.ok('ps -aq -f name=db.1')) === '')
+    await eventually('the end of db', async () => (await host.docker.ok('ps -aq -f name=db[.]1')) === '')
     host.cut('both')
     await removeVolume(host, 'db')
     await lab.cluster.node(host.number).skepd.restart('SIGKILL')

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DrainPlan } from '../../../src/routes/schema/drain.js'
+import type { DrainPlan } from '../../../src/routes/schema/placement.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'

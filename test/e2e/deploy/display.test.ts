@@ -73,6 +73,11 @@ describe('what a deployment shows', { skip, concurrency: true }, () => {
       assert.match(display, /^~ [^✔✘⠀-⣿]*\n✔ \w+_db +running +1 of 1\n✘ \w+_web +rolled-back +1 of 1 N s$/)
       assert.equal(ending, `✘ ${failure(stack)}`)
 
+      const { host } = cluster.node(1).skepd
+      const status = await run(bad, `-H ${host} status ${stack}`)
+      assert.match(status.text, /^! deployment 2 of \w+ has failed.*\n {2}\w/m)
+      assert.ok(status.text.replaceAll('\n', '').includes(`'skep -H ${host} deploy'`), status.text)
+
       const back = await run(bad, 'rollback')
       assert.deepEqual([first.code, second.code, back.code], [0, 2, 0])
     })

@@ -4,7 +4,7 @@ import { copyFileSync, existsSync, mkdirSync, readdirSync, writeFileSync } from 
 import { join } from 'node:path'
 import { after, before, describe } from 'node:test'
 import { promisify } from 'node:util'
-import { buildImage } from '../../../src/cli/host/build.js'
+import { buildImage } from '../../../src/cli/host/install.js'
 import { importBusybox } from '../../lib/images/busybox.js'
 import { eventually } from '../../lib/eventually.js'
 import { online } from '../../lib/runner/sandbox.js'

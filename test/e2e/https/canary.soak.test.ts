@@ -147,6 +147,8 @@ describe('updates that are judged by their traffic', { skip: needs(...siteNeeds)
   })
 
   test("a good release stays although its canary's host loses power", async (t) => {
+    // The comparison needs an old task that outlives the canary's host.
+    succeeded(await deploy('v4', { replicas: 1, constraints: ['node.hostname==node-1'] }))
     const { code, output } = await underLoad(t, async () => {
       const deployed = deploy('v5', { replicas: 1, monitor: '15s', constraints: ['node.hostname!=node-1'] })
       await eventually('the canary', async () =>

@@ -137,11 +137,16 @@ describe('the protections of sites', { skip: needs(...siteNeeds) }, () => {
       'service create -q --name gone --replicas 2 --update-delay 1h -l skep.http=gone.test:8080 -l skep.http.tls=off site',
     )
     // One task gets the password. It outlasts its release, because its successor fits nowhere.
-    await bed.docker('service update -d --label-add skep.http.auth=secret:gone --env-add NAME=protected gone')
+    await bed.docker(
+      'service update -d --label-add skep.http.auth=secret:gone --secret-add gone --env-add NAME=protected gone',
+    )
     await eventually('the protected task', async () =>
       (await bed.curl(host(1), '-u', 'ann:sesame', 'http://gone.test')).startsWith('protected'),
     )
-    await bed.docker('service update -d --label-rm skep.http.auth --reserve-memory 900g gone')
+    await bed.docker(
+      'service update -d --label-rm skep.http.auth --secret-rm gone --reserve-memory 900g gone',
+    )
+    // As in Docker, a mounted secret can go once the newest spec lacks it. The label alone would keep it.
     await bed.docker('secret rm gone')
     await eventually('503', async () => (await statuses(1, 'http://gone.test')) === '503')
     assert.equal(await statuses(1, '-u', 'ann:sesame', 'http://gone.test'), '503')

@@ -73,7 +73,7 @@ test('standalone containers are connected to the data path', { skip }, async (t)
   })
 
   await t.test('docker ps shows their ports', async () => {
-    assert.match(await docker.ok('ps --filter name=box'), /0\.0\.0\.0:8088->80\/tcp/)
+    assert.match(await docker.ok('ps --filter name=^box'), /0\.0\.0\.0:8088->80\/tcp/)
     assert.match(await docker.ok('port box'), /80\/tcp -> 0\.0\.0\.0:8088/)
   })
 })

@@ -139,10 +139,10 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
 
   test('a program of the data path is missing', async () => {
     const host = hosts.host(2)
-    const path = (await host.exec('sh', '-c', 'command -v conntrack')).trim()
+    const path = (await host.exec('sh', '-c', 'command -v nft')).trim()
     host.run(`mount --bind /dev/null ${path}`)
-    const { fix: way } = await finds(host, 'kernel and programs', /^programs of conntrack are missing/)
-    assert.match(way, /`apt-get install -y conntrack && systemctl restart skepd`/)
+    const { fix: way } = await finds(host, 'kernel and programs', /^programs of nftables are missing/)
+    assert.match(way, /`apt-get install -y nftables && systemctl restart skepd`/)
     host.run(`umount ${path}`)
     await isHealthy(host)
   })

@@ -34,7 +34,7 @@ async function start(t: TestContext, engine: EngineKind, prepare?: (host: Host) 
   const node = cluster.node(1)
   const { docker } = node
   await docker.ok('network create -d overlay --attachable app')
-  const task = async () => (await docker.ok('ps -q --filter name=web')).trim() || undefined
+  const task = async () => (await docker.ok('ps -q --filter name=web[.]')).trim() || undefined
   const isPublished = () =>
     eventually('the published port to answer', () => hosts.outside.ask(host.address, 8080))
   return {

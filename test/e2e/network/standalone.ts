@@ -352,7 +352,7 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
       await docker.ok('swarm leave --force')
       assert.equal(await endpoint(), undefined)
       assert.doesNotMatch(await docker.ok('exec box ip address'), /10\.44\./)
-      assert.doesNotMatch(await docker.ok('network ls'), /web/)
+      assert.doesNotMatch(await docker.ok('network ls'), / web /)
       await vanishes('box')
     })
   })

@@ -142,7 +142,7 @@ test(
     assert.deepEqual(states.trim().split('\n'), ['node-1_Shutdown', 'node-1_Shutdown'])
 
     const containersOf = async (docker: DockerCli, name: string) =>
-      (await docker.ok(`ps -q -f name=${name}`)).split('\n').filter(Boolean)
+      (await docker.ok(`ps -q -f name=^${name}`)).split('\n').filter(Boolean)
     const createDb = async () => {
       await manager.ok(
         'service create -d --name db --no-resolve-image --stop-signal KILL --mount src=wal,dst=/z --mount src=base,dst=/a busybox:latest sleep 1000',
@@ -159,7 +159,7 @@ test(
     await t.test('a service starts empty after it was removed and its volumes were pruned', async () => {
       await worker.ok(`exec ${(await containersOf(worker, 'db')).join()} touch /a/old`)
       await manager.ok('service rm db')
-      await eventually('no container', async () => (await worker.ok('ps -aq -f name=db')) === '')
+      await eventually('no container', async () => (await worker.ok('ps -aq -f name=^db')) === '')
       await worker.ok('volume prune -af')
       await worker.ok('volume create wal')
       assert.equal(await worker.ok(`exec ${await createDb()} ls /a`), '')

@@ -44,7 +44,7 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
   const follow = ({ advice }: Problem, at = 0) =>
     ok(advice[at]?.command?.join(' ') ?? assert.fail(JSON.stringify(advice)))
   const containersOn = async (node: number, service: string) =>
-    (await cluster.node(node).docker.ok(`ps -q --filter name=${service}.`)).split('\n').filter(Boolean)
+    (await cluster.node(node).docker.ok(`ps -q --filter name=${service}[.]`)).split('\n').filter(Boolean)
   const runsOn = (node: number, service: string) =>
     eventually(
       `${service} to run on node ${node}`,

@@ -110,7 +110,7 @@ done`)
   test('DNS and a mounted socket survive a SIGKILL of the whole service', async () => {
     const before = await containers()
     await debian.run('systemctl kill --signal KILL skepd; systemctl stop skepd')
-    const lookUp = 'docker exec $(docker ps --quiet --filter name=web) nslookup -type=a tasks.web.'
+    const lookUp = 'docker exec $(docker ps --quiet --filter name=web[.]) nslookup -type=a tasks.web.'
     assert.match(await debian.run(`${lookUp} || true; systemctl start skepd`), /^Address: 10\./m)
     await assertContainerReachesSkep()
     assert.equal(await containers(), before)

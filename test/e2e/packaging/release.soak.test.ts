@@ -91,7 +91,7 @@ suite('a release', { skip: needs('debian', 'rpm', 'gpg') }, () => {
     const rpm = async (args: string) =>
       assert.doesNotMatch(await debian.run(`rpm --nodeps ${args}`), /^(warning|error):|may be left/m)
     const files = () => debian.run('find /usr /etc -xdev -not -type d -not -name "*-" | sort')
-    const task = () => debian.run('docker ps --quiet --no-trunc --filter name=web')
+    const task = () => debian.run('docker ps --quiet --no-trunc --filter name=web[.]')
     const assertServes = () =>
       eventually('the published port', () =>
         debian.run(

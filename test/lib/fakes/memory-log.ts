@@ -1,7 +1,6 @@
 import { SwarmError } from '../../../src/model/errors.js'
 import type { Env } from '../../../src/env/env.js'
-import type { Proposer } from '../../../src/store/proposer.js'
-import { Store } from '../../../src/store/store.js'
+import { type Proposer, Store } from '../../../src/store/store.js'
 
 interface Entry {
   readonly index: number

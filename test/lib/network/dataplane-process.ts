@@ -1,3 +1,4 @@
+import { asError } from '../../../src/env/as-error.js'
 import type { DataPath } from '../../../src/worker/dataplane/interface.js'
 import type { GatewaySettings } from '../../../src/worker/dataplane/gateway.js'
 import type { LocalEndpoint } from '../../../src/worker/dataplane/local-endpoint.js'
@@ -25,8 +26,12 @@ function dataplane(): DataPath {
 const calls = {
   /** Opens the data path. Returns the reason if this host cannot run overlay networks. */
   async open(): Promise<string | undefined> {
-    opened = await openDataPath({ env, stateDir: process.argv[2] ?? '', addr: '' })
-    return opened.description.problem
+    try {
+      opened = await openDataPath({ env, stateDir: process.argv[2] ?? '', addr: '' })
+      return undefined
+    } catch (error) {
+      return asError(error).message
+    }
   },
   description: () => dataplane().description,
   /** Reads the wall clock. `advanceClock` does not affect the monotonic clock. */

@@ -9,11 +9,17 @@ import { serveCalls } from '../hosts/call-process.js'
 
 const opened = NodeNetwork.open(systemEnv(silentLog), process.argv[2] ?? '')
 
+async function dataPath() {
+  const network = await opened
+  if (network.dataPath === undefined) throw new Error(network.description.problem)
+  return network.dataPath
+}
+
 const calls = {
   remove: async () => (await opened).remove(),
   setTables: async (tables: NetworkTables) => (await opened).setTables(tables),
-  openNetwork: async (network: DataPathNetwork) => (await opened).dataPath.openNetwork(network),
-  attach: async (endpoint: LocalEndpoint) => (await opened).dataPath.attach(endpoint),
+  openNetwork: async (network: DataPathNetwork) => (await dataPath()).openNetwork(network),
+  attach: async (endpoint: LocalEndpoint) => (await dataPath()).attach(endpoint),
 }
 
 export type NodeNetworkCalls = typeof calls

@@ -105,6 +105,8 @@ class Shop {
         () => this.#state?.service.updateStatus !== undefined && !isUpdating(this.#state.service),
       ),
     )
+    // After a pause, the orchestrator stops the canary in a commit of its own.
+    await pause(this.#cluster.world, 100)
     const { message, rollbackReason, verdict } = this.#state?.service.updateStatus ?? {}
     return [message, rollbackReason ?? verdict ?? []].flat().join(' ')
   }

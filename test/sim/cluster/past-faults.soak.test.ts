@@ -20,7 +20,7 @@ findPastFaults({
   'an unchanged deployment replaces healthy tasks': {
     patches: [
       [
-        'manager/control/stacks/retry.js',
+        'manager/control/stacks/services.js',
         'if (tasks.length === 0)',
         "for (const task of tx.tasks.by('service', service.id)) if (tx.clusterMs - task.clusterMs > 5000) tx.update('tasks', task.id, { requested: { retry: true } }); if (tasks.length === 0)",
       ],

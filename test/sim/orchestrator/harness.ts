@@ -13,9 +13,8 @@ import type { NodeSpec, ServiceSpec, WithName } from '../../../src/model/spec/in
 import { isOpeningPorts } from '../../../src/model/task-predicates.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { LoopRunner, type LoopFactory } from '../../../src/manager/loop/loop.js'
-import type { Proposer } from '../../../src/store/proposer.js'
+import { type Proposer, Store, type Tx } from '../../../src/store/store.js'
 import type { View } from '../../../src/store/schema.js'
-import { Store, type Tx } from '../../../src/store/store.js'
 import {
   seededRandom,
   settle,

@@ -34,4 +34,5 @@ test('the seeds that once found a bug pass', async () => {
   await runHistory(233_659_517, false)
   await runHistory(842_989_460, false)
   await runHistory(228_835_420, false)
+  await runHistory(174_445_839, false)
 })

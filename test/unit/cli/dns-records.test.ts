@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dnsAdvice } from '../../../src/cli/host/dns-records.js'
+import { dnsAdvice } from '../../../src/cli/host/rebuild.js'
 
 test('the advice names each site once, unless all its records are right', async () => {
   const records = new Map([

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { chooseTasks } from '../../../src/cli/explain/command.js'
-import { explanationText } from '../../../src/cli/explain/text.js'
+import { chooseTasks, explanationText } from '../../../src/cli/explain/command.js'
 import type { TaskResponse } from '../../../src/routes/schema/types.js'
 
 type State = TaskResponse['DesiredState']

@@ -12,7 +12,7 @@ import {
   withCurrentAddresses,
 } from '../../../src/migrate/plan/survey.js'
 import type { MigrationReport } from '../../../src/migrate/protocol.js'
-import { progressLines, reportText } from '../../../src/cli/migrate/text.js'
+import { progressLines, reportText } from '../../../src/cli/migrate/command.js'
 import { newImportedRoot } from '../../lib/fakes/certificates.js'
 import { timeOf } from '../../lib/fakes/imported-swarm.js'
 import { aPlan, RecordedSwarm } from './fixture.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { conclude } from '../../../src/routes/progress/conclude.js'
+import { conclude } from '../../../src/routes/progress/read.js'
 import type { ProgressReport } from '../../../src/routes/schema/progress.js'
 
 const web = {

@@ -267,6 +267,7 @@ export function testApp(
     engine,
     network: {
       hostPorts: () => hostPorts,
+      untilRouted: () => Promise.resolve(),
       diff: (network) => {
         calls.push({ name: 'diff', argument: network })
         return Promise.resolve(networkDiff)

@@ -2,7 +2,7 @@
 import type { FastifyInstance } from 'fastify'
 import { sendJson, sendNothing } from '../../../src/routes/http/response.js'
 import { accessOperations } from '../../../src/routes/schema/access.js'
-import { nodeOperations } from '../../../src/routes/schema/nodes.js'
+import { nodeOperations } from '../../../src/routes/schema/swarm.js'
 import { serve } from '../../../src/routes/serve.js'
 import { call, type Api } from '../../../src/routes/call.js'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { diffText } from '../../../src/cli/doctor/network.js'
+import { diffText } from '../../../src/cli/doctor/command.js'
 import { networkDiff, testApp } from './fake-backend.js'
 
 test('the network diff is available for all networks or for one', async () => {

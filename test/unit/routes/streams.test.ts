@@ -5,7 +5,14 @@ import { describe, test, type TestContext } from 'node:test'
 import { SimulatedEngine, SimWorld } from '../../../src/worker/engine/index.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import type { LogBatch, LogOptions, LogSelector, LogSource, TaskLogMessage } from '../../../src/model/logs.js'
+import {
+  sinceNs,
+  type LogBatch,
+  type LogOptions,
+  type LogSelector,
+  type LogSource,
+  type TaskLogMessage,
+} from '../../../src/model/logs.js'
 import { aNode, aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { eventually } from '../../lib/eventually.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
@@ -116,6 +123,21 @@ describe('logs', () => {
     ])
   })
 
+  test('start at a time that a node can send back, whatever the client asks for', async (t) => {
+    const { app, swarm } = await logApp(t)
+    const starts: bigint[] = []
+    swarm.logMessages = (_, options) => {
+      starts.push(sinceNs(options))
+      return from([])
+    }
+    for (const since of ['1700000000000', '-1700000000000'])
+      await app.inject(`${logPath}?stdout=1&tail=2&since=${since}`)
+    assert.deepEqual(
+      starts.map((ns) => BigInt.asIntN(64, ns) === ns),
+      [true, true],
+    )
+  })
+
   test('have escaped and sorted details', async (t) => {
     const { app, swarm } = await logApp(t)
     swarm.logMessages = () => from([message({ attrs: { z: 'a b', 'a,b': 'c=d*' } })])
@@ -128,6 +150,7 @@ describe('logs', () => {
     for (const [url, expected] of [
       [logPath, `400 must specify at least one of 'stdout' or 'stderr'`],
       [`${logPath}?stdout=1&tail=x`, '500 tail value must be a positive integer or "all"'],
+      [`${logPath}?stdout=1&tail=${'9'.repeat(400)}`, '500 tail value must be a positive integer or "all"'],
       [`${logPath}?stdout=1&tail=-1`, '500 negative tail values not supported'],
       [
         `${logPath}?stdout=1&since=zz`,

@@ -1,9 +1,9 @@
 import { posix } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import type { Project, ReadFile } from '../../../compose/project.js'
 import { findCycle } from '../../../model/dependencies.js'
 import { isSameTag, parseImageReference } from '../../../model/image-reference.js'
 import type { BuildModel, ComposeModel, ServiceModel } from '../../../compose/model.js'
-import type { Project } from '../../../compose/project.js'
 import {
   buildxKeys,
   contextOf,
@@ -152,4 +152,29 @@ function checkInputs(
       fail(`secret ${source} has no value on this machine: ${remedy}`, 'build', 'secrets')
     }
   }
+}
+
+/** Merges the builds that differ only in their tags into the first of them. */
+export function mergedBuilds(builds: readonly ImageBuild[]): readonly ImageBuild[] {
+  return builds.flatMap((build) => {
+    const same = builds.filter(({ call }) => isDeepStrictEqual(call, build.call))
+    return same[0] === build ? { ...build, tags: [...new Set(same.flatMap(({ tags }) => tags))] } : []
+  })
+}
+
+/** Returns the earlier builds whose images a build may use. If its Dockerfile does not tell, these are all of them. */
+export function basesOf(
+  { dockerfile, call }: ImageBuild,
+  earlier: readonly ImageBuild[],
+  readFile: ReadFile,
+): readonly ImageBuild[] {
+  const read = (path: string) => (posix.isAbsolute(path) ? readFile(path)?.toString() : undefined)
+  const text = dockerfile === undefined ? call.input : read(dockerfile)
+  const uses = text?.replaceAll(/\\\r?\n/g, '').match(/^\s*FROM\s.*|\bfrom=\S+/gim)
+  if (!uses || uses.some((use) => use.includes('$'))) return earlier
+  const named = [...uses, ...call.args.filter((flag) => flag.startsWith('--build-context='))].join(' ')
+  // Docker also finds `library/base:latest` as `base`.
+  return earlier.filter(({ tags }) =>
+    tags.some((tag) => named.includes(posix.basename(tag).replace(/:.*/, ''))),
+  )
 }

@@ -2,11 +2,10 @@ import type { ComposeModel } from '../../model.js'
 import type { Position } from '../../positions.js'
 import { checkKeys } from '../keys.js'
 import type { Project } from '../../project.js'
-import { checkMountTargets } from './mount-targets.js'
+import type { Adaptation, KeyReport, PortOwners } from '../report.js'
 import { adaptNames } from './names.js'
 import { adaptNetworks } from './networks.js'
 import { adaptPorts } from './ports.js'
-import type { Adaptation, KeyReport, PortOwners } from '../report.js'
 import { adaptSwarmNames } from './swarm-names.js'
 import { escapeTemplates } from './templates.js'
 import { adaptVolumesFrom } from './volumes-from.js'
@@ -18,6 +17,27 @@ export interface Unused {
   /** Tells the user how the swarm handles the key differently from Compose. Absent if the key is simply ignored. */
   readonly text?: string
   readonly position?: Position
+}
+
+/** Refuses relative mount targets. Managers would accept them, and the tasks would then fail on the nodes. */
+const checkMountTargets: Adaptation = (model, report) => {
+  for (const [key, { volumes = [], tmpfs = [] }] of Object.entries(model.services)) {
+    const targets = { volumes: volumes.map(({ target }) => target), tmpfs }
+    for (const [list, paths] of Object.entries(targets)) {
+      for (const [at, path] of paths.entries()) {
+        // Also accept a path that starts with `{{`, because the template may expand to an absolute path.
+        if (/^(\/|\{\{)/.test(path)) continue
+        const remedy = /^[a-z]:\//i.test(path)
+          ? 'one letter and a colon mean a Windows drive, so give the volume a longer name'
+          : 'start it with /'
+        report.refuse(
+          ['services', key, list, String(at)],
+          `${path} is not an absolute path in the container; ${remedy}`,
+        )
+      }
+    }
+  }
+  return model
 }
 
 /**

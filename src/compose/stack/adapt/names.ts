@@ -1,3 +1,4 @@
+import { mapValues } from '../../../env/own.js'
 import { containerNameLabel } from '../../../model/network-labels.js'
 import type { ComposeModel, ServiceModel } from '../../model.js'
 import { mapServices, type Adaptation, type KeyReport } from '../report.js'
@@ -21,19 +22,12 @@ export const adaptNames: Adaptation = (model, report) => {
     const containerName = service.container_name ?? `${model.name}-${key}-1`
     const labels = { [containerNameLabel]: containerName, ...service.deploy?.labels }
     const own = service.domainname && service.hostname ? [service.hostname] : []
-    const networks = Object.entries(service.networks ?? {}).map(([network, settings]) => {
+    const networks = mapValues(service.networks ?? {}, (settings, network) => {
       const linked = links.filter(({ to, networks: shared }) => to === key && shared.includes(network))
       const added = [...own, ...linked.map(({ alias }) => alias)].filter((name) => name !== key)
-      return [
-        network,
-        { ...settings, aliases: [...new Set([...(settings?.aliases ?? []), ...added])] },
-      ] as const
+      return { ...settings, aliases: [...new Set([...(settings?.aliases ?? []), ...added])] }
     })
-    return {
-      ...withHostname(service, key, report),
-      deploy: { ...service.deploy, labels },
-      networks: Object.fromEntries(networks),
-    }
+    return { ...withHostname(service, key, report), deploy: { ...service.deploy, labels }, networks }
   })
 }
 

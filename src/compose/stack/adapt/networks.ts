@@ -1,4 +1,4 @@
-import { ownValue } from '../../../env/own.js'
+import { mapValues, ownValue } from '../../../env/own.js'
 import type { NetworkModel } from '../../model.js'
 import { mapServices, type Adaptation, type KeyReport } from '../report.js'
 
@@ -22,10 +22,8 @@ export function isBridge({ driver = 'bridge', external }: NetworkModel): boolean
  * a service with that mode gets its own internal network.
  */
 export const adaptNetworks: Adaptation = (model, report) => {
-  const networks = Object.fromEntries(
-    Object.entries(model.networks).map(
-      ([key, network]) => [key, isBridge(network) ? toOverlay(key, network, report) : network] as const,
-    ),
+  const networks = mapValues(model.networks, (network, key) =>
+    isBridge(network) ? toOverlay(key, network, report) : network,
   )
   const adapted = mapServices(model, ({ network_mode: mode, ...service }, key) => {
     if (mode === undefined) return service

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { mapValues } from '../../../env/own.js'
 import type { Named } from '../../model.js'
 import { mapServices, type Adaptation } from '../report.js'
 
@@ -37,19 +38,14 @@ export const adaptSwarmNames: Adaptation = (model, report) => {
       report.refuse(path, `would have the same name in a swarm as ${twin}; rename one of them`)
     const isRenamed = key !== valid(key)
     if (isRenamed) report.note(path, `is called ${serviceNameOf(model.name, key)} in the swarm`)
-    const networks = Object.entries(service.networks ?? {}).map(([network, settings]) => {
-      const aliases = [...(settings?.aliases ?? []), ...(isRenamed ? [key] : [])]
-      return [network, { ...settings, aliases }] as const
-    })
-    return {
-      ...service,
-      networks: Object.fromEntries(networks),
-      depends_on: withValidKeys(service.depends_on ?? {}),
-    }
+    const networks = mapValues(service.networks ?? {}, (settings) => ({
+      ...settings,
+      aliases: [...(settings?.aliases ?? []), ...(isRenamed ? [key] : [])],
+    }))
+    return { ...service, networks, depends_on: withValidKeys(service.depends_on ?? {}) }
   })
-  const networks = Object.entries(model.networks).map(([key, network]) => {
-    const name = network.external === true ? network.name : validName(network.name, longestName)
-    return [key, { ...network, name }] as const
-  })
-  return { ...adapted, services: withValidKeys(adapted.services), networks: Object.fromEntries(networks) }
+  const networks = mapValues(model.networks, (network) =>
+    network.external === true ? network : { ...network, name: validName(network.name, longestName) },
+  )
+  return { ...adapted, services: withValidKeys(adapted.services), networks }
 }

@@ -1,3 +1,5 @@
+import { tryOr } from '../../../env/expected-errors.js'
+import { mapValues } from '../../../env/own.js'
 import {
   dummyTemplateContext,
   expandContainerSpec,
@@ -21,12 +23,7 @@ const actionStart = new RegExp(`(${swarmAction})|\\{\\{`, 'gs')
 export const escapeTemplates: Adaptation = (model) =>
   mapServices(model, ({ environment = {}, ...service }) => ({
     ...service,
-    environment: Object.fromEntries(
-      Object.entries(environment).map(([name, value]) => [
-        name,
-        value === null ? null : escapedVariable(value),
-      ]),
-    ),
+    environment: mapValues(environment, (value) => value && escapedVariable(value)),
   }))
 
 export function escapedVariable(text: string): string {
@@ -36,11 +33,6 @@ export function escapedVariable(text: string): string {
 }
 
 function isTemplate(text: string): boolean {
-  try {
-    expandContainerSpec({ Hostname: text }, dummyTemplateContext)
-    return true
-  } catch (error) {
-    if (error instanceof TemplateError) return false
-    throw error
-  }
+  const expand = () => expandContainerSpec({ Hostname: text }, dummyTemplateContext)
+  return tryOr(undefined, expand, TemplateError) !== undefined
 }

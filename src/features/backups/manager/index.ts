@@ -13,7 +13,7 @@ import { backupKeyPart } from './keys.js'
 import { leaseLoop, renewLeases } from './leases.js'
 import { backupProblems, growthWarnings, resticWarnings } from './problems.js'
 import { restoreLoop } from './restore-loop.js'
-import { createRestore, setBackupTarget, startBackup } from './writes.js'
+import { createRestore, startBackup, writeBackupTarget } from './writes.js'
 
 export const backupsOnManager: ManagerPart = {
   loops: (manager) => [
@@ -30,10 +30,10 @@ export const backupsOnManager: ManagerPart = {
     }),
   ],
   admitService: (_tx, { spec }) => checkBackupLabels(spec),
-  writes: (context) => ({
-    setBackupTarget: (args) => setBackupTarget(context, args),
-    startBackup: (args) => startBackup(context, args),
-    restoreVolume: (args) => context.store.update((tx) => createRestore(context.env, tx, args)),
+  writes: ({ env, store }) => ({
+    setBackupTarget: (args) => store.update((tx) => writeBackupTarget(tx, args)),
+    startBackup: (args) => store.update((tx) => startBackup(tx, args)),
+    restoreVolume: (args) => store.update((tx) => createRestore(env, tx, args)),
   }),
   findInSwarm: (facts) => {
     const { problems, warnings } = failoverFindings(facts)

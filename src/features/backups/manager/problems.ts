@@ -141,18 +141,12 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
   const planned = groupBy(plans, ({ id }) => serviceNameIn(id))
   const hasTarget = clusterOf(view)?.backupTarget !== undefined
   return view.services.unsorted().flatMap((service): Problem | readonly [] => {
-    const {
-      id,
-      spec: { Name, Labels },
-    } = service
+    const { Name, Labels } = service.spec
     if (Labels?.[backupLabel] === undefined) return []
     const path = unsavedPath(service, planned.get(Name) ?? [])
     if (planned.has(Name) && path === undefined) return []
-    if (
-      hasTarget &&
-      !view.tasks.by('service', id).some((task) => isRunning(task) && !isUnrecorded(view, task))
-    )
-      return []
+    const tasks = view.tasks.by('service', service.id)
+    if (hasTarget && !tasks.some((task) => isRunning(task) && !isUnrecorded(view, task))) return []
     const [reason, advice] = hasTarget
       ? [
           `Skep knows no local data of it${path === undefined ? '' : ` at ${path}`}`,
@@ -160,7 +154,7 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
         ]
       : ['the swarm has no backup target', "Set one with 'skep backup target'."]
     return {
-      id: problemId('no-backup', id, Number(hasTarget)),
+      id: problemId('no-backup', service.id, Number(hasTarget)),
       kind: 'no-backup',
       text: `${Name} has the label ${backupLabel}, but ${reason}`,
       advice: [{ text: advice }],

@@ -17,12 +17,9 @@ import { advising, option, otherStep } from '../../../model/remedies.js'
 export async function mustBeLost(
   view: View,
   inspect: InspectData,
-  {
-    replica,
-    names,
-    atMs,
-  }: { readonly replica: string; readonly names: readonly string[]; readonly atMs: number },
+  restore: { readonly replica: string; readonly names: readonly string[]; readonly atMs: number },
 ): Promise<void> {
+  const { replica, names, atMs } = restore
   const copies = names
     .flatMap((name) => copyUsedBy(view, replica, volumeKey(parseVolumeName(name))) ?? [])
     .filter((copy) => isMissing(view, copy))

@@ -1,7 +1,6 @@
 import type { Env } from '../../../env/env.js'
 import { newId } from '../../../env/id.js'
-import type { ControlContext } from '../../../manager/control/context.js'
-import type { Control } from '../../../manager/control/interface.js'
+import type { WriteArgs } from '../../../manager/control/interface.js'
 import { findNode } from '../../../manager/control/lookup.js'
 import { checkTarget, createMove } from '../../../manager/control/volume-moves.js'
 import {
@@ -34,8 +33,7 @@ import { acceptsTasks } from '../../../model/node-absence.js'
 import { hostnameOf, type LocalVolume, type Node, type VolumeMove } from '../../../model/objects.js'
 import { stackOf } from '../../../model/stack.js'
 import { restoredNamePattern } from '../../../model/volume-move.js'
-import type { View } from '../../../store/schema.js'
-import type { Tx } from '../../../store/store.js'
+import type { Tx, View } from '../../../store/store.js'
 import {
   backupPlans,
   checkTakeOver,
@@ -51,12 +49,8 @@ import {
 import { jobsUndoneBy } from './reruns.js'
 import { advising, option } from '../../../model/remedies.js'
 
-type RestoreArgs = Parameters<Control['restoreVolume']>[0]
-type TargetArgs = Parameters<Control['setBackupTarget']>[0]
-
-export function setBackupTarget({ store }: ControlContext, args: TargetArgs): Promise<void> {
-  return store.update((tx) => writeBackupTarget(tx, args))
-}
+type RestoreArgs = WriteArgs<'restoreVolume'>
+type TargetArgs = WriteArgs<'setBackupTarget'>
 
 export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: TargetArgs): void {
   const { id: swarmId, backupTarget: before, formerBackupTarget } = existingCluster(tx)
@@ -90,29 +84,24 @@ function takeOver(tx: Tx): void {
     tx.update('backups', id, { isRequested: undefined, dueSinceMs: failure && tx.clusterMs })
 }
 
-export function startBackup(
-  { store }: ControlContext,
-  { name, check }: Parameters<Control['startBackup']>[0],
-): ReturnType<Control['startBackup']> {
-  return store.update((tx) => {
-    requiredTarget(tx)
-    const all = backupPlans(tx)
-    if (isRebuilding(tx)) throw wrongState(rebuildingText)
-    const named = all.filter(({ id, kind }) => {
-      const spec = kind === 'data' ? serviceOfReplica(tx, id)?.spec : undefined
-      return name === '' || (spec !== undefined && [serviceNameIn(id), stackOf({ spec })].includes(name))
-    })
-    if (named.length === 0)
-      throw new SwarmError('NotFound', `no service or stack ${name} has local data and the label skep.backup`)
-    const plans = check
-      ? all.filter(
-          ({ kind, repository }) => kind === 'check' && named.some((one) => one.repository === repository),
-        )
-      : [...named.filter(({ kind }) => kind === 'data'), swarmPlan]
-    if (plans.length === 0) throw wrongState("there is no backup to check yet: run 'skep backup now' first")
-    for (const plan of plans) requestBackup(tx, plan)
-    return { ids: plans.map(({ id }) => id) }
+export function startBackup(tx: Tx, { name, check }: WriteArgs<'startBackup'>): { ids: string[] } {
+  requiredTarget(tx)
+  const all = backupPlans(tx)
+  if (isRebuilding(tx)) throw wrongState(rebuildingText)
+  const named = all.filter(({ id, kind }) => {
+    const spec = kind === 'data' ? serviceOfReplica(tx, id)?.spec : undefined
+    return name === '' || (spec !== undefined && [serviceNameIn(id), stackOf({ spec })].includes(name))
   })
+  if (named.length === 0)
+    throw new SwarmError('NotFound', `no service or stack ${name} has local data and the label skep.backup`)
+  const plans = check
+    ? all.filter(
+        ({ kind, repository }) => kind === 'check' && named.some((one) => one.repository === repository),
+      )
+    : [...named.filter(({ kind }) => kind === 'data'), swarmPlan]
+  if (plans.length === 0) throw wrongState("there is no backup to check yet: run 'skep backup now' first")
+  for (const plan of plans) requestBackup(tx, plan)
+  return { ids: plans.map(({ id }) => id) }
 }
 
 /**
@@ -200,7 +189,7 @@ export function planRestore(
  *   volume without them, and the engine would then ignore those of the spec.
  */
 function labelsOfPlainVolume(view: View, replica: string, name: string): Readonly<Record<string, string>> {
-  const [service] = view.services.by('name', serviceNameIn(replica).toLowerCase())
+  const service = serviceOfReplica(view, replica)
   const { Labels = {}, DriverConfig } =
     (service && mountOf(view, service, replica, parseVolumeName(name)))?.VolumeOptions ?? {}
   if (isPlainVolume({ Driver: 'local', Options: DriverConfig?.Options ?? {} })) return Labels

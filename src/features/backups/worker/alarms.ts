@@ -24,16 +24,15 @@ export type Watchdog = (changes: NamedAlarms) => Promise<NamedAlarms>
 export const watchdogSocket = 'watchdog.sock'
 const repeatMs = 1000
 
+type Actions = Readonly<Record<Alarm['action'], (containerId: string) => Promise<void>>>
+
 /** The watchdog's timers. */
 export class Alarms {
   readonly #env: Pick<Env, 'after' | 'monotonicMs'>
-  readonly #actions: Readonly<Record<Alarm['action'], (containerId: string) => Promise<void>>>
+  readonly #actions: Actions
   readonly #alarms = new Map<string, { readonly alarm: Alarm; readonly cancel: () => void }>()
 
-  constructor(
-    env: Pick<Env, 'after' | 'monotonicMs'>,
-    actions: Readonly<Record<Alarm['action'], (containerId: string) => Promise<void>>>,
-  ) {
+  constructor(env: Pick<Env, 'after' | 'monotonicMs'>, actions: Actions) {
     this.#env = env
     this.#actions = actions
   }

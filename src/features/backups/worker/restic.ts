@@ -16,6 +16,7 @@ import { Splitter } from './splitter.js'
  * can change it beside other backups, while a change of tags needs an exclusive lock.
  */
 const [draftHost, publishedHost] = ['unfinished', 'skep']
+const grouping = ['--group-by', 'paths,tags']
 const retention = '--keep-within 6h --keep-within-hourly 48h --keep-daily 7 --keep-weekly 4 --keep-monthly 6'
 const exitCodes = { incomplete: 3, noRepository: 10, locked: 11, wrongPassword: 12, killed: 137 } as const
 /** How often a copy runs while files keep changing their type under it. */
@@ -159,17 +160,7 @@ export class Restic {
    * @param paths must be absolute, or restic drops the owner of their roots.
    */
   async save(paths: readonly string[], tags: readonly string[], flags: readonly string[] = []) {
-    const args = [
-      'backup',
-      '--host',
-      draftHost,
-      '--group-by',
-      'paths,tags',
-      '--tag',
-      tags.join(),
-      ...flags,
-      ...paths,
-    ]
+    const args = ['backup', '--host', draftHost, ...grouping, '--tag', tags.join(), ...flags, ...paths]
     // The pipes of `prepareSave` open only once.
     const result = await this.#backUp(args, flags.length === 0 ? maxCopies : 1).catch(
       async (error: unknown) => {
@@ -256,7 +247,7 @@ export class Restic {
           )
         : error
     })
-    const kept = await this.#forget(`--host ${publishedHost} --group-by paths,tags ${retention}`)
+    const kept = await this.#forget(`--host ${publishedHost} ${grouping.join(' ')} ${retention}`)
     if (kept > maxSnapshots / 2)
       throw new ResticError(
         `${this.#name} keeps ${kept} old backups, and Skep cannot restore from more than ${maxSnapshots}: see "A target that refuses deletions" in docs/reference/backups.md`,

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { isListening, pathThrough, startDetached } from '../../../env/detached.js'
+import { mapValues } from '../../../env/own.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { PartHost } from '../../../worker/agent/part.js'
 import { alarmsShape, watchdogSocket, type NamedAlarms, type Watchdog } from './alarms.js'
@@ -45,7 +46,5 @@ async function exchange(folder: string, changes: NamedAlarms): Promise<NamedAlar
 }
 
 function shifted(alarms: NamedAlarms, byMs: number): NamedAlarms {
-  return Object.fromEntries(
-    Object.entries(alarms).map(([name, alarm]) => [name, alarm && { ...alarm, atMs: alarm.atMs + byMs }]),
-  )
+  return mapValues(alarms, (alarm) => alarm && { ...alarm, atMs: alarm.atMs + byMs })
 }

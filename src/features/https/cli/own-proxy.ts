@@ -1,9 +1,15 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { PlanImage } from '../../../cli/host/images.js'
 import type { DaemonClient } from '../../../client/daemon-client.js'
+import { imageOf } from '../../../deploy/choose-image.js'
+import { usesLocalImage } from '../../../model/local-images.js'
+import { programs } from '../../../model/programs.js'
 import { isProxy, proxyName } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import type { ServiceResponse } from '../../../routes/schema/types.js'
 import { call } from '../../../routes/call.js'
+import type { ServiceResponse } from '../../../routes/schema/types.js'
 import { defaultTimeout, followService } from '../../../cli/deploy/apply.js'
+import { proxyTemplate } from './proxy-service.js'
 
 /** Whether this is the service of `skep http on`. */
 export const isOwnProxy = ({ Spec }: ServiceResponse) => Spec.Name === proxyName && isProxy(Spec.Labels)
@@ -21,4 +27,21 @@ export async function deployProxy(
     await call(api, 'POST /services/{id}/update', { id: existing.ID, query, json: spec })
   }
   return followService(api, proxyName, { timeout: defaultTimeout, format })
+}
+
+/** Plans the update of the proxy of `skep http on`: its image, its flags and its limits. */
+export const planProxyImage: PlanImage = async (api, nextImage, { format }) => {
+  const proxy = (await call(api, 'GET /services')).find(isOwnProxy)
+  if (proxy === undefined) return undefined
+  const current = imageOf(proxy.Spec)
+  const image = usesLocalImage(proxy.Spec.Labels) ? current : await nextImage(programs.traefik, current)
+  const spec = { ...proxy.Spec, TaskTemplate: proxyTemplate({ image }, proxy.Spec) }
+  if (isDeepStrictEqual(spec, proxy.Spec)) return undefined
+  return {
+    text: `update ${proxyName} to ${image === current ? 'its new flags and limits' : image}`,
+    async run() {
+      if ((await deployProxy(api, spec, proxy, format)) !== 0)
+        throw new Error(`${proxyName} was not updated. See "skep status ${proxyName}"`)
+    },
+  }
 }

@@ -1,6 +1,8 @@
 import { createHash, sign, type KeyObject } from 'node:crypto'
 import { Type, type Static, type TSchema } from 'typebox'
+import { withAnySignal } from '../../../env/any-signal.js'
 import { backoffMs } from '../../../env/backoff.js'
+import { withDeadline } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { memoize } from '../../../env/memoize.js'
 import type { Web, WebRequest, WebResponse } from '../../../env/web.js'
@@ -241,4 +243,20 @@ function locationOf({ headers: { location } }: WebResponse): string {
 function retryAfterMs(env: Env, { headers }: WebResponse): number {
   const value = headers['retry-after']?.toString() ?? ''
   return Math.max(0, /^\d{1,7}$/.test(value) ? Number(value) * 1000 : parseHttpDate(value) - env.nowMs()) || 0
+}
+
+/** The time limit of one session. An order that takes longer continues in the next attempt. */
+const sessionTimeoutMs = 120_000
+
+/** Runs one session with a certificate authority, within a time limit. */
+export function withAcmeSession<T>(
+  { env, web, signal: stopping }: Pick<AcmeOptions, 'env' | 'web' | 'signal'>,
+  { directory, keyPem }: Pick<AcmeOptions, 'directory' | 'keyPem'>,
+  talk: (acme: AcmeClient) => Promise<T>,
+): Promise<T> {
+  return withDeadline(env, sessionTimeoutMs, (late) =>
+    withAnySignal([stopping, late], (signal) =>
+      talk(new AcmeClient({ env, web, directory, keyPem, signal })),
+    ),
+  )
 }

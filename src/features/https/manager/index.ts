@@ -5,13 +5,19 @@ import { certificateLoop } from './certificate-loop.js'
 import { siteKeyPart } from './keys.js'
 import { missingProtections, trustedNodes } from './open-sites.js'
 import { outageLoop } from './outage-loop.js'
-import { outageProblems, proxyProblems, sharedHostWarnings, siteProblems, siteStates } from './problems.js'
+import {
+  outageProblems,
+  proxyProblems,
+  sharedHostWarnings,
+  siteProblems,
+  siteStates,
+  proxyWarnings,
+} from './problems.js'
 import { retirementLoop } from './retirement-loop.js'
 import { siteCheck } from './site-check.js'
 import { SiteFeed } from './site-feed.js'
 import { guardWarnings } from './site-guards.js'
 import { readTraffic } from './traffic.js'
-import { proxyWarnings } from './unsafe-proxy.js'
 
 export const httpsOnManager: ManagerPart = {
   loops: ({ web, calleeOf }) => [

@@ -1,4 +1,4 @@
-import { isFinalRefusal } from './acme.js'
+import { isFinalRefusal, withAcmeSession } from './acme.js'
 import { sleep, type Env } from '../../../env/env.js'
 import type { Web } from '../../../env/web.js'
 import { existingCluster } from '../../../model/cluster-of.js'
@@ -7,7 +7,6 @@ import type { AcmeAccount, RetirementFailure } from '../../../model/objects.js'
 import type { Store } from '../../../store/store.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import { laggingProxies } from './proxy-state.js'
-import { withAcmeSession } from './acme-session.js'
 import { failureText, retiredAccounts, retiredChains } from './plan.js'
 
 const backoff = { firstMs: 2000, maxMs: 60_000 }

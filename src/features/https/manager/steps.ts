@@ -1,4 +1,4 @@
-import { AcmeError, thumbprintOf } from './acme.js'
+import { AcmeError, thumbprintOf, withAcmeSession } from './acme.js'
 import { createHostCsr } from '../../../ca/csr.js'
 import { generateKey, parsePrivateKey, privateKeyPem } from '../../../ca/index.js'
 import { coversHost, parseSiteCertificate } from '../../../ca/site-certificate.js'
@@ -9,7 +9,6 @@ import { errorText } from '../../../model/errors.js'
 import type { AcmeAccount, HostCertificate, IssuedChain } from '../../../model/objects.js'
 import type { Patch } from '../../../store/action.js'
 import type { Store } from '../../../store/store.js'
-import { withAcmeSession } from './acme-session.js'
 import { nameProblem } from './name-check.js'
 import { afterFailure, isRetired, type AcmeSettings } from './plan.js'
 

@@ -4,6 +4,8 @@ import { get, type IncomingMessage, type Server } from 'node:http'
 import { Socket } from 'node:net'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
+import { createdShape } from '../../../client/responses.js'
+import { withAnySignal } from '../../../env/any-signal.js'
 import { backoffMs } from '../../../env/backoff.js'
 import { withDeadline } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
@@ -15,9 +17,9 @@ import { challengePort, proxyFolder, proxyNetwork } from '../../../model/sites.j
 import type { LocalEndpoint } from '../../../worker/dataplane/local-endpoint.js'
 import { AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC } from '../../../worker/dataplane/netlink/constants.js'
 import { socketAddress } from '../../../worker/dataplane/netlink/messages.js'
+import type { EngineApi } from '../../../worker/engine/api.js'
 import type { FileMount, ProxyContainer, ProxyLink } from '../../../worker/executor/interface.js'
 import { challengeServer } from './challenge-server.js'
-import { proxyVersionIn } from './proxy-version.js'
 import { detectSchemes } from './schemes.js'
 import { keyHeader, metricsPath, type ProxyConfig } from './traefik-config.js'
 
@@ -193,4 +195,34 @@ function openSocket(sandbox: string, prepare?: (fd: number) => void): number {
     closeSync(fd)
     throw error
   }
+}
+
+const versionTimeoutMs = 10_000
+
+/**
+ * Asks the Traefik in a running container for its version, because a tag such as `v3` or `latest` does not tell.
+ * @returns such as `3.7.1`, or undefined if there is no answer. The proxy then serves anyway.
+ */
+async function proxyVersionIn(
+  { env, api }: { readonly env: Env; readonly api: EngineApi },
+  containerId: string,
+  stop: AbortSignal,
+): Promise<string | undefined> {
+  async function ask(signal: AbortSignal): Promise<string | undefined> {
+    // With a terminal, the output has no frames.
+    const json = { Cmd: ['traefik', 'version'], AttachStdout: true, Tty: true }
+    const { Id } = await api.read(createdShape, 'POST', `/containers/${containerId}/exec`, { json, signal })
+    const output = await api.send('POST', `/exec/${Id}/start`, { json: { Tty: true }, signal })
+    return /Version: +v?(\d{1,4}\.\d{1,4}\.\d{1,4})/.exec(output.toString())?.[1]
+  }
+  return withDeadline(env, versionTimeoutMs, (late) => withAnySignal([stop, late], ask)).catch(
+    (error: unknown) => {
+      stop.throwIfAborted()
+      env.log.warn(
+        { container: containerId, err: error },
+        'cannot ask a proxy for its version; its tag counts',
+      )
+      return undefined
+    },
+  )
 }

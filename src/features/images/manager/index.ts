@@ -8,8 +8,7 @@ import { imagesOf } from '../image-source.js'
 import { imageLoop } from './image-loop.js'
 import { checkImageExists, pinningControl } from './pin-images.js'
 import { imageWarnings, missingImage } from './problems.js'
-import { serveBlob } from './serve-blob.js'
-import { ImageSupply } from './supply.js'
+import { serveBlob, ImageSupply } from './supply.js'
 
 const supplyOf = memoize(
   (manager: ManagerContext) =>

@@ -1,3 +1,4 @@
+import { memoize } from '../../../env/memoize.js'
 import type { Control } from '../../../manager/control/interface.js'
 import { holdersOf } from '../../../manager/policy/local-images.js'
 import { confinedLabel } from '../../../model/access.js'
@@ -14,8 +15,7 @@ import {
 import { hostnameOf, type LocalImage, type Service } from '../../../model/objects.js'
 import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
 import type { View } from '../../../store/store.js'
-import type { ImageSource } from '../image-source.js'
-import { type FindOptions } from '../image-source.js'
+import type { ImageSource, FindOptions } from '../image-source.js'
 
 /** Looks up local images on the engine of the manager that received the client's request. */
 interface ImageFinder {
@@ -66,13 +66,8 @@ async function pinAll(
   const specs: ServiceSpec[] = []
   const images: FoundImage[] = []
   // Services often share an image, and the engine is asked once for each.
-  const lookups = new Map<string, ReturnType<ImageSource['find']>>()
-  const findOnce: ImageSource['find'] = (reference, options) => {
-    const lookup = lookups.get(reference) ?? source.images.find(reference, options)
-    lookups.set(reference, lookup)
-    return lookup
-  }
-  const finder = { ...source, images: { find: findOnce } }
+  const findOnce = memoize((reference: string) => source.images.find(reference, { use }))
+  const finder = { ...source, images: { find: (reference: string) => findOnce(reference) } }
   for (const spec of sent) {
     const reference = spec.TaskTemplate?.ContainerSpec?.Image ?? ''
     const [name = '', digest] = reference.split('@')

@@ -1,4 +1,4 @@
-import { Condition } from '../../../env/condition.js'
+import type { Static } from 'typebox'
 import { inTime, withDeadline } from '../../../env/deadline.js'
 import { acceptsImageCalls, holdersOf, recordHolder } from '../../../manager/policy/local-images.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
@@ -6,7 +6,9 @@ import { localDigestOf } from '../../../model/local-images.js'
 import { hostnameOf, type LocalImage, type Node } from '../../../model/objects.js'
 import { nameHashOf, pinnedImageOf, provenConfigs, type PinnedImage } from '../../../model/pinned-images.js'
 import { hasPlatform } from '../../../model/platform.js'
-import { copyPollMs, imageCalls, type ImageOffer, type RequestState } from '../calls.js'
+import { awaitState, type View } from '../../../store/store.js'
+import type { CalleeOf } from '../../../wire/rpc/index.js'
+import { copyPollMs, imageCalls, type ImageOffer, type RequestState, type fetchBlobCall } from '../calls.js'
 import type { ImageSource } from '../image-source.js'
 import { endCopy, type ImageContext } from './copy.js'
 import { possibleSources, specsFor } from './plan.js'
@@ -82,9 +84,7 @@ export class ImageSupply {
         const others = tx.localImages.get(digest)?.requestedBy ?? []
         tx.update('localImages', digest, { requestedBy: [...others, nodeId] })
       })
-    const changed = new Condition()
-    const unwatch = store.watch(() => changed.notify())
-    await withDeadline(env, copyPollMs, (late) => changed.until(() => !isRequested(), late)).finally(unwatch)
+    await awaitState(env, store, copyPollMs, () => !isRequested())
     const failure = record()?.failures[nodeId]
     if (failure !== undefined && !isRequested()) throw wrongState(failure)
     const { doneBytes = 0, totalBytes = 0 } = record()?.copies[nodeId] ?? {}
@@ -162,4 +162,28 @@ export class ImageSupply {
       if (!pins.includes(pin)) tx.update('localImages', image.digest, { pins: [...pins, pin] })
     })
   }
+}
+
+interface BlobServer {
+  readonly view: View
+  readonly calleeOf: CalleeOf
+  readonly images: Pick<ImageSource, 'readBlob'>
+}
+
+/**
+ * Returns a holder's stream of a blob for the calling node. The holder checks that the blob belongs to the image.
+ * @throws {SwarmError} PermissionDenied unless the leader is copying the image to the caller.
+ */
+export async function serveBlob(
+  { view, calleeOf, images }: BlobServer,
+  nodeIds: { readonly own: string; readonly caller: string },
+  { image, blob, holder }: Static<typeof fetchBlobCall.request.schema>,
+  signal: AbortSignal,
+): Promise<AsyncIterable<Buffer>> {
+  const { copies = {}, holders = [] } = view.localImages.get(image) ?? {}
+  if (!Object.hasOwn(copies, nodeIds.caller))
+    throw new SwarmError('PermissionDenied', `this node does not need the image ${image}`)
+  if (!holders.includes(holder)) throw new SwarmError('NotFound', `node ${holder} no longer holds the image`)
+  if (holder === nodeIds.own) return images.readBlob(image, blob)
+  return (await calleeOf(holder).open(imageCalls.sendBlob, { image, blob }, { signal })).output
 }

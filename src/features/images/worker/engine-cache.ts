@@ -97,11 +97,14 @@ export class EngineCache {
     const ids = new Set(images.map(({ id }) => id))
     this.#unused = new Map([...this.#unused].filter(([id]) => ids.has(id)))
     const cached: string[] = []
+    // Listing the containers is slow, and most sweeps have nothing to remove.
+    let inUse: ReadonlySet<string> | undefined
     for (const image of images) {
       const digest = taggedDigest(image)
       const isKept = () => isWanted(digest ?? image.id)
       const removal = isKept() ? undefined : planRemoval(image)
-      if (removal === undefined) this.#unused.delete(image.id)
+      if (removal === undefined || (inUse ??= await this.#images.idsInUse()).has(image.id))
+        this.#unused.delete(image.id)
       else if (await this.#tagging.run(() => !isKept() && this.#removeIfDue(image, removal))) continue
       if (digest !== undefined && image.tags.includes(localImageTag(digest))) cached.push(digest)
     }
@@ -199,7 +202,6 @@ function taggedDigest({ tags }: Pick<ListedImage, 'tags'>): string | undefined {
 
 /** Decides how to clean up an image that the engine no longer needs. Returns undefined to leave it alone. */
 function planRemoval(image: ListedImage): Removal | undefined {
-  if (image.hasContainer) return undefined
   const isBuilt = image.labels[builtImageLabel] === 'true'
   const digest = taggedDigest(image)
   const pins = image.tags.filter((tag) => tag.startsWith(localImageTag('', 'pinned')))

@@ -26,8 +26,6 @@ export interface ListedImage {
   /** References of the form `NAME@DIGEST`. */
   readonly digests: readonly string[]
   readonly labels: Readonly<Record<string, string>>
-  /** True if a container uses the image, even a stopped one. */
-  readonly hasContainer: boolean
 }
 
 interface Repository {
@@ -67,15 +65,17 @@ export class EngineImages {
 
   async list(): Promise<readonly ListedImage[]> {
     const images = await this.#api.listImages()
-    const containers = await this.#api.listContainers()
-    const inUse = new Set(containers.map(({ ImageID = '' }) => fullId(ImageID)))
     return images.map(({ Id, RepoTags, RepoDigests, Labels }) => ({
       id: fullId(Id),
       tags: (RepoTags ?? []).filter((tag) => tag !== '<none>:<none>'),
       digests: RepoDigests ?? [],
       labels: Labels ?? {},
-      hasContainer: inUse.has(fullId(Id)),
     }))
+  }
+
+  /** Returns the IDs of the images that have a container, even a stopped one. */
+  async idsInUse(): Promise<ReadonlySet<string>> {
+    return new Set((await this.#api.listContainers()).map(({ ImageID = '' }) => fullId(ImageID)))
   }
 
   async info(): Promise<EngineInfo> {

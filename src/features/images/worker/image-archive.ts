@@ -7,10 +7,11 @@ import { Type } from 'typebox'
 import { observed } from '../../../env/chunks.js'
 import { memoize } from '../../../env/memoize.js'
 import { readTar, writeTar, type TarEntry } from '../../../env/tar.js'
-import { errorText, SwarmError } from '../../../model/errors.js'
+import { errorText, SwarmError, badRequest } from '../../../model/errors.js'
 import { hexOf } from '../../../model/local-images.js'
 import { Shape } from '../../../model/shape.js'
 import type { Platform } from '../../../model/spec/index.js'
+import { byteText } from '../../../model/units.js'
 import type { BlobStore } from './blob-store.js'
 import { nodePlatform } from './engine-images.js'
 import {
@@ -185,4 +186,17 @@ export function archiveOf(source: PullSource, reference: string): AsyncGenerator
   const [Config, ...Layers] = named.map(([name]) => name)
   const listing = Buffer.from(JSON.stringify([{ Config, Layers, RepoTags: [reference] }]))
   return writeTar([...files, { name: listingName, content: listing }])
+}
+
+/** A compressed layer counts with both its sizes, so that a small archive cannot fill a manager's disk. */
+export const maxImageBytes = 10 * 2 ** 30
+
+/** Returns a counter for the bytes of an image that a deployer or another node sends. It throws above `maxImageBytes`. */
+export function imageLimit(): (bytes: number) => void {
+  let total = 0
+  return (bytes) => {
+    total += bytes
+    if (total > maxImageBytes)
+      throw badRequest(`the image is larger than ${byteText(maxImageBytes)}: push it to a registry instead`)
+  }
 }

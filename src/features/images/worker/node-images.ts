@@ -9,7 +9,7 @@ import { CopyJob, type CopyContext, type FetchBlob } from './copy-job.js'
 import { EngineCache } from './engine-cache.js'
 import { EngineImages, type ImageDetails } from './engine-images.js'
 import { RegistryLink, type EngineLink } from './engine-link.js'
-import { platformOf, receiveUpload } from './image-archive.js'
+import { platformOf, receiveUpload, imageLimit } from './image-archive.js'
 import {
   blobsOf,
   measureLayer,
@@ -21,7 +21,6 @@ import {
 import { offerOf, requestImage } from './pinned.js'
 import type { PushTarget } from './registry.js'
 import { SimulatedLink } from './simulated-link.js'
-import { imageLimit } from './image-limit.js'
 
 /**
  * How long an image is kept although no service uses it, by the reason for storing it. The leader's list may predate a

@@ -1,6 +1,5 @@
 import { newId } from '../../../env/id.js'
 import { mustAllowOptions } from '../../../model/container-options.js'
-import { clusterError } from '../../../model/errors.js'
 import { repositoryOfImage } from '../../../model/image-reference.js'
 import { randomName } from '../../../model/names.js'
 import type { Service } from '../../../model/objects.js'
@@ -10,7 +9,7 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import { recordImages } from '../../policy/local-images.js'
 import type { Tx, View } from '../../../store/store.js'
 import { admitService, type ControlContext } from '../context.js'
-import type { Control } from '../interface.js'
+import type { WriteArgs } from '../interface.js'
 import { scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
 import { resolveNetworks } from './resolve-networks.js'
@@ -27,7 +26,7 @@ const nameAttempts = 20
  */
 export async function createService(
   context: ControlContext,
-  { spec: sent, registryAuth, images }: Parameters<Control['createService']>[0],
+  { spec: sent, registryAuth, images }: WriteArgs<'createService'>,
 ): Promise<{ readonly id: string }> {
   const { env, store } = context
   const resolved = await resolveNetworks(context, sent)
@@ -71,7 +70,6 @@ export function addService(
   checkReferencesExist(tx, spec)
   mustAllowOptions(tx, spec)
   checkDeclaredData(spec)
-  checkNameIsFree(tx, spec.Name)
   tx.create('services', {
     id,
     spec,
@@ -80,15 +78,6 @@ export function addService(
     ...scheduleJob(spec, tx.nowMs),
     ...(registryAuth !== '' && { registryAuth }),
   })
-}
-
-function checkNameIsFree(tx: Tx, name: string): void {
-  if (tx.services.by('name', name.toLowerCase()).length > 0) {
-    throw clusterError(
-      'AlreadyExists',
-      `name conflicts with an existing object: service ${name} already exists`,
-    )
-  }
 }
 
 /** Returns `requested` if no service has that name, otherwise another unused name. */

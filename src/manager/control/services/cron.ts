@@ -3,9 +3,9 @@ import type { Service } from '../../../model/objects.js'
 import { argv } from '../../../model/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { timetableOf } from '../../../model/timetable.js'
+import type { Tx } from '../../../store/transaction.js'
 import { startRun } from '../../policy/cron-runs.js'
-import type { ControlContext } from '../context.js'
-import type { Control } from '../interface.js'
+import type { WriteArgs } from '../interface.js'
 import { findService } from '../lookup.js'
 import { advising, option, otherStep } from '../../../model/remedies.js'
 import { clusterError } from '../../../model/errors.js'
@@ -38,26 +38,21 @@ export function scheduleJob(
 }
 
 /** Implements `Control.runJob`. */
-export function runJob(
-  { store }: ControlContext,
-  { id, replace = false }: Parameters<Control['runJob']>[0],
-): ReturnType<Control['runJob']> {
-  return store.update((tx) => {
-    const service = findService(tx, id)
-    const { cron, spec } = service
-    const { Name: name } = spec
-    if (cron === undefined) {
-      throw advising(
-        'FailedPrecondition',
-      )`service ${name} has no label ${cronLabel}; to run another job again, ${otherStep('raise its ForceUpdate', argv('docker service update --force', name))}`
-    }
-    if (service.isStopped)
-      throw clusterError('FailedPrecondition', `service ${spec.Name} is stopped: start it first`)
-    if (cron.run !== undefined && !replace && cronRulesOf(spec.Labels)?.overlap === 'skip') {
-      throw advising(
-        'AlreadyExists',
-      )`run ${cron.run.iteration} of ${name} is still in progress; wait for it, or stop it with ${option('replace')}`
-    }
-    return { iteration: startRun(tx, service, cron) }
-  })
+export function runJob(tx: Tx, { id, replace = false }: WriteArgs<'runJob'>): { iteration: number } {
+  const service = findService(tx, id)
+  const { cron, spec } = service
+  const { Name: name } = spec
+  if (cron === undefined) {
+    throw advising(
+      'FailedPrecondition',
+    )`service ${name} has no label ${cronLabel}; to run another job again, ${otherStep('raise its ForceUpdate', argv('docker service update --force', name))}`
+  }
+  if (service.isStopped)
+    throw clusterError('FailedPrecondition', `service ${spec.Name} is stopped: start it first`)
+  if (cron.run !== undefined && !replace && cronRulesOf(spec.Labels)?.overlap === 'skip') {
+    throw advising(
+      'AlreadyExists',
+    )`run ${cron.run.iteration} of ${name} is still in progress; wait for it, or stop it with ${option('replace')}`
+  }
+  return { iteration: startRun(tx, service, cron) }
 }

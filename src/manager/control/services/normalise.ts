@@ -94,14 +94,9 @@ function checkCredentialSpec(spec: ContainerSpec): void {
       'invalid CredentialSpec: must either provide "file", "registry", or "config" for credential spec',
     )
   }
-  if (third !== undefined) {
-    throw badRequest(
-      `invalid CredentialSpec: cannot specify both ${first}, ${second}, and ${third} credential specs`,
-    )
-  }
-  if (second !== undefined) {
-    throw badRequest(`invalid CredentialSpec: cannot specify both ${first} and ${second} credential specs`)
-  }
+  if (second === undefined) return
+  const all = third === undefined ? `${first} and ${second}` : `${first}, ${second}, and ${third}`
+  throw badRequest(`invalid CredentialSpec: cannot specify both ${all} credential specs`)
 }
 
 function normaliseMount(mount: Mount): Mount {
@@ -147,19 +142,12 @@ function normalisePlacement(placement: Placement): Placement {
 }
 
 function normaliseUpdateConfig(config: UpdateConfig): UpdateConfig {
-  const action = config.FailureAction ?? ''
-  const order = config.Order ?? ''
-  if (!['', 'pause', 'continue', 'rollback'].includes(action)) {
-    throw badRequest(`unrecognized update failure action ${action}`)
-  }
-  if (!['', 'stop-first', 'start-first'].includes(order)) {
-    throw badRequest(`unrecognized update order ${order}`)
-  }
-  return {
-    ...config,
-    FailureAction: action === '' ? 'pause' : action,
-    Order: order === '' ? 'stop-first' : order,
-  }
+  const FailureAction = config.FailureAction || 'pause'
+  const Order = config.Order || 'stop-first'
+  if (!['pause', 'continue', 'rollback'].includes(FailureAction))
+    throw badRequest(`unrecognized update failure action ${FailureAction}`)
+  if (!['stop-first', 'start-first'].includes(Order)) throw badRequest(`unrecognized update order ${Order}`)
+  return { ...config, FailureAction, Order }
 }
 
 function normaliseEndpointSpec(spec: EndpointSpec): EndpointSpec {

@@ -1,10 +1,10 @@
 // Stops, starts and restarts services. None of this changes a spec, so releases and replicas stay as they are.
+import { chunksOf } from '../../../env/chunks.js'
 import { waitingText } from '../../../model/dependencies.js'
 import { wrongState } from '../../../model/errors.js'
 import { hostnameOf, type Service, type Task } from '../../../model/objects.js'
 import { dataTargets } from '../../../model/service-data.js'
 import { argv, inline } from '../../../model/shell.js'
-import { stackOf } from '../../../model/stack.js'
 import { isLive, isRunning } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { Tx, View } from '../../../store/store.js'
@@ -15,24 +15,24 @@ import { slotIdOf } from '../../orchestrator/slot.js'
 import { isPausedNode } from '../../orchestrator/update/slot-update.js'
 import { mustComplete } from '../../policy/completion.js'
 import { withEndedRun } from '../../policy/cron-runs.js'
-import { openDeployment } from '../../policy/deployments.js'
 import type { ControlContext } from '../context.js'
-import type { Control, Preview, ServiceAction } from '../interface.js'
+import type { Preview, ServiceAction, WriteArgs } from '../interface.js'
 import { findService, findStack } from '../lookup.js'
 import { scheduleJob } from './cron.js'
+import { mayWaitForever } from '../../orchestrator/dependencies/dependency-loop.js'
 import { relatedServices } from '../../orchestrator/dependencies/related.js'
 import { changeOrPreview } from '../dry-run.js'
 
 export function operateStack(
   context: ControlContext,
-  { name, action, stopSeconds, dryRun }: Parameters<Control['operateStack']>[0],
+  { name, action, stopSeconds, dryRun }: WriteArgs<'operateStack'>,
 ): Promise<Preview> {
   return changeOrPreview(context, dryRun, (tx) => actions[action](tx, findStack(tx, name), stopSeconds))
 }
 
 export function operateService(
   context: ControlContext,
-  { id, action, stopSeconds, dryRun }: Parameters<Control['operateService']>[0],
+  { id, action, stopSeconds, dryRun }: WriteArgs<'operateService'>,
 ): Promise<Preview> {
   return changeOrPreview(context, dryRun, (tx) => {
     const service = findService(tx, id)
@@ -142,17 +142,30 @@ function restartTask(tx: Tx, task: Task): void {
     tx.update('tasks', task.id, { requested: { retry: true } })
 }
 
-/**
- * Makes the services start in `depends_on` order. Skipped while the stack has an unfinished or failed deployment,
- * because they could wait forever for its release.
- */
+/** Makes the services start in `depends_on` order. */
 function startInOrder(tx: Tx, services: readonly Service[]): void {
   const names = new Set(services.map(({ spec }) => spec.Name))
   for (const service of services) {
     const waitsFor = waitingText(service.dependsOn?.filter(({ dependsOn }) => names.has(dependsOn)) ?? [])
-    if (waitsFor !== undefined && openDeployment(tx, stackOf(service)) === undefined)
+    if (waitsFor !== undefined && !mayWaitForever(tx, service, tx.clusterMs))
       tx.update('services', service.id, { waitsFor })
   }
 }
 
 const distinct = (services: readonly Service[]) => [...new Map(services.map((one) => [one.id, one])).values()]
+
+const servicesPerTransaction = 200
+
+export async function requestRebalance(
+  { store }: ControlContext,
+  { ids }: WriteArgs<'requestRebalance'>,
+): Promise<void> {
+  for (const some of chunksOf(ids, servicesPerTransaction)) {
+    await store.update((tx) => {
+      for (const id of some) {
+        if (tx.services.get(id) === undefined) continue
+        tx.update('services', id, { rebalanceRequestedMs: tx.clusterMs })
+      }
+    })
+  }
+}

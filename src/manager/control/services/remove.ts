@@ -1,4 +1,3 @@
-import type { ControlContext } from '../context.js'
 import { removeRevisions } from '../../policy/revisions.js'
 import { rememberService } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
@@ -6,16 +5,11 @@ import { findService } from '../lookup.js'
 import { stackOf } from '../../../model/stack.js'
 import { forgetRemovedStack } from '../stack-history.js'
 
-export async function removeService(
-  { store }: ControlContext,
-  { id: ref }: { readonly id: string },
-): Promise<void> {
-  await store.update((tx) => {
-    const service = findService(tx, ref)
-    const stack = stackOf(service)
-    deleteService(tx, service.id)
-    if (stack !== undefined) forgetRemovedStack(tx, stack)
-  })
+export function removeService(tx: Tx, { id: ref }: { readonly id: string }): void {
+  const service = findService(tx, ref)
+  const stack = stackOf(service)
+  deleteService(tx, service.id)
+  if (stack !== undefined) forgetRemovedStack(tx, stack)
 }
 
 /** Removes a service and its revisions inside an existing transaction. Leaves the stack's history unchanged. */

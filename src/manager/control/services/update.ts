@@ -3,7 +3,7 @@ import { mustAllowOptions } from '../../../model/container-options.js'
 import { SwarmError, clusterError, wrongState } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
-import { isJob } from '../../../model/service-mode.js'
+import { isJob, modeOf } from '../../../model/service-mode.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
 import {
@@ -19,7 +19,7 @@ import { dataOf, leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { checkVersion, admitService, type ControlContext } from '../context.js'
 import { checkDataIsKept } from '../../data/check-change.js'
-import type { Control, Preview } from '../interface.js'
+import type { Control, Preview, WriteArgs } from '../interface.js'
 import { findService } from '../lookup.js'
 import { scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
@@ -31,8 +31,8 @@ import { checkDeclaredData, validateServiceSpec } from './validate-spec.js'
 import { isPaused } from '../../../model/update-state.js'
 import { changeOrPreview, writeOrPreview } from '../dry-run.js'
 
-type Args = Parameters<Control['updateService']>[0]
-type RollbackArgs = Parameters<Control['rollbackService']>[0]
+type Args = WriteArgs<'updateService'>
+type RollbackArgs = WriteArgs<'rollbackService'>
 
 /**
  * Implements `Control.updateService`. Runs its checks in Docker's order, with the version check last.
@@ -71,7 +71,7 @@ export function changeService(
   if (!isDeepStrictEqual(spec.EndpointSpec, service.spec.EndpointSpec)) checkPorts(tx, spec, id)
   checkNetworksMigrated(service.spec, spec)
   checkReferencesExist(tx, spec)
-  if (modeName(spec) !== modeName(service.spec)) {
+  if (modeOf(spec) !== modeOf(service.spec)) {
     throw clusterError('Unimplemented', 'service mode change is not allowed')
   }
   if (spec.Name !== service.spec.Name) {
@@ -228,8 +228,4 @@ function checkNetworksMigrated(current: ServiceSpec, next: ServiceSpec): void {
   ) {
     throw clusterError('Unimplemented', 'networks must be migrated to TaskSpec before being changed')
   }
-}
-
-function modeName({ Mode: mode }: ServiceSpec): string | undefined {
-  return Object.keys(mode ?? {})[0]
 }

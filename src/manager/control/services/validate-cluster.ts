@@ -1,6 +1,7 @@
 import { foreignService } from '../../../model/audience.js'
 import { badSpec, clusterError } from '../../../model/errors.js'
 import { heldPorts } from '../../../model/held-ports.js'
+import { publishedText } from '../../../model/host-ports.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
 import type { Network, Service } from '../../../model/objects.js'
 import type { PortConfig, ServiceSpec } from '../../../model/spec/index.js'
@@ -52,7 +53,7 @@ export function checkIngressPresent(view: View, spec: ServiceSpec): void {
 export function checkPortConflicts(tx: Tx, spec: ServiceSpec, ownId?: string): void {
   const modes = new Map<string, Set<string>>()
   for (const port of published(spec.EndpointSpec?.Ports)) {
-    const key = portKey(port)
+    const key = publishedText(port)
     modes.set(key, (modes.get(key) ?? new Set()).add(port.PublishMode ?? ''))
   }
   if (modes.size === 0) return
@@ -62,7 +63,7 @@ export function checkPortConflicts(tx: Tx, spec: ServiceSpec, ownId?: string): v
   if (ownId !== undefined) others.delete(ownId)
   for (const service of [...others.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {
     for (const port of [...published(service.spec.EndpointSpec?.Ports), ...published(heldPorts(service))]) {
-      const newModes = modes.get(portKey(port))
+      const newModes = modes.get(publishedText(port))
       const isHost = port.PublishMode === 'host'
       if (newModes === undefined || (isHost && !newModes.has('ingress'))) continue
       throw portConflict(tx, service, port, isHost ? 'a host-published port' : 'an ingress port')
@@ -72,10 +73,6 @@ export function checkPortConflicts(tx: Tx, spec: ServiceSpec, ownId?: string): v
 
 function published(ports: readonly PortConfig[] | undefined): readonly PortConfig[] {
   return (ports ?? []).filter(({ PublishedPort: number }) => (number ?? 0) !== 0)
-}
-
-function portKey({ PublishedPort: number, Protocol: protocol }: PortConfig): string {
-  return `${number}/${protocol ?? 'tcp'}`
 }
 
 function portConflict({ audience }: Tx, service: Service, port: PortConfig, as: string) {

@@ -12,12 +12,8 @@ interface Reference {
 type Kind = 'secret' | 'config'
 
 /** @throws {SwarmError} InvalidArgument. Behaviour: moby/swarmkit manager/controlapi/service.go. */
-export function validateSecretReferences(container: ContainerSpec): void {
+export function validateFileReferences(container: ContainerSpec): void {
   validateReferences('secret', secretReferences(container))
-}
-
-/** @throws {SwarmError} InvalidArgument. */
-export function validateConfigReferences(container: ContainerSpec): void {
   validateReferences('config', configReferences(container))
   const configId = container.Privileges?.CredentialSpec?.Config ?? ''
   const found = (container.Configs ?? []).some(
@@ -36,8 +32,8 @@ export function validateConfigReferences(container: ContainerSpec): void {
  */
 export function checkReferencesExist(view: View, spec: ServiceSpec): void {
   const container = spec.TaskTemplate?.ContainerSpec ?? {}
-  checkExist('secret', secretReferences(container), (id) => view.secrets.get(id)?.spec.Name)
-  checkExist('config', configReferences(container), (id) => view.configs.get(id)?.spec.Name)
+  checkExist(view, 'secret', secretReferences(container))
+  checkExist(view, 'config', configReferences(container))
 }
 
 function secretReferences(container: ContainerSpec): readonly Reference[] {
@@ -77,12 +73,11 @@ function validateReferences(kind: Kind, references: readonly Reference[]): void 
   }
 }
 
-function checkExist(
-  kind: Kind,
-  references: readonly Reference[],
-  nameOf: (id: string) => string | undefined,
-): void {
-  const missing = references.filter(({ id, name }) => nameOf(id) !== name).map(({ name }) => name)
+function checkExist(view: View, kind: Kind, references: readonly Reference[]): void {
+  const table = view[`${kind}s`]
+  const missing = references
+    .filter(({ id, name }) => table.get(id)?.spec.Name !== name)
+    .map(({ name }) => name)
   if (missing.length === 0) return
   const subject = missing.length === 1 ? kind : `${kind}s`
   throw badSpec(`${subject} not found: ${missing.join(', ')}`)

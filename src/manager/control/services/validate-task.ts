@@ -1,11 +1,10 @@
+import { nanosPerMs } from '../../../model/duration.js'
 import { badSpec, clusterError, errorText } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/image-reference.js'
 import { parseConstraint } from '../../../model/parse-constraint.js'
 import type { ContainerSpec, HealthConfig, Resources, TaskSpec } from '../../../model/spec/index.js'
 import { dummyTemplateContext, expandContainerSpec } from '../../../model/template.js'
-import { validateConfigReferences, validateSecretReferences } from './validate-references.js'
-
-const msInNanos = 1e6
+import { validateFileReferences } from './validate-references.js'
 
 const leastNanoCpus = 1e6
 const leastMemoryBytes = 4 * 1024 * 1024
@@ -22,8 +21,7 @@ export function validateTaskSpec(task: TaskSpec): void {
   for (const expression of task.Placement?.Constraints ?? []) parseConstraint(expression)
   const container = task.ContainerSpec
   if (container === undefined) throw badSpec('TaskSpec: missing runtime')
-  validateSecretReferences(container)
-  validateConfigReferences(container)
+  validateFileReferences(container)
   validateContainer(container)
 }
 
@@ -107,7 +105,7 @@ function validateMounts({ Mounts: mounts = [] }: ContainerSpec): void {
 function validateHealthCheck(check: HealthConfig): void {
   for (const name of ['Interval', 'Timeout', 'StartPeriod', 'StartInterval'] as const) {
     const nanos = check[name] ?? 0
-    if (nanos !== 0 && nanos < msInNanos) {
+    if (nanos !== 0 && nanos < nanosPerMs) {
       throw badSpec(`ContainerSpec: ${name} in HealthConfig cannot be less than 1ms`)
     }
   }

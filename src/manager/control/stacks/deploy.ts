@@ -20,7 +20,7 @@ import { leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
 import { checkDataIsKept, stackChange } from '../../data/check-change.js'
-import type { Control, StackChange, StackPlan } from '../interface.js'
+import type { StackChange, StackPlan, WriteArgs } from '../interface.js'
 import { findNetwork } from '../lookup.js'
 import { dropUnusedFiles, placeFiles, type PlacedFiles } from './files.js'
 import { beginDeployment, closeDeployment } from '../stack-history.js'
@@ -30,7 +30,7 @@ import { dropServices } from './prune.js'
 import { applyServices } from './services.js'
 import { writeOrPreview } from '../dry-run.js'
 
-type Args = Parameters<Control['deployStack']>[0]
+type Args = WriteArgs<'deployStack'>
 
 export function deployStack(context: ControlContext, args: Args): Promise<StackPlan> {
   return writeOrPreview(context, args.dryRun, (tx) => {

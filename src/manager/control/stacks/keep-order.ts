@@ -1,4 +1,4 @@
-import { ownValue } from '../../../env/own.js'
+import { ownValue, mapValues } from '../../../env/own.js'
 
 /** The lists in a service spec whose order does not matter. `docker service update` sorts some of them. */
 const sets: ReadonlySet<string> = new Set([
@@ -28,9 +28,7 @@ function visit(next: unknown, before: unknown, name: string): unknown {
     return sets.has(name) && itemsOf(next) === itemsOf(before) ? before : next
   }
   if (!isObject(next) || !isObject(before)) return next
-  return Object.fromEntries(
-    Object.entries(next).map(([field, value]) => [field, visit(value, ownValue(before, field), field)]),
-  )
+  return mapValues(next, (value, field) => visit(value, ownValue(before, field), field))
 }
 
 function itemsOf(list: readonly unknown[]): string {

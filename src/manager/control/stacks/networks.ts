@@ -8,12 +8,12 @@ import type { NetworkSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
-import type { Control, StackChange } from '../interface.js'
+import type { StackChange, WriteArgs } from '../interface.js'
 import { normaliseNetworkSpec, validateNetworkSpec } from '../network-spec.js'
 import { addNetwork, obstacleToRemoval } from '../networks.js'
 import { nameConflict, ownerText } from './ownership.js'
 
-type Args = Parameters<Control['deployStack']>[0]
+type Args = WriteArgs<'deployStack'>
 
 /**
  * Creates a network of a stack, or checks the existing one. As in Compose, projects share a network if they give it the

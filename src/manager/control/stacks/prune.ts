@@ -1,4 +1,5 @@
 // Pruning comes last, so that a failed deployment leaves the old services running.
+import { byText } from '../../../env/order.js'
 import { readersOfStack } from '../../../model/audience.js'
 import type { Pruned } from '../../../model/deployment.js'
 import { publishedText } from '../../../model/host-ports.js'
@@ -14,9 +15,13 @@ import { type Tx, type View, timedViewOf } from '../../../store/store.js'
 import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import { deployedServices, type Attempted } from '../../policy/deployments.js'
 import { tasksInTheWay } from '../../scheduler/index.js'
-import type { StackChange } from '../interface.js'
+import type { ControlContext } from '../context.js'
+import { writeOrPreview } from '../dry-run.js'
+import type { StackChange, Control, WriteArgs } from '../interface.js'
 import { obstacleToRemoval } from '../networks.js'
+import { obstacleToFileRemoval } from '../secrets.js'
 import { deleteService } from '../services/remove.js'
+import { forgetRemovedStack } from '../stack-history.js'
 
 /**
  * Plans what becomes of the services that a stack no longer lists. It removes at once only those that are in a new
@@ -124,4 +129,35 @@ function obstacleToPruning(view: View, { stack, attempt }: Attempted, id: string
   const service = view.services.get(id)
   if (service === undefined || stackOf(service) !== stack || !attempt.byDeployer) return undefined
   return obstacleToDeployer(view, service.spec)
+}
+
+export function removeStack(
+  context: ControlContext,
+  { name, dryRun }: WriteArgs<'removeStack'>,
+): ReturnType<Control['removeStack']> {
+  return writeOrPreview(context, dryRun, (tx) => ({ changes: [...removeObjects(context, tx, name)] }))
+}
+
+function* removeObjects({ parts }: ControlContext, tx: Tx, stack: string): Generator<StackChange> {
+  for (const { id, spec } of tx.services.by('stack', stack).toSorted(byText((one) => one.spec.Name))) {
+    deleteService(tx, id)
+    yield { kind: 'service', name: spec.Name, action: 'remove' }
+  }
+  forgetRemovedStack(tx, stack)
+  const others = [
+    ...tx.networks.by('stack', stack).map((one) => ['network', one, obstacleToRemoval(tx, one)] as const),
+    ...(['secret', 'config'] as const).flatMap((kind) =>
+      tx[`${kind}s`]
+        .by('stack', stack)
+        .map((one) => [kind, one, obstacleToFileRemoval(parts, tx, kind, one)] as const),
+    ),
+  ]
+  for (const [kind, { id, spec }, note] of others) {
+    if (note === undefined) tx.remove(`${kind}s`, id)
+    yield {
+      kind,
+      name: spec.Name,
+      ...(note === undefined ? { action: 'remove' } : { action: 'leave', note }),
+    }
+  }
 }

@@ -12,24 +12,28 @@ import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
 import { argv, inline } from '../../../model/shell.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
+import { isPaused, isRollback } from '../../../model/update-state.js'
+import type { Tx } from '../../../store/store.js'
+import { planRetry, effectOfSpec } from '../../orchestrator/index.js'
+import { slotsOf } from '../../orchestrator/status/service-state.js'
+import { isLeftBehind } from '../../orchestrator/status/stability.js'
+import { restartRules } from '../../orchestrator/spec.js'
 import { mustComplete } from '../../policy/completion.js'
 import { currentRevision } from '../../policy/revisions.js'
-import type { Tx } from '../../../store/store.js'
 import { sameRelease } from '../../orchestrator/dirty.js'
-import { effectOfSpec } from '../../orchestrator/index.js'
 import { meetsConstraints } from '../../orchestrator/node.js'
 import { admitService, type ControlContext } from '../context.js'
-import type { Control, StackChange, StackSpec } from '../interface.js'
+import type { StackChange, StackSpec, WriteArgs } from '../interface.js'
 import { findService } from '../lookup.js'
 import { addService } from '../services/create.js'
 import { normaliseServiceSpec } from '../services/normalise.js'
-import { keepComplete } from '../services/release.js'
+import { resumeService } from '../services/operate.js'
+import { keepComplete, resumeUpdate } from '../services/release.js'
 import { changeService } from '../services/update.js'
 import { checkPortConflicts } from '../services/validate-cluster.js'
 import { validateServiceSpec } from '../services/validate-spec.js'
 import { keepOrder } from './keep-order.js'
 import { isOffLimits, nameConflict } from './ownership.js'
-import { retrySlots } from './retry.js'
 
 interface PlannedService {
   readonly name: string
@@ -46,7 +50,7 @@ export function applyServices(
     stack: { dependencies, composeServices, untouched = [] },
     registryAuths = {},
     rollbackTo,
-  }: Parameters<Control['deployStack']>[0],
+  }: WriteArgs<'deployStack'>,
   specs: readonly ServiceSpec[],
 ): readonly StackChange[] {
   const planned = specs.map((sent) => naming(sent.Name ?? '', () => planService(tx, stack, sent)))
@@ -189,17 +193,18 @@ function checkDependencies(
   planned: readonly PlannedService[],
   dependencies: StackSpec['dependencies'],
 ): void {
-  const fail = (text: string) => {
-    throw badRequest(text)
-  }
   for (const { serviceName, dependsOn, condition } of dependencies) {
     const spec =
       planned.find(({ name }) => name === dependsOn)?.spec ??
       tx.services.by('name', dependsOn.toLowerCase())[0]?.spec
     if (spec === undefined) {
-      fail(`service ${serviceName} depends on ${dependsOn}, which does not exist`)
-    } else if (condition === 'completed' && !isJob(spec) && restartsAlways(spec)) {
-      fail(
+      throw badRequest(`service ${serviceName} depends on ${dependsOn}, which does not exist`)
+    } else if (
+      condition === 'completed' &&
+      !isJob(spec) &&
+      restartRules(spec.TaskTemplate?.RestartPolicy).condition === 'any'
+    ) {
+      throw badRequest(
         `service ${serviceName} waits for ${dependsOn} to complete, but ${dependsOn} restarts whenever it ends: set its restart policy to "no" or "on-failure"`,
       )
     }
@@ -208,11 +213,7 @@ function checkDependencies(
     planned.map(({ name }) => name),
     (name) => dependencies.flatMap(({ serviceName, dependsOn }) => (serviceName === name ? [dependsOn] : [])),
   )
-  if (cycle !== undefined) fail(`services depend on each other: ${cycle.join(' -> ')}`)
-}
-
-function restartsAlways({ TaskTemplate: task }: ServiceSpec): boolean {
-  return (task?.RestartPolicy?.Condition ?? 'any') === 'any'
+  if (cycle !== undefined) throw badRequest(`services depend on each other: ${cycle.join(' -> ')}`)
 }
 
 function registryOf({ TaskTemplate: task }: ServiceSpec): string {
@@ -293,4 +294,27 @@ function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
       ContainerSpec: { ...container, ...(keepsDigest && { Image: former }) },
     },
   }
+}
+
+/**
+ * Has the orchestrator start the service's slots that are down or stopped, and resumes a paused update. The spec stays as
+ * it is, so the other slots keep their tasks.
+ * @returns how this shows in the deployment's plan.
+ */
+function retrySlots(tx: Tx, service: Service): Partial<StackChange> {
+  // Each deployment runs a set-up script again, also after a rollback.
+  if (service.isComplete && !mustComplete(tx, service))
+    return retrySlots(tx, tx.update('services', service.id, { isComplete: undefined }))
+  const tasks = planRetry(tx, service)
+  const isUnfinished = isPaused(service) || slotsOf(tx, service).some((own) => isLeftBehind(service, own))
+  if (isUnfinished || isRollback(service)) tx.update('services', service.id, resumeUpdate(tx, service))
+  if (service.isStopped) resumeService(tx, service)
+  else if (tasks.length === 0)
+    return isUnfinished ? { action: 'update', note: 'continues its unfinished update' } : {}
+  for (const { id } of tasks) tx.update('tasks', id, { requested: { retry: true } })
+  const waitsFor = waitingText(service.dependsOn ?? [])
+  if (waitsFor !== undefined) tx.update('services', service.id, { waitsFor })
+  if (service.isStopped) return { action: 'update', note: 'starts again after its stop' }
+  const replicas = tasks.length === 1 ? '1 replica that is' : `${tasks.length} replicas that are`
+  return { action: 'update', note: `starts ${replicas} down` }
 }

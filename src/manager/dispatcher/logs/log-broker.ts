@@ -1,14 +1,13 @@
 import { asError } from '../../../env/as-error.js'
 import type { Env } from '../../../env/env.js'
-import { newId } from '../../../env/id.js'
-import { SwarmError, clusterError } from '../../../model/errors.js'
+import { clusterError } from '../../../model/errors.js'
 import type { LogBatch, LogRequest, LogSelector, LogSource, TaskLocation } from '../../../model/logs.js'
 import type { Task } from '../../../model/objects.js'
 import { isAssigned } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { Commit, View } from '../../../store/store.js'
 import { logMessageBytes, type LogFrame } from '../../../wire/index.js'
-import { LogSubscription, type LogNodes } from './log-subscription.js'
+import { LogSubscription, type SessionOf } from './log-subscription.js'
 
 /**
  * Connects log readers to the nodes that run the selected tasks.
@@ -17,40 +16,21 @@ import { LogSubscription, type LogNodes } from './log-subscription.js'
 export class LogBroker {
   readonly #env: Env
   readonly #view: View
-  readonly #nodes: LogNodes
+  readonly #session: SessionOf
   readonly #subscriptions = new Map<string, LogSubscription>()
 
-  /** @param session returns the open session of a node. */
-  constructor(env: Env, view: View, session: LogNodes['session']) {
+  constructor(env: Env, view: View, session: SessionOf) {
     this.#env = env
     this.#view = view
-    this.#nodes = {
-      session,
-      isUnavailable: (nodeId) =>
-        ['down', 'disconnected'].includes(view.nodes.get(nodeId)?.status.state ?? 'down'),
-      tasks: (nodeId) => view.tasks.by('node', nodeId),
-      hasTask: (taskId) => view.tasks.get(taskId) !== undefined,
-    }
+    this.#session = session
   }
 
   /** See `Dispatcher.logs`. The subscription begins with the first read. */
-  static async *read(
-    broker: LogBroker | undefined,
-    request: LogRequest,
-    signal: AbortSignal,
-  ): AsyncGenerator<LogBatch, void, undefined> {
-    if (request.selector.serviceIds.length === 0 && request.selector.taskIds.length === 0)
-      throw clusterError('InvalidArgument', 'log selector must not be empty')
-    if (broker === undefined) throw new SwarmError('Unavailable', 'this manager does not lead the swarm')
-    yield* broker.#subscribe(request, signal)
-  }
-
-  async *#subscribe(request: LogRequest, signal: AbortSignal): AsyncGenerator<LogBatch, void, undefined> {
+  async *read(request: LogRequest, signal: AbortSignal): AsyncGenerator<LogBatch, void, undefined> {
     if (signal.aborted) return
     const tasks = selectedTasks(this.#view, request.selector)
     const nodeCount = new Set(tasks.map(({ nodeId }) => nodeId)).size
-    const id = newId(this.#env)
-    const subscription = new LogSubscription(this.#env, id, request, this.#nodes, nodeCount)
+    const subscription = new LogSubscription(this.#env, this.#view, this.#session, request, nodeCount)
     const onAbort = () => subscription.cancel()
     signal.addEventListener('abort', onAbort, { once: true })
     this.#subscriptions.set(subscription.id, subscription)

@@ -1,4 +1,5 @@
 import type { Env } from '../../../env/env.js'
+import { newId } from '../../../env/id.js'
 import { LogQueue, oldestOf } from '../../../model/log-queue.js'
 import {
   incompleteLogs,
@@ -9,17 +10,12 @@ import {
   type TaskLocation,
 } from '../../../model/logs.js'
 import type { Task } from '../../../model/objects.js'
+import type { View } from '../../../store/store.js'
 import { encodeLogStarts, logMessageBytes, type ManagerMessage } from '../../../wire/index.js'
 import { LogCursors } from './log-cursors.js'
 
-/** The leader's view of the nodes that send logs. */
-export interface LogNodes {
-  session(nodeId: string): { send(message: ManagerMessage): void } | undefined
-  /** Whether the node is known to be disconnected or down. */
-  isUnavailable(nodeId: string): boolean
-  tasks(nodeId: string): readonly Task[]
-  hasTask(taskId: string): boolean
-}
+/** Returns the open session of a node. */
+export type SessionOf = (nodeId: string) => { send(message: ManagerMessage): void } | undefined
 
 interface NodeStream {
   readonly nodeId: string
@@ -50,7 +46,8 @@ export class LogSubscription {
   readonly id: string
   readonly request: LogRequest
   readonly #env: Env
-  readonly #host: LogNodes
+  readonly #view: View
+  readonly #session: SessionOf
   readonly #windowBytes: number
   readonly #nodes = new Map<string, NodeStream>()
   /** How far each task's log has been received. */
@@ -64,15 +61,16 @@ export class LogSubscription {
   #wake: (() => void) | undefined
 
   /** @param nodeCount the expected number of nodes that will send logs. */
-  constructor(env: Env, id: string, request: LogRequest, host: LogNodes, nodeCount: number) {
+  constructor(env: Env, view: View, session: SessionOf, request: LogRequest, nodeCount: number) {
     this.#env = env
-    this.id = id
+    this.id = newId(env)
     this.request = request
-    this.#host = host
+    this.#view = view
+    this.#session = session
     const { leastBytes, mostBytes } = windowLimits
     const allBytes = request.isRestricted ? userWindowsBytes : allWindowsBytes
     this.#windowBytes = Math.max(leastBytes, Math.min(mostBytes, Math.floor(allBytes / nodeCount)))
-    this.#cursors = new LogCursors(request, (taskId) => host.hasTask(taskId))
+    this.#cursors = new LogCursors(request, (taskId) => view.tasks.get(taskId) !== undefined)
   }
 
   matches(task: Pick<Task, 'id' | 'serviceId'>): boolean {
@@ -142,7 +140,7 @@ export class LogSubscription {
     stream.queue.push(batch.messages)
     for (const message of batch.messages) stream.queuedBytes += logMessageBytes(message)
     if (stream.queuedBytes > mostWindows * this.#windowBytes) {
-      this.#host.session(nodeId)?.send({ type: 'log-unsubscribe', subscriptionId: stream.name })
+      this.#session(nodeId)?.send({ type: 'log-unsubscribe', subscriptionId: stream.name })
       this.#end(stream, [`node ${nodeId} sent more than it was asked for`])
     }
     this.#wakeUp()
@@ -159,8 +157,7 @@ export class LogSubscription {
     this.#cancelled = true
     for (const { nodeId, name, state, cancelTimer } of this.#nodes.values()) {
       cancelTimer()
-      if (state === 'open')
-        this.#host.session(nodeId)?.send({ type: 'log-unsubscribe', subscriptionId: name })
+      if (state === 'open') this.#session(nodeId)?.send({ type: 'log-unsubscribe', subscriptionId: name })
     }
     this.#wakeUp()
   }
@@ -238,15 +235,14 @@ export class LogSubscription {
   #giveCredit(stream: NodeStream, bytes: number): void {
     stream.takenBytes += bytes
     if (stream.takenBytes < this.#windowBytes / 4 || stream.state !== 'open') return
-    this.#host
-      .session(stream.nodeId)
-      ?.send({ type: 'log-credit', subscriptionId: stream.name, bytes: stream.takenBytes })
+    const session = this.#session(stream.nodeId)
+    session?.send({ type: 'log-credit', subscriptionId: stream.name, bytes: stream.takenBytes })
     stream.takenBytes = 0
   }
 
   /** Asks the node to send its logs, resuming after the last message received. Does nothing if it has no session. */
   #ask(stream: NodeStream): void {
-    const session = this.#host.session(stream.nodeId)
+    const session = this.#session(stream.nodeId)
     if (session === undefined) return
     stream.cancelTimer()
     stream.state = 'open'
@@ -255,7 +251,7 @@ export class LogSubscription {
     // extra credit when they are read.
     stream.takenBytes = -stream.queuedBytes
     const { selector, options } = this.request
-    const own = new Set(this.#host.tasks(stream.nodeId).map(({ id }) => id))
+    const own = new Set(this.#view.tasks.by('node', stream.nodeId).map(({ id }) => id))
     session.send({
       type: 'log-subscribe',
       subscriptionId: stream.name,
@@ -273,12 +269,13 @@ export class LogSubscription {
    */
   #await(stream: NodeStream, how: string): void {
     const { nodeId } = stream
-    stream.cancelTimer = this.#env.after(this.#host.isUnavailable(nodeId) ? 0 : waitTimeoutMs, () => {
+    const state = this.#view.nodes.get(nodeId)?.status.state ?? 'down'
+    stream.cancelTimer = this.#env.after(['down', 'disconnected'].includes(state) ? 0 : waitTimeoutMs, () => {
       if (!this.request.options.follow) {
         this.#end(stream, [`node ${nodeId} ${how}`])
         return
       }
-      const task = this.#host.tasks(nodeId).findLast((each) => this.matches(each))
+      const task = this.#view.tasks.by('node', nodeId).findLast((each) => this.matches(each))
       if (task?.serviceId === undefined) return
       this.#absent.push({ nodeId, serviceId: task.serviceId, taskId: task.id })
       this.#wakeUp()

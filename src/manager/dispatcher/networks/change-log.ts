@@ -27,12 +27,7 @@ export class ChangeLog {
   /** Returns the IDs that changed after `revision`, or undefined if the log no longer reaches back that far. */
   since(revision: number): ReadonlySet<string> | undefined {
     if (revision < this.#forgotten) return undefined
-    const changed = new Set<string>()
-    for (let at = this.#entries.length - 1; at >= 0; at--) {
-      const entry = this.#entries[at]
-      if (entry === undefined || entry.revision <= revision) break
-      changed.add(entry.id)
-    }
-    return changed
+    const newer = this.#entries.slice(this.#entries.findLastIndex((entry) => entry.revision <= revision) + 1)
+    return new Set(newer.reverse().map(({ id }) => id))
   }
 }

@@ -41,8 +41,6 @@ export class NetworkFeed {
   readonly #stopping = new AbortController()
   readonly #affected = new Set<string>()
   #cancelGathering: (() => void) | undefined
-  /** IDs of the tasks that were marked for shutdown before this leader had built its overlay network state. */
-  readonly #early = new Set<string>()
 
   constructor(env: Env, store: Store, listener: NetworkListener, sink?: FailureSink) {
     this.#env = env
@@ -73,11 +71,7 @@ export class NetworkFeed {
     const { nodeIds, draining, conflicts } = this.#index.onCommit(commit)
     for (const { nodeId, ownerId, claim } of conflicts)
       this.#env.log.warn({ node: nodeId, owner: ownerId, claim }, conflictText)
-    if (!this.#index.isBuilt) {
-      for (const { table, id, after } of commit.changes)
-        if (table === 'tasks' && after !== undefined) this.#noteEarly(id, after)
-      return
-    }
+    if (!this.#index.isBuilt) return
     this.#drain(draining)
     for (const { table, id, before } of commit.changes) {
       if (table !== 'nodes') continue
@@ -122,21 +116,11 @@ export class NetworkFeed {
     const index = this.#index
     await inSlices(this.#env, nodes.unsorted(), ({ id }) => index.setNode(id, nodes.get(id)), signal)
     await inSlices(this.#env, services.unsorted(), ({ id }) => index.setService(id, services.get(id)), signal)
-    const setTask = ({ id }: Task) => {
-      const task = tasks.get(id)
-      index.setTask(id, task)
-      if (task !== undefined) this.#noteEarly(id, task)
-    }
-    await inSlices(this.#env, tasks.unsorted(), setTask, signal)
+    await inSlices(this.#env, tasks.unsorted(), ({ id }) => index.setTask(id, tasks.get(id)), signal)
     if (signal.aborted) return
     index.isBuilt = true
-    this.#drain([...this.#early].flatMap((id) => tasks.get(id) ?? []).filter(needsDrain))
-    this.#early.clear()
+    this.#drain(tasks.by('phase', 'stopping').filter((task) => task.networks.length > 0 && needsDrain(task)))
     this.#markAffected(index.nodes.keys())
-  }
-
-  #noteEarly(id: string, task: Task): void {
-    if (task.networks.length > 0 && needsDrain(task)) this.#early.add(id)
   }
 
   /** Starts draining tasks that the network tables have just taken out of load balancing. */
@@ -144,8 +128,9 @@ export class NetworkFeed {
     if (tasks.length === 0) return
     const waitsFor = new Set<string>()
     for (const { id, serviceId } of tasks) {
-      // If the service has been removed, so has its load balancer, and there is no need to wait for any node.
-      if (this.#view.services.get(serviceId) === undefined) continue
+      // A removed or stopped service has no other task to which the nodes could send its connections.
+      const service = this.#view.services.get(serviceId)
+      if (service === undefined || service.isStopped) continue
       for (const nodeId of this.#index.nodesThatKnow(id)) if (this.#isUp(nodeId)) waitsFor.add(nodeId)
     }
     this.#beginDrain(tasks, waitsFor)

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { unguarded, type KeyGuard } from '../../../env/error-boundary.js'
+import { getOrInsert, deleteFrom } from '../../../env/maps.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { defaultDataPathPort } from '../../../model/cluster-defaults.js'
 import type { DataPathNetwork, DataPathNode } from '../../../model/data-path.js'
@@ -279,13 +280,10 @@ export class NetworkIndex {
 
   /** Records whether a node has endpoints in this network. Call it after adding or removing one of its endpoints. */
   #joinOrLeave(nodeId: string, { network: { id }, members }: TrackedTable): void {
-    const networkIds = this.#networksOfNode.get(nodeId)
-    if (members.has(nodeId)) {
-      if (networkIds === undefined) this.#networksOfNode.set(nodeId, new Set([id]))
-      else networkIds.add(id)
-    } else if (networkIds?.delete(id) === true) {
+    if (members.has(nodeId)) getOrInsert(this.#networksOfNode, nodeId, () => new Set()).add(id)
+    else {
+      deleteFrom(this.#networksOfNode, nodeId, id)
       this.#effect.nodeIds.add(nodeId)
-      if (networkIds.size === 0) this.#networksOfNode.delete(nodeId)
     }
   }
 

@@ -8,6 +8,7 @@ import type {
   DataPathService,
 } from '../../../model/data-path.js'
 import { dataPathNetwork } from '../../../model/data-path-network.js'
+import { fieldGroup } from '../../../model/field-group.js'
 import { publishedText } from '../../../model/host-ports.js'
 import { withoutPrefix } from '../../../model/ip.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
@@ -72,14 +73,7 @@ export function nodeRow(node: Node): DataPathNode | undefined {
   const addr = dataPathAddress(node)
   if (addr === undefined) return undefined
   const { ipv6, publicKeys, simulated } = dataPath
-  return {
-    id,
-    index,
-    addr,
-    ...(ipv6 !== undefined && { ipv6 }),
-    ...(publicKeys !== undefined && { publicKeys }),
-    ...(simulated !== undefined && { simulated }),
-  }
+  return { id, index, addr, ...fieldGroup({ ipv6, publicKeys, simulated }) }
 }
 
 /** Returns the address to which other nodes send packets for this node's containers. */

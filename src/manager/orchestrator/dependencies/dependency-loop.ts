@@ -6,7 +6,7 @@ import { isLive } from '../../../model/task-predicates.js'
 import { isRollback } from '../../../model/update-state.js'
 import type { Tx, View } from '../../../store/store.js'
 import { wholeCluster, type LoopFactory } from '../../loop/loop.js'
-import { openDeployment } from '../../policy/deployments.js'
+import { openDeployment, type Attempted } from '../../policy/deployments.js'
 import { hasNamedRelease } from '../dirty.js'
 import { isSettled, serviceState } from '../status/service-state.js'
 import { isSeenRunning } from '../status/slot-state.js'
@@ -44,18 +44,14 @@ function refresh(tx: Tx, id: string): number {
   return 0
 }
 
-function waitsFor(view: View, serviceId: string, nowMs: number): string | undefined {
-  const service = view.services.get(serviceId)
-  return service && stillWaitsFor(view, service, nowMs)
-}
-
 /**
  * Says what a waiting service must still wait for. Only the release that the deployment named meets a dependency, so a
  * migration that was rolled back, stopped or removed lets nobody start.
  * @param nowMs cluster time.
  */
-function stillWaitsFor(view: View, service: Service, nowMs: number): string | undefined {
-  if (service.isStopped) return service.waitsFor
+function waitsFor(view: View, serviceId: string, nowMs: number): string | undefined {
+  const service = view.services.get(serviceId)
+  if (service === undefined || service.isStopped) return service?.waitsFor
   const own = serviceState(view, service, nowMs)
   // A service with no new tasks to start need not wait.
   if (isRollback(service) || (isSettled(own) && own.running > 0 && service.cron === undefined))
@@ -63,17 +59,30 @@ function stillWaitsFor(view: View, service: Service, nowMs: number): string | un
   const deployment = openDeployment(view, stackOf(service))
   const unmet = dependenciesOf(view, service, nowMs).filter((dependency) => {
     const [other] = view.services.by('name', dependency.dependsOn.toLowerCase())
-    const named = deployment?.services.find(({ Name }) => Name === dependency.dependsOn)
-    if (deployment !== undefined && named !== undefined && dependency.required) {
-      if (other === undefined || !hasNamedRelease(view, deployment, other)) return true
-      if (hasNoReplicas(other.spec) && !hasNoReplicas(named)) return true
-    }
+    if (deployment !== undefined && lacksNamedRelease(view, deployment, dependency)) return true
     return other !== undefined && !isMet(view, other, dependency, nowMs)
   })
   const isHalted = deployment?.attempt.isHalted === true
   return (
     waitingText(unmet) ?? (isHalted ? 'waits for another deployment, because its own has failed' : undefined)
   )
+}
+
+/** Whether a service that began to wait now could wait forever, because of its stack's last deployment. */
+export function mayWaitForever(view: View, service: Service, nowMs: number): boolean {
+  const deployment = openDeployment(view, stackOf(service))
+  if (deployment === undefined) return false
+  // A stop supersedes a deployment, but leaves its releases in place.
+  if (deployment.attempt.state !== 'superseded') return true
+  return dependenciesOf(view, service, nowMs).some((one) => lacksNamedRelease(view, deployment, one))
+}
+
+function lacksNamedRelease(view: View, deployment: Attempted, { dependsOn, required }: Dependency): boolean {
+  const named = deployment.services.find(({ Name }) => Name === dependsOn)
+  if (named === undefined || !required) return false
+  const [other] = view.services.by('name', dependsOn.toLowerCase())
+  if (other === undefined || !hasNamedRelease(view, deployment, other)) return true
+  return hasNoReplicas(other.spec) && !hasNoReplicas(named)
 }
 
 /**

@@ -3,6 +3,7 @@ import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
 import { createdClusterMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import type { GenericResource } from '../../../model/spec/index.js'
 import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
+import { poolOf, remainingPool, type GenericPool } from '../../policy/generic-resources.js'
 import { sameValue } from '../equal.js'
 import type { LoopFactory } from '../../loop/loop.js'
 import type { Tx } from '../../../store/transaction.js'
@@ -95,44 +96,30 @@ function constraintsHold(node: Node, task: Task, serviceOf: (id: string) => Serv
 interface FreeResources {
   nanoCpus: number
   memoryBytes: number
-  readonly named: Set<string>
-  readonly discrete: Map<string, number>
+  generics: GenericPool
 }
 
 /** Returns the node's capacity before any reservations are subtracted, or undefined if it has not reported it. */
 function freeResources({ description }: Node): FreeResources | undefined {
   const resources = description?.Resources
   if (resources === undefined) return undefined
-  const named = new Set<string>()
-  const discrete = new Map<string, number>()
-  for (const { NamedResourceSpec, DiscreteResourceSpec } of resources.GenericResources ?? []) {
-    if (NamedResourceSpec !== undefined) named.add(nameOf(NamedResourceSpec))
-    if (DiscreteResourceSpec !== undefined) {
-      discrete.set(DiscreteResourceSpec.Kind ?? '', DiscreteResourceSpec.Value ?? 0)
-    }
-  }
-  return { nanoCpus: resources.NanoCPUs ?? 0, memoryBytes: resources.MemoryBytes ?? 0, named, discrete }
-}
-
-function nameOf({ Kind, Value }: NonNullable<GenericResource['NamedResourceSpec']>): string {
-  return `${Kind ?? ''}=${Value ?? ''}`
+  const { NanoCPUs = 0, MemoryBytes = 0, GenericResources = [] } = resources
+  return { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes, generics: poolOf(GenericResources) }
 }
 
 /** Subtracts the task's reservations from `free`. Returns false, and subtracts nothing, if they do not fit. */
 function take(free: FreeResources, task: Task): boolean {
   const { NanoCPUs = 0, MemoryBytes = 0 } = task.spec.Resources?.Reservations ?? {}
   const assigned = task.assignment?.genericResources ?? []
-  const isThere = ({ NamedResourceSpec, DiscreteResourceSpec }: GenericResource) => {
-    if (NamedResourceSpec !== undefined) return free.named.has(nameOf(NamedResourceSpec))
-    return (free.discrete.get(DiscreteResourceSpec?.Kind ?? '') ?? 0) >= (DiscreteResourceSpec?.Value ?? 0)
+  const isThere = ({ NamedResourceSpec: named, DiscreteResourceSpec: discrete }: GenericResource) => {
+    const left = free.generics.get(named?.Kind ?? discrete?.Kind ?? '') ?? 0
+    return typeof left === 'number'
+      ? !named && left >= (discrete?.Value ?? 0)
+      : left.includes(named?.Value ?? '')
   }
   if (NanoCPUs > free.nanoCpus || MemoryBytes > free.memoryBytes || !assigned.every(isThere)) return false
   free.nanoCpus -= NanoCPUs
   free.memoryBytes -= MemoryBytes
-  for (const { NamedResourceSpec, DiscreteResourceSpec } of assigned) {
-    if (NamedResourceSpec !== undefined) free.named.delete(nameOf(NamedResourceSpec))
-    const { Kind = '', Value = 0 } = DiscreteResourceSpec ?? {}
-    free.discrete.set(Kind, (free.discrete.get(Kind) ?? 0) - Value)
-  }
+  free.generics = remainingPool(free.generics, [assigned])
   return true
 }

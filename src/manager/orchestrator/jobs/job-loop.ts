@@ -10,7 +10,7 @@ import { isInvalidNode, mayChangeEligibility, type NodeOf } from '../node.js'
 import { historyLimit, limitFor } from '../reaper/plan.js'
 import { TaskWriter } from '../write.js'
 import { finishRun, followSchedule } from './cron.js'
-import { planJob } from './plan.js'
+import { planJob, type JobSlot } from './plan.js'
 
 /** The control loop that runs jobs to completion. Each pass reconciles only the jobs affected by recent changes. */
 export const jobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
@@ -85,22 +85,15 @@ export const jobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
     if (service.good !== undefined && !keepsGood) tx.update('services', id, { good: undefined })
     const release = (keepsGood && fallbackOf(service)) || service
     const write = new TaskWriter(env, tx)
-    const raise = (ids: readonly string[], state: TaskState) =>
-      ids.map((id) => () => write.raise([id], state))
+    const writeSlot = ({ slotId, promote, shutdown = [], create }: JobSlot) => {
+      if (promote !== undefined) write.raise([promote.id], TaskState.Complete)
+      for (const task of shutdown) write.raise([task.id], TaskState.Shutdown)
+      if (create !== undefined) write.create(service, slotId, { ...create, release })
+    }
     const steps = [
-      ...raise(plan.promoteTaskIds, TaskState.Complete),
-      ...raise(plan.shutdownTaskIds, TaskState.Shutdown),
-      ...raise(plan.removeTaskIds, TaskState.Remove),
+      ...plan.removeTaskIds.map((taskId) => () => write.raise([taskId], TaskState.Remove)),
       ...plan.forgetTaskIds.map((taskId) => () => write.remove(taskId)),
-      ...plan.replacements.map(({ taskIds, slotId, options }) => () => {
-        write.raise(taskIds, TaskState.Shutdown)
-        write.create(service, slotId, { ...options, release })
-      }),
-      ...plan.create.map(
-        ({ slotId, options }) =>
-          () =>
-            write.create(service, slotId, { ...options, release }),
-      ),
+      ...plan.slots.map((slot) => () => writeSlot(slot)),
     ]
     for (const step of steps) {
       if (write.isFull) {
@@ -111,7 +104,8 @@ export const jobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
     }
     if (plan.isFinished) finishRun(tx, view)
     const scheduleAtMs = followSchedule(tx, tx.services.get(id) ?? service, leadsSinceMs, env.log)
-    dirty.addAfter(id, Math.min(plan.recheckAtMs ?? Infinity, scheduleAtMs) - tx.clusterMs)
+    const dueMs = plan.slots.reduce((ms, { recheckAtMs = ms }) => Math.min(ms, recheckAtMs), scheduleAtMs)
+    dirty.addAfter(id, dueMs - tx.clusterMs)
     return tasks.length + nodes.length + write.changes
   }
 

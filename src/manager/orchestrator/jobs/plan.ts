@@ -20,7 +20,7 @@ import { isTaskDirty } from '../dirty.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
 import { isDue, promotionDelayMs } from '../plan-slot.js'
 import { isFinal, movedRestart, nextRestart } from '../restart-policy.js'
-import { groupByNode, groupBySlot, blocksSuccessor } from '../slot.js'
+import { groupByNode, groupBySlot, blocksSuccessor, slotIdOf } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import type { NewTaskOptions, SlotId } from '../task.js'
 
@@ -36,34 +36,26 @@ export interface JobView {
 }
 
 export interface JobPlan {
-  /** Each entry lists the tasks to stop in one slot, and describes the new task that replaces them. */
-  readonly replacements: readonly JobReplacement[]
-  readonly create: readonly { readonly slotId: SlotId; readonly options: NewTaskOptions }[]
-  readonly shutdownTaskIds: readonly string[]
+  readonly slots: readonly JobSlot[]
   /** Tasks to stop and then delete. */
   readonly removeTaskIds: readonly string[]
-  /** Tasks that have waited long enough in desired state READY, and can now start. */
-  readonly promoteTaskIds: readonly string[]
   /** Finished tasks to delete because they exceed the history limit. */
   readonly forgetTaskIds: readonly string[]
   /** True if the job's current iteration has no running tasks, and none left to start. */
   readonly isFinished: boolean
-  readonly recheckAtMs?: number
 }
 
-export interface JobReplacement {
-  readonly taskIds: readonly string[]
-  readonly slotId: SlotId
-  readonly options: NewTaskOptions
-}
-
+/** What must happen in one slot. One transaction writes all of it, so that no attempt is forgotten. */
 interface SlotOutcome {
   readonly state: 'complete' | 'running' | 'given up' | 'empty'
-  readonly shutdown: readonly Task[]
+  readonly shutdown?: readonly Task[]
+  /** A task that has waited long enough in desired state READY, and can now start. */
   readonly promote?: Task
-  readonly replacement?: NewTaskOptions
-  readonly recheckAtMs?: number
+  readonly create?: NewTaskOptions | undefined
+  readonly recheckAtMs?: number | undefined
 }
+
+export type JobSlot = SlotOutcome & { readonly slotId: SlotId }
 
 /**
  * Plans the tasks of a job. Writes nothing.
@@ -76,10 +68,7 @@ export function planJob(view: JobView): JobPlan {
   const iteration = view.service.jobStatus?.iteration ?? 0
   const current = view.tasks.filter((task) => task.jobIteration === iteration)
   const old = view.tasks.filter((task) => task.jobIteration !== iteration)
-  const { outcomes, replacements, create } = plannerOf(view.service)(view, current, iteration)
-  const replaced = new Set(replacements.flatMap(({ taskIds }) => taskIds))
-  const shutdown = outcomes.flatMap((outcome) => outcome.shutdown.map(({ id }) => id))
-  const due = outcomes.flatMap(({ recheckAtMs }) => recheckAtMs ?? [])
+  const { slots, free } = plannerOf(view.service)(view, current, iteration)
   // A replicated job keeps the finished tasks of earlier iterations, so that users can still see them.
   const keeps = modeOf(view.service.spec) === 'replicated-job'
   const stale = old.filter((task) => !isMarkedForRemoval(task) && !(keeps && isDead(task)))
@@ -87,22 +76,20 @@ export function planJob(view: JobView): JobPlan {
   const waits =
     view.service.cron !== undefined &&
     old.some((task) => blocksSuccessor({ ...task, desiredState: TaskState.Remove }, view.nodeOf))
+  const create = { desiredState: TaskState.Complete, jobIteration: iteration }
+  const added = waits ? [] : free.map((slotId): JobSlot => ({ slotId, state: 'running', create }))
   return {
-    replacements,
-    create: waits ? [] : create,
-    isFinished: create.length === 0 && outcomes.every(({ state }) => state !== 'running'),
-    shutdownTaskIds: shutdown.filter((id) => !replaced.has(id)),
+    slots: [...slots, ...added],
+    isFinished: free.length === 0 && slots.every(({ state }) => state !== 'running'),
     removeTaskIds: stale.map(({ id }) => id),
-    promoteTaskIds: outcomes.flatMap(({ promote }) => promote?.id ?? []),
     forgetTaskIds: surplusHistory(view, iteration),
-    ...(due.length === 0 ? {} : { recheckAtMs: Math.min(...due) }),
   }
 }
 
 interface ModePlan {
-  readonly outcomes: readonly SlotOutcome[]
-  readonly replacements: readonly JobReplacement[]
-  readonly create: JobPlan['create']
+  readonly slots: readonly JobSlot[]
+  /** The empty slots that get a task now. */
+  readonly free: readonly SlotId[]
 }
 
 function plannerOf({ spec, cron }: Service): typeof planReplicatedJob {
@@ -112,64 +99,45 @@ function plannerOf({ spec, cron }: Service): typeof planReplicatedJob {
 
 /** Plans a cron job between runs: creates no tasks, and stops any left over from a run that timed out. */
 function planIdleJob(_view: JobView, tasks: readonly Task[]): ModePlan {
-  const shutdown = tasks.filter(isActiveTask)
-  return { outcomes: [{ state: 'given up', shutdown }], replacements: [], create: [] }
+  const stop = (task: Task): JobSlot => ({ slotId: slotIdOf(task), state: 'given up', shutdown: [task] })
+  return { slots: tasks.filter(isActiveTask).map(stop), free: [] }
 }
 
 function planReplicatedJob(view: JobView, tasks: readonly Task[], jobIteration: number): ModePlan {
   const mode = view.service.spec.Mode?.ReplicatedJob ?? {}
   const maxConcurrent = mode.MaxConcurrent ?? 1
   const total = mode.TotalCompletions ?? maxConcurrent
-  const slots = new Map(
-    [...groupBySlot(tasks)].map(([slot, slotTasks]) => [slot, planSlot(slotTasks, view, jobIteration)]),
-  )
-  const outcomes = [...slots.values()]
-  const count = (state: SlotOutcome['state']) => outcomes.filter((outcome) => outcome.state === state).length
-  const running = count('running')
-  const open = total - count('complete') - count('given up') - running
-  const replacements = [...slots].flatMap(([slot, outcome]) => replacementOf(outcome, { slot }))
-  const toCreate = Math.min(maxConcurrent - running, open)
-  const create: JobPlan['create'][number][] = []
-  for (let slot = 0; create.length < toCreate; slot++) {
-    const state = slots.get(slot)?.state ?? 'empty'
-    if (state === 'empty') {
-      create.push({ slotId: { slot }, options: { desiredState: TaskState.Complete, jobIteration } })
-    }
-  }
-  return { outcomes, replacements, create }
-}
-
-function replacementOf({ shutdown, replacement }: SlotOutcome, slotId: SlotId): readonly JobReplacement[] {
-  if (replacement === undefined) return []
-  return [{ taskIds: shutdown.map(({ id }) => id), slotId, options: replacement }]
+  const slots = [...groupBySlot(tasks)].map(([slot, own]) => ({
+    slotId: { slot },
+    ...planSlot(own, view, jobIteration),
+  }))
+  const taken = new Set(slots.filter(({ state }) => state !== 'empty').map(({ slotId }) => slotId.slot))
+  const running = slots.filter(({ state }) => state === 'running').length
+  const toCreate = Math.min(maxConcurrent - running, total - taken.size)
+  const free: SlotId[] = []
+  for (let slot = 0; free.length < toCreate; slot++) if (!taken.has(slot)) free.push({ slot })
+  return { slots, free }
 }
 
 function planGlobalJob(view: JobView, tasks: readonly Task[], jobIteration: number): ModePlan {
   const { service, nodes, nodeOf } = view
   const constraints = constraintsIn(service.spec.TaskTemplate?.Placement)
-  const byNode = groupByNode(tasks)
-  const outcomes: SlotOutcome[] = []
-  const replacements: JobReplacement[] = []
-  const create: JobPlan['create'][number][] = []
-  for (const [nodeId, nodeTasks] of byNode) {
-    const outcome = planSlot(nodeTasks, view, jobIteration)
-    outcomes.push(outcome)
-    if (!isInvalidNode(nodeOf(nodeId))) replacements.push(...replacementOf(outcome, { nodeId }))
-  }
-  for (const node of nodes) {
-    if (!acceptsTasks(node)) continue
-    const nodeTasks = byNode.get(node.id)
-    const isOpen = nodeTasks === undefined || planSlot(nodeTasks, view, jobIteration).state === 'empty'
-    if (!isOpen || !nodeMatches(constraints, node)) continue
-    create.push({ slotId: { nodeId: node.id }, options: { desiredState: TaskState.Complete, jobIteration } })
-  }
-  return { outcomes, replacements, create }
+  const slots = [...groupByNode(tasks)].map(([nodeId, own]) => ({
+    slotId: { nodeId },
+    ...planSlot(own, view, jobIteration),
+    ...(isInvalidNode(nodeOf(nodeId)) && { create: undefined }),
+  }))
+  const taken = new Set(slots.filter(({ state }) => state !== 'empty').map(({ slotId }) => slotId.nodeId))
+  const open = nodes.filter(
+    (node) => acceptsTasks(node) && !taken.has(node.id) && nodeMatches(constraints, node),
+  )
+  return { slots, free: open.map(({ id }) => ({ nodeId: id })) }
 }
 
 function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): SlotOutcome {
   const { service, nowMs, nodeOf } = view
   if (tasks.some(hasCompleted)) {
-    return { state: 'complete', shutdown: [] }
+    return { state: 'complete' }
   }
   const desired = tasks.filter(isDesired)
   const task = newestTask(desired)
@@ -178,24 +146,24 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   if (task === undefined) {
     const last = newestTask(tasks)
     const isOver = last !== undefined && (runsOnce || (isFinal(last) && last.requested?.retry !== true))
-    if (isOver) return { state: 'given up', shutdown: [] }
-    return { state: tasks.some((one) => blocksSuccessor(one, nodeOf)) ? 'running' : 'empty', shutdown: [] }
+    if (isOver) return { state: 'given up' }
+    return { state: tasks.some((one) => blocksSuccessor(one, nodeOf)) ? 'running' : 'empty' }
   }
   if (needsNewSpec(task, service)) return { state: 'empty', shutdown: desired }
   const lost = !isDead(task) && task.nodeId !== undefined && isInvalidNode(nodeOf(task.nodeId))
   if (!isDead(task) && !lost) return waitOrRun(task, { ...view, tasks })
   if (isDead(task) && !isDue(task, nowMs)) {
-    return { state: 'running', shutdown: [], ...recheck(task, nowMs) }
+    return { state: 'running', recheckAtMs: task.notBeforeMs }
   }
   if (runsOnce || isFinal(task)) return { state: 'given up', shutdown: desired }
   const desiredState = TaskState.Ready
   if (!endedByItself(task)) {
     const options = { desiredState, jobIteration, ...movedRestart(service, task) }
-    return { state: 'running', shutdown: desired, replacement: options }
+    return { state: 'running', shutdown: desired, create: options }
   }
   const { restart, delayMs } = nextRestart(service, task, undefined, nowMs, false)
   const options = { desiredState, jobIteration, restart, notBeforeMs: nowMs + delayMs }
-  return { state: 'running', shutdown: desired, replacement: options }
+  return { state: 'running', shutdown: desired, create: options }
 }
 
 /**
@@ -211,14 +179,10 @@ function needsNewSpec(task: Task, service: Service): boolean {
 }
 
 function waitOrRun(task: Task, view: JobView): SlotOutcome {
-  if (task.desiredState !== TaskState.Ready) return { state: 'running', shutdown: [] }
+  if (task.desiredState !== TaskState.Ready) return { state: 'running' }
   const waitsMs = promotionDelayMs(task, view)
-  if (waitsMs > 0) return { state: 'running', shutdown: [], recheckAtMs: view.nowMs + waitsMs }
-  return { state: 'running', shutdown: [], promote: task }
-}
-
-function recheck({ notBeforeMs }: Task, nowMs: number): { readonly recheckAtMs?: number } {
-  return notBeforeMs === undefined ? {} : { recheckAtMs: Math.max(notBeforeMs, nowMs + 1) }
+  if (waitsMs > 0) return { state: 'running', recheckAtMs: view.nowMs + waitsMs }
+  return { state: 'running', promote: task }
 }
 
 /**

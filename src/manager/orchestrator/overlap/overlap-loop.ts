@@ -75,9 +75,7 @@ export function overlapLoop(ask: AskNode): LoopFactory {
         if (table === 'tasks' && after !== undefined) note([after])
         if (table === 'services' && after?.compose !== undefined) note(store.view.tasks.by('service', id))
       },
-      tick() {
-        for (const id of tasks.take()) tasks.run(id, (signal) => decide(id, signal))
-      },
+      tick: () => tasks.runEach(decide),
     }
   }
 }

@@ -122,7 +122,7 @@ function inOrderOfKeeping(
     const nodeId = slot.filling.length === 1 ? slot.filling[0]?.nodeId : undefined
     return { slot, nodeId, node: nodeOf(nodeId) }
   })
-  const onNode = countByNode(placed)
+  const onNode = groupBy(placed, ({ nodeId }) => nodeId)
   const packs = strategy === 'binpack'
   const isProven = ({ filling }: Slot) => filling.some((task) => !isUnproven(service, task))
   const ranked = placed.toSorted(
@@ -130,7 +130,7 @@ function inOrderOfKeeping(
       Number(b.slot.filling.some(runsAsDesired)) - Number(a.slot.filling.some(runsAsDesired)) ||
       Number(isProven(b.slot)) - Number(isProven(a.slot)) ||
       Number(takesTasks(b.node)) - Number(takesTasks(a.node)) ||
-      (packs ? (onNode.get(b.nodeId) ?? 0) - (onNode.get(a.nodeId) ?? 0) : 0) ||
+      (packs ? (onNode.get(b.nodeId)?.length ?? 0) - (onNode.get(a.nodeId)?.length ?? 0) : 0) ||
       a.slot.slot - b.slot.slot,
   )
   const levels = spreadDescriptors(service.spec.TaskTemplate?.Placement?.Preferences).map(
@@ -170,10 +170,4 @@ function interleave(
 
 function takesTasks(node: Node | undefined): boolean {
   return node === undefined || acceptsTasks(node)
-}
-
-function countByNode(slots: readonly PlacedSlot[]): ReadonlyMap<string | undefined, number> {
-  const counts = new Map<string | undefined, number>()
-  for (const { nodeId } of slots) counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1)
-  return counts
 }

@@ -177,15 +177,16 @@ function judge(
     portFaultText(view, service) ??
     blockedReasons[0] ??
     service.waitsFor
-  if (awaitsVerdict(service)) return underWay('the update tries a canary first', trouble)
+  const underWay = (text: string): Judgement => ({ state: 'updating', reason: withTrouble(text, trouble) })
+  if (awaitsVerdict(service)) return underWay('the update tries a canary first')
   const outdated = slots.filter(({ isOutdated }) => isOutdated).length
   // Ignore a job's update status: jobs have no rolling updates, so after a rollback it stays `rollback_started`.
   if ((isUpdating(service) && !isJob(service.spec)) || outdated > 0) {
     // `running` counts old and new tasks, so a second "N of M" beside it would look like a contradiction.
     const [noun, verb] = isRollingBack(service) ? ['rollback', 'roll back'] : ['update', 'update']
     const left = Math.min(outdated, desired)
-    if (left > 0) return underWay(`${counted(left, 'replica')} left to ${verb}`, trouble)
-    return underWay(`the ${noun} ${running < desired ? 'waits for' : 'monitors'} its new tasks`, trouble)
+    if (left > 0) return underWay(`${counted(left, 'replica')} left to ${verb}`)
+    return underWay(`the ${noun} ${running < desired ? 'waits for' : 'monitors'} its new tasks`)
   }
   if (desired === 0 && isGlobal(service.spec))
     return { state: 'pending', reason: 'no active node meets its constraints' }
@@ -193,7 +194,7 @@ function judge(
   if (running === desired && recovering === undefined) return settled(view, service, slots)
   if (failing !== undefined) return { state: 'failing', reason: failing.reason }
   if (exited !== undefined) return { state: 'exited', reason: exited.reason }
-  if (isJob(service.spec)) return underWay(`${running} of ${desired} tasks are complete`, trouble)
+  if (isJob(service.spec)) return underWay(`${running} of ${desired} tasks are complete`)
   return { state: 'pending', reason: trouble ?? 'tasks are about to be created' }
 }
 
@@ -228,10 +229,6 @@ function isLargeEnough({ description }: Node, { spec }: Service): boolean {
       (spec.TaskTemplate?.Resources?.Reservations?.[kind] ?? 0) <=
       (description?.Resources?.[kind] ?? Infinity),
   )
-}
-
-function underWay(progress: string, trouble: string | undefined): Judgement {
-  return { state: 'updating', reason: withTrouble(progress, trouble) }
 }
 
 function withTrouble(text: string, trouble: string | undefined): string {

@@ -1,7 +1,7 @@
 import type { Stage } from '../../../model/deployment.js'
 import { monitorPeriodMs } from '../../../model/monitor-period.js'
+import { createdClusterMs, type Service, type Task } from '../../../model/objects.js'
 import { runsNoTasks } from '../../../model/releases.js'
-import type { Service, Task } from '../../../model/objects.js'
 import {
   endedByItself,
   hasDialledPorts,
@@ -12,12 +12,14 @@ import {
   isRunning,
   mustListen,
   newestTask,
+  servesAsDesired,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { awaitsVerdict } from '../../../model/update-state.js'
-import type { View } from '../../../store/store.js'
+import { awaitsVerdict, isMidUpdate, isRollback, isUpdating } from '../../../model/update-state.js'
+import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
 import { followsRound, isUnstable } from '../restart-policy.js'
+import { statusTimeMs, updateRules } from '../spec.js'
 import { serviceState, slotsOf, type ServiceState } from './service-state.js'
 import {
   slotFacts,
@@ -27,7 +29,6 @@ import {
   slotState,
   type SlotFacts,
 } from './slot-state.js'
-import { watchedSinceMs } from './trial.js'
 
 /** Stability levels, ordered from best to worst. */
 export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting', 'given-up'] as const
@@ -39,7 +40,7 @@ export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting',
  * - `monitoring`: it is running, but not yet for that long, its node has no session, or its ports are still awaited.
  * - `starting`: it is not running with the current spec yet.
  * - `restarting`: its task has ended, and the next one has not started.
- * - `given-up`: its task has ended before its work was done, and the restart policy does not start it again.
+ * - `given-up`: its task has ended before its work was done, and nothing starts it again with the current spec.
  */
 export type Stability = (typeof stabilityNames)[number]
 
@@ -61,7 +62,8 @@ export function slotStability(tasks: readonly Task[], facts: SlotFacts): Stabili
   if (slot === undefined) return undefined
   // Use the newest task, because a start-first update runs the old and the new task at the same time.
   const task = newestTask(tasks.filter(isDesired))
-  if (slot.isOutdated && task?.specVersion !== facts.service.specVersion) return 'starting'
+  if (slot.isOutdated && task?.specVersion !== facts.service.specVersion)
+    return isLeftBehind(facts.service, tasks) ? 'given-up' : 'starting'
   if (slot.state === 'done' || slot.state === 'resting') return 'stable'
   if (task === undefined) return slot.state === 'waiting' ? 'starting' : 'given-up'
   if (isSeenRunning(task, facts.nodeOf)) {
@@ -78,6 +80,17 @@ export function slotStability(tasks: readonly Task[], facts: SlotFacts): Stabili
   const isDue = task.status.state < TaskState.Starting && followsOwnEnd(tasks, task)
   // A task that is rejected at once stays in its slot for the whole restart delay.
   return isRestart && (isDue || hasFailed(task)) ? 'restarting' : 'starting'
+}
+
+/**
+ * Whether an update has tolerated the failure of a slot's new task, and has completed while the slot is back at its old
+ * release. Nothing tries that slot again (`deployments/verdict.test.ts`).
+ */
+export function isLeftBehind(service: Service, tasks: readonly Task[]): boolean {
+  if (service.updateStatus === undefined || isMidUpdate(service) || isRollback(service)) return false
+  const isNew = ({ specVersion }: Task) => specVersion === service.specVersion
+  const desired = tasks.filter(isDesired)
+  return desired.length > 0 && !desired.some(isNew) && tasks.filter(isNew).some(endedByItself)
 }
 
 /**
@@ -141,4 +154,38 @@ function failedRunMs(tasks: readonly Task[], task: Task, nowMs: number): number 
   const last = newestTask(tasks.filter((other) => !isDesired(other)))
   if (last === undefined || !endedByItself(last) || !isUnstable(task, nowMs)) return 0
   return lifetimeMs(last)
+}
+
+/**
+ * Returns how much longer an update watches a task whose health check has passed early. Docker would still call it
+ * starting, and so notice its crash. Compose watches nothing, so its services wait only for an automatic rollback.
+ */
+export function extraWatchMs(service: Service, { status }: Task): number {
+  const isWanted = service.compose === undefined || updateRules(service).failureAction === 'rollback'
+  return isWanted && isUpdating(service) && !isRollback(service) ? (status.container?.passedEarlyMs ?? 0) : 0
+}
+
+/**
+ * Returns when the monitor period of a running task begins, in cluster time. Under `skep deploy`, that is the start of
+ * its container. Docker waits for the health check first.
+ */
+export function watchedSinceMs(service: Service, task: Task): number {
+  const { timestampMs, container: { startedAtMs = timestampMs } = {} } = task.status
+  const countsStart = service.compose !== undefined && extraWatchMs(service, task) === 0
+  // The node's clock may have jumped between its two readings.
+  const startMs = Math.min(timestampMs - startedAtMs, statusTimeMs(task) - createdClusterMs(task))
+  return statusTimeMs(task) - (countsStart ? Math.max(0, startMs) : 0)
+}
+
+/**
+ * Whether an update has yet to accept its first new task: that is a canary, or has passed only an early health check.
+ * @param nowMs cluster time.
+ */
+export function isOnTrial(view: View, service: Service, nowMs: number): boolean {
+  if (awaitsVerdict(service)) return true
+  const isWatched = (task: Task) => Math.max(0, nowMs - statusTimeMs(task)) < extraWatchMs(service, task)
+  const tasks = view.tasks
+    .by('service', service.id)
+    .filter((task) => task.specVersion === service.specVersion && servesAsDesired(task))
+  return tasks.length > 0 && tasks.every(isWatched)
 }

@@ -25,7 +25,7 @@ import { hasEndedRound } from '../restart-policy.js'
 import { updateRules } from '../spec.js'
 import { protectionObstacle, removedNetwork, withCommonGuards } from './rollback-spec.js'
 import { causeOfTask } from '../status/cause.js'
-import { extraWatchMs } from '../status/trial.js'
+import { extraWatchMs } from '../status/stability.js'
 
 /**
  * Whether an ended task counts as a failure of the current update. It does if it has the new spec and ended within the
@@ -74,13 +74,9 @@ export function afterUpdateFailure(view: View, service: Service, task: Task): Pa
   if (failureAction === 'continue' || failures / slots <= maxFailureRatio) return { updateStatus: counted }
   // If an automatic rollback fails too, the cause stays that of the release.
   const failed = { cause: causeOfTask(view, service, task), ...counted }
-  const dockers = stopUpdate(view, service, failed, `due to failure or early termination of task ${task.id}`)
-  const { message: plainMessage } = stopUpdate(
-    view,
-    service,
-    failed,
-    'because a new task failed',
-  ).updateStatus
+  const stop = (reason: string) => stopUpdate(view, service, failed, reason)
+  const dockers = stop(`due to failure or early termination of task ${task.id}`)
+  const plainMessage = stop('because a new task failed').updateStatus.message
   return isPaused(dockers) ? { updateStatus: { ...dockers.updateStatus, plainMessage } } : dockers
 }
 

@@ -24,7 +24,7 @@ import { isUnstable } from '../restart-policy.js'
 import { fillingTasks } from '../slot.js'
 import { slotsOf } from '../status/service-state.js'
 import { lifetimeMs } from '../status/slot-state.js'
-import { watchedSinceMs } from '../status/trial.js'
+import { watchedSinceMs } from '../status/stability.js'
 
 /**
  * Returns the last release that has worked, for a write that replaces the service's spec. A job has none, because each

@@ -1,3 +1,4 @@
+import { fieldGroup } from '../../../model/field-group.js'
 import { createdClusterMs, type Service, type Task, type UpdateStatus } from '../../../model/objects.js'
 import { isHeldBack, isUnproven } from '../../../model/releases.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
@@ -20,7 +21,7 @@ import {
   type RolloutSlot,
   type SlotUpdate,
 } from './slot-update.js'
-import { extraWatchMs, watchedSinceMs } from '../status/trial.js'
+import { extraWatchMs, watchedSinceMs } from '../status/stability.js'
 
 export interface RolloutView extends SlotContext {
   readonly tasksOf: (key: string) => readonly Task[]
@@ -35,10 +36,8 @@ export interface RolloutView extends SlotContext {
 
 export interface RolloutStep {
   readonly updates: readonly SlotUpdate[]
-  /** Tasks on draining nodes whose status message must now be set to "waits to be moved". */
-  readonly waitingTaskIds: readonly string[]
   /** The service's new update status, if it changed. */
-  readonly updateStatus?: UpdateStatus
+  readonly updateStatus?: UpdateStatus | undefined
   /** True if the rollout is finished. */
   readonly done: boolean
   /** True if the service no longer needs its last good release. */
@@ -115,8 +114,6 @@ export class Rollout {
   #stalledSinceMs = Infinity
   /** When the tasks of the `#leaving` slots are evicted, unless the drain makes progress first. */
   #evictAtMs = Infinity
-  /** IDs of the tasks on draining nodes that already have the status message "waits to be moved". */
-  readonly #notified = new Set<string>()
   /** When the monitor period of the latest new task began. */
   #lastStartMs = -Infinity
   /** When the first new task has lasted for its `extraWatchMs`. The other slots and the monitor period wait for that. */
@@ -222,14 +219,7 @@ export class Rollout {
     const updateStatus = this.#begun(view)
     const most = Math.min(room, maxUpdates)
     const evictions = this.#evict(view, most)
-    if (evictions.length > 0)
-      return {
-        updates: evictions,
-        waitingTaskIds: [],
-        done: false,
-        more: true,
-        ...(updateStatus && { updateStatus }),
-      }
+    if (evictions.length > 0) return { updates: evictions, done: false, more: true, updateStatus }
     const dueMs = Math.min(this.#settle(view), this.#evictAtMs)
     const isOnTrial = awaitsVerdict({ ...service, ...(updateStatus && { updateStatus }) })
     const limit = view.hasCanary ? 0 : Math.min(isOnTrial ? 1 : parallelism || Infinity, this.#mostActive)
@@ -247,7 +237,6 @@ export class Rollout {
     // A slot update that only stops old tasks may finish right away, so ask the caller to call `advance` again.
     const tidied = updates.some(({ create }) => create === undefined)
     const more = tidied || isFull
-    const waitingTaskIds = this.#newlyWaiting(view, most - updates.length)
     // A slot that serves a proven release settles only to protect the slots that follow.
     const skipsSettling = view.isProven && [...this.#queues.values()].every(({ size }) => size === 0)
     const active = this.#active.size - (skipsSettling ? this.#doneAtMs.size : 0)
@@ -255,17 +244,9 @@ export class Rollout {
     // All slots may have the release already. Its monitor period follows once the status is stored.
     const onlyMonitors =
       !isBusy && updateStatus !== undefined && this.#hasServed && this.#failedAtMs.size === 0
-    if (isBusy || more || onlyMonitors) {
-      return {
-        updates,
-        waitingTaskIds,
-        done: false,
-        more: more || onlyMonitors,
-        ...(updateStatus === undefined ? {} : { updateStatus }),
-        ...(dueMs === Infinity ? {} : { recheckAtMs: dueMs }),
-      }
-    }
-    const nothing = { updates, waitingTaskIds, more: false }
+    if (isBusy || more || onlyMonitors)
+      return { updates, done: false, more: more || onlyMonitors, updateStatus, recheckAtMs: dueMs }
+    const nothing = { updates, more: false }
     if (this.#isHeldBack) return { ...nothing, done: true }
     if (!isUpdating(service)) return { ...nothing, done: true, hasWorked: service.updateStatus === undefined }
     // The update is not complete until every new task has run for the `--update-monitor` period.
@@ -357,20 +338,6 @@ export class Rollout {
     this.#touched.add(key)
   }
 
-  /** Returns the tasks that are queued to leave a draining node but lack the status message "waits to be moved". */
-  #newlyWaiting(view: RolloutView, most: number): readonly string[] {
-    const ids: string[] = []
-    for (const [key, slotId] of this.#leaving) {
-      if (this.#active.has(key)) continue
-      for (const { id } of leavingTasks({ slotId, tasks: view.tasksOf(key) }, view)) {
-        if (ids.length >= most || this.#notified.has(id)) continue
-        this.#notified.add(id)
-        ids.push(id)
-      }
-    }
-    return ids
-  }
-
   /** Sorts the slots that have changed. Returns the time at which the next update delay ends, or Infinity. */
   #settle(view: RolloutView): number {
     for (const [key, doneAtMs] of this.#doneAtMs) if (doneAtMs <= view.nowMs) this.#touched.add(key)
@@ -450,12 +417,9 @@ function completed(service: Service, wallMs: number): UpdateStatus {
   const rollback = isRollingBack(service)
   return {
     state: rollback ? 'rollback_completed' : 'completed',
-    ...(startedAtMs === undefined ? {} : { startedAtMs }),
     completedAtMs: wallMs,
     message: rollback ? 'rollback completed' : 'update completed',
-    ...(rollbackReason !== undefined && { rollbackReason }),
-    ...(cause && { cause }),
-    ...(verdict !== undefined && { verdict }),
+    ...fieldGroup({ startedAtMs, rollbackReason, cause, verdict }),
   }
 }
 

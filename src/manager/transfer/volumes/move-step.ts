@@ -1,4 +1,5 @@
 import type { TSchema } from 'typebox'
+import { observed } from '../../../env/chunks.js'
 import { inTime } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { isDockerSocket } from '../../../model/docker-socket.js'
@@ -9,7 +10,6 @@ import {
   isWithin,
   parseVolumeName,
   replicaName,
-  serviceNameIn,
   volumeKey,
 } from '../../../model/local-volumes.js'
 import type { CopyProgress, NodeRef, VolumeMove, VolumeRestore } from '../../../model/objects.js'
@@ -17,7 +17,8 @@ import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
 import { isCandidate } from '../../../model/task-predicates.js'
-import { copyOn, isMissing, specOfReplica, tasksUsing } from '../../data/copies.js'
+import type { Patch } from '../../../store/action.js'
+import { copyOn, isMissing, specOfReplica, tasksUsing, serviceOfReplica } from '../../data/copies.js'
 import { hasReturned, isDownOrRemoved, isLeased, outageOf, sourceCopies } from '../../data/leases.js'
 import type { Tx, View, TimedView } from '../../../store/store.js'
 import {
@@ -85,7 +86,7 @@ export class MoveStep {
     } catch (cause) {
       const error = errorText(cause)
       if (hasCode(cause, 'FailedPrecondition')) return this.#write((tx) => abandonMove(tx, move, error))
-      if (error !== move.error) await this.#write((tx) => tx.update('volumeMoves', move.id, { error }))
+      if (error !== move.error) await this.#update({ error })
       throw cause
     }
   }
@@ -144,9 +145,9 @@ export class MoveStep {
   }
 
   async #checkTarget(args: ArgsOf<'checkTarget'>): Promise<void> {
-    const { id, to } = this.#move
+    const { to } = this.#move
     if (!(await this.#call(to, volumeCalls.checkTarget, args)).needsReplace) return
-    await this.#write((tx) => tx.update('volumeMoves', id, { needsReplace: true }))
+    await this.#update({ needsReplace: true })
     throw wrongState(
       `${to.hostname}: volume ${args.name} already exists and has files: add --replace, which keeps them under another name. To restore with --as, choose a new name`,
     )
@@ -160,9 +161,7 @@ export class MoveStep {
       await this.#checkTarget({ moveId, name, labels, replace, size })
     }
     await this.#prepareSuccessors()
-    await this.#write((tx) =>
-      tx.update('volumeMoves', moveId, { state: 'copying', totalBytes: size.bytes, error: undefined }),
-    )
+    await this.#update({ state: 'copying', totalBytes: size.bytes, error: undefined })
   }
 
   /** Gets the files of a restore. The tasks keep running until all are verified. */
@@ -176,7 +175,7 @@ export class MoveStep {
         copiedBytes: bytes + doneBytes,
         totalBytes: Math.max(snapshot.bytes, bytes + totalBytes),
       }
-      return this.#write((tx) => tx.update('volumeMoves', moveId, { ...progress, error: undefined }))
+      return this.#update({ ...progress, error: undefined })
     }
     for (const source of sources) {
       const node = { env, view: store.view, callee: this.#callee(to), options: this.#options }
@@ -280,7 +279,7 @@ export class MoveStep {
     // A lost node cannot report that its tasks have stopped, so a restore waits until they must have.
     const mayWrite = (view: View) =>
       wasGone && (!isGone(view) || sourceCopies(view, this.#move).some(isLeased))
-    if (mayWrite(store.view)) await this.#write((tx) => tx.update('volumeMoves', id, { error: undefined }))
+    if (mayWrite(store.view)) await this.#update({ error: undefined })
     while (mayWrite(store.view)) await sleep(env, stopPollMs, this.#signal)
     await this.#write((tx) => {
       if (mayWrite(tx) || hasReturned(tx, this.#move))
@@ -293,12 +292,6 @@ export class MoveStep {
   async #copy(): Promise<void> {
     const { id, from, to } = this.#move
     let copiedBytes = 0
-    const count = async function* (archive: AsyncIterable<Buffer>) {
-      for await (const chunk of archive) {
-        copiedBytes += chunk.length
-        yield chunk
-      }
-    }
     const saveProgress = (tx: Tx) => {
       if (copiedBytes === tx.volumeMoves.get(id)?.copiedBytes) return
       tx.update('volumeMoves', id, { copiedBytes, error: undefined })
@@ -309,7 +302,7 @@ export class MoveStep {
       try {
         const copied = this.#callee(to).call(volumeCalls.receive, args, {
           ...this.#options,
-          input: count(output),
+          input: observed(output, ({ length }) => (copiedBytes += length)),
         })
         while ((await inTime(this.#context.env, progressEveryMs, copied)) === undefined) {
           await this.#write(saveProgress)
@@ -318,9 +311,7 @@ export class MoveStep {
         output.destroy()
       }
     }
-    await this.#write((tx) =>
-      tx.update('volumeMoves', id, { state: 'installing', copiedBytes, error: undefined }),
-    )
+    await this.#update({ state: 'installing', copiedBytes, error: undefined })
   }
 
   async #install(): Promise<void> {
@@ -386,6 +377,10 @@ export class MoveStep {
     if (state !== 'ready') throw new SwarmError('Unavailable', `${hostname} is ${state}`)
   }
 
+  #update(patch: Patch<VolumeMove>): Promise<void> {
+    return this.#write((tx) => tx.update('volumeMoves', this.#move.id, patch))
+  }
+
   /** Applies a change unless the move's state has changed meanwhile, for example because a user cancelled it. */
   async #write(change: (tx: Tx) => unknown): Promise<void> {
     this.#signal.throwIfAborted()
@@ -397,7 +392,7 @@ export class MoveStep {
 
 function ownerOfMove(view: View, { volumes: [name = ''], from, restore }: VolumeMove): string {
   const [replica = ''] = copyOn(view, parseVolumeName(name), from.nodeId)?.users ?? []
-  const [service] = view.services.by('name', serviceNameIn(replica).toLowerCase())
+  const service = serviceOfReplica(view, replica)
   return (
     restore?.snapshot.repository ?? (service === undefined ? 'unused volumes' : ownerOfService(service.spec))
   )

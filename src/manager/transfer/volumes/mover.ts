@@ -49,9 +49,7 @@ export function volumeMoverLoop(
         if (table === 'volumeMoves') restartIfChanged(id)
         else if (table === 'nodes') Array.from(bases.keys()).forEach(restartIfChanged)
       },
-      tick() {
-        for (const id of moves.take()) moves.run(id, (signal) => runStep(id, signal))
-      },
+      tick: () => moves.runEach(runStep),
     }
   }
 }

@@ -24,9 +24,7 @@ const program = {
   StopSignal: nullable(text('Signal that asks the container to stop. The default is `SIGTERM`.')),
 }
 
-export const ImageConfigSchema = struct('ImageConfig', program, {
-  description: 'Defaults for the containers of an image.',
-})
+export const ImageConfigSchema = struct('ImageConfig', program, 'Defaults for the containers of an image.')
 
 const config = {
   Hostname: text('Host name of the container. The default is the beginning of its ID.'),
@@ -43,12 +41,14 @@ const config = {
   ...program,
 }
 
-export const ContainerConfigSchema = struct('ContainerConfig', config, {
-  description: 'The part of a container’s configuration that does not depend on its host.',
-})
+export const ContainerConfigSchema = struct(
+  'ContainerConfig',
+  config,
+  'The part of a container’s configuration that does not depend on its host.',
+)
 
 export const ContainerCreateOptionsSchema = struct(
   'ContainerCreateOptions',
   { ...config, HostConfig: HostConfigSchema, NetworkingConfig: NetworkingConfigSchema },
-  { description: 'A new container. Only `Image` is required.' },
+  'A new container. Only `Image` is required.',
 )

@@ -1,8 +1,8 @@
-import { list, text, texts } from '../../../model/spec/schema.js'
+import { flag, list, text, texts } from '../../../model/spec/schema.js'
 import { responseStruct, nullable } from '../response.js'
-import { flagArgument, operation } from '../operation.js'
+import { operation } from '../operation.js'
 import { ContainerStatsSchema } from './container-stats.js'
-import { containerParams as params, outputResponse, tarResponse, tarBody } from './operation.js'
+import { outputResponse, tarBody, tarResponse } from './operation.js'
 import { relayedRoutes } from './routes.js'
 
 const ContainerProcessesSchema = responseStruct(
@@ -17,8 +17,8 @@ const ContainerProcessesSchema = responseStruct(
 const path = text('Path in the container.')
 
 const streams = {
-  stdout: flagArgument('Include stdout.'),
-  stderr: flagArgument('Include stderr.'),
+  stdout: flag('Include stdout.'),
+  stderr: flag('Include stderr.'),
 }
 
 /** Operations that move data into or out of a container: output, files and statistics. */
@@ -26,95 +26,79 @@ export const containerStreamOperations = {
   containerLogs: operation({
     route: 'GET /containers/{id}/logs',
     role: 'admin',
-    tag: 'Container',
     id: 'ContainerLogs',
     summary: 'Get the logs of a container',
     description:
       'Needs `stdout`, `stderr` or both. With a terminal, the answer is the raw output. Without one, each piece of output has a header of 8 bytes: the stream (1 is stdout, 2 is stderr), three zeros, and the length as a big-endian number of 4 bytes.',
-    params,
     query: {
       ...streams,
-      follow: flagArgument('Keep the connection open and stream new output.'),
+      follow: flag('Keep the connection open and stream new output.'),
       since: text('Only output from this Unix time on.'),
       until: text('Only output up to this Unix time.'),
-      timestamps: flagArgument('Begin each line with its time.'),
+      timestamps: flag('Begin each line with its time.'),
       tail: text('Number of lines from the end, or `all`.'),
     },
     responses: { 200: outputResponse('The output.') },
-    errors: [400, 404, 500],
   }),
   containerAttach: operation({
     ...relayedRoutes.attach,
-    tag: 'Container',
     id: 'ContainerAttach',
     summary: 'Attach to a container',
     description:
       'Streams the output until the container exits, in the same format as `ContainerLogs`. Needs `stream`, `logs` or both. To write to stdin, send the headers `Connection: Upgrade` and `Upgrade: tcp`: after a 101 answer, the connection carries raw bytes in both directions. Generated clients cannot do that.',
-    params,
     query: {
       ...streams,
-      logs: flagArgument('Begin with the output so far.'),
-      stream: flagArgument('Stream new output until the container exits.'),
-      stdin: flagArgument('Pass what the client sends to stdin.'),
+      logs: flag('Begin with the output so far.'),
+      stream: flag('Stream new output until the container exits.'),
+      stdin: flag('Pass what the client sends to stdin.'),
       detachKeys: text('Keys that detach the client, such as `ctrl-p,ctrl-q`.'),
     },
     responses: { 200: outputResponse('The output.') },
-    errors: [400, 404, 409, 500],
+    errors: [409],
   }),
   containerTop: operation({
     route: 'GET /containers/{id}/top',
     role: 'admin',
-    tag: 'Container',
     id: 'ContainerTop',
     summary: 'List the processes of a container',
     description: 'Runs `ps` on the host, and returns what it prints of the container.',
-    params,
     query: { ps_args: text('Arguments for `ps`. The default is `-ef`.') },
     responses: { 200: { description: 'The processes.', schema: ContainerProcessesSchema } },
-    errors: [404, 409, 500],
+    errors: [409],
   }),
   containerStats: operation({
     route: 'GET /containers/{id}/stats',
     role: 'admin',
-    tag: 'Container',
     id: 'ContainerStats',
     summary: 'Get the resource usage of a container',
     description:
       'Returns the use of CPU, memory, network and disk. Generated clients need `stream=false`: without it, the answer is one JSON object per second, and does not end.',
-    params,
     query: {
-      stream: flagArgument('Send a sample every second. This is the default.'),
-      'one-shot': flagArgument('With `stream=false`: answer at once, without `precpu_stats`.'),
+      stream: flag('Send a sample every second. This is the default.'),
+      'one-shot': flag('With `stream=false`: answer at once, without `precpu_stats`.'),
     },
     responses: { 200: { description: 'The usage.', schema: ContainerStatsSchema } },
-    errors: [404, 500],
   }),
   containerArchive: operation({
     route: 'GET /containers/{id}/archive',
     role: 'admin',
-    tag: 'Container',
     id: 'ContainerArchive',
     summary: 'Copy files out of a container',
     description: 'Returns a file or directory as a tar archive. The container need not run.',
-    params,
     query: { path },
     required: ['path'],
     responses: { 200: tarResponse('A tar archive of the file or directory.') },
-    errors: [400, 404, 500],
   }),
   containerArchiveInfo: operation({
     route: 'HEAD /containers/{id}/archive',
     role: 'admin',
-    tag: 'Container',
     id: 'ContainerArchiveInfo',
     summary: 'Get information about a file in a container',
     description:
       'The header `X-Docker-Container-Path-Stat` holds a JSON object in base64 with the name, size, mode, time and link target of the file.',
-    params,
     query: { path },
     required: ['path'],
     responses: { 200: 'The file exists.' },
-    errors: [400, 404, 500],
   }),
   putContainerArchive: operation({
     route: 'PUT /containers/{id}/archive',
@@ -123,7 +107,6 @@ export const containerStreamOperations = {
     id: 'PutContainerArchive',
     summary: 'Copy files into a container',
     description: 'Extracts a tar archive, which can be compressed with gzip, bzip2 or xz, into a directory.',
-    params,
     query: {
       path: text('Directory in the container. It must exist.'),
       noOverwriteDirNonDir: text(
@@ -134,6 +117,5 @@ export const containerStreamOperations = {
     required: ['path'],
     body: tarBody,
     responses: { 200: 'The files are in the container.' },
-    errors: [400, 403, 404, 500],
   }),
 }

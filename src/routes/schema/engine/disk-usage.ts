@@ -41,7 +41,6 @@ const VolumePruneResultSchema = responseStruct(
 export const diskUsageOperations = {
   systemDataUsage: operation({
     ...relayedRoutes.diskUsage,
-    tag: 'System',
     id: 'SystemDataUsage',
     summary: 'Get disk usage',
     description:
@@ -55,12 +54,10 @@ export const diskUsageOperations = {
   }),
   volumePrune: operation({
     ...relayedRoutes.pruneVolumes,
-    tag: 'Volume',
     id: 'VolumePrune',
     summary: 'Remove unused volumes of this host',
     description: 'Removes anonymous volumes that no container uses. Volumes of the swarm stay.',
     query: { filters: filtersArgument('`all` (`true` also removes named volumes), `label`, `label!`') },
     responses: { 200: { description: 'The removed volumes.', schema: VolumePruneResultSchema } },
-    errors: [400, 500],
   }),
 }

@@ -10,7 +10,7 @@ const EndpointIPAMConfigSchema = struct(
     IPv6Address: text('Fixed IPv6 address, from a subnet that the network defines.'),
     LinkLocalIPs: nullable(texts('Additional link-local addresses.')),
   },
-  { description: 'Addresses that the container asks for. Without it, the network picks them.' },
+  'Addresses that the container asks for. Without it, the network picks them.',
 )
 
 export const EndpointSettingsSchema = struct(
@@ -34,13 +34,13 @@ export const EndpointSettingsSchema = struct(
     GlobalIPv6PrefixLen: int('Prefix length of the IPv6 subnet.'),
     DNSNames: nullable(texts('All DNS names of the container in this network. Since API 1.44.')),
   },
-  { description: 'The connection between one container and one network.' },
+  'The connection between one container and one network.',
 )
 
 export const NetworkingConfigSchema = struct(
   'NetworkingConfig',
   { EndpointsConfig: mapOf(EndpointSettingsSchema, 'Settings by the name of the network.') },
-  { description: 'The networks that a new container joins.' },
+  'The networks that a new container joins.',
 )
 
 export const PortBindingSchema = struct(
@@ -49,7 +49,7 @@ export const PortBindingSchema = struct(
     HostIp: text('Address on the host. Empty means all addresses.'),
     HostPort: text('Port on the host, as text. Empty means that the engine picks a free one.'),
   },
-  { description: 'A port of the host that leads to a port of the container.' },
+  'A port of the host that leads to a port of the container.',
 )
 
 export const portMap = (description: string) => mapOf(nullable(list(PortBindingSchema)), description)

@@ -1,8 +1,7 @@
-import { Type } from 'typebox'
 import { flag, int, struct, text, texts } from '../../../model/spec/schema.js'
 import { responseStruct, nullable } from '../response.js'
 import { operation } from '../operation.js'
-import { containerParams, outputResponse } from './operation.js'
+import { outputResponse } from './operation.js'
 import { relayedRoutes } from './routes.js'
 
 const ExecCreateOptionsSchema = struct(
@@ -18,7 +17,7 @@ const ExecCreateOptionsSchema = struct(
     User: text('User and group that run the command: `user[:group]`, as names or IDs.'),
     WorkingDir: text('Working directory of the command.'),
   },
-  { description: 'A command to run in a container. Only `Cmd` is required.' },
+  'A command to run in a container. Only `Cmd` is required.',
 )
 
 const ExecStartOptionsSchema = struct(
@@ -27,7 +26,7 @@ const ExecStartOptionsSchema = struct(
     Detach: flag('Answer at once instead of streaming the output.'),
     Tty: flag('The same value as when the command was created.'),
   },
-  { description: 'How to start the command.' },
+  'How to start the command.',
 )
 
 const ExecCreateResultSchema = responseStruct(
@@ -48,10 +47,6 @@ const ExecInspectSchema = responseStruct(
   'A command in a container.',
 )
 
-const params = Type.Object({
-  id: Type.String({ description: 'ID of the command, as `ContainerExec` returned it.' }),
-})
-
 export const execOperations = {
   containerExec: operation({
     ...relayedRoutes.exec,
@@ -60,31 +55,25 @@ export const execOperations = {
     summary: 'Create a command in a running container',
     description:
       'Prepares a command without running it. `ExecStart` runs it, and `ExecInspect` returns its exit code.',
-    params: containerParams,
     body: ExecCreateOptionsSchema,
     responses: { 201: { description: 'The command exists.', schema: ExecCreateResultSchema } },
-    errors: [400, 404, 409, 500],
+    errors: [409],
   }),
   execStart: operation({
     ...relayedRoutes.startExec,
-    tag: 'Exec',
     id: 'ExecStart',
     summary: 'Start a command',
     description:
       'Runs a command that `ContainerExec` created, and streams its output until it ends, in the same format as `ContainerLogs`. To write to stdin, send the headers `Connection: Upgrade` and `Upgrade: tcp`, as with `ContainerAttach`.',
-    params,
     body: ExecStartOptionsSchema,
     responses: { 200: outputResponse('The output. Empty if `Detach` is set.') },
-    errors: [400, 404, 409, 500],
+    errors: [409],
   }),
   execInspect: operation({
     ...relayedRoutes.inspectExec,
-    tag: 'Exec',
     id: 'ExecInspect',
     summary: 'Inspect a command',
     description: 'Tells whether the command is still running, and its exit code.',
-    params,
     responses: { 200: { description: 'The command.', schema: ExecInspectSchema } },
-    errors: [404, 500],
   }),
 }

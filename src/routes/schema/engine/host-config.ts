@@ -13,7 +13,7 @@ const nullableTexts = (description: string) => nullable(texts(description))
 const WeightDeviceSchema = struct(
   'WeightDevice',
   { Path: text('Path of the device on the host.'), Weight: int('Weight from 10 to 1000.') },
-  { description: 'Block I/O weight of one device.' },
+  'Block I/O weight of one device.',
 )
 
 const ThrottleDeviceSchema = struct(
@@ -22,7 +22,7 @@ const ThrottleDeviceSchema = struct(
     Path: text('Path of the device on the host.'),
     Rate: int64('Limit per second, in bytes or in operations.'),
   },
-  { description: 'Block I/O limit of one device.' },
+  'Block I/O limit of one device.',
 )
 
 const DeviceMappingSchema = struct(
@@ -34,7 +34,7 @@ const DeviceMappingSchema = struct(
       'What the container may do with it: any of `r` (read), `w` (write), `m` (mknod).',
     ),
   },
-  { description: 'A device of the host that the container can use.' },
+  'A device of the host that the container can use.',
 )
 
 const DeviceRequestSchema = struct(
@@ -48,7 +48,7 @@ const DeviceRequestSchema = struct(
     ),
     Options: nullable(stringMap('Options for the driver.')),
   },
-  { description: 'Devices that a driver finds and adds, such as GPUs.' },
+  'Devices that a driver finds and adds, such as GPUs.',
 )
 
 export const ContainerRestartPolicySchema = struct(
@@ -57,7 +57,7 @@ export const ContainerRestartPolicySchema = struct(
     Name: word(['no', 'always', 'unless-stopped', 'on-failure'], 'When the engine restarts the container.'),
     MaximumRetryCount: int('Number of restarts before `on-failure` gives up. 0 means no limit.'),
   },
-  { description: 'What the engine does when the container exits.' },
+  'What the engine does when the container exits.',
 )
 
 /** The resource limits that can be updated while the container is running. */
@@ -96,7 +96,7 @@ const LogConfigSchema = struct(
     Type: text('Logging driver, such as `json-file`, `local`, `journald`, `syslog` or `none`.'),
     Config: nullable(stringMap('Options for the driver, such as `max-size`.')),
   },
-  { description: 'Where the engine writes the output of the container.' },
+  'Where the engine writes the output of the container.',
 )
 
 export const HostConfigSchema = struct(
@@ -143,5 +143,5 @@ export const HostConfigSchema = struct(
     MaskedPaths: nullableTexts('Paths that the container cannot see. An empty list shows all.'),
     ReadonlyPaths: nullableTexts('Paths that the container cannot change. An empty list protects none.'),
   },
-  { description: 'The part of a container’s configuration that concerns its host.' },
+  'The part of a container’s configuration that concerns its host.',
 )

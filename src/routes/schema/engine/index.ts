@@ -3,14 +3,12 @@ import { containerStreamOperations } from './container-streams.js'
 import { diskUsageOperations } from './disk-usage.js'
 import { execOperations } from './exec-operations.js'
 import { imageOperations } from './image-operations.js'
-import { registryOperations } from './registry.js'
 
 /**
  * The engine's operations, for the OpenAPI document only; `../../engine.ts` passes the requests through. The list
  * covers the operations that programs commonly need, not the whole engine API.
  */
 export const engineOperations = {
-  ...registryOperations,
   ...containerOperations,
   ...containerStreamOperations,
   ...execOperations,

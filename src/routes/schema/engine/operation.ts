@@ -28,7 +28,3 @@ export const progressResponse = (description: string): ResponseSpec => ({
   schema: bytes,
   mediaTypes: ['application/x-ndjson'],
 })
-
-export const containerParams = Type.Object({
-  id: Type.String({ description: 'ID or name of the container, or the beginning of its ID.' }),
-})

@@ -1,5 +1,4 @@
-import type { Examples } from './example.js'
-import { at } from './objects.js'
+import { at, type Examples } from './example.js'
 
 const ci = { name: 'ci', role: 'deploy', stacks: ['shop'], expiresAt: at('10:02:11') }
 const grants = { stackName: 'shop', grants: ['port=443'] }
@@ -48,6 +47,22 @@ export const accessExamples: Examples = {
           count: 1,
         },
       ],
+    },
+  },
+  KeyRotate: { body: { step: 'root' } },
+  KeyList: {
+    response: {
+      keys: [
+        { kind: 'root CA', names: [], replacedBy: 'skep', refusals: [], advice: [] },
+        {
+          kind: 'secrets',
+          names: ['db-password'],
+          replacedBy: 'user',
+          refusals: [],
+          advice: [{ text: 'Change what the secrets db-password contain, and deploy the new values.' }],
+        },
+      ],
+      rotation: { startedAt: at('10:02:11'), nextStep: 'swarm', waitsFor: [] },
     },
   },
 }

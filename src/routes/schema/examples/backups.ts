@@ -1,6 +1,5 @@
 import { defaultResticImage } from '../../../model/backups.js'
-import type { Examples } from './example.js'
-import { at } from './objects.js'
+import { at, type Examples } from './example.js'
 import { aManifest, aMove } from './skep.js'
 
 const target = { url: '/mnt/backups', backupKey: 'SWMKEY-1-7ol7WBUpAjzyqLRBYzBAzHC4wRvCK2tR0mJJ2VUXNXA' }

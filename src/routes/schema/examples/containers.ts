@@ -1,5 +1,4 @@
-import { exampleHost, type Examples } from './example.js'
-import { at } from './objects.js'
+import { at, exampleHost, type Examples } from './example.js'
 
 const id = '7c69cc6e3d97d31a05f1dd691565b720cf4621856344ff6208247da5e48572a9'
 export const imageId = 'sha256:5f12404de9ea64eed1943280368361fb3c513454e9242dab34880524879b5e55'
@@ -75,6 +74,10 @@ const cpu = (total: number, system: number) => ({
   throttling_data: { periods: 0, throttled_periods: 0, throttled_time: 0 },
 })
 
+const json = `--header 'Content-Type: application/json' --data`
+const newExec = (command: object) =>
+  `curl -s ${exampleHost}/containers/toolbox/exec ${json} '${JSON.stringify(command)}' | cut -d '"' -f 4`
+
 export const containerExamples: Examples = {
   ContainerCreate: {
     query: { name: 'toolbox' },
@@ -144,9 +147,6 @@ export const containerExamples: Examples = {
     query: { filters: '{"until":["24h"]}' },
     response: { ContainersDeleted: [id], SpaceReclaimed: 4096 },
   },
-}
-
-export const containerStreamExamples: Examples = {
   ContainerLogs: { id: 'toolbox', query: { stdout: true, stderr: true, tail: '100' }, output: '-' },
   ContainerAttach: {
     id: 'toolbox',
@@ -192,13 +192,6 @@ export const containerStreamExamples: Examples = {
     query: { path: '/data' },
     upload: 'notes.tar',
   },
-}
-
-const json = `--header 'Content-Type: application/json' --data`
-const newExec = (command: object) =>
-  `curl -s ${exampleHost}/containers/toolbox/exec ${json} '${JSON.stringify(command)}' | cut -d '"' -f 4`
-
-export const execExamples: Examples = {
   ContainerExec: {
     id: 'toolbox',
     body: { Cmd: ['date'], AttachStdout: true, AttachStderr: true },

@@ -1,3 +1,4 @@
+import { mapValues } from '../../../env/own.js'
 import { exampleHost, type Example } from './example.js'
 import { examples } from './index.js'
 
@@ -65,10 +66,6 @@ function mapOperations<T extends { readonly paths?: object }>(
       mapValues(methods, (operation, method) => change(operation, method, path)),
     ),
   }
-}
-
-function mapValues<T>(record: Readonly<Record<string, T>>, change: (value: T, key: string) => T) {
-  return Object.fromEntries(Object.entries(record).map(([key, value]) => [key, change(value, key)]))
 }
 
 /** Returns the curl command that sends an example request. */

@@ -1,6 +1,5 @@
 import { imageId } from './containers.js'
-import type { Examples } from './example.js'
-import { at } from './objects.js'
+import { at, type Examples } from './example.js'
 
 const copy = 'registry.example.com/busybox:1'
 
@@ -19,14 +18,11 @@ const image = {
   Containers: -1,
 }
 
-export const registryExamples: Examples = {
+export const imageExamples: Examples = {
   SystemAuth: {
     body: { ...credentials, serveraddress: 'registry.example.com' },
     response: { Status: 'Login Succeeded', IdentityToken: '' },
   },
-}
-
-export const imageExamples: Examples = {
   ImageCreate: { query: { fromImage: 'busybox', tag: 'latest' } },
   ImageList: { query: { filters: '{"reference":["busybox"]}' }, response: [image] },
   ImageInspect: {
@@ -60,9 +56,6 @@ export const imageExamples: Examples = {
     query: { t: 'toolbox:1' },
     upload: 'context.tar',
   },
-}
-
-export const diskUsageExamples: Examples = {
   SystemDataUsage: {
     response: {
       ImageUsage: { ActiveCount: 1, TotalCount: 4, Reclaimable: 51_204_310, TotalSize: 53_188_482 },

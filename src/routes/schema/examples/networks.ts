@@ -1,5 +1,4 @@
-import type { Examples } from './example.js'
-import { at, ids } from './objects.js'
+import { at, ids, type Examples } from './example.js'
 
 const ipam = [{ Subnet: '10.30.0.0/24', Gateway: '10.30.0.1' }]
 

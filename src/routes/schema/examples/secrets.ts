@@ -1,8 +1,15 @@
-import { versionOf, type Examples } from './example.js'
-import { head, ids } from './objects.js'
+import { head, ids, versionOf, type Examples } from './example.js'
 
 const secretSpec = { Name: 'db-password', Labels: { tier: 'db' } }
 const secret = { ...head(ids.secret, 9, '09:30:03.652'), Spec: secretSpec }
+
+const configSpec = {
+  Name: 'web-config',
+  Labels: { tier: 'front' },
+  // Base64 of `server { listen 80; }`.
+  Data: 'c2VydmVyIHsgbGlzdGVuIDgwOyB9Cg==',
+}
+const config = { ...head(ids.config, 11, '09:30:04.088'), Spec: configSpec }
 
 export const secretExamples: Examples = {
   SecretCreate: { body: { ...secretSpec, Data: 'aHVudGVyMg==' }, response: { ID: ids.secret } },
@@ -15,17 +22,6 @@ export const secretExamples: Examples = {
     body: { ...secretSpec, Labels: { tier: 'db', owner: 'ops' } },
   },
   SecretDelete: { id: 'db-password' },
-}
-
-const configSpec = {
-  Name: 'web-config',
-  Labels: { tier: 'front' },
-  // Base64 of `server { listen 80; }`.
-  Data: 'c2VydmVyIHsgbGlzdGVuIDgwOyB9Cg==',
-}
-const config = { ...head(ids.config, 11, '09:30:04.088'), Spec: configSpec }
-
-export const configExamples: Examples = {
   ConfigCreate: { body: configSpec, response: { ID: ids.config } },
   ConfigList: { query: { filters: '{"name":["web-config"]}' }, response: [config] },
   ConfigInspect: { id: 'web-config', response: config },

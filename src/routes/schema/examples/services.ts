@@ -1,5 +1,4 @@
-import { idOf, versionOf, type Examples } from './example.js'
-import { at, head, ids } from './objects.js'
+import { at, head, idOf, ids, versionOf, type Examples } from './example.js'
 
 const containerSpec = {
   Image: 'nginx:1.27',
@@ -84,26 +83,6 @@ const service = {
 
 const secretId = { SecretID: idOf('/secrets/db-password') }
 
-export const serviceExamples: Examples = {
-  ServiceCreate: { reads: secretId, body: specOf(2), response: { ID: ids.service, Warnings: null } },
-  ServiceList: {
-    query: { filters: '{"name":["web"]}', status: true },
-    response: [{ ...service, ServiceStatus: { RunningTasks: 3, DesiredTasks: 3, CompletedTasks: 0 } }],
-  },
-  ServiceInspect: { id: 'web', response: service },
-  ServicePlan: { id: 'web', reads: secretId, body: specOf(2), response: servicePlan },
-  ServiceRollbackPlan: { id: 'web', query: { revision: 1 }, response: servicePlan },
-  ServiceUpdate: {
-    id: 'web',
-    query: { version: 17 },
-    reads: { ...secretId, version: versionOf('/services/web') },
-    body: specOf(3),
-    response: { Warnings: null },
-  },
-  ServiceLogs: { id: 'web', query: { stdout: true, stderr: true, tail: '20' }, output: '-' },
-  ServiceDelete: { id: 'web' },
-}
-
 const ingress = {
   ...head(ids.ingress, 4, '09:30:00.827'),
   Spec: { Name: 'ingress', Labels: {}, DriverConfiguration: {}, Ingress: true, Scope: 'swarm' },
@@ -149,7 +128,24 @@ const runningTasks = '{"service":["web"],"desired-state":["running"]}'
 /** The task used in the API examples. Each example first looks up the task's ID, which is not known in advance. */
 export const aTask = { id: ids.task, reads: { id: idOf('/tasks', runningTasks) } }
 
-export const taskExamples: Examples = {
+export const serviceExamples: Examples = {
+  ServiceCreate: { reads: secretId, body: specOf(2), response: { ID: ids.service, Warnings: null } },
+  ServiceList: {
+    query: { filters: '{"name":["web"]}', status: true },
+    response: [{ ...service, ServiceStatus: { RunningTasks: 3, DesiredTasks: 3, CompletedTasks: 0 } }],
+  },
+  ServiceInspect: { id: 'web', response: service },
+  ServicePlan: { id: 'web', reads: secretId, body: specOf(2), response: servicePlan },
+  ServiceRollbackPlan: { id: 'web', query: { revision: 1 }, response: servicePlan },
+  ServiceUpdate: {
+    id: 'web',
+    query: { version: 17 },
+    reads: { ...secretId, version: versionOf('/services/web') },
+    body: specOf(3),
+    response: { Warnings: null },
+  },
+  ServiceLogs: { id: 'web', query: { stdout: true, stderr: true, tail: '20' }, output: '-' },
+  ServiceDelete: { id: 'web' },
   TaskList: { query: { filters: runningTasks }, response: [task] },
   TaskInspect: { ...aTask, response: task },
   TaskLogs: { ...aTask, query: { stdout: true, stderr: true, tail: '20' }, output: '-' },

@@ -1,5 +1,4 @@
-import type { Examples } from './example.js'
-import { at, ids } from './objects.js'
+import { at, ids, type Examples } from './example.js'
 import { aTask, storedSpecOf } from './services.js'
 
 const ofService = { serviceId: ids.service, serviceName: 'web' }
@@ -60,6 +59,17 @@ const webUsage = {
   nanoCpus: { used: 120_000_000, reserved: 0 },
   memoryBytes: { used: 54_525_952, reserved: 0 },
 }
+const unusedVolume = {
+  name: 'old_data',
+  ...node1,
+  driver: 'local',
+  users: [],
+  removedUsers: [],
+  containers: [],
+  recorded: false,
+  status: '',
+}
+
 export const aMove = {
   id: 'k3v9q1xw7m2c5t8h0b4n6r1yd',
   volumes: ['db_data'],
@@ -78,8 +88,7 @@ export const aManifest = {
   version: 1,
   createdAt: at('09:30:12.56'),
   clusterId: ids.swarm,
-  nodeId: ids.node,
-  hostname: 'node-1',
+  ...node1,
   lockedBy: 'backupKey',
 }
 
@@ -188,8 +197,7 @@ export const skepExamples: Examples = {
       disconnectedNodes: [],
       services: [
         {
-          serviceId: ids.service,
-          serviceName: 'web',
+          ...ofService,
           revision: 1,
           state: 'converged',
           reason: '',
@@ -208,7 +216,7 @@ export const skepExamples: Examples = {
   ImageStore: { query: { image: 'nginx:alpine' }, response: { storedBytes: 20_971_520 } },
   PathCompare: {
     query: { path: '/srv/shop/data', identity: '5f0c3f4e-8a52-4f0b-9d57-0c1d2b7a6e41:2049:131075' },
-    response: { nodeId: ids.node, hostname: 'node-1', same: false },
+    response: { ...node1, same: false },
   },
   Usage: {
     query: { name: 'web' },
@@ -251,8 +259,7 @@ export const skepExamples: Examples = {
     response: {
       nodes: [
         {
-          nodeId: ids.node,
-          hostname: 'node-1',
+          ...node1,
           findings: [
             {
               check: 'engine',
@@ -351,8 +358,7 @@ export const skepExamples: Examples = {
       localData: [],
       nodes: [
         {
-          nodeId: ids.node,
-          hostname: 'node-1',
+          ...node1,
           fits: true,
           reasons: [],
           nanoCpus: { total: 2_000_000_000, reserved: 0, free: 2_000_000_000 },
@@ -368,16 +374,12 @@ export const skepExamples: Examples = {
     response: {
       volumes: [
         {
+          ...unusedVolume,
           name: 'db_data',
-          ...node1,
-          driver: 'local',
           isPlain: true,
           sizeBytes: aMove.totalBytes,
           users: ['db.1'],
-          removedUsers: [],
-          containers: [],
           recorded: true,
-          status: '',
         },
       ],
       warnings: [],
@@ -392,18 +394,7 @@ export const skepExamples: Examples = {
   NodeVolumeDelete: {
     id: 'old_data',
     response: {
-      volumes: [
-        {
-          name: 'old_data',
-          ...node1,
-          driver: 'local',
-          users: [],
-          removedUsers: [],
-          containers: [],
-          recorded: false,
-          status: '',
-        },
-      ],
+      volumes: [unusedVolume],
       warnings: [],
     },
   },

@@ -1,5 +1,4 @@
-import { versionOf, type Examples } from './example.js'
-import { head, ids, tlsInfo } from './objects.js'
+import { head, idOf, ids, tlsInfo, versionOf, type Examples } from './example.js'
 
 /** The example sends a full spec, because an update replaces the spec instead of merging into it. */
 const spec = {
@@ -45,6 +44,30 @@ export const swarmOfInfo = {
   Cluster: swarm,
 }
 
+const node = {
+  ...head(ids.node, 6, '09:30:00.427', '09:30:00.729'),
+  Spec: { Labels: {}, Role: 'manager', Availability: 'active' },
+  Description: {
+    Hostname: 'node-1',
+    Platform: { Architecture: 'x86_64', OS: 'linux' },
+    Resources: { NanoCPUs: 2_000_000_000, MemoryBytes: 8_589_934_592 },
+    Engine: {
+      EngineVersion: '29.1.3',
+      Plugins: [
+        { Type: 'Log', Name: 'json-file' },
+        { Type: 'Network', Name: 'bridge' },
+        { Type: 'Network', Name: 'overlay' },
+        { Type: 'Volume', Name: 'local' },
+      ],
+    },
+    TLSInfo: tlsInfo,
+  },
+  Status: { State: 'ready', Addr: '192.0.2.10' },
+  ManagerStatus: { Leader: true, Reachability: 'reachable', Addr: '192.0.2.10:2377' },
+}
+
+const reads = { id: idOf('/nodes') }
+
 export const swarmExamples: Examples = {
   SwarmInit: {
     body: { ListenAddr: '0.0.0.0:2377', DefaultAddrPool: ['10.20.0.0/16'], SubnetSize: 24 },
@@ -70,4 +93,13 @@ export const swarmExamples: Examples = {
     body: { ListenAddr: '0.0.0.0:2377', RemoteAddrs: ['192.0.2.10:2377'], JoinToken: joinToken },
   },
   SwarmLeave: { query: { force: true } },
+  NodeList: { query: { filters: '{"role":["manager"]}' }, response: [node] },
+  NodeInspect: { id: ids.node, reads, response: node },
+  NodeUpdate: {
+    id: ids.node,
+    query: { version: 6 },
+    reads: { ...reads, version: versionOf('/nodes/$id') },
+    body: { Role: 'manager', Availability: 'active', Labels: { zone: 'eu' } },
+  },
+  NodeDelete: { id: 'node-2' },
 }

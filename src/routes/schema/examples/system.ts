@@ -1,5 +1,4 @@
-import type { Examples } from './example.js'
-import { at, ids } from './objects.js'
+import { at, ids, type Examples } from './example.js'
 import { swarmOfInfo } from './swarm.js'
 
 const platform = { Os: 'linux', Arch: 'amd64' }

@@ -1,5 +1,4 @@
-import { versionOf, type Examples } from './example.js'
-import { at } from './objects.js'
+import { at, versionOf, type Examples } from './example.js'
 
 const volume = {
   CreatedAt: at('09:30:09.141'),

@@ -6,6 +6,7 @@ import { cFunctionInPool, libc, SystemCallError } from '../../../env/libc.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { systemFiles } from '../../../env/system-files.js'
 import { isIpv6 } from '../addresses.js'
+import { connectionOf, deleteConnection, listConnections, type ConntrackEntry } from '../netlink/conntrack.js'
 import { AF_INET, AF_INET6, SOCK_RAW_NONBLOCK_CLOEXEC } from '../netlink/constants.js'
 import {
   operationText,
@@ -14,10 +15,10 @@ import {
   type Link,
   type KernelOperation,
 } from '../netlink/entries.js'
-import { socketAddress, type NetlinkMessage } from '../netlink/messages.js'
+import { socketAddress } from '../netlink/messages.js'
 import { addLink, deleteLink, getLink, listEntries, listLinks, requestOf } from '../netlink/requests.js'
 import { linkEventOf, routeEventOf } from '../netlink/route-events.js'
-import { NetlinkSocket } from '../netlink/socket.js'
+import { NetlinkSocket, type NetlinkOptions } from '../netlink/socket.js'
 import { KernelError, namespacePath, sysctlPath, type Kernel, type Listing } from './kernel.js'
 import { HostPrograms } from './programs.js'
 import { ticklePacket, type Tickle } from './tickle.js'
@@ -30,26 +31,37 @@ const requestsAtOnce = 32
 /** Sysctls that the kernel sets without taking a lock. Writing other ones may block the thread. */
 const lockFree = /\.(rp_filter|route_localnet|send_redirects|proxy_arp|proxy_delay|accept_dad)$/
 
+type WithSocket = <T>(
+  namespace: string | undefined,
+  action: string,
+  work: (socket: NetlinkSocket) => Promise<T>,
+) => Promise<T>
+
 /**
  * Reaches the kernel through netlink and `/proc/sys`. Netlink requests take one global lock, which the engine often
  * holds for many milliseconds. So they run in libuv's thread pool, on at most three of its four threads.
  */
 class HostKernel extends HostPrograms implements Kernel {
-  readonly #requests = new SerialQueue()
+  readonly #routes = new SerialQueue()
+  readonly #withSocket: WithSocket = (...args) =>
+    this.#routes.run(() => socketsOf({ protocol: 'route' })(...args))
+  /** A flood of connections makes a long dump, which must delay neither routes nor other namespaces. */
+  readonly #withConntrack = socketsOf({ protocol: 'netfilter', poolQueue: new SerialQueue() })
   readonly #deletions = [new SerialQueue(), new SerialQueue()] as const
   #deletionCount = 0
 
   list(namespace: string | undefined, sysctls: readonly string[] = []): Promise<Listing> {
     return this.#withSocket(namespace, 'read the network', async (socket) => {
-      const links = (await socket.dumpInPool(listLinks)).flatMap((message) => linkEventOf(message) ?? [])
+      const links = await socket.dumpInPool(listLinks, linkEventOf)
       const names = new Map(links.map(({ index, name }) => [index, name]))
-      const dumps: (readonly NetlinkMessage[])[] = []
+      const dumps = []
       for (const request of listEntries(namespace === undefined ? ownProtocol : 0))
-        dumps.push(await socket.dumpInPool(request))
-      const events = dumps.flat().map((message) => routeEventOf(message, (index) => names.get(index)))
+        dumps.push(
+          await socket.dumpInPool(request, (message) => routeEventOf(message, (index) => names.get(index))),
+        )
       return {
         links,
-        entries: events.filter((event) => event?.kind === 'entry'),
+        entries: dumps.flat().filter((event) => event.kind === 'entry'),
         sysctls: libc.inNamespace(pathOf(namespace), () => sysctls.flatMap(readSysctl)),
       }
     })
@@ -100,16 +112,30 @@ class HostKernel extends HostPrograms implements Kernel {
     }
   }
 
-  mayHaveConnections(namespace: string | undefined): boolean {
-    try {
+  connections(namespace: string | undefined, matches: (one: ConntrackEntry) => boolean) {
+    return this.#withConntrack(namespace, 'list connections', async (socket) => {
+      // A dump searches the table of all namespaces, even if this one has no entry.
       const [count] = libc.inNamespace(pathOf(namespace), () =>
         readSysctl('net.netfilter.nf_conntrack_count'),
       )
-      return count?.value !== '0'
-    } catch {
-      // The caller then runs `conntrack`, which reports why the namespace cannot be entered.
-      return true
-    }
+      if (count?.value === '0') return []
+      return socket.dumpInPool(listConnections, (message) => {
+        const connection = connectionOf(message)
+        return connection && matches(connection) ? connection : undefined
+      })
+    })
+  }
+
+  async deleteConnections(
+    namespace: string | undefined,
+    connections: readonly ConntrackEntry[],
+  ): Promise<void> {
+    if (connections.length === 0) return
+    await this.#withConntrack(namespace, 'delete connections', async (socket) => {
+      for (const chunk of chunksOf(connections, requestsAtOnce))
+        for (const result of await socket.requestInPool(chunk.map(deleteConnection)))
+          if (result instanceof SystemCallError && result.code !== 'ENOENT') throw result
+    })
   }
 
   async tickle(namespace: string, tickles: readonly Tickle[]): Promise<void> {
@@ -130,20 +156,20 @@ class HostKernel extends HostPrograms implements Kernel {
       }
     }
   }
+}
 
-  /** @param action the words that follow "cannot" in the error. */
-  #withSocket<T>(namespace: string | undefined, action: string, work: (socket: NetlinkSocket) => Promise<T>) {
-    return this.#requests.run(async () => {
-      let socket: NetlinkSocket | undefined
-      try {
-        socket = open(namespace)
-        return await work(socket)
-      } catch (error) {
-        throw new KernelError(action, error)
-      } finally {
-        socket?.close()
-      }
-    })
+/** Returns a function that runs work on a new socket. Its `action` follows "cannot" in the error. */
+function socketsOf(options: NetlinkOptions): WithSocket {
+  return async (namespace, action, work) => {
+    let socket: NetlinkSocket | undefined
+    try {
+      socket = new NetlinkSocket({ ...options, namespace: pathOf(namespace) })
+      return await work(socket)
+    } catch (error) {
+      throw new KernelError(action, error)
+    } finally {
+      socket?.close()
+    }
   }
 }
 

@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 import { SystemCallError } from '../../../env/libc.js'
 import { errorText } from '../../../model/errors.js'
+import type { ConntrackEntry } from '../netlink/conntrack.js'
 import type { NetworkEntry, Link, KernelOperation } from '../netlink/entries.js'
 import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 import { hostMac } from '../plan/uplink.js'
@@ -9,7 +10,7 @@ import type { Programs } from './programs.js'
 import type { Tickle } from './tickle.js'
 
 /**
- * Reads and changes network namespaces. Only firewalls, conntrack, WireGuard and the files of namespaces need programs.
+ * Reads and changes network namespaces. Only firewalls, WireGuard and the files of namespaces need programs.
  * Each `namespace` is a name in `/run/netns`, a path, or undefined for the host's. Methods throw {@link KernelError}.
  */
 export interface Kernel extends Programs {
@@ -29,11 +30,18 @@ export interface Kernel extends Programs {
    * nothing if the link or its namespace does not exist.
    */
   deleteLink(namespace: string | undefined, name: string): Promise<void>
-  /** False if conntrack has no entry in the namespace. Much cheaper than a search with `conntrack`. Never throws. */
-  mayHaveConnections(namespace: string | undefined): boolean
+  /** Lists the conntrack entries that match. */
+  connections(
+    namespace: string | undefined,
+    matches: (one: ConntrackEntry) => boolean,
+  ): Promise<readonly ConntrackEntry[]>
+  /** Deletes conntrack entries, unless they are gone already. */
+  deleteConnections(namespace: string | undefined, connections: readonly ConntrackEntry[]): Promise<void>
   /** Sends each packet once. Like any packet, it may get lost, for example because its receiver is gone too. */
   tickle(namespace: string, tickles: readonly Tickle[]): Promise<void>
 }
+
+export type ConnectionTable = Pick<Kernel, 'connections' | 'deleteConnections'>
 
 export interface Listing {
   readonly links: readonly LinkEvent[]

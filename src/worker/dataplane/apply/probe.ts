@@ -25,7 +25,6 @@ export type ProbeResult =
 const programs = {
   ip: 'iproute2',
   nft: 'nftables',
-  conntrack: 'conntrack',
   nsenter: 'util-linux',
 }
 

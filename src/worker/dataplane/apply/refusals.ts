@@ -1,7 +1,7 @@
 import { isIpv6 } from '../addresses.js'
 import { idOf, type NetworkEntry, type KernelOperation } from '../netlink/entries.js'
 import { filterEntries, type Entries } from './entries.js'
-import type { KernelError } from './kernel.js'
+import { KernelError } from './kernel.js'
 import { firstError, ProgramError } from './programs.js'
 
 /** Collects the optional parts of one namespace that the kernel refuses, so that the rest of its plan takes effect. */
@@ -16,7 +16,7 @@ export class Refusals {
   }
 
   /**
-   * Waits for `work`, and records the failure of its program instead of throwing.
+   * Waits for `work`, and records the kernel's refusal instead of throwing.
    * @param part the words that follow "cannot" in the message.
    * @throws {ProgramError} if a program is missing or was killed.
    */
@@ -24,7 +24,9 @@ export class Refusals {
     try {
       await work
     } catch (error) {
-      if (!(error instanceof ProgramError) || error.exitCode === undefined) throw error
+      const isRefusal =
+        error instanceof ProgramError ? error.exitCode !== undefined : error instanceof KernelError
+      if (!isRefusal) throw error
       this.#messages.set(part, `cannot ${part}: ${firstError(error)}`)
     }
   }

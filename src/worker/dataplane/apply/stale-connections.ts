@@ -1,6 +1,6 @@
 import { isInSubnet, parseIp, parseIpSubnet } from '../../../model/ip.js'
 import type { AddressUse } from '../plan/desired.js'
-import { resetConnections, trackedAddresses } from './connections.js'
+import { isOneOf, resetConnections, type AddressTest } from './connections.js'
 import type { Kernel } from './kernel.js'
 
 /**
@@ -8,7 +8,7 @@ import type { Kernel } from './kernel.js'
  * would reach that container on any port.
  *
  * It needs no notice of a removal: it compares the holders of each plan with those of the last, and the first plan with
- * the kernel's table. Each search takes about 10 ms even in an empty table, so a free address needs none.
+ * the kernel's table. So a free address needs no search.
  */
 export class StaleConnections {
   readonly #name: string | undefined
@@ -46,25 +46,22 @@ export class StaleConnections {
       for (const [address, holder] of this.#holders)
         if (use.holders.get(address) !== holder) this.#dirty.add(address)
       this.#holders = use.holders
-      if (!this.#isSwept) await this.#sweep(use)
     }
     const dirty = [...this.#dirty]
-    if (dirty.length > 0 && this.#kernel.mayHaveConnections(this.#name))
-      await resetConnections(this.#kernel, this.#name, dirty)
+    const isUnheld = use === undefined || this.#isSwept ? undefined : unheldIn(use)
+    if (dirty.length === 0 && isUnheld === undefined) return
+    const isDirty = isOneOf(dirty)
+    await resetConnections(this.#kernel, this.#name, (one) => isDirty(one) || isUnheld?.(one) === true)
     for (const address of dirty) this.#dirty.delete(address)
+    this.#isSwept ||= use !== undefined
   }
+}
 
-  async #sweep({ subnets, holders }: AddressUse): Promise<void> {
-    const pools = subnets.flatMap((text) => parseIpSubnet(text) ?? [])
-    const families = this.#kernel.mayHaveConnections(this.#name) ? pools.map(({ family }) => family) : []
-    for (const family of new Set(families)) {
-      const held = new Set(Array.from(holders.keys(), (text) => parseIp(text)?.value))
-      for (const text of await trackedAddresses(this.#kernel, this.#name, `ipv${family}`)) {
-        const address = parseIp(text)
-        if (address && !held.has(address.value) && pools.some((pool) => isInSubnet(pool, address)))
-          this.#dirty.add(text)
-      }
-    }
-    this.#isSwept = true
+function unheldIn({ subnets, holders }: AddressUse): AddressTest {
+  const pools = subnets.flatMap((text) => parseIpSubnet(text) ?? [])
+  const isHeld = isOneOf(holders.keys())
+  return (text) => {
+    const address = isHeld(text) ? undefined : parseIp(text)
+    return address !== undefined && pools.some((pool) => isInSubnet(pool, address))
   }
 }

@@ -1,18 +1,11 @@
+import type { Tuple } from '../netlink/conntrack.js'
 import { ipBytes } from '../netlink/messages.js'
-
-export interface TcpEnd {
-  readonly address: string
-  readonly port: number
-}
 
 /**
  * A packet that makes the idle end `to` of a TCP connection send an ACK. A reset needs the sequence number in that ACK.
  * The term is from Samba's CTDB.
  */
-export interface Tickle {
-  readonly from: TcpEnd
-  readonly to: TcpEnd
-}
+export type Tickle = Tuple
 
 const [IPPROTO_TCP, hopLimit, tcpBytes, SYN_ACK] = [6, 64, 20, 0x12]
 

@@ -1,5 +1,7 @@
+import { isIpv6 } from '../addresses.js'
+import type { ConntrackEntry } from '../netlink/conntrack.js'
 import type { UdpDestination, DesiredNamespace } from '../plan/desired.js'
-import { forget } from './connections.js'
+import { isTranslated } from './connections.js'
 import { enter, type Kernel } from './kernel.js'
 
 /**
@@ -28,52 +30,44 @@ export class UdpFlows {
   /** Deletes the conntrack entries that conflict with the new NAT rules. Call it after loading those rules. */
   async update({ udpDestinations = [] }: DesiredNamespace): Promise<void> {
     const added = without(udpDestinations, this.#known)
-    for (const family of new Set(added.map(({ family }) => family))) {
-      await this.#forgetUntranslated(
-        family,
-        added.filter((one) => one.family === family),
-      )
-    }
     // The host's flows to a port that is no longer published would go to the gateway namespace forever.
-    for (const { family, port } of this.#name === undefined ? without(this.#known, udpDestinations) : [])
-      await this.#forget(family, `--dst-nat --orig-port-dst ${port}`)
+    const removed = this.#name === undefined ? without(this.#known, udpDestinations) : []
+    if (added.length + removed.length > 0) await this.#forget(added, removed)
     this.#known = udpDestinations
   }
 
-  async #forgetUntranslated(family: string, destinations: readonly UdpDestination[]): Promise<void> {
-    if (!this.#kernel.mayHaveConnections(this.#name)) return
-    const listed = await this.#kernel.run(
-      ...enter(this.#name, 'conntrack', ['-L', '-f', family, '-p', 'udp']),
+  async #forget(added: readonly UdpDestination[], removed: readonly UdpDestination[]): Promise<void> {
+    const isAdded = leadsTo(added)
+    const isRemoved = leadsTo(removed.map((destination) => ({ ...destination, address: undefined })))
+    const flows = await this.#kernel.connections(
+      this.#name,
+      (flow) => flow.protocol === 'udp' && (isTranslated(flow) ? isRemoved(flow) : isAdded(flow)),
     )
-    const ports = new Set(destinations.map(({ port }) => port))
-    const flows = [...listed.matchAll(untranslated)]
-      .map(([, address = '', port]) => ({ address, port: Number(port) }))
-      .filter(({ port }) => ports.has(undefined) || ports.has(port))
     if (flows.length === 0) return
-    // Deletes only flows to local addresses. Flows to the same port on other machines must keep their masquerading.
+    // Flows to the same port on other machines must keep their masquerading.
     const own = await this.#ownAddresses()
-    const served = new Set(destinations.map(({ address = '*', port = '*' }) => `${address} ${port}`))
-    const filters = flows.flatMap(({ address, port }) => {
-      const filter = `--orig-dst ${address} --reply-src ${address}`
-      if (served.has(`${address} *`)) return filter
-      const isServed = served.has(`${address} ${port}`) || (own.has(address) && served.has(`* ${port}`))
-      return isServed ? `${filter} --orig-port-dst ${port}` : []
-    })
-    for (const filter of new Set(filters)) await this.#forget(family, filter)
+    const isNamed = leadsTo(added.filter(({ address }) => address !== undefined))
+    const stale = flows.filter(
+      (flow) => isTranslated(flow) || isNamed(flow) || own.has(flow.original.to.address),
+    )
+    await this.#kernel.deleteConnections(this.#name, stale)
   }
 
   async #ownAddresses(): Promise<ReadonlySet<string>> {
     const listed = await this.#kernel.run(...enter(this.#name, 'ip', ['-o', 'addr', 'show']))
     return new Set(listed.match(/(?<= inet6? )[^\s/]+/g))
   }
-
-  #forget(family: string, filter: string): Promise<void> {
-    return forget(this.#kernel, this.#name, family, ['-p', 'udp', ...filter.split(' ')])
-  }
 }
 
-/** Matches a line of `conntrack -L` for a flow without destination NAT. Captures the destination's address and port. */
-const untranslated = / dst=(\S+) sport=\d+ dport=(\d+) .*src=\1 /g
+function leadsTo(destinations: readonly UdpDestination[]): (flow: ConntrackEntry) => boolean {
+  const keys = new Set(destinations.map(({ family, address = family, port = '*' }) => `${address} ${port}`))
+  return ({ original: { to } }) => {
+    const family = isIpv6(to.address) ? 'ipv6' : 'ipv4'
+    return [`${to.address} *`, `${to.address} ${to.port}`, `${family} ${to.port}`].some((key) =>
+      keys.has(key),
+    )
+  }
+}
 
 function without<T>(all: readonly T[], others: readonly T[]): readonly T[] {
   const known = new Set(others.map((one) => JSON.stringify(one)))

@@ -75,10 +75,6 @@ export class DnsState {
     return this.#sandboxes
   }
 
-  get config(): DnsConfig {
-    return { zones: [...this.#zones.values()], sandboxes: [...this.#sandboxes.values()] }
-  }
-
   apply({ zones, sandboxes }: DnsChange): void {
     for (const id of zones.removed) this.#zones.delete(id)
     for (const change of zones.put) {

@@ -1,10 +1,10 @@
 import { resolve } from 'node:path'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
+import { BootFile } from '../boot-file.js'
 import { Coalescer } from '../coalescer.js'
 import { changesNothing, diffDns } from './change.js'
-import { DnsConfigFile } from './config-file.js'
-import { planDns, type DnsConfig, type DnsInput } from './config.js'
+import { emptyDnsConfig, planDns, type DnsConfig, type DnsInput } from './config.js'
 import { findMonitors, MonitorProcess, retireMonitor } from './monitor-process.js'
 
 const retryMs = 2000
@@ -13,7 +13,8 @@ const retryMs = 2000
 export class DnsSupervisor {
   readonly #env: Env
   readonly #path: string
-  readonly #file: DnsConfigFile
+  /** Gives a restarted skepd the names before it hears from a manager. */
+  readonly #file: BootFile<DnsConfig>
   readonly #work = new Coalescer(() => this.#sync())
   #input: DnsInput | undefined
   /** The configuration that the DNS processes currently serve. */
@@ -26,7 +27,7 @@ export class DnsSupervisor {
   constructor(env: Env, stateDir: string) {
     this.#env = env
     this.#path = resolve(stateDir, 'dns.json')
-    this.#file = new DnsConfigFile(this.#path)
+    this.#file = new BootFile(this.#path)
   }
 
   /** Warnings for operators, one sentence each. */
@@ -64,16 +65,13 @@ export class DnsSupervisor {
   close(): Promise<void> {
     return this.#work.alone(async () => {
       this.#release()
-      if (this.#config !== undefined) await this.#store(this.#file.compact(this.#config))
+      if (this.#config !== undefined) await this.#store(this.#config)
     })
   }
 
-  /**
-   * Waits for a write of the DNS configuration file, and only logs a failure. The file is needed only after skepd
-   * restarts, so a full disk must not block DNS updates.
-   */
-  async #store(written: Promise<void>): Promise<void> {
-    await written.catch((error: unknown) => {
+  /** Only logs a failure, because a full disk must not block DNS updates. */
+  async #store(config: DnsConfig): Promise<void> {
+    await this.#file.write(config).catch((error: unknown) => {
       this.#env.log.warn({ err: error }, 'dns: cannot store the names; retrying with the next change')
     })
   }
@@ -101,13 +99,14 @@ export class DnsSupervisor {
   }
 
   async #apply(input: DnsInput): Promise<void> {
-    this.#config ??= await this.#file.read()
+    this.#config ??= (await this.#file.read()) ?? emptyDnsConfig
     const config = planDns(input, this.#config)
     const change = diffDns(this.#config, config)
-    const hasChanged = !changesNothing(change)
-    if (hasChanged) await this.#store(this.#file.write(config, change))
     this.#config = config
-    if (hasChanged) await this.#monitor?.change(change)
+    if (!changesNothing(change)) {
+      void this.#store(config)
+      await this.#monitor?.change(change)
+    }
     const isNeeded = input.networks.size > 0 || config.sandboxes.length > 0
     if (this.#monitor?.isAlive === true || !isNeeded) return
     this.#monitor = await MonitorProcess.start(this.#env, this.#path, config, (reason) => {

@@ -77,6 +77,19 @@ export function decodeAttributes(payload: Buffer, offset = 0): ReadonlyMap<numbe
   return attributes
 }
 
+/** Returns a nested attribute by the types that lead to it. It allocates less than `decodeAttributes`, for large dumps. */
+export function attributeAt(attributes: Buffer, path: readonly number[]): Buffer | undefined {
+  let [at, end] = [0, attributes.length]
+  for (const type of path) {
+    while (at < end && (attributes.readUInt16LE(at + 2) & attributeTypeMask) !== type)
+      at += aligned(Math.max(attributeHeaderBytes, attributes.readUInt16LE(at)))
+    if (at >= end) return undefined
+    end = at + attributes.readUInt16LE(at)
+    at += attributeHeaderBytes
+  }
+  return attributes.subarray(at, end)
+}
+
 /** Decodes a string attribute. Returns an empty string if it is absent. */
 export const attributeText = (value: Buffer | undefined): string => value?.toString().split('\0')[0] ?? ''
 

@@ -3,6 +3,7 @@ import { constants } from 'node:os'
 import { promisify } from 'node:util'
 import { NLM_F_REQUEST, NLMSG_ERROR, SOCK_RAW_NONBLOCK_CLOEXEC } from './constants.js'
 import { libc, SystemCallError } from '../../../env/libc.js'
+import type { SerialQueue } from '../../../env/serial-queue.js'
 import {
   attributeText,
   decodeAttributes,
@@ -40,6 +41,8 @@ export interface NetlinkOptions {
   readonly groups?: readonly number[]
   /** Size of the receive buffer. The kernel drops messages when it is full. Default: `net.core.rmem_default`. */
   readonly bufferBytes?: number
+  /** Sockets with the same queue take turns for one thread of libuv's pool. */
+  readonly poolQueue?: SerialQueue
 }
 
 export interface NetlinkBatch {
@@ -57,8 +60,10 @@ export class NetlinkSocket {
   #fd: number
   #poll: ReturnType<typeof libc.poll> | undefined
   #sequence = 0
+  readonly #inPool: <T>(call: () => Promise<T>) => Promise<T>
 
-  constructor({ protocol, namespace, groups = [], bufferBytes }: NetlinkOptions) {
+  constructor({ protocol, namespace, groups = [], bufferBytes, poolQueue }: NetlinkOptions) {
+    this.#inPool = (call) => poolQueue?.run(call) ?? call()
     this.#fd = libc.inNamespace(namespace, () =>
       libc.socket(AF_NETLINK, SOCK_RAW_NONBLOCK_CLOEXEC, protocols[protocol]),
     )
@@ -120,28 +125,38 @@ export class NetlinkSocket {
   ): Promise<readonly (SystemCallError | NetlinkMessage | undefined)[]> {
     const encoded = requests.map((one, at) => encodeMessage({ ...one, flags: one.flags | NLM_F_REQUEST }, at))
     if (encoded.length === 0) return []
-    await promisify(write)(this.#fd, Buffer.concat(encoded))
+    await this.#inPool(() => promisify(write)(this.#fd, Buffer.concat(encoded)))
     const { messages, isOverrun } = this.receive()
     if (isOverrun) throw new SystemCallError('recv', ENOBUFS)
     const results = new Map(messages.map((message) => [message.sequence, refusalOf(message) ?? message]))
     return requests.map((_, at) => results.get(at))
   }
 
-  /** Like `request` for a dump, but in libuv's thread pool. Do not use or close the socket until this resolves. */
-  async dumpInPool(request: NetlinkRequest): Promise<readonly NetlinkMessage[]> {
+  /**
+   * Like `request` for a dump, but in libuv's thread pool. Do not use or close the socket until this resolves.
+   * @param decode runs as the responses arrive, so a large dump does not block the event loop. Undefined drops one.
+   */
+  async dumpInPool<T>(
+    request: NetlinkRequest,
+    decode: (message: NetlinkMessage) => T | undefined,
+  ): Promise<T[]> {
     // Makes the kernel apply the request's filters. Linux before 4.20 ignores them.
     this.#trySet(SOL_NETLINK, NETLINK_GET_STRICT_CHK, 1)
-    await promisify(write)(this.#fd, encodeMessage({ ...request, flags: request.flags | NLM_F_REQUEST }, 0))
-    const responses: NetlinkMessage[] = []
+    const encoded = encodeMessage({ ...request, flags: request.flags | NLM_F_REQUEST }, 0)
+    await this.#inPool(() => promisify(write)(this.#fd, encoded))
+    const responses: T[] = []
     const buffer = Buffer.allocUnsafe(scratch.length)
     for (;;) {
       // The kernel produces the next datagram during each read, so a read never finds the socket empty.
-      const { bytesRead } = await promisify(read)(this.#fd, buffer, 0, buffer.length, null)
+      const { bytesRead } = await this.#inPool(() =>
+        promisify(read)(this.#fd, buffer, 0, buffer.length, null),
+      )
       for (const message of decodeMessages(Buffer.from(buffer.subarray(0, bytesRead)))) {
         const error = refusalOf(message)
         if (error !== undefined) throw error
         if (isEnd(message)) return responses
-        responses.push(message)
+        const decoded = decode(message)
+        if (decoded !== undefined) responses.push(decoded)
       }
     }
   }

@@ -86,7 +86,7 @@ export function allEntries(desired: DesiredNamespace): DesiredEntries {
 export interface UdpDestination {
   readonly family: 'ipv4' | 'ipv6'
   /** The destination address. Absent means every local address of the namespace. */
-  readonly address?: string
+  readonly address?: string | undefined
   /** The destination port. Absent means every port. */
   readonly port?: number
 }

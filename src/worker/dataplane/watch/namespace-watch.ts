@@ -1,6 +1,8 @@
 import { statSync } from 'node:fs'
+import { libc } from '../../../env/libc.js'
+import { systemFiles } from '../../../env/system-files.js'
 import { sysctlsOf } from '../apply/entries.js'
-import { isOurHostDevice } from '../apply/kernel.js'
+import { isOurHostDevice, sysctlPath } from '../apply/kernel.js'
 import type { Applied } from '../apply/namespace.js'
 import type { NetlinkMessage } from '../netlink/messages.js'
 import { listLinks } from '../netlink/requests.js'
@@ -9,10 +11,9 @@ import { NetlinkSocket, type NetlinkOptions } from '../netlink/socket.js'
 import { EntryChanges } from './entry-changes.js'
 import { changesFirewall, changesIptables, changesUplink, HostRouting } from './host-changes.js'
 import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
-import { deviceOfSysctl, isNotified, Sysctls } from './sysctls.js'
 
-/** What a kernel notification concerns: state that Skep manages (`own`), or the host's firewall or routing setup. */
-export type ChangeTopic = 'own' | 'iptables' | 'firewall' | 'routing'
+/** What a kernel notification concerns: state that Skep manages (`own`), the host's iptables, or its other settings. */
+export type ChangeTopic = 'own' | 'iptables' | 'host'
 
 /**
  * Collects the kernel's netlink notifications for one network namespace. Methods throw if a system call fails. Some
@@ -30,7 +31,6 @@ export class NamespaceWatch {
   readonly #hostDevices: Set<string> | undefined
   readonly #routing = new HostRouting()
   readonly #transactions = new TransactionCounter(['inet skep', 'ip skep'])
-  readonly #sysctls: Sysctls
   /** Devices whose sysctls have changed. */
   #settings = new Set<string>()
   #entries: EntryChanges
@@ -46,7 +46,6 @@ export class NamespaceWatch {
     this.#inode = inodeOf(path)
     this.#hostDevices = path === undefined ? new Set() : undefined
     this.#onChange = onChange
-    this.#sysctls = new Sysctls(path)
     this.#ownTransactions = ownTransactions
     this.#entries = new EntryChanges(this.#hostDevices)
     try {
@@ -101,17 +100,24 @@ export class NamespaceWatch {
     if (entries === undefined || (changes === 'notified' && settings.size === 0)) return false
     const isChecked = (key: string) =>
       (changes === 'silent' && !isNotified(key)) || (settings.size > 0 && settings.has(deviceOfSysctl(key)))
-    return this.#sysctls.differences(sysctlsOf(entries), isChecked).size > 0
+    return this.changedSysctls({ entries }, isChecked).size > 0
   }
 
-  /** Returns the expected value of each sysctl that needs to be restored, by key. */
-  changedSysctls({ entries }: Applied): ReadonlyMap<string, string> {
-    return this.#sysctls.differences(sysctlsOf(entries ?? new Map()), () => true)
+  /**
+   * Returns the expected value of each sysctl that needs to be restored, by key.
+   * @param isChecked selects the keys to read.
+   */
+  changedSysctls(
+    { entries }: Pick<Applied, 'entries'>,
+    isChecked = (_key: string) => true,
+  ): ReadonlyMap<string, string> {
+    const checked = [...sysctlsOf(entries ?? new Map())].filter(([key]) => isChecked(key))
+    const read = (key: string) => systemFiles.read(sysctlPath(key))?.trim()
+    return new Map(libc.inNamespace(this.#path, () => checked.filter(([key, value]) => read(key) !== value)))
   }
 
   close(): void {
     for (const socket of this.#sockets.keys()) socket.close()
-    this.#sysctls.close()
   }
 
   get #isHost(): boolean {
@@ -153,7 +159,7 @@ export class NamespaceWatch {
     const { messages, isOverrun } = socket.receive()
     for (const message of messages) this.#sockets.get(socket)?.(message)
     this.#isOverrun ||= isOverrun
-    if (isOverrun && this.#isHost) for (const topic of ['firewall', 'routing'] as const) this.#onChange(topic)
+    if (isOverrun && this.#isHost) this.#onChange('host')
     if (this.#isOverrun || !this.#entries.isEmpty || this.#settings.size + this.#transactions.count > 0)
       this.#onChange('own')
   }
@@ -168,12 +174,12 @@ export class NamespaceWatch {
       if (event.isDeleted) this.#links.delete(event.index)
       else this.#addLink(event)
       this.#entries.addLink(event, before)
-      if (this.#isHost && changesUplink(event, before)) this.#onChange('routing')
+      if (this.#isHost && changesUplink(event, before)) this.#onChange('host')
     } else {
       this.#entries.add(event)
       const { device } = event.entry
       const isOurs = device !== undefined && this.#hostDevices?.has(device)
-      if (this.#isHost && !isOurs && this.#routing.isChangedBy(event)) this.#onChange('routing')
+      if (this.#isHost && !isOurs && this.#routing.isChangedBy(event)) this.#onChange('host')
     }
   }
 
@@ -182,9 +188,15 @@ export class NamespaceWatch {
     this.#transactions.add(event)
     if (!this.#isHost) return
     if (changesIptables(event)) this.#onChange('iptables')
-    if (changesFirewall(event)) this.#onChange('firewall')
+    if (changesFirewall(event)) this.#onChange('host')
   }
 }
 
 const inodeOf = (path: string | undefined) =>
   path === undefined ? 0 : statSync(path, { throwIfNoEntry: false })?.ino
+
+/** Whether the kernel sends a notification when this sysctl changes. */
+const isNotified = (key: string): boolean => /\.(ip_forward|forwarding|rp_filter)$/.test(key)
+
+/** Returns the device that a sysctl applies to, or `all` or `default`. */
+const deviceOfSysctl = (key: string): string => key.split('.')[3] ?? 'all'

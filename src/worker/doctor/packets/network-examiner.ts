@@ -60,7 +60,7 @@ export class NetworkExaminer {
   }
 
   async #findFaults(): Promise<readonly DataPathFault[]> {
-    const { failures } = this.#network.dataPath
+    const failures = this.#network.dataPath?.failures ?? []
     if (failures.length > 0) return failures.map(({ what }) => ({ text: what }))
     const topology = this.#topology()
     if (topology === undefined) return []
@@ -85,12 +85,12 @@ export class NetworkExaminer {
 
   /** Returns the probes to the outside. An internal gateway network gets none, because they would wrongly succeed. */
   #outwardProbes(prober: Prober, { gatewayNamespace }: ProbeTopology) {
-    return this.#network.dataPath.gateway?.settings.Internal ? [] : prober.outwardProbes(gatewayNamespace)
+    return this.#network.dataPath?.gateway?.settings.Internal ? [] : prober.outwardProbes(gatewayNamespace)
   }
 
   #topology(): ProbeTopology | undefined {
-    const { tables, dataPath, description } = this.#network
-    if (tables === undefined || description.problem !== undefined) return undefined
+    const { tables, dataPath } = this.#network
+    if (tables === undefined || dataPath === undefined) return undefined
     const path = `/run/netns/${namespaceOf(gatewayNetworkId)}`
     return { tables, endpoints: dataPath.endpoints(), gatewayNamespace: existsSync(path) ? path : undefined }
   }

@@ -5,6 +5,7 @@ import { proxyNetwork } from '../../../model/sites.js'
 import { isIpv6, nodeAddress, probePort } from '../../dataplane/addresses.js'
 import { portOf } from '../../dataplane/encryption/slots.js'
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
+import { ingressTable } from '../../dataplane/plan/mesh.js'
 import type { PathProbe } from './probe.js'
 
 export interface ProbeTopology {
@@ -30,7 +31,7 @@ export function nodeProbes(topology: ProbeTopology, limit = Infinity): readonly 
     .filter(({ id, simulated }) => id !== tables.nodeId && simulated !== true)
     .sort((a, b) => distance(a) - distance(b))
     .slice(0, limit)
-  const hasMesh = gatewayNamespace !== undefined && ingressOf(tables) !== undefined
+  const hasMesh = gatewayNamespace !== undefined && ingressTable(tables) !== undefined
   const shared = sharedNetworks(topology).map(({ network, endpoints, namespace }) => ({
     network,
     namespace,
@@ -82,7 +83,7 @@ export function portProbes(
   { tables, gatewayNamespace: namespace }: ProbeTopology,
   address: string,
 ): PathProbe[] {
-  const ingress = ingressOf(tables)
+  const ingress = ingressTable(tables)
   if (ingress === undefined || namespace === undefined) return []
   return runningServices(ingress)
     .filter(({ options }) => options.publishAddr.length === 0 && options.ingress !== 'local')
@@ -94,9 +95,6 @@ export function portProbes(
       packets: [{ namespace, protocol: 'tcp', address, port }],
     }))
 }
-
-const ingressOf = ({ networks }: NetworkTables) =>
-  [...networks.values()].find(({ network }) => network.ingress)
 
 const serving = (endpoints: NetworkTable['endpoints']) => [...endpoints.values()].filter((one) => one.serving)
 

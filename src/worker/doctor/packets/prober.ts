@@ -102,13 +102,16 @@ export class Prober {
       const { outcome, bytes = 0 } = answers.find((one) => one.outcome === 'answered') ?? answers[0] ?? {}
       if (outcome === 'answered') return { probe, outcome, bytes }
       if (outcome === 'ECONNREFUSED' && first.protocol !== 'icmp') return { probe, outcome: 'refused', bytes }
-      const sizes = first.bytes === 'full' ? [...reductions.map((less) => bytes - less), smallBytes] : []
+      // The full size goes along, or a path that has just come up would look narrow (`contract/prober`).
+      const sizes =
+        first.bytes === 'full' ? [smallBytes, ...reductions.map((less) => bytes - less), bytes] : []
       const arrives = async (packet: Packet) => (await this.#send(packet)).outcome === 'answered'
       const isOutward = probe.goal === 'gateway' || probe.goal === 'outside'
       const [isAnsweredForHost, ...arrived] = await Promise.all([
         isOutward ? arrives({ protocol: 'icmp', address: first.address, hops: 1 }) : undefined,
         ...sizes.map((size) => size >= smallBytes && arrives({ ...first, bytes: size })),
       ])
+      if (arrived.at(-1) === true) return { probe, outcome: 'answered', bytes }
       const largestBytes = Math.max(0, ...sizes.filter((_, at) => arrived[at]))
       return { probe, outcome: 'lost', bytes, largestBytes, isAnsweredForHost }
     } catch (error) {

@@ -45,7 +45,9 @@ export async function withTrace<T>(
 ): Promise<T> {
   const { table, mark, tunnelPorts } = options
   const remove = `add table inet ${table}\ndelete table inet ${table}\n`
-  const [names, hasLegacy] = await Promise.all([interfaceNames(programs), usesLegacy()])
+  const names = await interfaceNames(programs)
+  // The file is missing if the kernel has not loaded the module of iptables-legacy.
+  const hasLegacy = (await readFile('/proc/thread-self/net/ip_tables_names', 'utf8').catch(() => '')) !== ''
   const saveLegacy = async () => (hasLegacy ? programs.run('iptables-legacy-save', ['-c']) : '')
   const socket = new NetlinkSocket({
     protocol: 'netfilter',
@@ -108,10 +110,3 @@ async function interfaceNames(programs: Programs): Promise<ReadonlyMap<number, s
   const links = JSON.parse(await programs.run('ip', ['-j', 'link'])) as { ifindex: number; ifname: string }[]
   return new Map(links.map(({ ifindex, ifname }) => [ifindex, ifname]))
 }
-
-/** Whether iptables-legacy has any tables. The file is missing if the kernel has not loaded that module. */
-const usesLegacy = () =>
-  readFile('/proc/thread-self/net/ip_tables_names', 'utf8').then(
-    (names) => names !== '',
-    () => false,
-  )

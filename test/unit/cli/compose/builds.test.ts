@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { splitBuilds } from '../../../../src/cli/compose/builds/builds.js'
-import { basesOf, mergedBuilds } from '../../../../src/cli/compose/builds/order.js'
+import { splitBuilds, basesOf, mergedBuilds } from '../../../../src/cli/compose/builds/builds.js'
 import { projectOfText } from './stack-of.js'
 
 const split = (text: string) =>

@@ -155,7 +155,10 @@ test("a project does not get another's data merely because their folders have th
   world.files.add('n1:/srv/shop/data').add('n1:/srv/shop/compose.yaml')
   for (const place of [managerA, laptop, managerB, managerA]) await world.deploy(place, ['./data:/d'])
   const namesake = { host: 'n1', directory: '/opt/shop' }
-  await assert.rejects(world.deploy(namesake, ['./data:/d']), /data of the project in \/srv\/shop,/)
+  await assert.rejects(
+    world.deploy(namesake, ['./data:/d']),
+    /data of the project in \/srv\/shop,.* -p shop$/,
+  )
   world.isNamedAfterFolder = false
   assert.deepEqual(await world.deploy(namesake, ['./data:/d']), ['n1:/srv/shop/data'])
 })

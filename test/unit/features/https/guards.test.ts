@@ -5,7 +5,7 @@ import { proxySpec, type ProxyOptions } from '../../../../src/features/https/cli
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
 import { missingProtections, trustedNodes } from '../../../../src/features/https/manager/open-sites.js'
 import { sitesOf } from '../../../../src/features/https/manager/proxy-state.js'
-import { proxyWarnings } from '../../../../src/features/https/manager/unsafe-proxy.js'
+import { proxyWarnings } from '../../../../src/features/https/manager/problems.js'
 import { traefikConfig } from '../../../../src/features/https/worker/traefik-config.js'
 import { footprintsIn, totalBytes } from '../../../../src/features/https/manager/site-memory.js'
 import type { Node, TaskStatus } from '../../../../src/model/objects.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TrafficHour } from '../../../../src/features/https/worker/traffic-hour.js'
+import { TrafficHour } from '../../../../src/features/https/worker/traffic-meter.js'
 
 const minuteMs = 60_000
 const counts = { requests: 10, errors: 1, bounced: 0, longestWaitMs: 0 }

@@ -16,9 +16,10 @@ import {
   archiveOf,
   receiveUpload,
   storeArchive,
+  imageLimit,
+  maxImageBytes,
 } from '../../../../src/features/images/worker/image-archive.js'
 import { digestOf, writeManifest } from '../../../../src/features/images/worker/manifest.js'
-import { imageLimit, maxImageBytes } from '../../../../src/features/images/worker/image-limit.js'
 import { eventually } from '../../../lib/eventually.js'
 
 const blobOf = (bytes: Buffer) => ({ mediaType: '', digest: digestOf(bytes), size: bytes.length })

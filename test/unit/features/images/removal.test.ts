@@ -117,6 +117,12 @@ test('a copy stays while a revision or a container uses it', async () => {
   assert.deepEqual(await sweep(minute), [ours, copy])
 })
 
+test('a sweep that has nothing to remove lists no containers', async (t) => {
+  const list = t.mock.method(EngineImages.prototype, 'idsInUse')
+  await setUp([ours, copy], false).sweep(minute, [id])
+  assert.equal(list.mock.callCount(), 0)
+})
+
 test('a build from the cache restarts the grace period', async () => {
   const { image, sweep } = setUp([], true)
   await sweep(0)

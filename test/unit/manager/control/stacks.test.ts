@@ -548,3 +548,11 @@ test('prune leaves a network that a standalone container uses', async () => {
   )
   assert.ok(fixture.store.view.networks.get(networkId))
 })
+
+test('an identical deployment that joins a running one leaves its author and message', async () => {
+  const fixture = new Fixture()
+  await fixture.deployStack(withConfig('one'), { author: 'ann', message: 'fix the cart' })
+  await fixture.deployStack(withConfig('one'), { author: 'ci', message: 'nightly' })
+  const [{ attempt } = {}] = stackHistory(fixture.store.view, 'shop')
+  assert.deepEqual([attempt?.author, attempt?.message], ['ann', 'fix the cart'])
+})

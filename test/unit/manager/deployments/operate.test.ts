@@ -133,6 +133,29 @@ test('services stop and start in the order of their dependencies, and a migratio
   }
 })
 
+test('a start keeps that order after a stop during the watch, unless a release is gone', async (t) => {
+  const stack = await openStack(t, { 'db:1': { startMs: 3000 } })
+  const up = () => ['db', 'web'].filter((name) => runningIds(stack, name).length > 0)
+  await stack.begin([service('db:1'), service('web:1')], [dependsOn('web', 'db', 'healthy')])
+  await stack.h.until('both services', () => up().length === 2)
+  await stack.operate('stop')
+  await stack.h.run(60_000)
+  await stack.operate('start')
+  await stack.h.until('a service', () => up().length > 0)
+  assert.deepEqual(up(), ['db'])
+
+  await stack.h.until('both services', () => up().length === 2)
+  await stack.operate('stop')
+  await stack.h.run(60_000)
+  const [{ id, spec }, { TaskTemplate = {} }] = [stack.named('db'), service('db:2')]
+  await Promise.all([
+    stack.h.store.update((tx) => tx.update('services', id, { spec: { ...spec, TaskTemplate } })),
+    stack.h.run(5),
+  ])
+  await stack.operate('start')
+  assert.equal((await seen(stack, up)).at(-1), 'db,web')
+})
+
 test('a restart spares the other replicas while a new task fails, and keeps the update delay', async (t) => {
   const stack = await openStack(t)
   const { h } = stack

@@ -107,6 +107,22 @@ test('a new service whose tasks are rejected at once fails its deployment', asyn
   assert.equal(await deploy([service('web:typo')]), 'failed start-failed web')
 })
 
+for (const [refuses, count] of [
+  ['start', 1],
+  ['rejected', 2],
+] as const) {
+  test(`an update that continues past a returned slot fails its deployment, and the next one retries: ${refuses}`, async (t) => {
+    const { h, deploy, running } = await openStack(t, { 'app:2': { refuses } })
+    const UpdateConfig = { FailureAction: 'continue', Order: 'stop-first' }
+    await deploy([service('app:1', { UpdateConfig })])
+    const next = [service('app:2', { UpdateConfig, ...replicas(count) })]
+    assert.match(await deploy(next), /^failed/)
+    h.behaviours.delete('app:2')
+    assert.equal(await deploy(next), 'done')
+    assert.deepEqual(running(), Array(count).fill('app:2'))
+  })
+}
+
 test('a deployment waits until its job has completed', async (t) => {
   const { deploy, running } = await openStack(t, { 'migrate:1': { ...succeeds, endsAfterMs: 20_000 } })
   assert.deepEqual([await deploy([service('migrate:1', job)]), running()], ['done', []])

@@ -4,6 +4,7 @@ import { LogBroker } from '../../../../src/manager/dispatcher/logs/log-broker.js
 import { LogSubscription } from '../../../../src/manager/dispatcher/logs/log-subscription.js'
 import type { LogOptions, LogSelector, LogStarts } from '../../../../src/model/logs.js'
 import { TaskState } from '../../../../src/model/task-state.js'
+import { emptyTables } from '../../../../src/store/schema.js'
 import { encodeLogFrame, logMessageBytes, type ManagerMessage } from '../../../../src/wire/index.js'
 import { aTask, newObject } from '../../../lib/fakes/builders.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -299,14 +300,9 @@ test('a follower is notified of an unavailable node, and keeps waiting', async (
 test('a node that far exceeds its window is unsubscribed', async () => {
   const sent: string[] = []
   const request = { selector: web, options: once, starts: new Map() }
-  const host = {
-    session: () => ({ send: ({ type }: ManagerMessage) => void sent.push(type) }),
-    isUnavailable: () => false,
-    tasks: () => [],
-    hasTask: () => true,
-  }
+  const session = () => ({ send: ({ type }: ManagerMessage) => void sent.push(type) })
   // With so many nodes, each has the smallest window: 16 KiB.
-  const subscription = new LogSubscription(new SimulatedEnv(), 's', request, host, 100_000)
+  const subscription = new LogSubscription(new SimulatedEnv(), emptyTables(), session, request, 100_000)
   subscription.addNode('n1')
   const source = { nodeId: 'n1', serviceId: 'web', taskId: 'a', stream: 'stdout' as const, attrs: {} }
   const data = Buffer.alloc(500 * 1024)

@@ -24,7 +24,8 @@ test('nodes learn of all managers, and that the leader should get the fewest ses
     changes: [{ table: 'nodes' as const, id: 'n2', before, after }],
   })
   assert.equal(facts.onCommit(change()), false)
-  assert.equal(facts.onCommit(change(aNode({ id: 'n2' }))), true)
+  tables.nodes.set('n2', aNode({ id: 'n2' }))
+  assert.equal(facts.onCommit(change(tables.nodes.get('n2'))), true)
   assert.deepEqual(
     facts.managers.map(({ nodeId }) => nodeId),
     ['n0', 'n1'],

@@ -5,7 +5,7 @@ import { TaskState } from '../../../../src/model/task-state.js'
 import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
-import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { explainTask, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { Harness, ms, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 
 const { Running, Shutdown } = TaskState
@@ -70,12 +70,16 @@ test('a task that waits to be moved reports that until the drain is cancelled', 
   const { h, id, a, on } = await drainable(3, { Parallelism: 1, Order: 'start-first' })
   await h.setAvailability(a, 'drain')
   await h.run(100)
-  const waiting = () => on(a).filter(({ status }) => status.waitsToLeave)
-  assert.equal(waiting().length, 2)
+  const summaries = async () => {
+    const explained = on(a).map((task) => explainTask(h.env, h.store, task, new AbortController().signal))
+    await h.run(1)
+    return (await Promise.all(explained)).map(({ summary }) => summary).join()
+  }
+  assert.match(await summaries(), /waits to be moved off its node/)
   await h.setAvailability(a, 'active')
   await h.until('as before', () => h.live(id).length === 3)
   assert.equal(on(a).length, 3)
-  assert.deepEqual(waiting(), [])
+  assert.doesNotMatch(await summaries(), /waits/)
   await h.stop()
 })
 

@@ -106,16 +106,17 @@ test('a failed task is stopped in the same step as it is replaced, so that no at
   const service = aService({ Mode: { ReplicatedJob: {} }, TaskTemplate }, { jobStatus: firstRun })
   const failed = aTask(service, { slot: 0, state: Failed, desiredState: Complete, jobIteration: 0 })
   const view = { service, nodes: [], nodeOf: () => aNode(), nowMs: 1000, historyLimit: 5 }
-  const plan = planJob({ ...view, tasks: [failed] })
-  assert.deepEqual(plan.shutdownTaskIds, [])
-  assert.deepEqual(
-    plan.replacements.map(({ taskIds, slotId, options }) => [taskIds, slotId, options.restart?.attempts]),
-    [[[failed.id], { slot: 0 }, 1]],
-  )
+  const planFor = (task: typeof failed) =>
+    planJob({ ...view, tasks: [task] }).slots.map(({ slotId, shutdown, create }) => [
+      slotId,
+      shutdown,
+      create?.restart?.attempts,
+    ])
+  assert.deepEqual(planFor(failed), [[{ slot: 0 }, [failed], 1]])
   const again = { ...failed, restart: { attempts: 1, quickFailures: 1 } }
-  assert.deepEqual(planJob({ ...view, tasks: [again] }).shutdownTaskIds, [failed.id])
+  assert.deepEqual(planFor(again), [[{ slot: 0 }, [again], undefined]])
   const over = planJob({ ...view, tasks: [{ ...again, desiredState: Shutdown }] })
-  assert.deepEqual([over.shutdownTaskIds, over.create], [[], []], 'its slot is given up')
+  assert.deepEqual(over.slots, [{ slotId: { slot: 0 }, state: 'given up' }])
 })
 
 test('a task on a drained or lost node is moved', async () => {

@@ -6,7 +6,7 @@ import { changeService } from '../../../../src/manager/control/services/update.j
 import { dataSearchLoop } from '../../../../src/manager/data/search-loop.js'
 import { judgeReplicas } from '../../../../src/manager/deployments/service-verdict.js'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
-import { isOnTrial } from '../../../../src/manager/orchestrator/status/trial.js'
+import { isOnTrial } from '../../../../src/manager/orchestrator/status/stability.js'
 import { leaderFacts } from '../../../../src/manager/problems/problem.js'
 import { serviceProblems } from '../../../../src/manager/problems/services.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
@@ -209,6 +209,19 @@ for (const image of ['missing', 'app:2'])
     assert.deepEqual(s.serving(), image === 'missing' ? old(3) : [image, image, image])
     assert.equal(s.state(), image === 'missing' ? 'paused' : 'completed')
   })
+
+for (const availability of ['drain', 'pause'])
+  test(
+    `a global service pauses its update if it fails on a new node, while the others are set to ${availability}`,
+    { todo: availability === 'pause' && 'an update that has no slot to replace counts as a success' },
+    async (t) => {
+      const { h, ...s } = await start(t, 0, { Mode: { Global: {} } })
+      for (const { id } of h.store.view.nodes.list()) await s.act(h.setAvailability(id, availability))
+      await s.release('missing')
+      await s.act(h.addNodes(1).then(() => undefined))
+      assert.deepEqual([s.serving(), s.state()], [old(availability === 'pause' ? 4 : 1), 'paused'])
+    },
+  )
 
 test('a rollback to a revision does not wait for the dependencies of the release that it undoes', async (t) => {
   const { h, id, ...s } = await start(t, 1)

@@ -125,9 +125,11 @@ async function withDatabase(between: readonly string[] = []) {
     replicated('db', 1, { TaskTemplate: { ContainerSpec: { Image: 'db:1' } } }),
   )
   const linked = h.store.update((tx) => {
-    for (const [at, one] of ids.entries()) {
-      const rule = { serviceName: '', condition: 'started', required: true, restart: false } as const
-      tx.update('services', one, { dependsOn: [{ ...rule, dependsOn: between[at] ?? 'db' }] })
+    for (const [at, one] of [...ids, db].entries()) {
+      const spec = { ...h.service(one).spec, Labels: { 'com.docker.stack.namespace': 'shop' } }
+      const rule = { serviceName: spec.Name, condition: 'started', required: true, restart: false } as const
+      const dependsOn = one === db ? [] : [{ ...rule, dependsOn: between[at] ?? 'db' }]
+      tx.update('services', one, { spec, dependsOn })
     }
   })
   await Promise.all([linked, h.run(1000)])

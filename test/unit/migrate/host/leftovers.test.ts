@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { removeLeftovers } from '../../../../src/migrate/host/leftovers.js'
 import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
-import { ScriptedPrograms } from '../../worker/dataplane/scripted-programs.js'
+import { aConnection, ScriptedKernel } from '../../worker/dataplane/scripted-kernel.js'
 
 // The listings are shortened recordings from Debian 12. An `x` marks each rule of swarm mode.
 const rules = {
@@ -95,10 +95,10 @@ x -A DOCKER-INGRESS -j RETURN
 }
 
 /** Returns the commands that change something on a host with these listings. */
-async function removals(outputs: Record<string, string | Error>): Promise<readonly string[]> {
-  const programs = new ScriptedPrograms(outputs)
-  await removeLeftovers(programs)
-  return programs.take(/-restore|-batch|^umount|^rm|^conntrack -D/)
+async function removals(outputs: Record<string, string | Error>, tracked: ScriptedKernel['tracked'] = []) {
+  const kernel = Object.assign(new ScriptedKernel(outputs), { tracked })
+  await removeLeftovers(kernel, kernel)
+  return kernel.take(/-restore|-batch|^umount|^rm|forget/)
 }
 
 for (const [version, marked] of Object.entries(rules)) {
@@ -162,13 +162,10 @@ test("removes the namespaces of swarm mode, and keeps a container's and a user's
 test('forgets the connections to former tasks, and keeps those to plain containers', async () => {
   const addresses = `3: docker0    inet 172.17.0.1/16 brd 172.17.255.255 scope global docker0
 7: docker_gwbridge    inet 172.18.0.1/16 brd 172.18.255.255 scope global docker_gwbridge`
-  const connections = ['172.18.0.2', '172.17.0.2', '172.18.0.3', '172.18.0.2'].map(
-    (target) =>
-      `udp      17 11 src=10.201.0.254 dst=10.201.0.1 sport=5001 dport=8081 [UNREPLIED] src=${target} dst=10.201.0.254 sport=8081 dport=5001 mark=0 use=1`,
-  )
-  assert.deepEqual(await removals({ 'address show': addresses, 'conntrack -L': connections.join('\n') }), [
-    'conntrack -D -f ipv4 -p udp --reply-src 172.18.0.2',
-    'conntrack -D -f ipv4 -p udp --reply-src 172.18.0.3',
+  const connections = ['172.18.0.2', '172.17.0.2', '172.18.0.3'].map((target) => aConnection('udp', target))
+  assert.deepEqual(await removals({ 'address show': addresses }, connections), [
+    'host: forget udp 172.18.0.2:80',
+    'host: forget udp 172.18.0.3:80',
   ])
 })
 
@@ -178,7 +175,7 @@ test('skips missing programs and kernel features', async () => {
   const outputs = {
     'tables-save': new ProgramError('iptables-save', 'not found', undefined, '', true),
     xfrm: failure('Cannot open netlink socket: Protocol not supported'),
-    conntrack: failure('conntrack v1.4.7 (conntrack-tools): Operation failed: invalid parameters'),
+    connections: Object.assign(new Error('invalid argument'), { code: 'EINVAL' }),
   }
   assert.deepEqual(await removals(outputs), [])
 })

@@ -10,7 +10,6 @@ import {
 import { createVeth } from '../../../../src/worker/dataplane/attach/veth.js'
 import type { DataPath } from '../../../../src/worker/dataplane/interface.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
-import { NoDataPath } from '../../../../src/worker/dataplane/no-data-path.js'
 import { gatewayOf } from '../../../../src/worker/dataplane/gateway.js'
 import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../../../lib/network/gateway.js'
 import { MemoryDataPath } from '../../../lib/fakes/memory-data-path.js'
@@ -70,6 +69,7 @@ test("a task's namespace has an interface for each network, and a gateway unless
   const endpoints = new Map<string, LocalEndpoint>()
   const open = new Set<string>()
   const changes: Partial<DataPath> = {
+    mtu: ({ mtu = 1500 }) => mtu,
     endpoints: () => [...endpoints.values()],
     attach: (endpoint) => Promise.resolve(void endpoints.set(endpoint.id, endpoint)),
     detach: (id) => Promise.resolve(void endpoints.delete(id)),
@@ -80,7 +80,7 @@ test("a task's namespace has an interface for each network, and a gateway unless
   const kernel = new ScriptedKernel({ 'netns delete': failure('No such file or directory') })
   const namespaces = new NamedNamespaces(
     envChoosing(() => 0),
-    Object.assign(new NoDataPath('', ''), changes),
+    Object.assign(new MemoryDataPath(), changes),
     kernel,
   )
   t.mock.method(namespaces, 'taskIds', () => ['a'])

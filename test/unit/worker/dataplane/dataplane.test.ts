@@ -31,8 +31,7 @@ import { endpoint, networkTable, networkTables, service } from '../../../lib/fak
 import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeNetlink } from './fake-netlink.js'
 import { fakeRoot } from './fake-root.js'
-import { aDevice, ScriptedKernel } from './scripted-kernel.js'
-import { conntrackLine } from './scripted-programs.js'
+import { aConnection, aDevice, ScriptedKernel } from './scripted-kernel.js'
 
 const table = networkTable(
   { id: 'web' },
@@ -140,12 +139,9 @@ test('a silent peer gets no new connections, and those that wait for it are dele
   await dataPath.openGateway(gatewaySettings())
   await dataPath.openNetwork(network)
   kernel.take()
-  kernel.outputs['conntrack -L'] = conntrackLine('tcp SYN_SENT', '10.0.1.2')
+  kernel.tracked = [aConnection('SYN_SENT', '10.0.1.2')]
   await dataPath.setSilentPeers(new Set(['node-2']))
-  assert.match(
-    kernel.take().join(),
-    /dnat ip to 10.0.1.3\n.*sk-web conntrack .*SYN_SENT --reply-src 10.0.1.2/s,
-  )
+  assert.match(kernel.take().join(), /dnat ip to 10.0.1.3\n.*sk-web: forget SYN_SENT 10.0.1.2/s)
   await dataPath.setSilentPeers(new Set(['node-2']))
   assert.deepEqual(kernel.take(), [])
 })
@@ -259,6 +255,21 @@ test('each change plans only the parts that depend on it', async (t) => {
   }
 })
 
+for (const serving of [true, false])
+  test(`the rules of a container that ${serving ? 'served go at once' : 'was drained go with a later change'}`, async (t) => {
+    const { env, dataPath } = await aHost(t)
+    const task = endpoint('task', local.addresses, { nodeId: 'node-1', serving })
+    await dataPath.setTables({ ...networkTables([networkTable(network, [task])]), nodes })
+    await dataPath.openNetwork(network)
+    await dataPath.attach({ ...local, taskId: task.id })
+    const apply = t.mock.method(Parts.prototype, 'apply')
+    const updates = () => apply.mock.calls.filter((call) => call.arguments[0].join() === 'web').length
+    await dataPath.detach(local.id, () => Promise.resolve())
+    assert.equal(updates(), serving ? 1 : 0)
+    await env.advanceAsync(200)
+    assert.equal(updates(), 1)
+  })
+
 /** A host with a published service. `start` attaches more of its tasks, and then lets them serve. */
 async function aPublishingHost(t: TestContext) {
   const hold = holdAll(t)
@@ -367,10 +378,10 @@ test('a container gets an address only without the endpoint and the connections 
   const { kernel, dataPath } = await aHost(t)
   await dataPath.openGateway(gatewaySettings())
   await dataPath.attach(gateway)
-  kernel.outputs['conntrack -L'] = conntrackLine('tcp SYN_SENT', gateway.addresses[0] ?? '')
+  kernel.tracked = [aConnection('SYN_SENT', gateway.addresses[0] ?? '')]
   await dataPath.attach({ ...gateway, id: 'g2', device: 'sko1' })
-  assert.deepEqual([dataPath.endpoints().length, kernel.take(/sk-gateway conntrack -D/).length], [1, 1])
-  kernel.outputs['conntrack -D'] = new ProgramError('conntrack', '', 1, 'not permitted')
+  assert.deepEqual([dataPath.endpoints().length, kernel.take(/sk-gateway: forget/).length], [1, 1])
+  kernel.outputs['forget'] = new Error('not permitted')
   await assert.rejects(dataPath.attach(gateway), /cannot delete the old connections/)
 })
 
@@ -586,11 +597,9 @@ test("connections to a silent peer's published tasks are deleted in the gateway 
   const ingress = networkTable({ id: 'ingress', ingress: true }, [...table.endpoints.values()])
   await dataPath.openGateway(gatewaySettings())
   await dataPath.setTables({ ...networkTables([table, ingress]), nodes })
-  kernel.outputs['conntrack -L'] = conntrackLine('tcp SYN_SENT', '241.0.0.2')
+  kernel.tracked = [aConnection('SYN_SENT', '241.0.0.2')]
   await dataPath.setSilentPeers(new Set(['node-2']))
-  assert.deepEqual(kernel.take(/SYN_SENT/), [
-    'nsenter --net=/run/netns/sk-gateway conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 241.0.0.2',
-  ])
+  assert.deepEqual(kernel.take(/SYN_SENT/), ['sk-gateway: forget SYN_SENT 241.0.0.2:80'])
 })
 
 test('each sweep plans the host again while it has a tunnel, a port that is taken, or a broken proxy', async (t) => {
@@ -693,7 +702,7 @@ function aNode(t: TestContext, { uid = 0, isLocked = false } = {}) {
   }
 }
 
-test('a host that cannot have a data path gets a stand-in, which refuses networks with the reason', async (t) => {
+test('a host that cannot have a data path reports the reason, and changes nothing', async (t) => {
   for (const [host, problem] of [
     [{ uid: 1000 }, /does not run as root/],
     [{ isLocked: true }, /another skepd carries/],
@@ -705,19 +714,8 @@ test('a host that cannot have a data path gets a stand-in, which refuses network
         Promise.reject(new SwarmError('FailedPrecondition', 'the socket is taken')),
       )
       const node = await open()
-      const { dataPath } = node
       assert.match(node.description.problem ?? '', problem)
-      await assert.rejects(dataPath.openNetwork(network), problem)
-      await assert.rejects(dataPath.attach(local), problem)
-      assert.deepEqual([dataPath.mtu(network), dataPath.mtu({ ...network, mtu: 900 })], [1500, 900])
-      const lists = [
-        dataPath.endpoints(),
-        dataPath.networks(),
-        dataPath.failures,
-        await dataPath.reconcile(),
-        await dataPath.diff(),
-      ]
-      assert.deepEqual(lists, [[], [], [], [], []])
+      assert.equal(node.dataPath, undefined)
       kernel.take()
       await node.setTables(tables)
       await node.remove()
@@ -741,7 +739,7 @@ test('a node probes its peers only if there is an ingress network', async (t) =>
   fakeRoot(t)
   const node = await open()
   const [setTables, setSilentPeers, remove] = (['setTables', 'setSilentPeers', 'remove'] as const).map(
-    (name) => t.mock.method(node.dataPath, name, () => Promise.resolve()),
+    (name) => t.mock.method(node.dataPath ?? assert.fail('no data path'), name, () => Promise.resolve()),
   )
   assert.deepEqual([node.port, node.description.problem], [undefined, undefined])
   await node.setTables(tables)

@@ -9,7 +9,6 @@ import { encodeAttribute } from '../../../../src/worker/dataplane/netlink/messag
 import { emptyNamespace, type DesiredNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
 import { DriftWatch } from '../../../../src/worker/dataplane/watch/drift-watch.js'
 import { LegacyIptables } from '../../../../src/worker/dataplane/watch/legacy-iptables.js'
-import { Sysctls } from '../../../../src/worker/dataplane/watch/sysctls.js'
 import { TableWatch } from '../../../../src/worker/dataplane/watch/table-watch.js'
 import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeNetlink, linkMessage, messageOf, type Received } from './fake-netlink.js'
@@ -277,20 +276,6 @@ test('a sysctl that cannot be read leads to a comparison', async (t) => {
   root.write(sysctlFile('rp_filter/folder'))
   kernel.notify('route', netns, setting(5))
   assert.deepEqual(await within(), ['repair web'])
-})
-
-test('the files of sysctls stay open only while they are in the plan', (t) => {
-  const root = fakeRoot(t)
-  for (const name of ['a', 'b']) root.write(`/proc/sys/net/${name}`, '1\n')
-  const sysctls = new Sysctls(undefined)
-  const differences = (...keys: string[]) => [
-    ...sysctls.differences(new Map(keys.map((key) => [key, '1'])), () => true),
-  ]
-  assert.deepEqual(differences('net.a', 'net.b', 'net.gone'), [['net.gone', '1']])
-  root.move('/proc/sys/net/b', '/proc/sys/net/moved')
-  assert.deepEqual([differences('net.b'), root.openFiles()], [[], ['/proc/sys/net/moved']])
-  sysctls.close()
-  assert.deepEqual(root.openFiles(), [])
 })
 
 test("a change of iptables is repaired only if Skep's rules differ", async (t) => {

@@ -3,21 +3,18 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { forgetConnections, forgetUnaccepted } from '../../../../src/worker/dataplane/apply/connections.js'
 import { Firewalld } from '../../../../src/worker/dataplane/apply/firewalld.js'
 import { prepareForwarding } from '../../../../src/worker/dataplane/apply/forwarding.js'
 import { Iptables } from '../../../../src/worker/dataplane/apply/iptables.js'
 import { readKernel } from '../../../../src/worker/dataplane/apply/kernel.js'
 import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
-import { UdpFlows } from '../../../../src/worker/dataplane/apply/udp-flows.js'
 import { routeEventOf, type EntryEvent } from '../../../../src/worker/dataplane/netlink/route-events.js'
 import { lockHostNetwork } from '../../../../src/worker/dataplane/node-network.js'
-import { emptyNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
 import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { messageOf } from './fake-netlink.js'
 import { aBridge, aDevice, ScriptedKernel } from './scripted-kernel.js'
 import { fakeRoot } from './fake-root.js'
-import { conntrackLine, ScriptedPrograms } from './scripted-programs.js'
+import { ScriptedPrograms } from './scripted-programs.js'
 
 const notInstalled = new ProgramError('ip6tables', 'not found', undefined, '', true)
 const failure = (stderr: string) => new ProgramError('program', '', 1, stderr)
@@ -50,98 +47,6 @@ test('a host that did not forward packets forwards only those of containers', as
   assert.deepEqual(await commands('0', '1'), ['iptables'])
   assert.deepEqual(await commands('1', '0'), ['ip6tables', 'sh'])
   assert.deepEqual(await commands('1', '0', { ip6tables: notInstalled }), ['sh'])
-})
-
-const connections = () =>
-  new ScriptedPrograms({
-    '-L -f ipv4': [
-      conntrackLine('tcp ESTABLISHED', '10.0.0.1'),
-      conntrackLine('tcp ESTABLISHED', '10.0.0.1'),
-      conntrackLine('tcp SYN_SENT', '10.0.0.1'),
-      conntrackLine('udp', '10.0.0.1'),
-      conntrackLine('tcp TIME_WAIT', '10.0.0.2'),
-      conntrackLine('tcp ESTABLISHED', '10.0.0.3'),
-    ].join(''),
-    '-L -f ipv6': conntrackLine('sctp ESTABLISHED', 'fd00::1'),
-    '-D': failure('0 flow entries'),
-  })
-
-test('one command deletes all connections of a kind to a removed container', async () => {
-  const programs = connections()
-  await forgetConnections(programs, undefined, ['10.0.0.1', '10.0.0.4', 'fd00::1'])
-  assert.deepEqual(programs.take(), [
-    'conntrack -L -f ipv4',
-    'conntrack -D -f ipv4 -p tcp --state ESTABLISHED --reply-src 10.0.0.1',
-    'conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 10.0.0.1',
-    'conntrack -D -f ipv4 -p udp --reply-src 10.0.0.1',
-    'conntrack -L -f ipv4',
-    'conntrack -L -f ipv6 --reply-src fd00::1',
-    'conntrack -D -f ipv6 -p sctp --reply-src fd00::1',
-    'conntrack -L -f ipv6 --reply-src fd00::1',
-  ])
-})
-
-test('closed connections are not deleted, because a client may be reusing their ports', async () => {
-  const programs = connections()
-  await forgetConnections(programs, 'sk-a', ['10.0.0.2'])
-  assert.deepEqual(programs.take(), ['nsenter --net=/run/netns/sk-a conntrack -L -f ipv4'])
-})
-
-test("a removed container's own connections are deleted, and an IPv6 address in any spelling", async () => {
-  const programs = connections()
-  await forgetConnections(programs, 'sk-a', ['192.0.2.9', 'fd00::0:1'])
-  assert.match(programs.take(/-D/).join(), /-p udp --orig-src 192.0.2.9.*--reply-src fd00::1/)
-})
-
-test('an unreachable container keeps the connections that it has accepted', async () => {
-  const programs = connections()
-  await forgetUnaccepted(programs, undefined, ['10.0.0.1'])
-  assert.deepEqual(programs.take(/-D/), [
-    'conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 10.0.0.1',
-    'conntrack -D -f ipv4 -p udp --reply-src 10.0.0.1',
-  ])
-  programs.outputs['-D'] = failure('not permitted')
-  await assert.rejects(forgetUnaccepted(programs, undefined, ['10.0.0.1']), /not permitted/)
-})
-
-test('UDP flows that began before their destination was served are deleted once', async () => {
-  const flow = (address: string, port: number, replier = address) =>
-    `udp src=192.0.2.9 dst=${address} sport=1 dport=${port} [UNREPLIED] src=${replier} dst=192.0.2.9\n`
-  const programs = new ScriptedKernel({
-    '-L -f ipv4': [
-      flow('10.0.0.1', 53),
-      flow('8.8.8.8', 53),
-      flow('10.0.0.1', 54),
-      flow('10.0.2.2', 7),
-      flow('10.0.2.3', 7, '10.0.2.9'),
-      flow('127.0.0.2', 55),
-    ].join(''),
-    'addr show': '2: eth0    inet 10.0.0.1/24 scope global',
-  })
-  const flows = new UdpFlows(undefined, programs)
-  const udpDestinations = [
-    { port: 53 },
-    { address: '10.0.2.2' },
-    { address: '10.0.2.3' },
-    { address: '127.0.0.2', port: 55 },
-  ].map((one) => ({ family: 'ipv4' as const, ...one }))
-  const deleted = async (desired: object) => {
-    await flows.update({ ...emptyNamespace, ...desired })
-    return programs.take(/ -D /).map((call) => call.replace(/.*-p udp /, ''))
-  }
-  const expected = [
-    '--orig-dst 10.0.0.1 --reply-src 10.0.0.1 --orig-port-dst 53',
-    '--orig-dst 10.0.2.2 --reply-src 10.0.2.2',
-    '--orig-dst 127.0.0.2 --reply-src 127.0.0.2 --orig-port-dst 55',
-  ]
-  assert.deepEqual(await deleted({ udpDestinations }), expected)
-  assert.deepEqual(await deleted({ udpDestinations }), [])
-  flows.invalidate()
-  assert.deepEqual(await deleted({ udpDestinations }), expected)
-
-  assert.deepEqual(await deleted({ udpDestinations: udpDestinations.slice(1) }), [
-    '--dst-nat --orig-port-dst 53',
-  ])
 })
 
 test("the host's kernel state contains only Skep's entries, and a namespace's state all of them", async () => {
@@ -182,28 +87,6 @@ test("the host's kernel state contains only Skep's entries, and a namespace's st
     [...own.entries.keys()].filter((id) => !host.entries.has(id)),
     ['link br0', 'MTU br0', 'address 10.0.0.1/32 dev br0', 'route 10.4.0.0/24 table main'],
   )
-})
-
-test("a UDP destination concerns only its family's flows, and addresses are read only if its port has flows", async () => {
-  const programs = new ScriptedKernel({
-    '-L -f ipv6': 'udp src=fd00::9 dst=fd00::1 sport=40000 dport=53 src=fd00::1 dst=fd00::9\n',
-    '-o addr show': '2: eth0    inet6 fd00::1/64 scope global',
-  })
-  const commands = async (port4: number, port6: number) => {
-    const udpDestinations = [
-      { family: 'ipv4', port: port4 } as const,
-      { family: 'ipv6', port: port6 } as const,
-    ]
-    await new UdpFlows(undefined, programs).update({ ...emptyNamespace, udpDestinations })
-    return programs.take()
-  }
-  const listings = ['conntrack -L -f ipv4 -p udp', 'conntrack -L -f ipv6 -p udp']
-  assert.deepEqual(await commands(53, 54), listings)
-  assert.deepEqual(await commands(54, 53), [
-    ...listings,
-    'ip -o addr show',
-    'conntrack -D -f ipv6 -p udp --orig-dst fd00::1 --reply-src fd00::1 --orig-port-dst 53',
-  ])
 })
 
 const own = (match: string, target = 'ACCEPT') => `${match} -m comment --comment skep -j ${target}`

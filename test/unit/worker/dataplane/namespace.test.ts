@@ -13,8 +13,7 @@ import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { written } from '../../../lib/fakes/log-fields.js'
 import { fakeRoot } from './fake-root.js'
-import { aBridge, aDevice, alreadyExists, ScriptedKernel } from './scripted-kernel.js'
-import { conntrackLine } from './scripted-programs.js'
+import { aBridge, aConnection, aDevice, alreadyExists, ScriptedKernel } from './scripted-kernel.js'
 
 /** Returns a host with the device `skg1`. */
 const aHost = (outputs?: ScriptedKernel['outputs']) =>
@@ -96,10 +95,10 @@ const useOf = (holders: Record<number, string>) => ({
 test('an address loses its conntrack entries with its holder, although nobody reports a removal', async () => {
   const { kernel, namespace } = await setUp()
   const addresses = ['242.0.0.2', '242.0.0.3', '242.0.0.4', '242.0.0.5', '172.17.0.2']
-  kernel.outputs['conntrack -L'] = addresses.map((address) => conntrackLine('udp', address)).join('')
+  kernel.tracked = addresses.map((address) => aConnection('udp', address))
   const forgotten = async (holders: Record<number, string>) => {
     await namespace.apply({ ...desired([], 11), addressUse: useOf(holders) })
-    return kernel.take().flatMap((call) => /^conntrack -D .* (\S+)$/.exec(call)?.[1] ?? [])
+    return kernel.take().flatMap((call) => /forget udp (.*):/.exec(call)?.[1] ?? [])
   }
   namespace.stale.handOut(['242.0.0.4'])
   assert.deepEqual(await forgotten({ 2: 'a', 3: 'b', 4: 'new' }), ['242.0.0.4', '242.0.0.5'])
@@ -237,15 +236,6 @@ test('both tables change in one transaction, but refused broadcast rules do not 
   assert.match(namespace.refused.join(), /^cannot set up broadcast/)
 })
 
-test('a namespace without connections is not searched for old ones', async (t) => {
-  const { kernel, namespace } = await setUp()
-  t.mock.method(kernel, 'mayHaveConnections', () => false)
-  const udpDestinations = [{ family: 'ipv4', port: 53 } as const]
-  await namespace.apply({ ...desired([route(2)], 11), udpDestinations, addressUse: useOf({ 2: 'a' }) })
-  await namespace.apply({ ...desired([], 11), udpDestinations, addressUse: useOf({}) })
-  assert.deepEqual(kernel.take(/conntrack/), [])
-})
-
 test('entries that leave the plan are deleted, and a deleted link takes its entries with it', async (t) => {
   const { kernel, namespace } = named(t)
   await namespace.apply(overlay)
@@ -336,14 +326,14 @@ test('a repair reports and fixes what others have changed, and a comparison only
   }
   const kernel = aHost({ unshare: nftChain('sk_any', []) })
   kernel.entries = [hostRoute('242.0.0.9', 'skg1')]
-  kernel.outputs['conntrack -L'] = conntrackLine('udp', '242.0.0.9')
+  kernel.tracked = [aConnection('udp', '242.0.0.9')]
   kernel.sysctls['net.ipv4.ip_forward'] = '0'
   const namespace = new Namespace(undefined, kernel, silentLog)
   assert.deepEqual(await namespace.repair(plan), [])
   // An earlier skepd may have sent connections to the address of the old route.
-  assert.deepEqual(kernel.take(/DROP|^conntrack -D/), [
+  assert.deepEqual(kernel.take(/DROP|forget/), [
     'iptables -w 10 -P FORWARD DROP',
-    'conntrack -D -f ipv4 -p udp --reply-src 242.0.0.9',
+    'host: forget udp 242.0.0.9:80',
   ])
   const expected = [
     'changed sysctl net.ipv4.ip_forward 1',
@@ -353,7 +343,7 @@ test('a repair reports and fixes what others have changed, and a comparison only
     'missing nftables table ip skep',
     'missing iptables rule FORWARD -i skg+ -m comment --comment skep -j ACCEPT',
   ]
-  const changes = /DROP|^conntrack|-restore|^host: (?!list)|^nft -f/
+  const changes = /DROP|-restore|^host: (?!list)|^nft -f/
   assert.deepEqual(await namespace.differences({ ...plan, isIncomplete: true }), [])
   assert.deepEqual([await namespace.differences(plan), kernel.take(changes)], [expected, []])
   assert.deepEqual(await namespace.repair(plan), expected)
@@ -403,11 +393,11 @@ test('a repair that finds nothing changes nothing, even if the plan has dropped 
   await namespace.apply({ ...plan, sysctls: { 'net.a': '1' } })
   kernel.take()
   assert.deepEqual([await namespace.repair(plan), await namespace.differences(plan)], [[], []])
-  assert.deepEqual(kernel.take(/^(nft -f|iptables|conntrack)/), [])
+  assert.deepEqual(kernel.take(/^(nft -f|iptables|host: connections)/), [])
   for (const invalidate of [async () => namespace.invalidateRules(), () => namespace.remove()]) {
     await invalidate()
     await namespace.apply(plan)
-    assert.deepEqual(kernel.take(/^conntrack/), ['conntrack -L -f ipv4 -p udp'])
+    assert.deepEqual(kernel.take(/connections/), ['host: connections'])
   }
 })
 

@@ -33,9 +33,9 @@ function bootFile() {
 }
 
 test('missing programs are named with their packages', async () => {
-  const programs = host((program) => (program === 'sh' ? 'nft\nconntrack\n' : ''))
+  const programs = host((program) => (program === 'sh' ? 'nft\nnsenter\n' : ''))
   assert.deepEqual(await probeHost(programs, bootFile()), {
-    problem: 'nft, conntrack not found: install nftables, conntrack',
+    problem: 'nft, nsenter not found: install nftables, util-linux',
   })
 })
 

@@ -1,4 +1,5 @@
 import { KernelError, type Kernel, type Listing } from '../../../../src/worker/dataplane/apply/kernel.js'
+import type { ConntrackEntry, Tuple } from '../../../../src/worker/dataplane/netlink/conntrack.js'
 import {
   operationText,
   sysctlEntry,
@@ -16,6 +17,7 @@ import { ScriptedPrograms } from './scripted-programs.js'
 export class ScriptedKernel extends ScriptedPrograms implements Kernel {
   links: readonly LinkEvent[] = []
   entries: readonly EntryEvent[] = []
+  tracked: readonly ConntrackEntry[] = []
   readonly sysctls: Record<string, string> = {}
 
   async list(namespace: string | undefined, keys: readonly string[] = []): Promise<Listing> {
@@ -43,18 +45,47 @@ export class ScriptedKernel extends ScriptedPrograms implements Kernel {
     return this.#record(namespace, `delete link ${name}`)
   }
 
-  mayHaveConnections(): boolean {
-    return true
+  async connections(namespace: string | undefined, matches: (one: ConntrackEntry) => boolean) {
+    await this.#record(namespace, 'connections')
+    return this.tracked.filter(matches)
   }
 
-  tickle(): Promise<void> {
-    return Promise.resolve()
+  async deleteConnections(
+    namespace: string | undefined,
+    connections: readonly ConntrackEntry[],
+  ): Promise<void> {
+    for (const { protocol, state, reply } of connections)
+      await this.#record(namespace, `forget ${state ?? protocol} ${reply.from.address}:${reply.from.port}`)
+  }
+
+  async tickle(namespace: string, tickles: readonly Tuple[]): Promise<void> {
+    for (const { to } of tickles) await this.#record(namespace, `tickle ${to.address}`)
   }
 
   async #record(namespace: string | undefined, action: string): Promise<void> {
     await this.run(`${namespace ?? 'host'}:`, [action]).catch((error: unknown) => {
       throw new KernelError(action, error)
     })
+  }
+}
+
+export const clientAddress = '192.0.2.9'
+
+/** Returns a connection to `dialled` that has reached `server`. @param kind UDP, or a state of TCP. */
+export function aConnection(
+  kind: 'udp' | ConntrackEntry['state'],
+  server: string,
+  dialled = '192.0.2.1',
+  port = 80,
+): ConntrackEntry {
+  const client = { address: clientAddress, port: 5001 }
+  return {
+    ...(kind === 'udp' ? { protocol: kind, state: undefined } : { protocol: 'tcp', state: kind }),
+    original: { from: client, to: { address: dialled, port } },
+    reply: { from: { address: server, port }, to: client },
+    mark: 0,
+    hasZone: false,
+    payload: Buffer.alloc(0),
   }
 }
 

@@ -1,13 +1,14 @@
 import type { ChildProcess } from 'node:child_process'
-import { isIPv6 } from 'node:net'
+import { readFileSync } from 'node:fs'
+import { isIP, isIPv6 } from 'node:net'
 import { chunksOf } from '../../../../env/chunks.js'
 import type { Env } from '../../../../env/env.js'
+import { tryOr } from '../../../../env/expected-errors.js'
 import { resolverAddress } from '../../addresses.js'
 import type { DnsChange } from '../change.js'
 import { Channel, type ChannelMessage } from '../channel.js'
 import type { DnsSandbox } from '../config.js'
 import type { DialRequest, DialResponse, MonitorStatus } from '../protocol.js'
-import { HostResolvers } from './host-resolvers.js'
 import { dnsPort, forwarderAddress } from './redirect.js'
 import { ServedSandbox, type SandboxTools } from './sandbox.js'
 import { addressesIn, bindUdp, connectTcp, hostNamespace } from './sockets.js'
@@ -23,14 +24,12 @@ const batchSize = 8
  */
 export class DnsMonitor {
   readonly #tools: SandboxTools
-  readonly #hostResolvers: HostResolvers
   readonly #sandboxes = new Map<string, ServedSandbox>()
   /** The containers whose DNS setup has not reached its desired state yet. */
   readonly #unsettled = new Set<ServedSandbox>()
   #isStandingBy = false
 
   constructor(env: Env, server: ChildProcess) {
-    this.#hostResolvers = new HostResolvers(env, '/etc/resolv.conf')
     this.#tools = {
       env,
       // The unchecked cast is safe, because the request's fields are only used to look up entries in our own lists.
@@ -107,7 +106,7 @@ export class DnsMonitor {
     const sandbox = this.#sandboxes.get(request.sandbox)?.desired
     if (sandbox === undefined) throw new Error('unknown sandbox')
     const upstreams = upstreamsOf(sandbox, {
-      hostServers: this.#hostResolvers.current(),
+      hostServers: hostResolvers(),
       hasLocalNetwork: sandbox.isInternal && (await hasLocalNetwork(sandbox)),
     })
     const upstream = upstreams.at(request.index)
@@ -127,6 +126,18 @@ export class DnsMonitor {
         : connectTcp(namespace, { localAddress, host: address, port: dnsPort })),
     }
   }
+}
+
+/**
+ * Returns the host's DNS servers as the C library chooses them: the first three, or else the host itself. It reads the
+ * file each time, because DHCP clients and VPNs replace it.
+ */
+export function hostResolvers(path = '/etc/resolv.conf'): readonly string[] {
+  const servers = tryOr('', () => readFileSync(path, 'utf8'))
+    .split('\n')
+    .map((line) => /^\s*nameserver\s+(\S+)/.exec(line)?.[1] ?? '')
+    .filter((address) => isIP(address) !== 0)
+  return servers.length > 0 ? servers.slice(0, 3) : ['127.0.0.1']
 }
 
 function sourceFor(address: string): string {

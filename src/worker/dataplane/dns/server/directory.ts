@@ -1,3 +1,4 @@
+import { getOrInsert } from '../../../../env/maps.js'
 import { memoize } from '../../../../env/memoize.js'
 import type { DataPathEndpoint, DataPathService } from '../../../../model/data-path.js'
 import type { Zone } from '../config.js'
@@ -105,7 +106,5 @@ function namesOf({ names }: { readonly names: readonly string[] }): Set<string> 
 }
 
 function push<T>(lists: Map<string, T[]>, key: string, ...values: readonly T[]): void {
-  const list = lists.get(key)
-  if (list === undefined) lists.set(key, [...values])
-  else list.push(...values)
+  getOrInsert(lists, key, () => []).push(...values)
 }

@@ -1,10 +1,9 @@
-import type { SendHandle } from 'node:child_process'
 import { Socket as UdpSocket } from 'node:dgram'
 import { Socket } from 'node:net'
 import { inTime } from '../../../../env/deadline.js'
 import type { Env } from '../../../../env/env.js'
 import { SerialQueue } from '../../../../env/serial-queue.js'
-import { closeSocket, type ChannelMessage } from '../channel.js'
+import type { ChannelMessage } from '../channel.js'
 import type { DialRequest, DialResponse, DnsTransport } from '../protocol.js'
 import { takeDatagrams, type Datagrams } from './datagrams.js'
 import { codeOf, errorResponse, isResponseTo, maxTcpLength, rcode, type DnsQuery } from './messages.js'
@@ -45,7 +44,7 @@ export class DnsForwarder {
    */
   readonly #udpDials = new SerialQueue()
   /** An upstream socket that is kept open between queries, because opening one takes much longer than a query. */
-  #shared: SharedUpstream | undefined
+  #shared: UdpUpstream | undefined
   /** Incremented when the upstream may have changed, so that older sockets are not reused. Undefined after `close`. */
   #generation: number | undefined = 0
   #pending = 0
@@ -80,7 +79,7 @@ export class DnsForwarder {
     }
     this.#shared.exchange(message, (outcome) => {
       if (outcome === 'closed') askInTurn()
-      else finish(outcome !== 'timeout' && isUseful(outcome) ? outcome : undefined)
+      else finish(isUseful(outcome) ? outcome : undefined)
     })
   }
 
@@ -99,88 +98,53 @@ export class DnsForwarder {
     const generation = this.#generation
     for (let index = 0; ; index++) {
       const dial = () => this.#dial({ sandbox: this.#sandbox, transport, index })
-      const upstream = new UpstreamSocket(await (transport === 'udp' ? this.#udpDials.run(dial) : dial()))
-      const { isLast } = upstream
-      const timeoutMs = isLast ? lastServerTimeoutMs : nextServerAfterMs
-      const response = await inTime(this.#env, timeoutMs, upstream.exchange(message))
-      const isCurrent = generation !== undefined && generation === this.#generation
-      const socket = response && isCurrent && !this.#shared?.isOpen ? upstream.takeReusable() : undefined
-      if (socket === undefined) upstream.close()
-      else this.#shared = new SharedUpstream(this.#env, socket, lastServerTimeoutMs)
-      if (response !== undefined && isUseful(response)) return response
-      if (isLast) return undefined
+      const { body: server, socket } = await (transport === 'udp' ? this.#udpDials.run(dial) : dial())
+      const timeoutMs = server.isLast ? lastServerTimeoutMs : nextServerAfterMs
+      let outcome: Outcome = 'closed'
+      if (socket instanceof Socket) outcome = await askOverTcp(this.#env, socket, message, timeoutMs)
+      else if (socket instanceof UdpSocket && (await connectUdp(socket, server))) {
+        const upstream = new UdpUpstream(this.#env, socket, timeoutMs)
+        outcome = await new Promise((settle) => upstream.exchange(message, settle))
+        const isCurrent = generation !== undefined && generation === this.#generation
+        if (server.isReusable && isCurrent && !this.#shared?.isOpen) this.#shared = upstream
+        else upstream.close()
+      }
+      if (isUseful(outcome)) return outcome
+      if (server.isLast) return undefined
     }
   }
 }
 
 /** False for SERVFAIL and REFUSED, after which another server is worth trying. NXDOMAIN is final, as in libnetwork. */
-function isUseful(response: Buffer): boolean {
-  const code = codeOf(response)
+function isUseful(outcome: Outcome): outcome is Buffer {
+  const code = Buffer.isBuffer(outcome) ? codeOf(outcome) : rcode.serverFailure
   return code !== rcode.serverFailure && code !== rcode.refused
 }
 
-/** A socket for sending one query to an upstream DNS server. The privileged helper (`skep-dns`) opens it. */
-class UpstreamSocket {
-  readonly isLast: boolean
-  readonly #isReusable: boolean
-  readonly #socket: SendHandle
-  /** Resolves with a function that sends a query, or with undefined if the server is unreachable. */
-  readonly #connected: Promise<((query: Buffer) => void) | undefined>
-  #receive: (message: Buffer | undefined) => void = () => undefined
-
-  constructor({ body, socket }: ChannelMessage<DialResponse>) {
-    this.isLast = body.isLast
-    this.#isReusable = body.isReusable
-    this.#socket = socket
-    this.#connected = new Promise((resolve) => {
-      const fail = () => {
-        resolve(undefined)
-        this.#receive(undefined)
-      }
-      if (socket instanceof UdpSocket) {
-        socket.on('error', fail).on('message', (message) => this.#receive(message))
-        // Connects the socket, so that the kernel drops datagrams from other senders and reports a closed port at once.
-        socket.on('connect', () => resolve((query) => socket.send(query))).connect(body.port, body.address)
-      } else if (socket instanceof Socket) {
-        const first = readFrames(socket.on('error', fail), maxTcpLength).next()
-        first.then(({ value }) => this.#receive(value ?? undefined), fail)
-        resolve((query) => void writeFrame(socket, query))
-      } else fail()
-    })
-  }
-
-  /**
-   * Sends a query and waits for its response, without a timeout.
-   * @returns undefined if the server is unreachable.
-   */
-  async exchange(query: Buffer): Promise<Buffer | undefined> {
-    const send = await this.#connected
-    if (send === undefined) return undefined
-    return new Promise((resolve) => {
-      this.#receive = (message) => {
-        if (message === undefined || isResponseTo(query, message)) resolve(message)
-      }
-      send(query)
-    })
-  }
-
-  /** Hands the UDP socket over to the caller for further queries. Returns undefined if it is not reusable. */
-  takeReusable(): UdpSocket | undefined {
-    return this.#isReusable && this.#socket instanceof UdpSocket
-      ? this.#socket.removeAllListeners()
-      : undefined
-  }
-
-  close(): void {
-    closeSocket(this.#socket)
-  }
+/** Sends one query over a connection, and then closes it. */
+async function askOverTcp(env: Env, socket: Socket, query: Buffer, timeoutMs: number): Promise<Outcome> {
+  socket.on('error', () => socket.destroy())
+  void writeFrame(socket, query)
+  const first = await inTime(env, timeoutMs, readFrames(socket, maxTcpLength).next()).catch(() => undefined)
+  socket.destroy()
+  return first?.value && isResponseTo(query, first.value) ? first.value : 'closed'
 }
 
 /**
- * A socket to the engine's resolver that all concurrent queries of one container share. Queries keep their original
- * IDs, because the engine forwards those IDs upstream.
+ * Connects a socket, so that the kernel drops datagrams from other senders and reports a closed port at once.
+ * @returns false if the server is unreachable. The socket is then closed.
  */
-class SharedUpstream {
+async function connectUdp(socket: UdpSocket, { port, address }: DialResponse): Promise<boolean> {
+  const error = await new Promise<Error | void>((resolve) => socket.connect(port, address, resolve))
+  if (error) socket.close()
+  return !error
+}
+
+/**
+ * A socket to an upstream server. If that is the engine's resolver, all queries of one container share it. They keep
+ * their original IDs, because the engine forwards those IDs upstream.
+ */
+class UdpUpstream {
   readonly #env: Env
   readonly #socket: Datagrams
   readonly #timeoutMs: number

@@ -213,6 +213,15 @@ test('a container that is not serving stops immediately', async () => {
   for (const id of ['t7', 't8', 't9']) assert.equal(desired(n1, id), TaskState.Shutdown, id)
 })
 
+test('the container of a stopped service waits for no node', async () => {
+  const { fixture, n1, stop } = await cluster()
+  const serviceId = fixture.store.view.tasks.get('t1')?.serviceId ?? ''
+  await fixture.store.update((tx) => tx.update('services', serviceId, { isStopped: true }))
+  await stop('t1')
+  await fixture.run(10)
+  assert.equal(desired(n1, 't1'), TaskState.Shutdown)
+})
+
 test('a new leader continues a drain', async () => {
   const { fixture, stop } = await cluster()
   await stop('t1')

@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { silentLog } from '../../../../../src/env/log.js'
 import { BootFile } from '../../../../../src/worker/dataplane/boot-file.js'
 import { changesNothing, diffDns, DnsState } from '../../../../../src/worker/dataplane/dns/change.js'
-import { DnsConfigFile } from '../../../../../src/worker/dataplane/dns/config-file.js'
 import { emptyDnsConfig, planDns, type DnsConfig } from '../../../../../src/worker/dataplane/dns/config.js'
 import { DnsSupervisor } from '../../../../../src/worker/dataplane/dns/supervisor.js'
+import { eventually } from '../../../../lib/eventually.js'
 import { endpoint, networkTable, networkTables, service } from '../../../../lib/fakes/network-tables.js'
 import { seededRandom, SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 
@@ -59,7 +60,8 @@ test('applying the changes yields the same configuration as planning it', () => 
     const numbers = upTo(8).filter(() => random() < 0.5)
     const after = hostWith(numbers, random() < 0.8 ? 3 : 2, random() < 0.8 ? '' : 'b')
     state.apply(diffDns(before, after))
-    assert.deepEqual(withoutOrder(state.config), withoutOrder(after))
+    const applied = { zones: [...state.zones.values()], sandboxes: [...state.sandboxes.values()] }
+    assert.deepEqual(withoutOrder(applied), withoutOrder(after))
     before = after
   }
 })
@@ -68,49 +70,20 @@ function newFile(t: TestContext) {
   const folder = mkdtempSync(join(tmpdir(), 'skep-dns-file-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const path = join(folder, 'dns.json')
-  return { path, file: new DnsConfigFile(path) }
+  return { path, file: new BootFile<DnsConfig>(path) }
 }
-
-test(
-  'the file grows with each change, stays small, and survives a truncated line',
-  { skip: process.platform !== 'linux' },
-  async (t) => {
-    const { path, file } = newFile(t)
-    let last = await file.read()
-    const write = (config: DnsConfig) => {
-      const change = diffDns(last, config)
-      last = config
-      return file.write(config, change)
-    }
-    const assertHolds = async (config: DnsConfig) =>
-      assert.deepEqual(withoutOrder(await new DnsConfigFile(path).read()), withoutOrder(config))
-
-    await write(hostWith([1], 2))
-    const first = readFileSync(path, 'utf8')
-    await write(hostWith([1, 2], 2))
-    assert.ok(readFileSync(path, 'utf8').startsWith(first))
-    await assertHolds(last)
-    truncateSync(path, statSync(path).size - 3)
-    await assertHolds(hostWith([1], 2))
-
-    for (let round = 0; round < 20; round++) await write(hostWith(upTo(round % 2 === 0 ? 1 : 60), 2))
-    assert.ok(statSync(path).size < 150_000)
-    await assertHolds(last)
-  },
-)
 
 test(
   'a file that cannot be written fails no container, and a stop repairs it',
   { skip: process.platform !== 'linux' },
   async (t) => {
     const { path, file } = newFile(t)
-    const [first, second] = [hostWith([1], 2), hostWith([1, 2], 2)]
-    await file.write(first, diffDns(emptyDnsConfig, first))
-    await file.write(second, diffDns(first, second))
-
+    await file.write(hostWith([1, 2], 2))
+    const warn = t.mock.method(silentLog, 'warn')
     const supervisor = new DnsSupervisor(new SimulatedEnv(), dirname(path))
     mkdirSync(`${path}.new`)
     await supervisor.update({ tables: undefined, networks: new Map(), endpoints: [], announced: new Set() })
+    await eventually('the failed write', () => warn.mock.callCount() > 0)
     assert.equal(supervisor.problem('/ns/1'), undefined)
     rmSync(`${path}.new`, { recursive: true })
     await supervisor.close()
@@ -126,29 +99,3 @@ test("a change of only a zone's name, its containers, its services or the sandbo
   }
   assert.equal(changesNothing(diffDns(before, { ...before, sandboxes: [] })), false)
 })
-
-test(
-  'the file is rewritten only if it has appended changes, and only its owner can read it',
-  { skip: process.platform !== 'linux' },
-  async (t) => {
-    const { path, file } = newFile(t)
-    const [first, second] = [hostWith([1], 2), hostWith([1, 2], 2)]
-    const isRewritten = async (one: DnsConfigFile) => {
-      const before = statSync(path).ino
-      await one.compact(second)
-      return statSync(path).ino !== before
-    }
-    const reopened = async () => {
-      const next = new DnsConfigFile(path)
-      await next.read()
-      return next
-    }
-    await file.write(first, diffDns(emptyDnsConfig, first))
-    assert.deepEqual([await isRewritten(file), await isRewritten(await reopened())], [false, false])
-    await file.write(second, diffDns(first, second))
-    assert.deepEqual([await isRewritten(await reopened()), statSync(path).mode & 0o777], [true, 0o600])
-    await file.remove()
-    for (const one of [file, new DnsConfigFile(path)]) await one.compact(second)
-    assert.equal(existsSync(path), false)
-  },
-)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import childProcess, { ChildProcess } from 'node:child_process'
 import { Socket as UdpSocket } from 'node:dgram'
 import { EventEmitter, once } from 'node:events'
-import { mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import fs, { mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { Server, Socket, type AddressInfo } from 'node:net'
 import os, { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,8 +11,7 @@ import koffi from 'koffi'
 import { diffDns } from '../../../../../src/worker/dataplane/dns/change.js'
 import { Channel, closeSocket } from '../../../../../src/worker/dataplane/dns/channel.js'
 import { emptyDnsConfig, type DnsSandbox } from '../../../../../src/worker/dataplane/dns/config.js'
-import { DnsMonitor } from '../../../../../src/worker/dataplane/dns/monitor/monitor.js'
-import { HostResolvers } from '../../../../../src/worker/dataplane/dns/monitor/host-resolvers.js'
+import { DnsMonitor, hostResolvers } from '../../../../../src/worker/dataplane/dns/monitor/monitor.js'
 import type {
   DialRequest,
   DialResponse,
@@ -55,7 +54,10 @@ function aMonitor(t: TestContext) {
     refuses: false,
   }
   t.mock.method(os, 'networkInterfaces', () => kernel.interfaces)
-  t.mock.method(HostResolvers.prototype, 'current', () => ['192.0.2.53', '192.0.2.54'])
+  const { readFileSync } = fs
+  t.mock.method(fs, 'readFileSync', (...args: Parameters<typeof readFileSync>) =>
+    args[0] === '/etc/resolv.conf' ? 'nameserver 192.0.2.53\nnameserver 192.0.2.54' : readFileSync(...args),
+  )
   t.mock.method(NetlinkSocket.prototype, 'send', (datagram: Buffer) => {
     kernel.lastCommit = datagram
     kernel.commits.push(datagram.includes('sk_redirect') ? 'add' : 'remove')
@@ -424,4 +426,16 @@ test("the monitor's program isolates the server, and exits when it is idle and s
   server.emit('exit')
   own.emit('exit')
   assert.deepEqual([exitCodes(), server.kill.mock.callCount()], [[0, 0, 0, 1], 1])
+})
+
+test("the host's resolvers are the first three in its current file, or else the host itself", (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'skep-resolvers-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const path = join(folder, 'resolv.conf')
+  assert.deepEqual(hostResolvers(path), ['127.0.0.1'])
+  writeFileSync(
+    path,
+    '# nameserver ::9\nnameserver name\n nameserver  ::1\nnameserver ::2\nnameserver ::3\nnameserver ::4',
+  )
+  assert.deepEqual(hostResolvers(path), ['::1', '::2', '::3'])
 })

@@ -1,17 +1,20 @@
 import assert from 'node:assert/strict'
 import childProcess, { ChildProcess } from 'node:child_process'
-import fs, { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import fs, { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import files from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../../src/env/log.js'
+import { BootFile } from '../../../../../src/worker/dataplane/boot-file.js'
 import type { DnsChange } from '../../../../../src/worker/dataplane/dns/change.js'
-import { DnsConfigFile } from '../../../../../src/worker/dataplane/dns/config-file.js'
-import { emptyDnsConfig, type DnsInput } from '../../../../../src/worker/dataplane/dns/config.js'
+import {
+  emptyDnsConfig,
+  type DnsConfig,
+  type DnsInput,
+} from '../../../../../src/worker/dataplane/dns/config.js'
 import { MonitorProcess, retireMonitor } from '../../../../../src/worker/dataplane/dns/monitor-process.js'
-import { HostResolvers } from '../../../../../src/worker/dataplane/dns/monitor/host-resolvers.js'
 import type { MonitorRequest } from '../../../../../src/worker/dataplane/dns/protocol.js'
 import { DnsSupervisor } from '../../../../../src/worker/dataplane/dns/supervisor.js'
 import { eventually } from '../../../../lib/eventually.js'
@@ -41,7 +44,10 @@ function aFolder(t: TestContext): string {
 }
 
 function aSupervisor(t: TestContext) {
+  // The supervisor writes in the background, so it must stop before its folder goes.
+  t.after(() => supervisor.close())
   const [env, folder] = [new SimulatedEnv(), aFolder(t)]
+  const supervisor = new DnsSupervisor(env, folder)
   const changes: DnsChange[] = []
   const monitor = {
     isAlive: true,
@@ -57,7 +63,7 @@ function aSupervisor(t: TestContext) {
     const failure = failures.shift()
     return failure === undefined ? Promise.resolve(monitor) : Promise.reject(failure)
   })
-  return { env, folder, changes, monitor, failures, start, supervisor: new DnsSupervisor(env, folder) }
+  return { env, folder, changes, monitor, failures, start, supervisor }
 }
 
 test('the DNS server starts with the first network, and each change is sent and stored once', async (t) => {
@@ -71,11 +77,9 @@ test('the DNS server starts with the first network, and each change is sent and 
     [start.mock.callCount(), changes.map(({ sandboxes }) => sandboxes.put.length)],
     [1, [1, 1]],
   )
-  const { sandboxes } = await new DnsConfigFile(join(folder, 'dns.json')).read()
-  assert.deepEqual(
-    sandboxes.map(({ path }) => path),
-    ['a', 'b'],
-  )
+  const file = new BootFile<DnsConfig>(join(folder, 'dns.json'))
+  await eventually('both containers in the file', async () => (await file.read())?.sandboxes.length === 2)
+  assert.equal(statSync(join(folder, 'dns.json')).mode & 0o777, 0o600)
   await supervisor.remove()
   assert.deepEqual([monitor.release.mock.callCount(), readdirSync(folder)], [1, []])
 })
@@ -95,25 +99,6 @@ test('a DNS server that cannot start is reported and retried, and a dead one is 
     [3, 1, undefined],
   )
   assert.match(supervisor.problem('a') ?? '', /no nftables/)
-})
-
-test("the host's first three resolvers are read once a second, and kept while the file is missing", (t) => {
-  const [env, path] = [new SimulatedEnv(), join(aFolder(t), 'resolv.conf')]
-  const resolvers = new HostResolvers(env, path)
-  const later = () => {
-    env.advance(1000)
-    return resolvers.current().join(' ')
-  }
-  assert.equal(later(), '127.0.0.1')
-  writeFileSync(
-    path,
-    '# nameserver ::9\nnameserver name\n nameserver  ::1\nnameserver ::2\nnameserver ::3\nnameserver ::4',
-  )
-  assert.deepEqual([resolvers.current(), later()], [['127.0.0.1'], '::1 ::2 ::3'])
-  rmSync(path)
-  assert.equal(later(), '::1 ::2 ::3')
-  writeFileSync(path, '')
-  assert.equal(later(), '127.0.0.1')
 })
 
 test('a failed monitor is replaced without an update, and a closed supervisor starts none', async (t) => {

@@ -1,0 +1,79 @@
+// The kernel's table of connections. The constants are those of linux/netfilter/nfnetlink_conntrack.h.
+import { NLM_F_DUMP } from './constants.js'
+import { attributeAt, attributeIp, type NetlinkMessage, type NetlinkRequest } from './messages.js'
+
+export interface SocketEnd {
+  /** In its shortest spelling. */
+  readonly address: string
+  readonly port: number
+}
+
+/** The source and destination of a packet. */
+export interface Tuple {
+  readonly from: SocketEnd
+  readonly to: SocketEnd
+}
+
+/** A conntrack entry of a protocol that Skep forwards. */
+export interface ConntrackEntry {
+  readonly protocol: 'tcp' | 'udp' | 'sctp'
+  /** Only the states of TCP that Skep tells apart. */
+  readonly state: 'SYN_SENT' | 'ESTABLISHED' | 'TIME_WAIT' | undefined
+  /** The client's packets, before any translation. */
+  readonly original: Tuple
+  /** The server's packets, before any translation. */
+  readonly reply: Tuple
+  readonly mark: number
+  /** Whether the original direction has a conntrack zone of its own. */
+  readonly hasZone: boolean
+  /** The entry as the kernel has listed it. */
+  readonly payload: Buffer
+}
+
+const IPCTNL_MSG_CT = { GET: 0x101, DELETE: 0x102 }
+const CTA = { TUPLE_ORIG: 1, TUPLE_REPLY: 2, PROTOINFO: 4, MARK: 8 }
+const CTA_TUPLE = { IP: 1, PROTO: 2, ZONE: 3 }
+const CTA_IP = { V4_SRC: 1, V4_DST: 2, V6_SRC: 3, V6_DST: 4 }
+const CTA_PROTO = { NUM: 1, SRC_PORT: 2, DST_PORT: 3 }
+const CTA_PROTOINFO = { TCP: 1, TCP_STATE: 1 }
+const nfgenmsgBytes = 4
+
+const protocols: Record<number, ConntrackEntry['protocol']> = { 6: 'tcp', 17: 'udp', 132: 'sctp' }
+const tcpStates: Record<number, ConntrackEntry['state']> = { 1: 'SYN_SENT', 3: 'ESTABLISHED', 7: 'TIME_WAIT' }
+
+/** Lists the entries of both IP families. */
+export const listConnections: NetlinkRequest = {
+  type: IPCTNL_MSG_CT.GET,
+  flags: NLM_F_DUMP,
+  payload: Buffer.alloc(nfgenmsgBytes),
+}
+
+/** The kernel finds the entry by the tuple, zone and ID of its listing, whatever its state is by now. */
+export function deleteConnection({ payload }: ConntrackEntry): NetlinkRequest {
+  return { type: IPCTNL_MSG_CT.DELETE, flags: 0, payload }
+}
+
+/** Decodes a listed entry. Returns undefined for other protocols, such as ICMP. */
+export function connectionOf({ payload }: NetlinkMessage): ConntrackEntry | undefined {
+  const attributes = payload.subarray(nfgenmsgBytes)
+  const read = (...path: number[]) => attributeAt(attributes, path)
+  const protocol = protocols[read(CTA.TUPLE_ORIG, CTA_TUPLE.PROTO, CTA_PROTO.NUM)?.[0] ?? 0]
+  if (protocol === undefined) return undefined
+  const endOf = (tuple: number, ipv4: number, ipv6: number, port: number) => ({
+    address: attributeIp(read(tuple, CTA_TUPLE.IP, ipv4) ?? read(tuple, CTA_TUPLE.IP, ipv6)),
+    port: read(tuple, CTA_TUPLE.PROTO, port)?.readUInt16BE() ?? 0,
+  })
+  const tupleOf = (tuple: number) => ({
+    from: endOf(tuple, CTA_IP.V4_SRC, CTA_IP.V6_SRC, CTA_PROTO.SRC_PORT),
+    to: endOf(tuple, CTA_IP.V4_DST, CTA_IP.V6_DST, CTA_PROTO.DST_PORT),
+  })
+  return {
+    protocol,
+    state: tcpStates[read(CTA.PROTOINFO, CTA_PROTOINFO.TCP, CTA_PROTOINFO.TCP_STATE)?.[0] ?? 0],
+    original: tupleOf(CTA.TUPLE_ORIG),
+    reply: tupleOf(CTA.TUPLE_REPLY),
+    mark: read(CTA.MARK)?.readUInt32BE() ?? 0,
+    hasZone: read(CTA.TUPLE_ORIG, CTA_TUPLE.ZONE) !== undefined,
+    payload,
+  }
+}

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { test } from 'node:test'
+import { mergeLogs } from '../../../src/cli/logs/lines.js'
+
+/** @param batches each digit stands for a line with that time. */
+function logOf(...batches: readonly string[]): AsyncIterator<{ time: string }[]> {
+  return Readable.from(batches.map((batch) => batch.split('').map((time) => ({ time }))))[
+    Symbol.asyncIterator
+  ]()
+}
+
+async function merged(...logs: readonly ReturnType<typeof logOf>[]): Promise<string[]> {
+  const batches = []
+  for await (const lines of mergeLogs(logs)) batches.push(lines.map(({ time }) => time).join(''))
+  return batches
+}
+
+test('a line is printed as soon as no log can have an earlier one', async () => {
+  assert.deepEqual(await merged(logOf('13', '', '45'), logOf(), logOf('26', '7')), ['123', '45', '6', '7'])
+})
+
+test('a clock that jumps back loses no line', async () => {
+  assert.deepEqual(await merged(logOf('81', '2'), logOf('5')), ['18', '2', '5'])
+})

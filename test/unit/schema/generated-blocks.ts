@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { loadProgram } from '../../../src/cli/program.js'
+import { verdicts } from '../../../src/compose/stack/keys.js'
+import { features } from '../../lib/features.js'
+
+const generatedBlock = /(?<=<!-- `npm run schema` writes the next block\. -->\n\n)(?:.+\n)+/
+
+function pageWith(path: string, lines: readonly string[]) {
+  const page = readFileSync(path, 'utf8')
+  assert.match(page, generatedBlock, `${path} has no generated block`)
+  return { path, text: page.replace(generatedBlock, () => `${lines.join('\n')}\n`) }
+}
+
+/** Returns the pages that list the commands of `skep` and the ignored Compose keys, with current lists. */
+export async function pagesWithBlocks() {
+  const { commands } = await loadProgram(features)
+  const rows = commands.map((command) => `| \`${command.name()}\` | ${command.summary()} |`)
+  const ignored = Object.entries(verdicts)
+    .filter(([, { kind }]) => kind === 'ignored')
+    .map(([key]) => `\`${key.replace('services.*.', '')}\``)
+  return [
+    pageWith('docs/reference/cli.md', ['| Command | Purpose |', '|---|---|', ...rows]),
+    pageWith('docs/reference/compose.md', [ignored.join(', ')]),
+  ]
+}
