@@ -11,7 +11,6 @@ import { findMissedRules } from '../worker/doctor/measure/firewall.js'
 import { managerLink } from '../worker/doctor/measure/managers.js'
 import { findClashes, portHolder } from '../worker/doctor/measure/network.js'
 import { DockerEngine, type HostEngine } from '../worker/engine/index.js'
-import { inTime } from '../env/deadline.js'
 import type { Env } from '../env/env.js'
 import { packageVersion } from '../env/package-version.js'
 import { clusterOf } from '../model/cluster-of.js'
@@ -23,7 +22,6 @@ import type { DaemonConfig } from './config.js'
 
 /** Behaviour: moby daemon/cluster, defaultDataPathPort. */
 const defaultDataPort = 4789
-const leaderTimeoutMs = 3000
 
 /** The components of this daemon that `skep doctor` checks. */
 export interface DoctorTarget {
@@ -41,7 +39,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
   const dataPath = network?.dataPath
   const url = engine instanceof DockerEngine ? `unix://${engine.known.socketPath}` : ''
   const gauges: Gauges = {
-    engine: () => engineState(engine, url),
+    engine: () => engineState(env, engine, url),
     leftovers: () => leftovers(engine, node.status().nodeId),
     network: async () => network && networkState(programs, network, node),
     dataPathHarms: () => Promise.resolve(dataPath?.harms ?? []),
@@ -84,7 +82,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
     },
     space: () => Promise.resolve(freeSpace([config.dataRoot, ...(node.disk?.engineFolders ?? [])])),
     sync: () => syncTime(env, config.dataRoot),
-    quorum: () => quorumOf(env, node),
+    quorum: () => quorumOf(node),
     openListeners: () => Promise.resolve(openListeners(config)),
     backup: () => Promise.resolve(backupTimes(env, node)),
     versions: () =>
@@ -129,16 +127,12 @@ async function networkState(
   }
 }
 
-async function quorumOf(env: Env, node: Node): Promise<Facts['quorum']> {
+async function quorumOf(node: Node): Promise<Facts['quorum']> {
   const manager = node.localManager()
   if (manager === undefined) return undefined
-  const leading = await inTime(
-    env,
-    leaderTimeoutMs,
-    node.manager().then(
-      () => true,
-      () => false,
-    ),
+  const hasLeader = await node.manager().then(
+    () => true,
+    () => false,
   )
   const managers = managersIn(manager).map(({ node: { id, description }, status }) => ({
     name: description?.Hostname ?? id,
@@ -147,7 +141,7 @@ async function quorumOf(env: Env, node: Node): Promise<Facts['quorum']> {
   const reachable = managers.filter(({ reachability }) => reachability === 'reachable')
   return {
     ...countManagers(manager),
-    hasLeader: leading === true,
+    hasLeader,
     silent: managers.filter((one) => !reachable.includes(one)).map(({ name }) => name),
     lags: new Map(reachable.flatMap(({ name, lag }) => (lag === undefined ? [] : [[name, lag] as const]))),
   }

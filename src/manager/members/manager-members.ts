@@ -99,7 +99,7 @@ export class ManagerMembers implements RaftMembers {
     const lag = isLeader ? this.#raft.status().lastIndex - (member.matchIndex ?? 0) : undefined
     return {
       leader,
-      reachability: this.#reachability(member, leader),
+      reachability: this.#reachability(member),
       addr: member.addr,
       ...(lag !== undefined && { lag }),
     }
@@ -206,12 +206,14 @@ export class ManagerMembers implements RaftMembers {
     })
   }
 
-  #reachability(member: ManagerMember, isLeader: boolean): Reachability {
+  #reachability(member: ManagerMember): Reachability {
     // A learner does not count towards the quorum yet.
     if (member.kind === 'learner') return 'unknown'
-    if (this.#raft.leadership.isLeader) return member.active === false ? 'unreachable' : 'reachable'
-    if (isLeader) return 'reachable'
-    return this.#reported.get(member.nodeId) ?? 'unknown'
+    const { leaderId, isLeader: leads } = this.#raft.leadership
+    if (leads) return member.active === false ? 'unreachable' : 'reachable'
+    if (leaderId === undefined) return member.id === this.#raft.status().id ? 'reachable' : 'unknown'
+    // Like the leader, a follower needs a fact before it doubts a manager.
+    return member.id === leaderId ? 'reachable' : (this.#reported.get(member.nodeId) ?? 'reachable')
   }
 
   /**

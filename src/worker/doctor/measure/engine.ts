@@ -1,23 +1,27 @@
 import { EngineApi } from '../../engine/api.js'
 import { isSwarmModeError } from '../../engine/docker/facts.js'
-import { infoShape, readResponse } from '../../../client/responses.js'
+import { infoShape } from '../../../client/responses.js'
 import type { HostEngine } from '../../engine/interface.js'
+import { withDeadline } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import type { EngineState } from '../facts.js'
+
+/** A busy engine is no fault, so the doctor waits longer than `EngineApi.info`. */
+const engineTimeoutMs = 10_000
 
 /**
  * Collects the container engine's state for `skep doctor`.
  * @param url the engine's URL, or an empty string if the engine is simulated.
  */
-export async function engineState(engine: HostEngine, url: string): Promise<EngineState> {
-  return { kind: engine.kind, description: engine.description, url, response: await infoOf(engine) }
+export async function engineState(env: Env, engine: HostEngine, url: string): Promise<EngineState> {
+  const response = await withDeadline(env, engineTimeoutMs, (signal) => infoOf(engine, signal))
+  return { kind: engine.kind, description: engine.description, url, response }
 }
 
-async function infoOf(engine: HostEngine): Promise<EngineState['response']> {
+async function infoOf(engine: HostEngine, signal: AbortSignal): Promise<EngineState['response']> {
   try {
-    const { status, body, isOld } = await engine.ask('/info')
-    if (status !== 200) return { problem: `status ${status} for GET /info` }
-    return isOld ? { problem: 'it is too slow' } : readResponse(infoShape, 'GET /info', body)
+    return await new EngineApi(engine).read(infoShape, 'GET', '/info', { signal })
   } catch (error) {
     return { problem: errorText(error), isInSwarmMode: isSwarmModeError(error) }
   }

@@ -101,9 +101,19 @@ test('the leader decides which managers are reachable', async () => {
   assert.deepEqual(members.statusOf('n2'), expected)
   const reported = members.reachabilities()
   raft.isLeader = false
-  assert.equal(members.statusOf('n2')?.reachability, 'unknown')
+  assert.equal(members.statusOf('n2')?.reachability, 'reachable', 'a slow reply of the leader is no alarm')
   assert.equal(members.statusOf('n1')?.reachability, 'reachable')
   members.learnReachabilities(reported)
   assert.equal(members.statusOf('n2')?.reachability, 'unreachable')
   assert.equal(members.statusOf('n9'), undefined)
+})
+
+test('without a leader, a manager vouches only for itself', async () => {
+  const { raft, members } = await newMembers({})
+  raft.isLeader = false
+  raft.voter('self', 'n1')
+  raft.voter('m2', 'n2')
+  members.learnReachabilities({ n1: 'unreachable', n2: 'reachable' })
+  assert.equal(members.statusOf('n1')?.reachability, 'reachable')
+  assert.equal(members.statusOf('n2')?.reachability, 'unknown')
 })

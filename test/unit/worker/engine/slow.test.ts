@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { ServerResponse } from 'node:http'
 import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../src/env/log.js'
+import { engineState } from '../../../../src/worker/doctor/measure/engine.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
 import { unknownEngine } from '../../../../src/worker/engine/docker/facts.js'
 import { DockerEngine, openEngine } from '../../../../src/worker/engine/index.js'
@@ -77,6 +78,24 @@ test('the previous response is used while the engine is slow', async (t) => {
   host.respond()
   await eventually('a new response', async () => !(await cpusOf(engine)).isOld)
   assert.deepEqual(await cpusOf(engine), { cpus: 3, isOld: false })
+})
+
+test('the doctor accepts a busy engine, and reports one that hangs', async (t) => {
+  const { host, env, late } = slowEngine(t)
+  await host.listen()
+  const engine = await DockerEngine.open(env, host.socketPath)
+  host.isSlow = true
+  const busy = engineState(env, engine, '')
+  await late(Promise.resolve())
+  host.respond()
+  assert.deepEqual((await busy).response, { NCPU: 2 })
+
+  const hung = engineState(env, engine, '')
+  await late(Promise.resolve())
+  assert.deepEqual((await late(hung)).response, {
+    problem: 'it took longer than 10000 ms',
+    isInSwarmMode: false,
+  })
 })
 
 test('the log calls an engine replaced only if skepd has known another one', async (t) => {
