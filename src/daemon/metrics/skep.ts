@@ -32,13 +32,17 @@ export const skepMetrics: Collector = (gauge) => {
   )
 
   return (_env, { swarm }) => {
-    const { certificateExpiresMs } = swarm.status()
+    const { certificateExpiresMs, nodeId } = swarm.status()
     expiry.set((certificateExpiresMs ?? 0) / 1000)
     const manager = swarm.localManager()
-    spare.set(manager === undefined ? 0 : countManagers(manager).spare)
+    const managers = manager === undefined ? [] : managersIn(manager)
+    // A follower asks who is reachable only for a request, so its number could be old.
+    const follows = managers.some(({ node, status }) => status.leader && node.id !== nodeId)
+    if (manager === undefined || follows) spare.remove()
+    else spare.set(countManagers(manager).spare)
     const cluster = manager && clusterOf(manager.view)
     backup.set((cluster?.lastBackupMs ?? cluster?.createdAtMs ?? 0) / 1000)
-    for (const { node, status } of manager === undefined ? [] : managersIn(manager)) {
+    for (const { node, status } of managers) {
       if (status.lag !== undefined) lag.set(labelsOf(node), status.lag)
     }
   }

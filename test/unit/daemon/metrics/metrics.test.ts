@@ -85,6 +85,12 @@ test("the metrics count the objects in the managers' store", async () => {
   }
 })
 
+test('a follower has no number of spare managers, which would hide the one of the leader', async () => {
+  const leader = aNode({ id: 'c', role: 'manager' })
+  const text = await page(({ store }) => store.restore(2, [{ table: 'nodes', object: leader }]))
+  assert.doesNotMatch(text, /^skep_managers_spare /m)
+})
+
 test('a cron job shows its next run, its last result and its last success', async () => {
   const lastRun = { iteration: 2, startedAtMs: 4000, endedAtMs: 5000, result: 'failed' } as const
   const cron = { handled: [{ fromMs: 0, untilMs: 4e12 }], lastRun, lastSuccessMs: 3000 }
