@@ -1,4 +1,5 @@
 // Each local mount is data or scratch. `manager/data/DESIGN.md` says what follows from that.
+import { memoize } from '../env/memoize.js'
 import { readValidLabel } from './labels/index.js'
 import { isTemplate, localMountsIn, volumeKey, type LocalMount } from './local-volumes.js'
 import { isGlobal } from './service-mode.js'
@@ -45,9 +46,15 @@ function isOfAnyReplica(spec: ServiceSpec, target: string): boolean {
     (Mode?.Replicated?.Replicas ?? 1) > 1 &&
     TaskTemplate?.Placement?.MaxReplicas !== 1 &&
     Labels?.['skep.volume-copies'] === undefined &&
-    localMountsIn(spec).some((mount) => mount.target === target && !isTemplate(mount))
+    commonTargetsOf(spec).has(target)
   )
 }
+
+/** Cached, because each task asks for each of its mounts. `e2e/attacks/users` has 5,000 of them. */
+const commonTargetsOf = memoize(
+  (spec: ServiceSpec): ReadonlySet<string> =>
+    new Set(localMountsIn(spec).flatMap((mount) => (isTemplate(mount) ? [] : mount.target))),
+)
 
 /** Returns the local mounts of a spec that are data. Templates are not expanded. */
 export function dataMountsIn(spec: ServiceSpec): readonly LocalMount[] {
