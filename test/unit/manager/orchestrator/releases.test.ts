@@ -211,17 +211,13 @@ for (const image of ['missing', 'app:2'])
   })
 
 for (const availability of ['drain', 'pause'])
-  test(
-    `a global service pauses its update if it fails on a new node, while the others are set to ${availability}`,
-    { todo: availability === 'pause' && 'an update that has no slot to replace counts as a success' },
-    async (t) => {
-      const { h, ...s } = await start(t, 0, { Mode: { Global: {} } })
-      for (const { id } of h.store.view.nodes.list()) await s.act(h.setAvailability(id, availability))
-      await s.release('missing')
-      await s.act(h.addNodes(1).then(() => undefined))
-      assert.deepEqual([s.serving(), s.state()], [old(availability === 'pause' ? 4 : 1), 'paused'])
-    },
-  )
+  test(`a global service pauses its update if it fails on a new node, while the others are set to ${availability}`, async (t) => {
+    const { h, ...s } = await start(t, 0, { Mode: { Global: {} } })
+    for (const { id } of h.store.view.nodes.list()) await s.act(h.setAvailability(id, availability))
+    await s.release('missing')
+    await s.act(h.addNodes(1).then(() => undefined))
+    assert.deepEqual([s.serving(), s.state()], [old(availability === 'pause' ? 4 : 1), 'paused'])
+  })
 
 test('a rollback to a revision does not wait for the dependencies of the release that it undoes', async (t) => {
   const { h, id, ...s } = await start(t, 1)
