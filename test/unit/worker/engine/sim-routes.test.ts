@@ -141,6 +141,7 @@ test('filters select what lists show and prunes remove', async () => {
     await call(`POST /containers/create?name=${name}`, { Image: 'i', Labels: { [name]: '1' }, HostConfig })
     await call(`POST /containers/${name}/start`)
   }
+  assert.equal(await containers({ name: ['^a', '^/b'] }), '/b /a')
   assert.equal(await containers({ before: ['c'] }), '/b /a')
   assert.equal(await containers({ since: ['a'] }), '/c /b')
   assert.equal(await containers({ since: ['a'], before: ['c'] }), '/b')

@@ -71,7 +71,7 @@ function matchesList(filters: Filters, container: SimContainer): boolean {
   const { spec } = container
   return (
     filters.any('id', (id) => container.id.startsWith(id)) &&
-    filters.any('name', (name) => nameMatches(`/${spec.name}`, name)) &&
+    filters.any('name', (name) => nameMatches(spec.name, name) || nameMatches(`/${spec.name}`, name)) &&
     filters.allows('status', container.state) &&
     filters.allows('health', container.health) &&
     filters.any('exited', (code) => container.state === 'exited' && container.exitCode === Number(code)) &&
