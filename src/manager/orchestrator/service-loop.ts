@@ -23,7 +23,7 @@ import { type Change, type Store, type Tx, type TimedView, timedViewOf } from '.
 import { hasDoneItsWork } from './completion.js'
 import { lacksDependency } from './dependencies/related.js'
 import { planGlobalSlot, isDue, planSlot, type SlotView } from './plan-slot.js'
-import { returnsToProven } from './dirty.js'
+import { hasUnfinishedUpdate, returnsToProven } from './dirty.js'
 import { DirtySet } from './dirty-set.js'
 import { belongsOn, isInvalidNode, type NodeOf } from './node.js'
 import { planReplicated, replicatedView } from './replicated/plan.js'
@@ -369,9 +369,12 @@ class ServiceLoop implements Loop {
       else this.#marks.markSlot(id, slotId)
     }
     const { updateStatus, hasWorked } = step
+    const next = { ...service, ...(updateStatus && { updateStatus }) }
+    // An update has yet to begin if all its slots are on paused nodes.
+    const isOver = hasWorked && keepsReleases(service) && !hasUnfinishedUpdate(tx, next)
     const patch = {
       ...(updateStatus && { updateStatus }),
-      ...(hasWorked && keepsReleases(service) && { good: undefined, held: undefined }),
+      ...(isOver && { good: undefined, held: undefined }),
     }
     if (Object.keys(patch).length > 0) tx.update('services', id, patch)
     if (step.done) this.#rollouts.delete(id)

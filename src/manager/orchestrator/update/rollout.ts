@@ -248,8 +248,7 @@ export class Rollout {
       return { updates, done: false, more: more || onlyMonitors, updateStatus, recheckAtMs: dueMs }
     const nothing = { updates, more: false }
     if (this.#isHeldBack) return { ...nothing, done: true }
-    if (!isUpdating(service))
-      return { ...nothing, done: true, hasWorked: this.#hasServed && service.updateStatus === undefined }
+    if (!isUpdating(service)) return { ...nothing, done: true, hasWorked: service.updateStatus === undefined }
     // The update is not complete until every new task has run for the `--update-monitor` period.
     const stableAtMs = Math.max(this.#lastStartMs, this.#provenAtMs ?? -Infinity) + monitorMs
     if (nowMs < stableAtMs && !view.isProven) return { ...nothing, done: false, recheckAtMs: stableAtMs }

@@ -219,6 +219,25 @@ for (const availability of ['drain', 'pause'])
     assert.deepEqual([s.serving(), s.state()], [old(availability === 'pause' ? 4 : 1), 'paused'])
   })
 
+test('a global service whose nodes were all paused forgets its old release once the new one has worked', async (t) => {
+  const { h, id, ...s } = await start(t, 0, { Mode: { Global: {} } })
+  const nodes = h.store.view.nodes.list()
+  for (const node of nodes) await s.act(h.setAvailability(node.id, 'pause'))
+  await s.release('app:2')
+  await s.act(h.addNodes(1).then(() => undefined))
+  for (const node of nodes) await s.act(h.setAvailability(node.id, 'active'))
+  assert.deepEqual([s.serving(), h.service(id).good], [Array(4).fill('app:2'), undefined])
+})
+
+test('a rollback of a service without replicas returns to the previous spec, and starts nothing', async (t) => {
+  const { h, id, ...s } = await start(t, 2)
+  await s.update((spec) => scaledTo(0)(withImage('app:2')(spec)))
+  await s.release('app:3')
+  await s.release('app:4')
+  await s.act(h.rollbackService(id))
+  assert.deepEqual([h.service(id).spec.TaskTemplate?.ContainerSpec?.Image, s.serving()], ['app:3', []])
+})
+
 test('a rollback to a revision does not wait for the dependencies of the release that it undoes', async (t) => {
   const { h, id, ...s } = await start(t, 1)
   await s.release('app:2')
