@@ -3,7 +3,7 @@ import { missingPrograms } from '../worker/dataplane/apply/probe.js'
 import { HostPrograms } from '../worker/dataplane/apply/programs.js'
 import { gatewayNetworkName } from '../worker/dataplane/gateway.js'
 import type { NodeNetwork } from '../worker/dataplane/node-network.js'
-import type { Facts } from '../worker/doctor/facts.js'
+import { replyTimeoutMs, type Facts } from '../worker/doctor/facts.js'
 import { Doctor, type Gauges, type NetworkExaminer } from '../worker/doctor/index.js'
 import { freeSpace, syncTime } from '../worker/doctor/measure/disk.js'
 import { engineState, leftovers } from '../worker/doctor/measure/engine.js'
@@ -11,6 +11,7 @@ import { findMissedRules } from '../worker/doctor/measure/firewall.js'
 import { managerLink } from '../worker/doctor/measure/managers.js'
 import { findClashes, portHolder } from '../worker/doctor/measure/network.js'
 import { DockerEngine, type HostEngine } from '../worker/engine/index.js'
+import { inTime } from '../env/deadline.js'
 import type { Env } from '../env/env.js'
 import { packageVersion } from '../env/package-version.js'
 import { clusterOf } from '../model/cluster-of.js'
@@ -82,7 +83,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
     },
     space: () => Promise.resolve(freeSpace([config.dataRoot, ...(node.disk?.engineFolders ?? [])])),
     sync: () => syncTime(env, config.dataRoot),
-    quorum: () => quorumOf(node),
+    quorum: () => quorumOf(env, node),
     openListeners: () => Promise.resolve(openListeners(config)),
     backup: () => Promise.resolve(backupTimes(env, node)),
     versions: () =>
@@ -127,13 +128,14 @@ async function networkState(
   }
 }
 
-async function quorumOf(node: Node): Promise<Facts['quorum']> {
+async function quorumOf(env: Env, node: Node): Promise<Facts['quorum']> {
   const manager = node.localManager()
   if (manager === undefined) return undefined
-  const hasLeader = await node.manager().then(
+  const leading = node.manager().then(
     () => true,
     () => false,
   )
+  const hasLeader = (await inTime(env, replyTimeoutMs, leading)) === true
   const managers = managersIn(manager).map(({ node: { id, description }, status }) => ({
     name: description?.Hostname ?? id,
     ...status,

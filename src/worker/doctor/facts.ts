@@ -4,6 +4,9 @@ import type { EngineInfo } from '../../client/responses.js'
 import type { PathProbeResult } from './packets/probe.js'
 import type { HostEngine } from '../engine/interface.js'
 
+/** How long the engine and the leader get to reply. A busy host is no fault, but the doctor must report in time. */
+export const replyTimeoutMs = 10_000
+
 /** The measurements of this node that the doctor's diagnostic checks evaluate. Each field is measured independently. */
 export interface Facts {
   readonly engine: EngineState

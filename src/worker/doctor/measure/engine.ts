@@ -5,17 +5,14 @@ import type { HostEngine } from '../../engine/interface.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
-import type { EngineState } from '../facts.js'
-
-/** A busy engine is no fault, so the doctor waits longer than `EngineApi.info`. */
-const engineTimeoutMs = 10_000
+import { replyTimeoutMs, type EngineState } from '../facts.js'
 
 /**
  * Collects the container engine's state for `skep doctor`.
  * @param url the engine's URL, or an empty string if the engine is simulated.
  */
 export async function engineState(env: Env, engine: HostEngine, url: string): Promise<EngineState> {
-  const response = await withDeadline(env, engineTimeoutMs, (signal) => infoOf(engine, signal))
+  const response = await withDeadline(env, replyTimeoutMs, (signal) => infoOf(engine, signal))
   return { kind: engine.kind, description: engine.description, url, response }
 }
 

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { EngineRequest, EngineResponse, EngineStream } from '../../../client/transport.js'
+import { abortable } from '../../../env/abortable.js'
 import { anySignal } from '../../../env/any-signal.js'
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
@@ -166,7 +167,7 @@ export class DockerEngine implements HostEngine {
   }
 
   async #stream(request: EngineRequest, until: AbortSignal): ReturnType<DaemonConnection['stream']> {
-    await this.#refresh()
+    if (this.#isStale) await abortable(until, this.#refresh())
     const send = () =>
       this.#connection.stream(
         { ...request, path: this.#pathFor(request.path, request.apiVersion ?? this.#facts.ownApi) },

@@ -98,6 +98,18 @@ test('the doctor accepts a busy engine, and reports one that hangs', async (t) =
   })
 })
 
+test('a call ends with its signal, even while skepd waits for the first response of the engine', async (t) => {
+  const { host, env } = slowEngine(t)
+  await host.listen()
+  host.isSlow = true
+  const engine = DockerEngine.expect(env, unknownEngine(host.socketPath))
+  const abort = new AbortController()
+  const call = engine.call({ method: 'GET', path: '/volumes' }, abort.signal)
+  await eventually('the request', () => host.waiting.length > 0)
+  abort.abort(new Error('too late'))
+  await assert.rejects(call, /too late/)
+})
+
 test('the log calls an engine replaced only if skepd has known another one', async (t) => {
   const { host } = slowEngine(t)
   await host.listen()
