@@ -18,9 +18,10 @@ const deliberate = (name: ProfileName) => ({
 function meshOverIpv6(name: ProfileName): readonly string[] {
   const docker = recorded(name)
   const opensPort80 = ['ufw', 'ufw-docker', 'firewalld', 'nftables'].includes(name)
+  // Skep refuses the first packet, so the size of the request does not matter.
   const isOpen = (probe: string) =>
     (opensPort80 && / 80:81(, large)?$/.test(probe)) ||
-    docker[probe.replace(/mesh port [\d:]+/, 'host port 9081:81')]?.startsWith('seen as')
+    docker[probe.replace(/mesh port [\d:]+(, large)?/, 'host port 9081:81')]?.startsWith('seen as')
   return Object.keys(docker).filter((probe) => probe.includes('IPv6 → mesh') && isOpen(probe))
 }
 
