@@ -45,7 +45,8 @@ const slackSeconds = 10
 const removes = ({ commands }: Turn) => commands[0]?.line === 'remove'
 
 const states = {
-  'runs fewer': ({ skep, rival }) => skep.running < rival.running,
+  // Docker can leave two tasks in one slot (seed 727104292).
+  'runs fewer': ({ skep, rival, service }) => skep.running < Math.min(rival.running, service.replicas),
   'runs more': ({ skep, rival, owed }) => skep.running > Math.max(rival.running, owed),
   'does not run': ({ skep, rival, service }) =>
     service.kind === 'setup' && skep.starts === 0 && rival.starts > 0,
@@ -53,8 +54,12 @@ const states = {
     rival.sees.length > 0 && skep.sees.some((one) => !rival.sees.includes(one)),
   'does not answer': ({ skep, rival }) =>
     skep.running > 0 && skep.answer === undefined && rival.answer !== undefined,
-  'is public': ({ skep, rival }) =>
-    rival.running > 0 && rival.answer === undefined && skep.answer !== undefined,
+  // Only the override file closes a port. Compose's can also be silent by mistake (seed 145134396).
+  'is public': ({ skep, rival, service }) =>
+    'ports' in service.override &&
+    rival.running > 0 &&
+    rival.answer === undefined &&
+    skep.answer !== undefined,
   'misses its database': ({ skep, rival, turn }) =>
     skep.answer !== undefined &&
     skep.answer !== rival.answer &&

@@ -57,6 +57,24 @@ test('the comparison reports what is worse, and not what is better', () => {
   assert.equal(found({ silentSeconds: 40 }), 'is silent for longer')
 })
 
+test('Skep must follow the file where its rival does not', () => {
+  const round = generateRound('compose', 1, 1)
+  const turn = round.steps[0]?.turns[0] ?? assert.fail()
+  const found = (override: Record<string, string>, rival: Partial<Sight>, skep: Partial<Sight>) => {
+    const services = [{ ...(turn.services[0] ?? assert.fail()), replicas: 2, override }]
+    const outcomes = (sight: Partial<Sight>) => [
+      { exits: {}, sights: { s1_site: { running: 2, starts: 0, sees: [], ...sight } } },
+    ]
+    const steps = [{ event: undefined, turns: [{ ...turn, services }] }]
+    return compare({ ...round, steps }, outcomes(rival), outcomes(skep)).map(({ aspect }) => aspect)
+  }
+
+  assert.deepEqual(found({}, { running: 3 }, { running: 2 }), [])
+  assert.deepEqual(found({}, { running: 3 }, { running: 1 }), ['runs fewer'])
+  assert.deepEqual(found({}, {}, { answer: 's1_site' }), [])
+  assert.deepEqual(found({ ports: '!reset []' }, {}, { answer: 's1_site' }), ['is public'])
+})
+
 test('Skep may start once what the rival fails to start after a removal', () => {
   const round = generateRound('swarm', 0, 1)
   const step = round.steps.at(-1) ?? assert.fail()
