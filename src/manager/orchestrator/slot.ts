@@ -4,7 +4,7 @@ import type { Release, Service, Task } from '../../model/objects.js'
 import { isHeldBack } from '../../model/releases.js'
 import { isDead, isDesired, isStopping, runsAsDesired, runsOnlyOnce } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { isRollback, isUpdating } from '../../model/update-state.js'
+import { isRollback, isRollingBack, isUpdating } from '../../model/update-state.js'
 import { holderOf, releaseOfSlot, wouldGiveBack } from '../policy/holder.js'
 import { canConnect, isDraining, type NodeOf } from './node.js'
 import { isFinal } from './restart-policy.js'
@@ -137,7 +137,10 @@ export function orderOf(
   // The old task has a port, resources or data that the new one needs.
   if (successor?.assignment?.insteadOf !== undefined) return 'stop-first'
   if (moveTargetOf(task, context) !== undefined) return 'start-first'
-  if (!checksOverlap(context.service)) return updateRules(context.service).order
+  const { service } = context
+  // A rollback that tolerates failures completes before it has replaced every task (seed 206821391).
+  const rollsBack = isRollingBack(service) || (isRollback(service) && isOutdated(task, service, context))
+  if (!checksOverlap(service)) return updateRules(service, rollsBack).order
   if (successor?.rollout?.overlap === undefined) return undefined
   return successor.rollout.overlap.obstacle === undefined ? 'start-first' : 'stop-first'
 }

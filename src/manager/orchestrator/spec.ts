@@ -45,9 +45,10 @@ export interface UpdateRules {
 /** Returns the settings of the current update: `RollbackConfig` during a rollback, otherwise `UpdateConfig`. */
 export function updateRules(
   service: Pick<Service, 'updateStatus'> & { readonly spec: ServiceSpec },
+  isRollback = isRollingBack(service),
 ): UpdateRules {
   const { spec } = service
-  const config = isRollingBack(service) ? spec.RollbackConfig : spec.UpdateConfig
+  const config = isRollback ? spec.RollbackConfig : spec.UpdateConfig
   const action = config?.FailureAction
   return {
     // Without a config, tasks are updated one at a time. A config without `Parallelism` updates all at once.

@@ -35,4 +35,5 @@ test('the seeds that once found a bug pass', async () => {
   await runHistory(842_989_460, false)
   await runHistory(228_835_420, false)
   await runHistory(174_445_839, false)
+  await runHistory(206_821_391, false)
 })

@@ -551,3 +551,16 @@ for (const Order of ['stop-first', 'start-first']) {
     })
   }
 }
+
+test('a start-first rollback that tolerates its failures leaves the old tasks running', async () => {
+  const RollbackConfig = { Parallelism: 0, Order: 'start-first', FailureAction: 'continue' }
+  const { h, id, state } = await deployed({ Order: 'stop-first' }, 3, { RollbackConfig })
+  await h.updateService(id, withImage('app:2'))
+  await h.until('the update', () => state() === 'completed')
+  const serving = h.running(id)
+  h.behaviours.set('app:1', { refuses: 'failed' })
+  await h.rollbackService(id)
+  await h.run(30_000)
+  assert.deepEqual([state(), h.running(id)], ['rollback_completed', serving])
+  await h.stop()
+})
