@@ -42,7 +42,7 @@ export interface UpdateRules {
   readonly order: 'stop-first' | 'start-first'
 }
 
-/** Returns the settings of the current update: `RollbackConfig` during a rollback, otherwise `UpdateConfig`. */
+/** Returns `RollbackConfig` if `isRollback`, which by default holds during a rollback. Otherwise `UpdateConfig`. */
 export function updateRules(
   service: Pick<Service, 'updateStatus'> & { readonly spec: ServiceSpec },
   isRollback = isRollingBack(service),
