@@ -1,4 +1,5 @@
 import { computed, signal } from '@preact/signals'
+import { getTraits } from '../../../src/model/problem-kinds.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { group } from '../model/group.js'
 import { isSettled } from '../model/marks.js'
@@ -27,14 +28,16 @@ export const serviceNamed = computed(() => new Map(services.value.map((one) => [
 /** The names of the services that have an open problem. */
 export const troubled = computed(
   () =>
-    new Set(swarm.value?.problems.flatMap(({ kind, services }) => (kind === 'deploying' ? [] : services))),
+    new Set(
+      swarm.value?.problems.flatMap(({ kind, services }) => (getTraits(kind).needsAction ? services : [])),
+    ),
 )
 /** The number of open problems. It leaves out running updates and deployments, because nobody has to act on them. */
 export const problemCount = computed(() => {
   const { problems = [], services: states = [] } = swarm.value ?? {}
   const updating = new Set(states.flatMap((one) => (one.state === 'updating' ? one.serviceName : [])))
   return problems.filter(({ kind, services: [name = ''] }) =>
-    kind === 'service' ? !updating.has(name) : kind !== 'deploying',
+    kind === 'service' ? !updating.has(name) : getTraits(kind).needsAction,
   ).length
 })
 

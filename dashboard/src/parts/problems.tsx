@@ -1,3 +1,4 @@
+import { getTraits } from '../../../src/model/problem-kinds.js'
 import { argv } from '../../../src/model/shell.js'
 import { rollBack } from '../actions/services.js'
 import { crashLooping, serviceNamed, stateOf, tasksByService, troubled } from '../api/derived.js'
@@ -117,7 +118,7 @@ function Open({ problem }: { readonly problem: Problem }) {
           {mayAdminister && ways.some((way) => runs(way, argv('skep volume restore'))) && (
             <a href="/ui/backups">Restore from a backup…</a>
           )}
-          {mayAdminister && kind !== 'no-leader' && state?.state !== 'updating' && (
+          {mayAdminister && getTraits(kind).acknowledgement !== 'none' && state?.state !== 'updating' && (
             <ActionButton action={acknowledge(problem)}>Acknowledge</ActionButton>
           )}
         </div>

@@ -1,4 +1,5 @@
 import type { ComponentChildren } from 'preact'
+import { getTraits } from '../../../src/model/problem-kinds.js'
 import { isOneHost, problemCount, troubled } from '../api/derived.js'
 import { swarm } from '../api/live.js'
 import type { StateName, SwarmState } from '../api/types.js'
@@ -69,7 +70,7 @@ function unsettled({ services }: SwarmState): readonly (readonly [StateName, num
 function worstMark(state: SwarmState) {
   if (state.converged) return state.disconnectedNodes.length > 0 ? 'wait' : 'ok'
   const [worst] = unsettled(state)
-  const others = state.problems.filter(({ kind }) => kind !== 'deploying')
+  const others = state.problems.filter(({ kind }) => getTraits(kind).needsAction)
   if (others.length === 0) return 'busy'
   return worst === undefined || others.some(({ kind }) => kind !== 'service') ? 'fail' : markOfState[worst[0]]
 }

@@ -1,5 +1,6 @@
 import { ownValue } from '../../env/own.js'
 import type { Advice, Problem, Warning } from '../../manager/problems/problem.js'
+import { getTraits } from '../../model/problem-kinds.js'
 import { argv, commandLine } from '../../model/shell.js'
 import type { CronState } from '../../routes/schema/cron.js'
 import type { SwarmState } from '../../routes/schema/types.js'
@@ -29,7 +30,7 @@ export function statusText(
       const { serviceName, reason, running, desired, lastChange } = service
       const [problem] =
         reason === ''
-          ? problems.filter((one) => one.kind !== 'deploying' && one.services.includes(serviceName))
+          ? problems.filter((one) => getTraits(one.kind).needsAction && one.services.includes(serviceName))
           : []
       const first = [
         serviceName,
@@ -85,8 +86,7 @@ export const warningLine = ({ text }: Pick<Warning, 'text'>): string => `warning
 export function problemLines(problems: readonly Problem[]): readonly string[] {
   return problems.flatMap(({ id, kind, text, advice }) => {
     const accept = { text: 'Or accept it.', command: argv('skep status', { '--acknowledge': id }) }
-    // An acknowledgement is a write, which needs a leader.
-    const ways = kind === 'no-leader' ? advice : [...advice, accept]
+    const ways = getTraits(kind).acknowledgement === 'none' ? advice : [...advice, accept]
     return ['', `! ${text}`, ...ways.flatMap(adviceLines)]
   })
 }

@@ -1,9 +1,10 @@
 import { clusterOf } from '../../model/cluster-of.js'
+import { acknowledgedForMs, getTraits } from '../../model/problem-kinds.js'
 import { wholeCluster, type LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import { failedInitId } from './data.js'
 import { findProblems } from './index.js'
-import { acknowledgedForMs, leaderFacts, worseningKinds, type ProblemSource } from './problem.js'
+import { leaderFacts, type ProblemSource } from './problem.js'
 
 /** A problem can end without a commit, for example when a manager responds again. */
 const recheckMs = 1000
@@ -43,7 +44,8 @@ function dropEnded(tx: Tx, manager: ProblemSource): void {
   // A clock that steps back must not prolong an acknowledgement.
   const valid = acknowledged.filter(
     ({ kind, acknowledgedAtMs }) =>
-      !worseningKinds.includes(kind) || Math.abs(tx.nowMs - acknowledgedAtMs) < acknowledgedForMs,
+      getTraits(kind).acknowledgement !== 'expires' ||
+      Math.abs(tx.nowMs - acknowledgedAtMs) < acknowledgedForMs,
   )
   const lasting = new Set(valid.map(({ id }) => id))
   const kept = cluster.acknowledgements.filter(({ id }) => lasting.has(id))

@@ -1,5 +1,6 @@
 import type { DeploymentCause } from '../../model/deployment.js'
 import type { Service } from '../../model/objects.js'
+import { getTraits } from '../../model/problem-kinds.js'
 import { fallbackOf, releaseOf } from '../../model/releases.js'
 import { isJob } from '../../model/service-mode.js'
 import { argv } from '../../model/shell.js'
@@ -101,7 +102,7 @@ const usualDeploymentMs = 600_000
 
 /** Whether a problem only says that a deployment is under way. */
 export function isProgress({ view, nowMs }: ProblemFacts, { kind, services: [name] }: Problem): boolean {
-  if (kind !== 'service') return kind === 'deploying'
+  if (kind !== 'service') return !getTraits(kind).needsAction
   return view.services.by('name', name?.toLowerCase()).some((service) => {
     const attempt = openDeployment(view, stackOf(service))?.attempt
     if (attempt?.state !== 'running' || nowMs - attempt.startedAtMs >= usualDeploymentMs) return false

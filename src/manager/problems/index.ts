@@ -1,5 +1,6 @@
 import { clusterOf } from '../../model/cluster-of.js'
 import { errorText } from '../../model/errors.js'
+import { problemKinds } from '../../model/problem-kinds.js'
 import { stackOf } from '../../model/stack.js'
 import { openDeployment } from '../policy/deployments.js'
 import { wholeCluster } from '../loop/loop.js'
@@ -23,7 +24,7 @@ import {
   unfinishedJoinWarnings,
 } from './nodes.js'
 import { listeningProblems } from './ports.js'
-import { problemKinds, type Findings, type Problem, type ProblemFacts, type Warning } from './problem.js'
+import type { Findings, Problem, ProblemFacts, Warning } from './problem.js'
 import { serviceProblems, stoppingWarnings } from './services.js'
 import { expiryWarnings } from './users.js'
 

@@ -1,46 +1,9 @@
 import { createHash } from 'node:crypto'
 import type { Node, Service } from '../../model/objects.js'
+import type { ProblemKind } from '../../model/problem-kinds.js'
 import type { Argv } from '../../model/shell.js'
 import type { SiteState } from '../../model/sites.js'
 import type { View } from '../../store/schema.js'
-
-/** The kinds of problems, in the order in which the status lists them. `docs/reference/problems.md` describes each. */
-export const problemKinds = [
-  'no-leader',
-  'internal-error',
-  'node-down',
-  'manager-unreachable',
-  'node-simulated',
-  'disk-pressure',
-  'network-broken',
-  'node-fault',
-  'second-writer',
-  'failover',
-  'no-failover',
-  'half-initialized',
-  'data-left-behind',
-  'data-unreachable',
-  'move-stuck',
-  'move-failed',
-  'backup',
-  'no-backup',
-  'cluster-volume',
-  'image-missing',
-  'cron-hung',
-  'cron-skipped',
-  'port-taken',
-  'not-listening',
-  'site',
-  'deployment',
-  'service',
-  'deploying',
-  'key-rotation',
-  'notify-failed',
-] as const
-
-/** These problems get worse with time, so their acknowledgement expires after `acknowledgedForMs`. */
-export const worseningKinds: readonly Problem['kind'][] = ['backup', 'notify-failed']
-export const acknowledgedForMs = 24 * 3600_000
 
 export interface Advice {
   /** One sentence. It names nodes by `nodeArgument`, and quotes paths, so that nobody can add words to it. */
@@ -55,7 +18,7 @@ export interface Problem {
   readonly id: string
   /** A stable key for a problem whose `id` keeps changing, as with each crash. Notifications use it instead of `id`. */
   readonly topic?: string
-  readonly kind: (typeof problemKinds)[number]
+  readonly kind: ProblemKind
   readonly text: string
   /** The ways out. The first one keeps the data. */
   readonly advice: readonly Advice[]

@@ -28,6 +28,7 @@ import { outcomeOf, stages, type Attempt, type Stage } from '../../model/deploym
 import { notFound } from '../../model/errors.js'
 import { monitorPeriodMs } from '../../model/monitor-period.js'
 import type { Service, Task } from '../../model/objects.js'
+import { getTraits } from '../../model/problem-kinds.js'
 import { runsNewRelease } from '../../manager/problems/deployments.js'
 import { isPaused } from '../../model/update-state.js'
 import { slowStartMs } from '../../model/sites.js'
@@ -201,9 +202,6 @@ function progressOf(
 
 type Findings = Pick<ProgressReport, 'services' | 'problems'>
 
-/** The kinds of problems that are shown, but do not affect the outcome, because no deployment can repair them. */
-const tolerated: readonly string[] = ['backup', 'failover', 'no-failover']
-
 /**
  * Decides the outcome of services that have all become stable. Pure.
  * @param watched their names. `services` may have others of the stack too.
@@ -218,7 +216,7 @@ export function conclude(
   // The leader needs a while to notice the end of an outage.
   const passing = problems.find(
     (one) =>
-      one.kind === 'not-listening' ||
+      getTraits(one.kind).deployment === 'waits' ||
       (one.kind === 'site' && one.services.some((name) => byName.get(name)?.state === 'failing')),
   )
   if (passing !== undefined && mayBeStarting) return { outcome: 'running', problems, awaited: passing.text }
@@ -230,10 +228,10 @@ export function conclude(
     return watched.includes(name) && cron === undefined && outcome !== 'failed'
   }
   const left = problems.filter(
-    (one) => !['service', 'deploying', 'deployment'].includes(one.kind) || !one.services.some(hasRecovered),
+    (one) => getTraits(one.kind).deployment !== 'judges' || !one.services.some(hasRecovered),
   )
   return {
-    outcome: left.every(({ kind }) => tolerated.includes(kind)) ? 'converged' : 'troubled',
+    outcome: left.every(({ kind }) => getTraits(kind).deployment === 'ignores') ? 'converged' : 'troubled',
     problems: left,
   }
 }

@@ -1,5 +1,5 @@
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
-import { problemKinds } from '../../manager/problems/problem.js'
+import { problemKinds } from '../../model/problem-kinds.js'
 import { userRoles } from '../../model/access.js'
 import { deploymentStatuses, outcomes, stages } from '../../model/deployment.js'
 import { rotationSteps } from '../../model/key-rotation.js'

@@ -1,7 +1,7 @@
 import { flag, int64, list, text } from '../../model/spec/schema.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
 import { stabilityNames } from '../../manager/orchestrator/status/stability.js'
-import { problemKinds } from '../../manager/problems/problem.js'
+import { problemKinds } from '../../model/problem-kinds.js'
 import { nodeRef } from './objects.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { CronStateSchema } from './cron.js'
