@@ -46,6 +46,11 @@ export function isUnproven(service: Service, task: Task): boolean {
 /** Whether the service must have no tasks, whatever its spec says. */
 export const runsNoTasks = ({ isStopped, isComplete }: Service): boolean => isStopped ?? isComplete ?? false
 
+/** Whether a user has stopped the service, or scaled it to zero. */
+export function isSwitchedOff({ isStopped, spec }: Pick<Service, 'isStopped' | 'spec'>): boolean {
+  return isStopped === true || spec.Mode?.Replicated?.Replicas === 0
+}
+
 /** Whether the rollout must not update more slots, because it is paused or waits for a dependency. */
 export function isHeldBack(service: Service): boolean {
   return isPaused(service) || service.waitsFor !== undefined

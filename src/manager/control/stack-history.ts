@@ -105,6 +105,8 @@ interface Deployed {
   readonly listed: readonly StackChange[]
   /** The changes of the objects that it no longer lists. */
   readonly dropped: readonly StackChange[]
+  /** The names of the services that it starts, and that were switched off. */
+  readonly resumed: readonly string[]
 }
 
 /**
@@ -114,8 +116,9 @@ interface Deployed {
 export function beginDeployment(
   tx: Tx,
   stack: string,
-  { nonce, model, author, message, lastGood, isRollback, listed, dropped }: Deployed,
+  { nonce, model, author, message, lastGood, isRollback, listed, dropped, resumed }: Deployed,
 ): void {
+  const allResumed = [...new Set([...resumed, ...stillResumed(tx, stack, lastGood)])]
   const pruned = dropped.flatMap(({ kind, name, isDeferred }) =>
     isDeferred && (kind === 'service' || kind === 'network')
       ? tx[`${kind}s`].by('name', name.toLowerCase()).map(({ id }) => ({ kind, id, name }))
@@ -155,6 +158,7 @@ export function beginDeployment(
     ...(isRollback && { isRollback }),
     ...(tx.byDeployer && { byDeployer: true }),
     ...(displaced.length > 0 && { displaced }),
+    ...(allResumed.length > 0 && { resumed: allResumed }),
     ...(good && { lastGood: (hasSameServices(good, own) ? own : good).number }),
   }
   const earlier = attemptsOf(own).filter(({ id }) => id !== attempt.id)
@@ -166,6 +170,13 @@ export function beginDeployment(
   })
   const surplus = kept.filter((one) => one !== good).slice(0, Math.max(0, kept.length - deploymentLimit))
   for (const { id } of surplus) tx.remove('deployments', id)
+}
+
+/** Returns `Attempt.resumed` of a deployment that the next one interrupts before it has worked. */
+function stillResumed(view: View, stack: string, lastGood: number | undefined): readonly string[] {
+  const running = runningDeployment(view, stack)
+  if (running === undefined || running.number === lastGood) return []
+  return running.attempt.resumed ?? []
 }
 
 function keep(tx: Tx, state: StackState): void {

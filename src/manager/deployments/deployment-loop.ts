@@ -20,6 +20,7 @@ import {
 import { settleDisplaced } from './bring-back.js'
 import type { DeploymentCheck, CheckFailure } from './check.js'
 import { judgeService, hasUndoneItself, type ReleaseVerdict } from './service-verdict.js'
+import { planStopAgain, stopAgain } from './stop-again.js'
 import { halt, planUndo, undo } from './undo.js'
 import { judgeDeployment, judgeRepair } from './verdict.js'
 
@@ -80,6 +81,8 @@ export function deploymentLoop(
         })
       if (deployment.attempt.isHalted && deployment.attempt.displaced !== undefined)
         return settleDisplaced(env, parts, deployment, write)
+      if (planStopAgain(view, deployment.stack).length > 0)
+        return write((tx) => stopAgain(tx, deployment.stack))
       const isRunning = deployment.attempt.state === 'running'
       if (!isRunning && planUndo(view, deployment).length > 0) return write((tx) => undo(tx, deployment))
       if (times.late !== undefined && hasFailedBeforeChecks(view, deployment)) {
@@ -172,6 +175,7 @@ function end(tx: Tx, deployment: Attempted, state: 'failed' | 'superseded', caus
   if (state === 'failed' && undo(tx, deployment, cause)) return
   const isHalted = state === 'failed' && halt(tx, deployment, cause.serviceName)
   storeVerdict(tx, deployment, { state, cause, ...(isHalted && { isHalted }) })
+  stopAgain(tx, deployment.stack)
 }
 
 /**

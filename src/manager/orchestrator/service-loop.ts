@@ -274,6 +274,8 @@ class ServiceLoop implements Loop {
     }
     if (isJob(found.spec) || runsNoTasks(found)) return
     const { service, failed } = this.#countFailures(tx, found, key, tasks)
+    // Its rollback may have stopped it.
+    if (runsNoTasks(service)) return
     const rollout = this.#rollouts.get(serviceId)
     const view: SlotView = {
       ...this.#viewOf(tx, service),

@@ -1,6 +1,7 @@
 import type { Attempt } from '../../model/deployment.js'
 import type { Deployment, Service } from '../../model/objects.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
+import { stackOf } from '../../model/stack.js'
 import type { Tx, View } from '../../store/store.js'
 
 export type Attempted = Deployment & { readonly attempt: Attempt }
@@ -72,6 +73,14 @@ export function rollbackTarget(
   { id, stack, attempt }: Attempted,
 ): Deployment | undefined {
   return view.deployments.by('stack', stack).find((one) => one.number === attempt.lastGood && one.id !== id)
+}
+
+/** Takes a service off `Attempt.resumed`, so that the failure of its stack's deployment no longer stops it. */
+export function forgetResumed(tx: Tx, service: Service): void {
+  const deployment = openDeployment(tx, stackOf(service))
+  if (!deployment?.attempt.resumed?.includes(service.spec.Name)) return
+  const resumed = deployment.attempt.resumed.filter((name) => name !== service.spec.Name)
+  tx.update('deployments', deployment.id, { attempt: { ...deployment.attempt, resumed } })
 }
 
 /** Whether the deployment has given the named service a new spec. */

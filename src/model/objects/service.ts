@@ -26,6 +26,8 @@ export interface Service extends Meta, Release {
   readonly previousRegistryAuth?: string
   /** Set if a user has stopped the service. No task runs until a user starts it or changes its spec. */
   readonly isStopped?: true
+  /** Set if the service was switched off before it got its release. An automatic rollback then stops it again. */
+  readonly wasStopped?: true
   /** Set if a rollback has returned a job to a release that had completed before. No task runs for that release. */
   readonly isComplete?: true
   /** When a user requested a rebalance, in cluster time. Cleared once it is done. */

@@ -14,7 +14,8 @@ import { planRetry } from '../../orchestrator/index.js'
 import { slotIdOf } from '../../orchestrator/slot.js'
 import { isPausedNode } from '../../orchestrator/update/slot-update.js'
 import { mustComplete } from '../../policy/completion.js'
-import { withEndedRun } from '../../policy/cron-runs.js'
+import { forgetResumed } from '../../policy/deployments.js'
+import { stopService } from '../../policy/stop-service.js'
 import type { ControlContext } from '../context.js'
 import type { Preview, ServiceAction, WriteArgs } from '../interface.js'
 import { findService, findStack } from '../lookup.js'
@@ -51,13 +52,7 @@ type Action = (tx: Tx, services: readonly Service[], stopSeconds?: number) => vo
 const actions: Readonly<Record<ServiceAction, Action>> = {
   stop(tx, services, stopSeconds) {
     for (const service of services) setStopSeconds(tx, service, stopSeconds)
-    const outcome = { result: 'failed', error: 'the job was stopped' } as const
-    for (const { id, cron } of services.filter(({ isStopped }) => !isStopped))
-      tx.update('services', id, {
-        isStopped: true,
-        outage: undefined,
-        cron: cron && withEndedRun(cron, outcome, tx.nowMs),
-      })
+    for (const service of services) if (!service.isStopped) stopService(tx, service)
   },
   start(tx, services) {
     const all = distinct([
@@ -69,7 +64,10 @@ const actions: Readonly<Record<ServiceAction, Action>> = {
       mustReachFiles(tx, service)
       resumeService(tx, service)
     }
-    for (const service of all) retry(tx, service, (task) => !hasDoneItsWork(tx, service, task))
+    for (const service of all) {
+      forgetResumed(tx, service)
+      retry(tx, service, (task) => !hasDoneItsWork(tx, service, task))
+    }
     startInOrder(tx, stopped)
   },
   restart(tx, services, stopSeconds) {

@@ -3,6 +3,7 @@ import { mustAllowOptions } from '../../../model/container-options.js'
 import { SwarmError, clusterError, wrongState } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
+import { isSwitchedOff } from '../../../model/releases.js'
 import { isJob, modeOf } from '../../../model/service-mode.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
@@ -15,6 +16,7 @@ import {
 import { sameRelease } from '../../orchestrator/dirty.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, revisionsOf } from '../../policy/revisions.js'
+import { withoutEarlierReleases } from '../../policy/stop-service.js'
 import { dataOf, leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { checkVersion, admitService, type ControlContext } from '../context.js'
@@ -139,12 +141,15 @@ export function rollbackService(
 function replace(tx: Tx, service: Service, patch: Patch<Service>, cause: RevisionCause): void {
   if (!isDeepStrictEqual(patch.spec, service.spec)) keepRevision(tx, service, cause)
   const job = scheduleJob(patch.spec ?? service.spec, tx.nowMs, service) ?? nextIteration(tx, service)
-  const runsAgain = isJob(service.spec) || !sameRelease(patch.spec ?? service.spec, service.spec)
+  const isNewRelease = !sameRelease(patch.spec ?? service.spec, service.spec)
+  const { previousSpecVersion } = { ...service, ...patch }
   tx.update('services', service.id, {
     ...patch,
     ...job,
     isStopped: undefined,
-    ...(runsAgain && { isComplete: undefined }),
+    ...(previousSpecVersion !== service.previousSpecVersion && { wasStopped: undefined }),
+    ...(isNewRelease && isSwitchedOff(service) && withoutEarlierReleases),
+    ...((isNewRelease || isJob(service.spec)) && { isComplete: undefined }),
   })
 }
 

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
 import { isNamedAfter } from '../../../model/access.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
+import { isSwitchedOff } from '../../../model/releases.js'
 import { argv, inline } from '../../../model/shell.js'
 import { siteSecrets } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
@@ -16,6 +17,7 @@ import {
 } from '../../orchestrator/update/rollback-spec.js'
 import { deploymentsOf } from '../../policy/deployments.js'
 import { recordImages } from '../../policy/local-images.js'
+import { withoutEarlierReleases } from '../../policy/stop-service.js'
 import { leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
@@ -72,11 +74,16 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const isRollback = args.rollbackTo !== undefined
   const specs = isRollback ? keepProtections(tx, name, sent) : sent
   const dropped = [...dropServices(tx, tx.services.by('stack', name).filter(isTouched), specs, prune)]
+  const switchedOff = tx.services.by('stack', name).filter(isSwitchedOff)
   const listed = applyServices(context, tx, args, specs).map((change, at) =>
     specs[at] === sent[at]
       ? change
       : { ...change, note: `stays protected by ${guardsText(specs[at] ?? {})}` },
   )
+  const resumed = switchedOff
+    .flatMap(({ id }) => tx.services.get(id) ?? [])
+    .filter((now) => !isSwitchedOff(now))
+  for (const { id } of resumed) tx.update('services', id, withoutEarlierReleases)
   leaveDroppedData(tx, leaveData)
   const managed = tx.services.by('stack', name).filter(({ spec }) => !left.includes(spec.Name))
   recordHomes(tx, managed, stack.homes ?? [])
@@ -90,6 +97,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
     isRollback,
     listed,
     dropped,
+    resumed: resumed.map(({ spec }) => spec.Name),
   })
   yield* [...listed, ...dropped]
   yield* dropUnusedFiles(tx, 'config', name, configs)

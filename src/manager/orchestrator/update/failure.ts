@@ -1,6 +1,7 @@
 import { confinedLabel } from '../../../model/access.js'
 import type { Service, Task, UpdateStatus } from '../../../model/objects.js'
 import { isInProtectedStart } from '../../../model/protected-start.js'
+import { isSwitchedOff } from '../../../model/releases.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { isAssigned, isDead, isLive, isServing, mustListen } from '../../../model/task-predicates.js'
@@ -165,6 +166,8 @@ function rollback(
         ? (service.previousSpecVersion ?? service.specVersion)
         : service.specVersion + 1,
     registryAuth: service.previousRegistryAuth,
+    ...(service.wasStopped && !isSwitchedOff({ spec }) && { isStopped: true, outage: undefined }),
+    wasStopped: undefined,
     previousSpec: undefined,
     previousSpecVersion: undefined,
     previousRegistryAuth: undefined,

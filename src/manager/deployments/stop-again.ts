@@ -1,0 +1,43 @@
+// A failed deployment returns to the state before it. For a service that was switched off, that state is stopped.
+import type { Service } from '../../model/objects.js'
+import { isSwitchedOff } from '../../model/releases.js'
+import { isActiveTask, isAssigned, isServing } from '../../model/task-predicates.js'
+import type { Tx, View } from '../../store/store.js'
+import { relatedServices } from '../orchestrator/dependencies/related.js'
+import { mustComplete } from '../policy/completion.js'
+import { deployedServices, forgetResumed, hasChanged, openDeployment } from '../policy/deployments.js'
+import { stopService } from '../policy/stop-service.js'
+
+/** Stops the services that `planStopAgain` lists. */
+export function stopAgain(tx: Tx, stack: string): void {
+  for (const service of planStopAgain(tx, stack)) {
+    if (!isSwitchedOff(service)) stopService(tx, service)
+    forgetResumed(tx, service)
+  }
+}
+
+/**
+ * Lists the services that a stack's halted deployment has started, and that can stop now. A new release may be migrating
+ * its data, so it first finishes its start, and keeps its dependencies until then.
+ */
+export function planStopAgain(view: View, stack: string): readonly Service[] {
+  const deployment = openDeployment(view, stack)
+  const { isHalted, resumed = [], cause } = deployment?.attempt ?? {}
+  if (deployment === undefined || !isHalted || resumed.length === 0) return []
+  const services = deployedServices(view, deployment)
+  const starting = services.filter((service) => {
+    const { Name } = service.spec
+    return Name !== cause?.serviceName && hasChanged(deployment, Name) && isStarting(view, service)
+  })
+  const needed = [...starting, ...relatedServices(view, starting, 'dependencies')].map(({ id }) => id)
+  return services.filter(({ id, spec }) => resumed.includes(spec.Name) && !needed.includes(id))
+}
+
+/** Whether a task is on its first start, or is a migration that has yet to end. */
+function isStarting(view: View, service: Service): boolean {
+  if (service.isStopped) return false
+  return view.tasks.by('service', service.id).some((task) => {
+    if (!isActiveTask(task) || !isAssigned(task) || task.restart?.quickFailures) return false
+    return !isServing(task) || mustComplete(view, service)
+  })
+}
