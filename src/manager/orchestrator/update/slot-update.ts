@@ -1,4 +1,4 @@
-import { createdClusterMs, type Predecessor, type Service, type Task } from '../../../model/objects.js'
+import { createdClusterMs, type Predecessor, type Task } from '../../../model/objects.js'
 import { isHeldBack, isUnproven } from '../../../model/releases.js'
 import {
   endedByItself,
@@ -7,7 +7,6 @@ import {
   isPortless,
   isServing,
   mustListen,
-  newestTask,
   runsAsDesired,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
@@ -27,7 +26,6 @@ import {
   type SlotContext,
 } from '../slot.js'
 import { statusTimeMs, updateRules } from '../spec.js'
-import { lifetimeMs } from '../status/slot-state.js'
 import type { NewTaskOptions, SlotId } from '../task.js'
 import { isSite } from '../../../model/sites.js'
 import { isBetweenRounds, isUnplaceable } from './budget.js'
@@ -139,7 +137,8 @@ export function progressOf(
   if (!isLive(updated)) return { kind: updated.requested?.retry ? 'busy' : 'done' }
   const hasFailed = (updated.restart?.quickFailures ?? 0) > 0
   // A crash-looping task serves briefly. Monitor it for longer, or each restart would let the update stop a good task.
-  const proofMs = hasFailed ? monitorMs : Math.min(monitorMs, outlastingMs(service, tasks))
+  const followsCrash = tasks.some((task) => task.status.state === TaskState.Failed && isUnproven(service, task))
+  const proofMs = hasFailed || followsCrash ? monitorMs : 0
   if (isServing(updated))
     return {
       kind: 'settling',
@@ -150,15 +149,6 @@ export function progressOf(
   if (filling.length > 1) return { kind: 'busy' }
   if (isBetweenRounds(tasks)) return { kind: 'done' }
   return { kind: hasFailed && !mustServe ? 'broken' : 'busy' }
-}
-
-/** Returns how long a task must serve to show that it does not crash like the last one. Infinity for the same release. */
-function outlastingMs(service: Service, tasks: readonly Task[]): number {
-  const failed = newestTask(
-    tasks.filter((task) => task.status.state === TaskState.Failed && isUnproven(service, task)),
-  )
-  if (failed === undefined) return 0
-  return failed.specVersion === service.specVersion ? Infinity : 2 * lifetimeMs(failed)
 }
 
 /** Gives a slot its candidate, in order to update, move or restart it. `planSlot` does the rest. */

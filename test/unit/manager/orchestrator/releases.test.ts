@@ -529,13 +529,15 @@ test('old tasks wait only for the first added replica, and not for its update de
   assert.deepEqual(s.serving(), ['hangs', 'hangs'])
 })
 
-test('a repair must outlast the crash, but not the monitor period', async (t) => {
+test('a repair of a crash serves for the monitor period before the next replica stops', async (t) => {
   const s = await start(t, 2, slowMonitor)
   s.h.behaviours.set('exits', { refuses: 'failed', startMs: 400 })
   await s.release('exits')
   await s.release('crashes')
   assert.ok(s.serving().includes('app:1'))
   await s.release('app:2')
+  assert.deepEqual([...s.serving()].sort(), ['app:1', 'app:2'])
+  await s.h.run(300_000)
   assert.deepEqual(s.serving(), ['app:2', 'app:2'])
 })
 
