@@ -4,15 +4,13 @@ import { createHash } from 'node:crypto'
 import { isDockerSocket } from './docker-socket.js'
 import type { Task } from './objects.js'
 import { writableMounts } from './service-data.js'
-import { isSite } from './sites.js'
 
-type ComposeTask = Pick<Task, 'origin' | 'spec' | 'serviceAnnotations' | 'endpoint' | 'slot' | 'nodeId'>
+type ComposeTask = Pick<Task, 'origin' | 'spec' | 'serviceAnnotations' | 'slot' | 'nodeId'>
 
-/** Whether exit code 0 means that a task has finished: it has no port or route, and is not restarted. */
-export function mayComplete({ origin, spec, endpoint, serviceAnnotations }: ComposeTask): boolean {
+/** Whether the task's restart policy leaves it stopped after an exit with 0. */
+export function mayComplete({ origin, spec }: Pick<Task, 'origin' | 'spec'>): boolean {
   const condition = spec.RestartPolicy?.Condition || (origin?.fromCompose ? 'on-failure' : 'any')
-  if (condition === 'any') return false
-  return (endpoint?.spec.Ports ?? []).length === 0 && !isSite(serviceAnnotations.labels)
+  return condition !== 'any'
 }
 
 /**

@@ -1,20 +1,21 @@
 import { mayComplete } from '../../model/compose-service.js'
 import type { Service, Task } from '../../model/objects.js'
 import { stackOf } from '../../model/stack.js'
-import { hasCompleted, newestTask, runsOnlyOnce } from '../../model/task-predicates.js'
+import { hasCompleted, hasDialledPorts, newestTask } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import { isAwaited, mustComplete } from '../policy/completion.js'
 import { workingDeployments } from '../policy/deployments.js'
 import { hasNamedRelease, sameButPlacement } from './dirty.js'
 import { shouldRestart } from './restart-policy.js'
 
-/** Whether the task has exited with code 0, is not restarted, and is no server that is now down. */
+/**
+ * Whether the task has exited with code 0, and is not restarted. A service is down instead if that leaves its published
+ * port or its route unserved, or if another service needs it healthy.
+ */
 export function hasDoneItsWork(view: Pick<View, 'services'>, service: Service, task: Task): boolean {
   if (!hasCompleted(task) || shouldRestart(task)) return false
-  const wasServer = task.status.mainPort !== undefined && !runsOnlyOnce(task)
-  return (
-    mustComplete(view, service) || (mayComplete(task) && !wasServer && !isAwaited(view, service, 'healthy'))
-  )
+  if (mustComplete(view, service)) return true
+  return mayComplete(task) && !hasDialledPorts(task) && !isAwaited(view, service, 'healthy')
 }
 
 /** Whether the service's release has done its work, now or earlier. The stack's history outlasts that of the tasks. */

@@ -23,9 +23,7 @@ import { restartRules, statusTimeMs } from './spec.js'
 export function shouldRestart(task: Task): boolean {
   const rules = restartRules(task.spec.RestartPolicy)
   if (rules.condition === 'none') return false
-  const succeeded = hasCompleted(task)
-  if (succeeded && (rules.condition === 'on-failure' || task.jobIteration !== undefined || mayComplete(task)))
-    return false
+  if (hasCompleted(task) && (task.jobIteration !== undefined || mayComplete(task))) return false
   // A cron task restarts only up to an explicit `MaxAttempts`, because endless restarts would block all later runs.
   if (cronLabel in task.serviceAnnotations.labels) return (task.restart?.attempts ?? 0) < rules.maxAttempts
   if (rules.maxAttempts === 0 || task.restart === undefined) return true
@@ -55,11 +53,6 @@ export function withExcusedAttempts(task: Task, lacksDependency: () => boolean):
 
 /** A task counts as stable after running this long, or for its restart delay if that is longer. */
 const stableMs = 60_000
-/**
- * The minimum length of a round, alone or with the restart delay. Anything shorter looks like a program that exits with
- * 0 after a fatal error.
- */
-const shortestRound = { runMs: 1500, withRestMs: 30_000 }
 
 /** Whether the task may have exited in order to be restarted: with code 0, and without a port or a route. */
 export function mayHaveEndedRound(task: Task): boolean {
@@ -67,15 +60,12 @@ export function mayHaveEndedRound(task: Task): boolean {
 }
 
 /**
- * Whether the task has ended a "round": it did a batch of work, and exited with 0 in order to be restarted. A Compose
- * service without a health check always counts. Other tasks must reach `shortestRound`.
- * @param ranMs how long it was RUNNING.
+ * Whether the task has ended a "round": it exited with 0, and its restart policy runs it again. With a health check, it
+ * must have passed that.
+ * @param ranMs how long it was RUNNING; undefined if it never was, or if that is unknown.
  */
-export function hasEndedRound(task: Task, ranMs = 0): boolean {
-  if (!mayHaveEndedRound(task)) return false
-  if (task.origin?.fromCompose === true && !hasHealthCheck(task)) return true
-  const { delayMs } = restartRules(task.spec.RestartPolicy)
-  return ranMs >= shortestRound.runMs || ranMs + delayMs >= shortestRound.withRestMs
+export function hasEndedRound(task: Task, ranMs: number | undefined): boolean {
+  return mayHaveEndedRound(task) && (ranMs !== undefined || !hasHealthCheck(task))
 }
 
 /**
@@ -112,7 +102,6 @@ export function nextRestart(
   const before = sameSpec ? task.restart : undefined
   const ran = ranMs ?? statusTimeMs(task) - createdClusterMs(task)
   // A lost container says nothing about its program.
-  // `ran` may include a slow pull, which must not be mistaken for a round of work.
   const quick = mayHaveEndedRound(task)
     ? !hasEndedRound(task, ranMs)
     : isDead(task) && task.status.failure !== 'lost' && ran < Math.max(stableMs, rules.delayMs)

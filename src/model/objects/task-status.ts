@@ -25,8 +25,8 @@ export interface TaskReport {
   /** Set while the container runs, but does not accept connections. */
   readonly portWait?: PortWait
   /**
-   * The first routed or published TCP port that was open at the last successful check. For a task that may complete, the
-   * first open one that its image exposes. It stays after an exit with 0. An unhealthy task in a protected start has it too.
+   * The first routed or published TCP port that was open at the last successful check. An unhealthy task in a
+   * protected start has it too.
    */
   readonly mainPort?: number
   /**

@@ -38,7 +38,7 @@ const ComposeServiceSchema = struct(
     overlapsRollbacks: flag('The same for rollbacks.'),
     rollsBack: flag('If the service fails in a deployment, it returns to its previous release.'),
   },
-  'A service with the defaults of `skep deploy`. Without a port, a route or a restart policy, it is done when it exits with 0. Its replicas with data keep their host names. `start-first` applies only if the old task accepts connections, and the node has the memory for both.',
+  'A service with the defaults of `skep deploy`. Without a restart policy, it is not restarted after an exit with 0. Its replicas with data keep their host names. `start-first` applies only if the old task accepts connections, and the node has the memory for both.',
 )
 
 const DataHomeSchema = struct(

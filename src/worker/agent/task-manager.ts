@@ -369,7 +369,6 @@ export class TaskManager {
       ...(container === undefined ? {} : { container }),
       ...(ports === undefined ? {} : { ports }),
       ...(isRunning && (this.#listening.isWaiting ? this.#firstPortWait() : this.#mainPort())),
-      ...(state === TaskState.Complete && this.#mainPort()),
     })
   }
 

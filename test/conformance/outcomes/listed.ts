@@ -137,12 +137,6 @@ export const accepted: readonly Accepted[] = [
       )
     },
   },
-  {
-    page: 'docs/reference/compose.md',
-    quote: 'A program that the file restarts, and that ends within seconds',
-    covers: ({ round, exit, turn }) =>
-      round.rival === 'compose' && exit === 2 && turn.services.some(({ kind }) => kind === 'batch'),
-  },
 ]
 
 export const isAccepted = (difference: Difference): boolean =>

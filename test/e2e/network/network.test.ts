@@ -10,7 +10,6 @@ import type { Host } from '../../lib/hosts/host.js'
 import { ImageRoot } from '../../lib/images/image.js'
 import { needs } from '../../lib/needs.js'
 import { assertShows, commandsOf } from '../../lib/clients/page-commands.js'
-import { skep } from '../../lib/clients/skep-cli.js'
 import type { TrafficClient } from '../../lib/network/traffic.js'
 import { NetworkBed } from '../../lib/labs/network-bed.js'
 
@@ -263,24 +262,6 @@ suite(
       assert.equal(code, 1, stdout)
       assert.match(stderr, /update paused/)
       await bed.manager.ok('service rm late')
-    })
-
-    test('a server without a published port has exited, and not completed, when it ends with 0', async () => {
-      const host = bed.hosts.host(1)
-      const config = { Cmd: ['sh', '-c', 'httpd; sleep 8'], ExposedPorts: { '80/tcp': {} } }
-      await host.docker.ok(`load -i ${new ImageRoot().save('brief:latest', config, host.dir)}`)
-      const file = join(host.dir, 'brief.yaml')
-      const deploy = {
-        update_config: { monitor: '1m' },
-        placement: { constraints: ['node.hostname==node-1'] },
-      }
-      writeFileSync(
-        file,
-        JSON.stringify({ services: { db: { image: 'brief', pull_policy: 'never', deploy } } }),
-      )
-      const { code, stdout, stderr } = await skep({ skepd: bed.skepd(host) }, ['deploy', 'brief', '-c', file])
-      assert.match(`${code} ${stdout}${stderr}`, /^2 .*! brief_db: exited with code 0.* is meant to end/s)
-      await bed.manager.ok('stack rm brief')
     })
 
     test('an update keeps a host port on each engine', async () => {

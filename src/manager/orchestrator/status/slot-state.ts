@@ -33,7 +33,7 @@ export interface SlotState {
    * `recovering`: a replacement runs, but several tasks before it have ended early, and it has not outlasted them yet.
    * `resting`: a worker has ended a round of work, and waits for its restart.
    * `done`: its task completed, as it was meant to.
-   * `exited`: the task of a server exited with code 0, or any task lost its node. It will not be restarted.
+   * `exited`: a task exited with code 0 before its work was done, or any task lost its node. It will not be restarted.
    */
   readonly state: 'running' | 'resting' | 'done' | 'exited' | 'waiting' | 'failing' | 'recovering'
   /** Why the slot is not running, resting or done. */

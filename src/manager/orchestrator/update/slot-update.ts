@@ -137,7 +137,9 @@ export function progressOf(
   if (!isLive(updated)) return { kind: updated.requested?.retry ? 'busy' : 'done' }
   const hasFailed = (updated.restart?.quickFailures ?? 0) > 0
   // A crash-looping task serves briefly. Monitor it for longer, or each restart would let the update stop a good task.
-  const followsCrash = tasks.some((task) => task.status.state === TaskState.Failed && isUnproven(service, task))
+  const followsCrash = tasks.some(
+    (task) => task.status.state === TaskState.Failed && isUnproven(service, task),
+  )
   const proofMs = hasFailed || followsCrash ? monitorMs : 0
   if (isServing(updated))
     return {

@@ -412,10 +412,6 @@ export class DockerController implements Controller {
       networks.afterStart?.(this.#task),
     ])
     this.#mainPort = dialled.filter(isTcp).flatMap(({ port }) => (open?.has(port) ? numberOf(port) : []))[0]
-    if (mayComplete(this.#task)) {
-      const { Config } = (await this.#host.cache.inspect(container.Config.Image, signal)) ?? container
-      this.#mainPort = openExposedPort(sandbox, Object.keys(Config?.ExposedPorts ?? {}))
-    }
     return open !== undefined
   }
 

@@ -307,12 +307,6 @@ test("a deployment waits for the engine's first health check only for an automat
   assert.deepEqual([verdict, shop.running()], ['failed rolled-back web', ['web:2']])
 })
 
-test('a program that has listened on its exposed port is not done when it exits, unless it runs once', async (t) => {
-  const { deploy } = await openStack(t, { 'db:1': { ...succeeds, reports: { mainPort: 5432 } } })
-  assert.equal(await deploy([service('db:1')]), 'failed exiting db')
-  assert.equal(await deploy([service('db:1', once)]), 'done')
-})
-
 test('two services that swap their host ports run on and wait, until one is stopped and started', async (t) => {
   const { h, deploy, begin, running, operate } = await openStack(t)
   const on = (image: string, PublishedPort: number) =>

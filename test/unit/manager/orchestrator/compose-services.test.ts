@@ -130,12 +130,17 @@ test('a program that exits with 0 is done, also in an update, until the next dep
   }
 })
 
-test('a program with a port, a route or a restart policy starts again after an exit with 0', async (t) => {
-  const port = { EndpointSpec: { Ports: [{ TargetPort: 80 }] } }
+test('only the restart policy starts a program again after an exit with 0', async (t) => {
   const route = { Labels: { 'skep.http': 'example.org:80' } }
-  for (const spec of [script('any'), script(undefined, port), script(undefined, route)]) {
+  for (const [spec, restarts, state] of [
+    [script('any'), true, 'converged'],
+    [script('any', route), true, 'failing'],
+    [script(), false, 'complete'],
+    [script(undefined, route), false, 'exited'],
+  ] as const) {
     const s = await swarm(t, 9)
-    assert.ok(s.h.tasks(await s.deploy(spec)).length > 1)
+    const id = await s.deploy(spec)
+    assert.deepEqual([s.h.tasks(id).length > 1, s.state(id)], [restarts, state])
   }
 })
 

@@ -229,15 +229,13 @@ test('a service is stable when it has stayed up for the monitor period', async (
   await shop.h.stop()
 })
 
-for (const [how, behaviour] of Object.entries({ fails, succeeds })) {
-  test(`a service that ${how} at once and restarts is never stable`, async () => {
-    const shop = await Shop.open({ 'db:1': behaviour })
-    await shop.deploy('1', '1', { TaskTemplate: { RestartPolicy: { Condition: 'any' } } })
-    const seen = new Set(await shop.stabilities('db', 20_000))
-    assert.deepEqual(seen, new Set(['starting', 'monitoring', 'restarting']))
-    await shop.h.stop()
-  })
-}
+test('a service that fails at once and restarts is never stable', async () => {
+  const shop = await Shop.open({ 'db:1': fails })
+  await shop.deploy('1', '1', { TaskTemplate: { RestartPolicy: { Condition: 'any' } } })
+  const seen = new Set(await shop.stabilities('db', 20_000))
+  assert.deepEqual(seen, new Set(['starting', 'monitoring', 'restarting']))
+  await shop.h.stop()
+})
 
 test('after a failure, a task is stable when it has outlasted its predecessor', async () => {
   const shop = await Shop.open({ 'db:1': { endsAfterMs: 8000 } })

@@ -117,6 +117,7 @@ test('a service has converged when a killed task is replaced, and soon after a s
 
 for (const [what, endsAfterMs, delayMs, Labels, endState, expected] of [
   ['a worker that exits with 0 every 30 s', 30_000, 5000, {}, TaskState.Complete, 'converged'],
+  ['a worker that exits with 0 at once', 100, 5000, {}, TaskState.Complete, 'converged'],
   ['a script that runs once an hour', 2000, 3600_000, {}, TaskState.Complete, 'converged'],
   ['a script that fails once an hour', 2000, 3600_000, {}, TaskState.Failed, 'failing'],
   [
@@ -141,9 +142,22 @@ for (const [what, endsAfterMs, delayMs, Labels, endState, expected] of [
   })
 }
 
-test('a server that keeps exiting with 0 is failing, and keeps its restart delay', async () => {
+test('a program that exits with 0 before it passes its health check is failing', async () => {
+  const ContainerSpec = { Image: 'db:ends', Healthcheck: { Test: ['CMD', 'true'] } }
+  const { h, id, now } = await withService(replicated('db', 0, { TaskTemplate: { ContainerSpec } }))
+  h.behaviours.set('db:ends', { startMs: 60_000 })
+  await h.updateService(id, () => replicated('db', 1, { TaskTemplate: { ContainerSpec } }))
+  await h.run(2000)
+  await h.report(h.live(id)[0]?.id ?? '', TaskState.Complete)
+  await h.run(1000)
+  assert.equal(now().state, 'failing')
+  await h.stop()
+})
+
+test('a site that keeps exiting with 0 is failing, and keeps its restart delay', async () => {
+  const Labels = { 'skep.http': 'a.example:80' }
   const TaskTemplate = { ...restartsSoon, ContainerSpec: { Image: 'app:ends' } }
-  const { h, id, now } = await withService(replicated('once', 1, { TaskTemplate }))
+  const { h, id, now } = await withService(replicated('once', 1, { TaskTemplate, Labels }))
   await h.until('two exits', () => now().reason.includes('in a row'))
   assert.match(
     now().reason,
