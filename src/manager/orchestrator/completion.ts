@@ -5,7 +5,8 @@ import { hasCompleted, hasDialledPorts, newestTask } from '../../model/task-pred
 import type { View } from '../../store/schema.js'
 import { isAwaited, mustComplete } from '../policy/completion.js'
 import { workingDeployments } from '../policy/deployments.js'
-import { hasNamedRelease, sameButPlacement } from './dirty.js'
+import { sameButPlacement } from '../policy/same-spec.js'
+import { hasNamedRelease } from './dirty.js'
 import { shouldRestart } from './restart-policy.js'
 
 /**

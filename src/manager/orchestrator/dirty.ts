@@ -1,17 +1,16 @@
-import { memoize } from '../../env/memoize.js'
-import { byText } from '../../env/order.js'
 import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { labelsReplaceTasks } from '../../model/labels/index.js'
 import type { Deployment, Node, Release, Service, Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/platform.js'
-import type { EndpointSpec, Mount, ServiceSpec, TaskSpec } from '../../model/spec/index.js'
+import type { ServiceSpec, TaskSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
 import { isLive } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { isMidUpdate, isRollback } from '../../model/update-state.js'
 import type { View } from '../../store/schema.js'
 import { openDeployment, withNames, workingDeployments } from '../policy/deployments.js'
-import { sameValue } from './equal.js'
+import { sameValue } from '../policy/equal.js'
+import { sameButPlacement, sameEndpoint } from '../policy/same-spec.js'
 
 type DirtyTask = Pick<
   Task,
@@ -91,58 +90,6 @@ export function returnsToProven(view: View, service: Service): boolean {
   return returns && hasProvenRelease(view, service)
 }
 
-/** Caches comparisons, because every task of a service compares the same two spec objects. */
-export const sameButPlacement = memoize((old: TaskSpec, current: TaskSpec) =>
-  sameValue(comparable(old), comparable(current)),
-)
-
-/**
- * Leaves out the placement, and sorts the lists whose order means nothing, because `docker service update` reorders
- * them. The order of name servers, search domains, hosts and networks decides what a name resolves to.
- */
-const comparable = memoize((spec: TaskSpec): object => {
-  const { ContainerSpec: container = {}, Resources: resources, ...rest } = spec
-  const { Mounts, Env, Ulimits, Secrets, Configs, Groups, CapabilityAdd, CapabilityDrop, DNSConfig } =
-    container
-  return {
-    ...rest,
-    Placement: undefined,
-    Resources: {
-      ...resources,
-      Limits: { ...resources?.Limits },
-      Reservations: {
-        ...resources?.Reservations,
-        GenericResources: sortedBy(resources?.Reservations?.GenericResources),
-      },
-    },
-    ContainerSpec: {
-      ...container,
-      Mounts: sortedBy(Mounts?.map(withoutFinalSlash), ({ Target }) => Target),
-      Env: sortedBy(Env, (entry) => entry.split('=')[0]),
-      Ulimits: sortedBy(Ulimits, ({ Name }) => Name),
-      Secrets: sortedBy(Secrets, ({ File }) => File?.Name),
-      Configs: sortedBy(Configs, ({ File }) => File?.Name),
-      Groups: sortedBy(Groups),
-      CapabilityAdd: sortedBy(CapabilityAdd),
-      CapabilityDrop: sortedBy(CapabilityDrop),
-      DNSConfig: { ...DNSConfig, Options: sortedBy(DNSConfig?.Options, (option) => option.split(':')[0]) },
-    },
-  }
-})
-
-/** `docker stack deploy` keeps the slash of `/data/`, and `skep deploy` drops it. */
-function withoutFinalSlash({ Target = '', ...rest }: Mount): Mount {
-  return { ...rest, Target: Target.replace(/\/$/, '') }
-}
-
-/** Items with the same key keep their order, because the last one wins. */
-function sortedBy<T>(
-  items: readonly T[] | undefined,
-  keyOf: (item: T) => string | undefined = JSON.stringify,
-): T[] {
-  return (items ?? []).toSorted(byText(keyOf))
-}
-
 /** Whether the node meets the new placement of a task that it has. */
 function mayStay(before: TaskSpec, { Placement: placement }: TaskSpec, node: Node | undefined): boolean {
   if (node === undefined) return false
@@ -150,24 +97,4 @@ function mayStay(before: TaskSpec, { Placement: placement }: TaskSpec, node: Nod
   const hasNewPlatforms = Platforms.length > 0 && !sameValue(Platforms, before.Placement?.Platforms)
   if (hasNewPlatforms && !hasPlatform(node, Platforms)) return false
   return nodeMatches(constraintsIn(placement), node)
-}
-
-/** Compares the mode and ports of two endpoint specs, after filling in their defaults. */
-function sameEndpoint(desired: EndpointSpec | undefined, actual: EndpointSpec): boolean {
-  return sameValue(withDefaults(desired ?? {}), withDefaults(actual))
-}
-
-function withDefaults({ Mode, Ports }: EndpointSpec): EndpointSpec {
-  return {
-    Mode: Mode ? Mode : 'vip',
-    Ports: sortedBy(
-      (Ports ?? []).map((port) => ({
-        Name: port.Name ?? '',
-        Protocol: port.Protocol ? port.Protocol : 'tcp',
-        TargetPort: port.TargetPort ?? 0,
-        PublishedPort: port.PublishedPort ?? 0,
-        PublishMode: port.PublishMode ? port.PublishMode : 'ingress',
-      })),
-    ),
-  }
 }

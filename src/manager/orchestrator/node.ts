@@ -2,7 +2,7 @@ import { constraintsIn, nodeMatches } from '../../model/constraint.js'
 import { isOnDataPath } from '../../model/data-path.js'
 import { isLostNode } from '../../model/node-absence.js'
 import type { Node, Release, Service } from '../../model/objects.js'
-import { sameValue } from './equal.js'
+import { sameValue } from '../policy/equal.js'
 
 /** Looks up a node. Returns undefined for a removed node, and for a task that has none. */
 export type NodeOf = (id: string | undefined) => Node | undefined

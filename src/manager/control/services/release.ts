@@ -8,7 +8,7 @@ import type { Patch } from '../../../store/action.js'
 import type { Tx } from '../../../store/store.js'
 import { hasCompletedBefore } from '../../orchestrator/completion.js'
 import { sameRelease } from '../../orchestrator/dirty.js'
-import { sameValue } from '../../orchestrator/equal.js'
+import { sameValue } from '../../policy/equal.js'
 import { fillingTasks } from '../../orchestrator/slot.js'
 import { serviceState, slotsOf } from '../../orchestrator/status/service-state.js'
 import {

@@ -4,7 +4,7 @@ import { createdClusterMs, type Node, type Service, type Task } from '../../../m
 import type { GenericResource } from '../../../model/spec/index.js'
 import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
 import { poolOf, remainingPool, type GenericPool } from '../../policy/generic-resources.js'
-import { sameValue } from '../equal.js'
+import { sameValue } from '../../policy/equal.js'
 import type { LoopFactory } from '../../loop/loop.js'
 import type { Tx } from '../../../store/transaction.js'
 import { mayChangeEligibility } from '../node.js'
