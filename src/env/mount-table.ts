@@ -14,6 +14,13 @@ export function fileSystemOf(path: string, mountInfo: string): string {
   return mountOf(path, mountsIn(mountInfo)).type
 }
 
+/** Returns the types of the file systems that are mounted below a path. */
+export function fileSystemsBelow(path: string, mountInfo: string): readonly string[] {
+  return mountsIn(mountInfo)
+    .filter(({ mountPoint }) => mountPoint !== path && contains(path, mountPoint))
+    .map(({ type }) => type)
+}
+
 /** Also finds a bind mount, which may have the device of its parent. @param path contains no links. */
 export function isMountPoint(path: string, mountInfo: string): boolean {
   return mountOf(path, mountsIn(mountInfo)).mountPoint === path

@@ -68,6 +68,16 @@ const DataReportSchema = Type.Object({
       { maxItems: 1000 },
     ),
   ),
+  files: Type.Optional(
+    Type.Array(
+      Type.Object({
+        index: Type.Integer({ minimum: 0 }),
+        state: Type.Enum(['unchanged', 'changed', 'unknown']),
+        fingerprint: Type.Optional(Type.String({ maxLength: 64 })),
+      }),
+      { maxItems: 1000 },
+    ),
+  ),
   fault: Type.Optional(
     Type.Object({
       index: Type.Integer({ minimum: 0 }),

@@ -124,6 +124,7 @@ export function handOver(
     stamp,
     failedInit: all.find((copy) => stamp?.id !== undefined && copy.stamp?.id === stamp.id && copy.failedInit)
       ?.failedInit,
+    lastChange: all.find((copy) => copy.stamp?.id === stamp?.id && copy.lastChange)?.lastChange,
     unsearched: all.find((copy) => copy.unsearched)?.unsearched,
     ...inUse,
     ...confirmed,

@@ -13,6 +13,7 @@ import { createdClusterMs, type TaskReport } from '../../model/objects.js'
 import { checkedDataPath } from '../../model/peer-checks.js'
 import { TaskState } from '../../model/task-state.js'
 import type { TableChange } from '../../store/apply.js'
+import { recordChangedFiles } from '../data/changed-files.js'
 import { recordStamps } from '../data/copies.js'
 import { recordInit } from '../data/failed-init.js'
 import type { Change, Commit, Store, Tx, View } from '../../store/store.js'
@@ -489,6 +490,7 @@ class Term implements SessionHost {
     const updated = tx.update('tasks', taskId, { status })
     if (!isDeepStrictEqual(task?.status.data?.stamps, status.data?.stamps)) recordStamps(tx, updated)
     recordInit(tx, updated, task)
+    recordChangedFiles(tx, updated)
   }
 
   #onCommit(commit: Commit): void {

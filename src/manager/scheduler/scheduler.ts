@@ -17,6 +17,7 @@ import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../
 import type { Change, Store, Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
 import { ClusterFacts } from './cluster-facts.js'
+import { hasNewImage } from '../data/changed-files.js'
 import { expectedDataOn } from '../data/choose.js'
 import { Planner, isExplained, type Assignment, type Decision } from './planner.js'
 
@@ -259,7 +260,8 @@ function release(tx: Tx, task: Task, volumes: readonly TaskVolume[]): void {
 
 function expectations(tx: Tx, task: Task, nodeId: string): Pick<Task, 'data'> {
   const expected = hasLocalMounts(task) ? expectedDataOn(tx, task, nodeId) : []
-  return expected.length === 0 ? {} : { data: { expected } }
+  if (expected.length === 0) return {}
+  return { data: { expected, ...(hasNewImage(tx, task) && { hasNewImage: true }) } }
 }
 
 /** Returns the fields other than `nodeId` that an assignment sets on a task. */

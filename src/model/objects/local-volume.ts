@@ -48,8 +48,19 @@ export interface LocalVolume extends Meta {
   readonly isMismatched?: true
   /** The task whose failed first start has left these files half written. Set until they are replaced or accepted. */
   readonly failedInit?: { readonly taskId: string; readonly replica: string }
+  /** The last time that a deployment's new image has changed these files. It can rule out an automatic rollback. */
+  readonly lastChange?: FileChange
   readonly hold?: Hold
   readonly lease?: DataLease
+}
+
+export interface FileChange {
+  /** The `imageKey` of the task's image. */
+  readonly image: string
+  /** When the task was created, in cluster time. */
+  readonly atMs: number
+  /** Set if the node could not check the files. */
+  readonly isAssumed?: true
 }
 
 /** Names one node's copy of a volume or path. */

@@ -53,7 +53,18 @@ export interface DataReport {
   readonly shareMounts?: readonly number[]
   /** The newest stamp of each data mount. */
   readonly stamps?: readonly MountStamp[]
+  /** For a task with `TaskData.hasNewImage`: what has happened to each writable data mount since its start. */
+  readonly files?: readonly MountFiles[]
   readonly fault?: DataFault
+}
+
+export interface MountFiles {
+  /** The index in the spec's `Mounts`. */
+  readonly index: number
+  /** `unknown` if the node could not see all files in time. Only `unchanged` ever changes. */
+  readonly state: 'unchanged' | 'changed' | 'unknown'
+  /** With `unchanged`: the hash of the files. It is in the status, so that it outlasts a restart of skepd. */
+  readonly fingerprint?: string
 }
 
 /** A mount has the wrong data, which keeps the task from starting, or another container also writes there. */

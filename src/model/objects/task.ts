@@ -93,6 +93,8 @@ export interface TaskData {
   readonly unsearchedNodes?: readonly string[]
   /** The task's data mounts by index, with what the node must find in each. All other mounts are scratch. */
   readonly expected?: readonly (ExpectedData & { readonly index: number })[]
+  /** Set if a deployment is trying the task's image. The node then reports whether the task changes its files. */
+  readonly hasNewImage?: true
   /** Set once the data is recorded in `localVolumes`, so that this happens only once. */
   readonly isRecorded?: true
 }

@@ -508,8 +508,8 @@ export class TaskManager {
   #record(next: Omit<TaskReport, 'timestampMs'>, timestampMs = this.#env.nowMs()): void {
     const { data: nextData, proxy: nextProxy, ...status } = next
     if (status.state > TaskState.Running) this.#listening.stop()
-    const { localMounts, shareMounts, stamps } = this.#status.data ?? {}
-    const data = fieldGroup({ localMounts, shareMounts, stamps, ...nextData })
+    const { localMounts, shareMounts, stamps, files } = this.#status.data ?? {}
+    const data = fieldGroup({ localMounts, shareMounts, stamps, files, ...nextData })
     const protections = this.#controller?.proxy?.protections ?? this.#status.proxy?.protections
     const proxy = fieldGroup({ ...nextProxy, ...(status.state === TaskState.Running && { protections }) })
     this.#status = {

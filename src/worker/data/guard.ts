@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { abortable } from '../../env/abortable.js'
-import { inTime } from '../../env/deadline.js'
+import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { mismatchText, obstacleOf, writerText } from '../../model/data-check.js'
 import { isDatabaseFolder } from '../../model/database-folders.js'
@@ -11,6 +11,7 @@ import {
   type DataFault,
   type DataReport,
   type ExpectedData,
+  type MountFiles,
   type MountStamp,
   type TaskData,
   type TaskReport,
@@ -32,7 +33,10 @@ export class DataError extends TaskError {
   }
 }
 
-export type Inspector = Pick<DataInspector, 'inspect' | 'isBlank' | 'createFolder' | 'stamp' | 'renew'>
+export type Inspector = Pick<
+  DataInspector,
+  'inspect' | 'fingerprint' | 'isBlank' | 'createFolder' | 'stamp' | 'renew'
+>
 
 /**
  * Each stamp costs a log entry, so the interval grows with the time that the task has run. A restored disk snapshot
@@ -41,6 +45,8 @@ export type Inspector = Pick<DataInspector, 'inspect' | 'isBlank' | 'createFolde
 const stampInterval = { firstMs: 5000, maxMs: 300_000, fractionOfRun: 1 / 8 }
 /** Limits how long a hanging disk delays the report that a task has ended. */
 const lastStampMs = 5000
+/** Limits how long the fingerprints delay a task's start, or the report of its end. */
+const fingerprintMs = 2000
 /** A database that has no port after this time probably serves on a Unix socket. */
 const longestInitMs = 3600_000
 
@@ -125,6 +131,7 @@ export class DataGuard {
       await this.#step(signal, this.#inspector.createFolder(volumeOn(mount, this.#node).source))
     if (missing.length > 0) found = await this.#inspect(signal)
     const stamps = await this.#step(signal, this.#firstStamps(found))
+    const files = await this.#step(signal, this.#takeFingerprints(found))
     this.#used = found
     const localMounts = this.#mounts.flatMap(({ index }, at) =>
       found[at]?.isLocal || found[at]?.medium === 'memory' ? index : [],
@@ -134,11 +141,12 @@ export class DataGuard {
       localMounts,
       ...(shareMounts.length > 0 && { shareMounts }),
       ...(expectedData.length > 0 && { stamps }),
+      ...(files.length > 0 && { files }),
     }
   }
 
   /**
-   * Renews the stamps from time to time, and looks for other writers, until `stop`. Call it again after `update`.
+   * Renews the stamps from time to time, and looks for other writers and changed files, until `stop`. Call it again after `update`.
    * @param task.isRunning must ask the engine: after a restore from a snapshot, the stored status still says RUNNING.
    */
   watch(task: {
@@ -160,7 +168,8 @@ export class DataGuard {
       this.#used = found.map((data, at) => (isStamped(at) ? (this.#used[at] ?? data) : data))
       const stamps = await this.#stamps(this.#used, known)
       const fault = this.#writerError(found, () => true)?.fault
-      if (!this.#isStopped) task.report({ stamps, ...(fault && { fault }) })
+      const files = await this.#compareFiles(task.status())
+      if (!this.#isStopped) task.report({ stamps, ...(files && { files }), ...(fault && { fault }) })
     }
     const later = (delayMs: number) => {
       if (this.#isStopped || this.#watched !== expectedData) return
@@ -180,22 +189,77 @@ export class DataGuard {
     else again()
   }
 
-  /** Returns the last stamps of a task that has ended, which are renewed only if this process has seen it use its data. */
+  /** Returns the last report on the data of a task that has ended. */
   async finish(status: TaskReport, { hasFailed = false } = {}): Promise<DataReport> {
     this.stop()
-    const known = status.data?.stamps ?? []
-    if (known.length === 0) return {}
-    const last =
-      hasFailed && known.some(({ init }) => init)
-        ? this.#stampsAfterFailure(status, known)
-        : this.#lastStamps(known)
-    const stamps = await inTime(this.#env, lastStampMs, this.#logged(last))
-    return stamps === undefined ? {} : { stamps }
+    const [stamps, files] = await Promise.all([
+      this.#finishStamps(status, hasFailed),
+      this.#compareFiles(status),
+    ])
+    return { ...(stamps && { stamps }), ...(files && { files }) }
   }
 
   stop(): void {
     this.#isStopped = true
     this.#cancelTimer?.()
+  }
+
+  /** The stamps are renewed only if this process has seen the task use its data. */
+  async #finishStamps(status: TaskReport, hasFailed: boolean): Promise<Stamps | undefined> {
+    const known = status.data?.stamps ?? []
+    if (known.length === 0) return undefined
+    const last =
+      hasFailed && known.some(({ init }) => init)
+        ? this.#stampsAfterFailure(status, known)
+        : this.#lastStamps(known)
+    return inTime(this.#env, lastStampMs, this.#logged(last))
+  }
+
+  /** Records the state of the files that a new image may write to, before its container starts. */
+  async #takeFingerprints(found: readonly InspectedData[]): Promise<readonly MountFiles[]> {
+    if (this.#task.data?.hasNewImage !== true) return []
+    const indexes = this.#data(found)
+      .filter(({ mount }) => !mount.isReadOnly)
+      .map(({ mount }) => mount.index)
+    // If skepd has restarted since `prepare`, the container may have run already.
+    const fingerprints = await this.#fingerprint(this.#unprepared.length > 0 ? indexes : [], found)
+    return indexes.map((index) => {
+      const fingerprint = fingerprints.get(index)
+      return fingerprint === undefined
+        ? { index, state: 'unknown' }
+        : { index, state: 'unchanged', fingerprint }
+    })
+  }
+
+  /** Compares the files that were unchanged so far with their fingerprints. */
+  async #compareFiles({ data: { files } = {} }: TaskReport): Promise<readonly MountFiles[] | undefined> {
+    if (files === undefined) return undefined
+    const indexes = files.filter(({ state }) => state === 'unchanged').map(({ index }) => index)
+    const fingerprints = await this.#fingerprint(indexes, this.#used)
+    return files.map((known) => {
+      const { index, state } = known
+      const fingerprint = fingerprints.get(index)
+      if (state !== 'unchanged' || fingerprint === known.fingerprint) return known
+      return { index, state: fingerprint === undefined ? 'unknown' : 'changed' }
+    })
+  }
+
+  /**
+   * Returns the fingerprints of these mounts by index, without those that take too long. Never rejects.
+   * @param known the facts about all mounts. Empty after a restart of skepd.
+   */
+  async #fingerprint(indexes: readonly number[], known: readonly InspectedData[]) {
+    const fingerprints = new Map<number, string | undefined>()
+    if (indexes.length === 0) return fingerprints
+    const work = withDeadline(this.#env, fingerprintMs, async (signal) => {
+      const found = known.length > 0 ? known : await this.#inspect(signal)
+      for (const { mount, data } of this.#data(found))
+        if (indexes.includes(mount.index))
+          fingerprints.set(mount.index, await this.#inspector.fingerprint(data, mount.subpath, signal))
+    })
+    // A call to a hanging disk ignores the signal.
+    await inTime(this.#env, fingerprintMs, this.#logged(work))
+    return fingerprints
   }
 
   #expected(mount: LocalMount): ExpectedData | undefined {
@@ -332,7 +396,7 @@ export class DataGuard {
 
   #logged<T>(work: Promise<T>): Promise<T | undefined> {
     return work.catch((error: unknown) => {
-      this.#env.log.warn({ task: this.#task.id, err: error }, "could not stamp the task's data")
+      this.#env.log.warn({ task: this.#task.id, err: error }, "could not check the task's data")
       return undefined
     })
   }

@@ -1,9 +1,15 @@
 import { chown, mkdir, opendir, realpath, stat } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import type { Env } from '../../env/env.js'
 import { hasErrno, ignoring } from '../../env/expected-errors.js'
 import { newId } from '../../env/id.js'
-import { fileSystemOf, missingFileSystemOf, readFstab, readMountInfo } from '../../env/mount-table.js'
+import {
+  fileSystemOf,
+  fileSystemsBelow,
+  missingFileSystemOf,
+  readFstab,
+  readMountInfo,
+} from '../../env/mount-table.js'
 import { replacementId, type DataFacts } from '../../model/data-check.js'
 import {
   isPlainVolume,
@@ -19,12 +25,15 @@ import { boundPath, followPath, withExactFile } from '../engine/host-paths.js'
 import type { HostEngine } from '../engine/index.js'
 import type { EngineVolume } from '../../client/responses.js'
 import { EngineVolumes, type VolumeUser } from '../transfer/volumes/engine-volumes.js'
+import { fingerprintFiles } from './fingerprint.js'
 import { readStamp, writeStamp, type FolderStamp } from './stamp-attribute.js'
 import { hostFiles } from '../transfer/volumes/volume-files.js'
 
 export interface InspectedData extends DataFacts {
   /** The folder that has the data, if skepd can see it. */
   readonly folder?: string
+  /** The file that has the data, if the path names a single one. */
+  readonly file?: string
   /** All running containers that write there, apart from this node's tasks. `writer` names the first. */
   readonly writers?: readonly string[]
   /** Where a path that is not local keeps its files. Absent for sockets, devices and the host's runtime files. */
@@ -36,7 +45,7 @@ export class DataInspector {
   readonly handlers: readonly Handler[] = [
     handle(volumeCalls.inspect, async (names) =>
       (await this.inspect(names)).map(
-        ({ folder: _folder, writers: _writers, medium: _medium, ...facts }) => facts,
+        ({ folder: _folder, file: _file, writers: _writers, medium: _medium, ...facts }) => facts,
       ),
     ),
     handle(
@@ -108,6 +117,29 @@ export class DataInspector {
   /** Looks again whether the folder is blank (see `DataFacts.isBlank`). Undefined if skepd cannot see it. */
   async isBlank({ folder }: InspectedData): Promise<boolean | undefined> {
     return folder === undefined ? undefined : ifVisible(isBlankFolder(folder))
+  }
+
+  /**
+   * Returns a hash of the files that a mount shows, or undefined if skepd cannot see them all before the signal aborts.
+   * @param subpath see `LocalMount.subpath`.
+   */
+  async fingerprint(
+    { folder, file }: InspectedData,
+    subpath: string,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    if (this.#isSimulated) return 'simulated'
+    const root = folder ?? file
+    if (root === undefined) return undefined
+    const path = resolve(root, subpath)
+    try {
+      // A dead file server would block one of libuv's threads for good.
+      if (!fileSystemsBelow(path, await readMountInfo()).every(keepsLocalData)) return undefined
+      return await fingerprintFiles(path, signal)
+    } catch (error) {
+      this.#env.log.info({ path, err: error }, 'cannot check the files for changes; assuming a change')
+      return undefined
+    }
   }
 
   /** Writes into the stamp of a folder with files that it is an old copy. The next start on it removes that. */
@@ -227,7 +259,7 @@ export async function inspectPath(
   if (!keepsLocalData(actual)) return offDisk(target, actual)
   const file = await stat(target)
   if (file.isDirectory()) return { isLocal: true, exists: true, ...(await inspectFolder(target)) }
-  return file.isFile() ? { isLocal: true, exists: true } : notLocal
+  return file.isFile() ? { isLocal: true, exists: true, file: target } : notLocal
 }
 
 function offDisk(path: string, fileSystem: string): InspectedData {

@@ -1,9 +1,11 @@
 import { changeService } from '../../../src/manager/control/services/update.js'
+import { recordChangedFiles } from '../../../src/manager/data/changed-files.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import { nodeMatches, constraintsIn } from '../../../src/model/constraint.js'
 import {
   tableNames,
   type Cluster,
+  type MountFiles,
   type Node,
   type Service,
   type Task,
@@ -37,6 +39,8 @@ export interface Behaviour {
   /** The node reports these mounts from STARTING on. If absent, it reports none. */
   readonly localMounts?: readonly number[]
   readonly shareMounts?: readonly number[]
+  /** What the node finds in these local mounts when a task with a new image ends. */
+  readonly files?: MountFiles['state']
   /** The node adds this to its reports from RUNNING on. */
   readonly reports?: Partial<TaskStatus>
   readonly stopMs?: number
@@ -465,16 +469,22 @@ export class Harness {
             this.env.after(500, () => this.#planNextStep(this.store.view.tasks.get(task.id) ?? task))
             return
           }
-          const { refuses, reports, pullError } =
-            this.behaviours.get(now.spec.ContainerSpec?.Image ?? '') ?? {}
+          const {
+            refuses,
+            reports,
+            pullError,
+            files: state,
+          } = this.behaviours.get(now.spec.ContainerSpec?.Image ?? '') ?? {}
           const { localMounts, shareMounts } =
             next.state === TaskState.Starting
               ? (this.behaviours.get(now.spec.ContainerSpec?.Image ?? '') ?? {})
               : (now.status.data ?? {})
-          tx.update('tasks', task.id, {
+          const isChecked = state !== undefined && now.data?.hasNewImage && next.state > TaskState.Running
+          const files = isChecked ? localMounts?.map((index) => ({ index, state })) : undefined
+          const updated = tx.update('tasks', task.id, {
             status: {
               ...(localMounts !== undefined && {
-                data: { localMounts, ...(shareMounts && { shareMounts }) },
+                data: { localMounts, ...(shareMounts && { shareMounts }), ...(files && { files }) },
               }),
               ...this.#status(next.state, now),
               ...(next.state >= TaskState.Running && reports),
@@ -485,6 +495,7 @@ export class Harness {
             },
             ...(nodeId === undefined ? {} : { nodeId }),
           })
+          recordChangedFiles(tx, updated)
         })
         .catch((error: unknown) => {
           if (this.store.view.tasks.get(task.id) !== undefined && term === this.#term) throw error

@@ -16,6 +16,7 @@ import {
   isRollingBack,
   isUpdating,
 } from '../../../model/update-state.js'
+import { findChangedFiles } from '../../data/changed-files.js'
 import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import { mustComplete } from '../../policy/completion.js'
 import { openDeployment, rollbackTarget } from '../../policy/deployments.js'
@@ -137,6 +138,8 @@ function obstacleToRollback(view: View, service: Service, previous: Service['spe
   const mayBeUpgrading = (task: Task) =>
     task.specVersion === service.specVersion && isInProtectedStart(task) && task.status.mainPort === undefined
   if (view.tasks.by('service', service.id).some(mayBeUpgrading)) return 'a new task is still starting'
+  const changed = findChangedFiles(view, service, previous)
+  if (changed !== undefined && updateRules(service).failureAction !== 'rollback') return changed
   if (hasCompletedBefore(view, { ...service, spec: previous })) return 'the previous spec has done its work'
   if (protectionObstacle(view, service.spec, previous)) return "that would remove the site's new protection"
   if (removedNetwork(view, previous)) return 'a network of the previous spec was removed'

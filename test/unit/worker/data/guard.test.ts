@@ -22,7 +22,8 @@ function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}, ofDb: Be
   const env = new SimulatedEnv(1)
   const executor = new FakeExecutor(env)
   executor.behaviours.set('db', ofDb)
-  const disk = { data, atMs: recorded.atMs, asked: '' }
+  const fingerprint = (): Promise<string | undefined> => Promise.resolve('before')
+  const disk = { data, atMs: recorded.atMs, asked: '', fingerprint }
   const stamp = () => Promise.resolve({ id: 'a', atMs: ++disk.atMs })
   const inspector: Inspector = {
     inspect(names) {
@@ -33,6 +34,7 @@ function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}, ofDb: Be
       disk.data = { isLocal: true, exists: true, hasFiles: false }
     },
     isBlank: () => Promise.resolve(disk.data.hasFiles === false),
+    fingerprint: () => disk.fingerprint(),
     stamp,
     renew: stamp,
   }
@@ -369,4 +371,45 @@ test('a first start that a user ends is no failed init', async () => {
     [manager.status.state, manager.status.data?.stamps?.[0]?.init],
     [TaskState.Shutdown, 'begun'],
   )
+})
+
+const withNewImage = { data: { expected: [{ index: 1, stamp: recorded }], hasNewImage: true } } as const
+
+for (const [state, fingerprint] of [
+  ['unchanged', () => Promise.resolve('before')],
+  ['changed', () => Promise.resolve('after')],
+  ['unknown', () => new Promise<never>(() => undefined)],
+] as const)
+  test(`a task with a new image reports its files as ${state} with its end`, async () => {
+    const { env, disk, task, manager } = setUp(right, withNewImage)
+    await runFor(env, 1000)
+    disk.fingerprint = fingerprint
+    manager.update({ ...task, desiredState: TaskState.Shutdown })
+    await runFor(env, 3000)
+    assert.deepEqual(
+      [manager.status.state, manager.status.data?.files?.[0]?.state],
+      [TaskState.Shutdown, state],
+    )
+  })
+
+test('a running task reports a change once, and another process still knows the fingerprint', async () => {
+  const { env, disk, inspector, task, manager, stored } = setUp(right, withNewImage)
+  await runFor(env, 1000)
+  const status = stored.at(-1) ?? assert.fail()
+  const afterRestart = await new DataGuard(env, inspector, node, task, () => false).finish(status)
+  assert.equal(afterRestart.files?.[0]?.state, 'unchanged')
+  disk.fingerprint = () => Promise.resolve('after')
+  await runFor(env, 5000)
+  disk.fingerprint = () => Promise.resolve('before')
+  await runFor(env, 60_000)
+  assert.deepEqual(manager.status.data?.files, [{ index: 1, state: 'changed' }])
+  await manager.close()
+})
+
+test('no other task waits for a fingerprint', async () => {
+  const { env, inspector, manager } = setUp(right)
+  const fingerprint = mock.method(inspector, 'fingerprint')
+  await runFor(env, 60_000)
+  assert.deepEqual([manager.status.state, fingerprint.mock.callCount()], [TaskState.Running, 0])
+  await manager.close()
 })
