@@ -163,11 +163,6 @@ export function digestsOf(
   })
 }
 
-/** Whether the tag names a version, as `15`, `v2.1` and `stable-3` do. Tags such as `latest` move to any version. */
-export function hasVersion(image: string): boolean {
-  return /(^|[-_])v?\d/.test(parseImageReference(image)?.tag ?? '')
-}
-
 /** Returns the image of a service spec, or an empty string. */
 export function imageOf(spec: ServiceSpec | undefined): string {
   return spec?.TaskTemplate?.ContainerSpec?.Image ?? ''

@@ -19,11 +19,6 @@ export interface Remarks {
   readonly warnings?: readonly string[]
   /** The path that each secret with files of the project carries, by the secret's name. */
   readonly shipped?: ReadonlyMap<string, string>
-  /**
-   * The newer images that are not deployed. They are printed with the plan. `needsChoice` is true
-   * if the user probably expects the newer image, and makes the exit code 4.
-   */
-  readonly withheld?: readonly { readonly text: string; readonly needsChoice: boolean }[]
   /** The mounts whose data the services may stop using. */
   readonly leaveData?: readonly string[] | undefined
 }
@@ -57,7 +52,6 @@ export function firstDraft({ written, options }: DeployContext): StackDraft {
     anonymous: new Map(),
     notes: [],
     warnings: [],
-    withheld: [],
     shipped: new Map(),
     leaveData: options.leaveData ?? [],
   }

@@ -7,7 +7,6 @@ import { call } from '../routes/call.js'
 import type { KnownServices } from './bind-facts.js'
 import {
   chooseImage,
-  hasVersion,
   imageOf,
   keepImage,
   withEnginesImage,
@@ -19,9 +18,6 @@ import type { StackDraft, DraftEdit } from './draft.js'
 import { answerOfPull, kindOf, lookUpImage, unlessEngineFails } from './look-up-image.js'
 import { imageError, keyOfService } from './refusals.js'
 import { whyUnusable } from './unusable-image.js'
-
-const policyAdvice =
-  'Its tag has no version number, so choose in the Compose file: `pull_policy: always` deploys the newest image each time, and `pull_policy: missing` accepts the older one'
 
 /**
  * Pins each tag to its current digest in the registry, so that all replicas and rollbacks get the same image. Also adds
@@ -51,12 +47,10 @@ export async function pinImages(draft: StackDraft, context: DeployContext): Prom
     )
   }
   for (const { warning } of choices) if (warning !== undefined) context.warn(warning)
-  const withheld = choices.flatMap(({ spec, withheld: text }) => {
-    if (text === undefined) return []
-    const needsChoice = !hasVersion(imageOf(spec)) && policyOf(spec) === undefined
-    return { text: needsChoice ? `${text}. ${policyAdvice}` : text, needsChoice }
-  })
-  return { services: choices.map(({ spec }) => spec), withheld }
+  return {
+    services: choices.map(({ spec }) => spec),
+    warnings: choices.flatMap(({ withheld }) => withheld ?? []),
+  }
 }
 
 /** @param pulls whether the user has asked for the newest image of the service. */

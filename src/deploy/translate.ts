@@ -77,7 +77,7 @@ export async function translate(job: TranslationJob, ask: Ask): Promise<Translat
     model: isKept ? model : undefined,
     paths,
     notes: draft.notes,
-    warnings: [...warnings, ...draft.warnings, ...draft.withheld.map(({ text }) => text)],
+    warnings: [...warnings, ...draft.warnings],
   }
 }
 

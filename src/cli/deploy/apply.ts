@@ -115,12 +115,12 @@ export async function applyStack(
 ): Promise<number> {
   const timeoutMs = parseDurationMs(options.timeout)
 
-  const { notes = [], warnings = [], shipped, withheld = [] } = options
+  const { notes = [], warnings = [], shipped } = options
   const response = await calls.plan()
   const plan = {
     ...response,
     volumeNotes: [...newNotes(notes, response.changes), ...response.volumeNotes],
-    warnings: [...warnings, ...response.warnings, ...withheld.map(({ text }) => text)],
+    warnings: [...warnings, ...response.warnings],
   }
   const shown =
     options.dryRun && options.format === 'json'
@@ -137,14 +137,13 @@ export async function applyStack(
   }
   const apply = () => calls.apply({ basis: plan.basis, author: `${userName()}@${hostname()}` }, headers)
   const timeout = newRetries(timeoutMs)
-  const isWithholding = withheld.some(({ needsChoice }) => needsChoice)
   const hasSites = calls.services.some(({ Labels }) => Labels?.['skep.http'] !== undefined)
   const isCounted = hasSites && hasChanges(plan) && !options.detach && options.until === undefined
   const firstCount = isCounted ? countVisitors(api, { name }) : undefined
   let stored: Stored | undefined
   try {
     stored = await commit({ plan: calls.plan, apply }, plan, timeout)
-    if (options.detach) return isWithholding ? exitCodes.troubled : 0
+    if (options.detach) return 0
     const { deploymentId } = stored
     const services = calls.services.map(({ Name = '' }) => Name)
     const [{ isRollback }, { until }] = [calls, options]
@@ -160,11 +159,10 @@ export async function applyStack(
       process.off('SIGINT', leave)
       display.close()
     })
-    const outcome = isWithholding && result.outcome === 'converged' ? 'troubled' : result.outcome
     const since = (await firstCount)?.until
     const visitors = since === undefined ? undefined : await countVisitors(api, { name, since })
-    printEnding({ ...result, outcome }, { elapsedMs: performance.now(), visitors })
-    return exitCodes[outcome]
+    printEnding(result, { elapsedMs: performance.now(), visitors })
+    return exitCodes[result.outcome]
   } catch (error) {
     // A thrown error means exit code 1, "nothing has changed". So rethrow only if the stack was not stored.
     if (stored === undefined && !(error instanceof OutOfTime)) throw error

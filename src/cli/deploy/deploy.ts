@@ -113,10 +113,9 @@ export async function deploy(
       warn: (text) => console.error(`! ${text}`),
     })
     const isSelected = ({ serviceName }: ServiceNote) => stack.untouched?.includes(serviceName) !== true
-    const withheld = draft.withheld.map((one) => (options.keepsImages ? { ...one, needsChoice: false } : one))
     // A script for Compose goes ahead, with the warning of the plan.
     const asks = scale.size > 0 && !options.yes && process.stdin.isTTY
-    const all = { ...options, ...draft, asks, withheld, notes: draft.notes.filter(isSelected) }
+    const all = { ...options, ...draft, asks, notes: draft.notes.filter(isSelected) }
     const calls = specCalls(api, name, stack, all, await message)
     const code = await apply(calls, all, stack)
     isDeployed = !options.dryRun

@@ -340,26 +340,18 @@ test('skep deploy keeps a service with its data and its image', async (t) => {
   })
 
   await t.test(
-    'a withheld image without a version number gives exit code 4 until the file chooses',
+    'a withheld image is a warning, until the file asks for the newest',
     async () => {
       const other = join(folder, 'other.yaml')
-      const deployApp = (keys: object, ...args: readonly string[]) => {
+      const deployApp = (keys: object) => {
         const app = { image: 'app', volumes: ['up:/up'], deploy: { replicas: 0 }, ...keys }
         writeFileSync(other, JSON.stringify({ services: { app }, volumes: { up: {} } }))
-        return run('deploy', 'ci', '-c', other, ...args)
+        return run('deploy', 'ci', '-c', other)
       }
       assert.equal((await deployApp({ image: `app:latest@${old}` })).code, 0)
-      for (const args of [[], ['--detach']]) {
-        const { code, stdout } = await deployApp({}, ...args)
-        assert.match(
-          stdout,
-          /a newer app:latest was not deployed.*`pull_policy: always`.*`pull_policy: missing`/,
-        )
-        assert.equal(code, 4)
-      }
-      for (const policy of ['missing', 'always']) {
+      for (const policy of [undefined, 'missing', 'always']) {
         const { code, stdout } = await deployApp({ pull_policy: policy })
-        assert.deepEqual([code, stdout.includes('was not deployed')], [0, policy === 'missing'])
+        assert.deepEqual([code, stdout.includes('was not deployed')], [0, policy !== 'always'])
       }
     },
   )

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   chooseImage,
-  hasVersion,
   imageOf,
   keepImage,
   type ImageFacts,
@@ -242,10 +241,4 @@ test("the engines' messages tell a refusal from an outage", () => {
   }
   for (const [kind, texts] of Object.entries(messages))
     for (const text of texts) assert.equal(registryFailure(text).kind, kind, text)
-})
-
-test('a tag has a version number if one of its words starts with one', () => {
-  const numbered = ['db:15', 'db:v2.1', 'db:15-alpine', 'db:stable-3']
-  const moving = ['db', 'r:5000/db', 'db:latest', 'db:alpine3.19', 'db:main-arm64', `db:latest@${a}`]
-  assert.deepEqual([...numbered, ...moving].filter(hasVersion), numbered)
 })

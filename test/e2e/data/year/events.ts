@@ -185,8 +185,7 @@ export const events = {
     await docker.ok(`commit --change ENV\t${change} ${id} ${images.postgres}`)
     await docker.ok(`push ${images.postgres}`)
     stack.app.release++
-    // `skep deploy` reports that it has withheld the newer image of a tag without a version number.
-    assert.equal((await lab.run(stack.command, stack, place)).code, stack.tool === 'skep' ? 4 : 0)
+    assert.equal((await lab.run(stack.command, stack, place)).code, 0)
     for (const line of [`tag ${original} ${images.postgres}`, `push ${images.postgres}`, `rm -v ${id}`])
       await docker.ok(line)
   },
