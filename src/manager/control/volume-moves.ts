@@ -28,6 +28,7 @@ import { mayRun } from '../../model/task-predicates.js'
 import { hasEnded, restoredNamePattern } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, serviceOfReplica, specOfReplica, tasksUsing } from '../data/copies.js'
+import { holdsRestoredDump } from '../data/leases.js'
 import { dataMountsOf, mayMount } from '../data/mounts.js'
 import { abandonMove, activeMoveOf, mustNotBeMoving } from '../data/moves.js'
 import { nodeArgument } from '../policy/node-argument.js'
@@ -273,7 +274,11 @@ function obstacleOf(spec: Service['spec'], volume: VolumeName, target: Node): st
 }
 
 function removeOldMoves(tx: Tx): void {
-  const isNeeded = ({ recovery, failover }: VolumeMove) => recovery && (failover || recovery.step !== 'ended')
+  const isNeeded = (move: VolumeMove) => {
+    const { recovery, failover, restore } = move
+    if (recovery === undefined) return false
+    return failover || recovery.step !== 'ended' || holdsRestoredDump(tx, restore?.replica ?? '', move)
+  }
   const ended = tx.volumeMoves.list().filter((move) => move.isCleanedUp && !isNeeded(move))
   for (const { id } of ended.toSorted((a, b) => b.version - a.version).slice(keptMoves)) {
     tx.remove('volumeMoves', id)

@@ -70,6 +70,12 @@ export function mayRestoreDump(view: View, replica: string, { failover }: Restor
   return !failover && backupRulesOf(service?.spec.Labels)?.before !== undefined
 }
 
+/** Whether a restore may have brought back a replica's dump, and no backup has followed it. */
+export function holdsRestoredDump(view: View, replica: string, move: VolumeMove): boolean {
+  const savedAtMs = view.backups.get(replica)?.last?.snapshot?.clusterMs ?? 0
+  return (move.recovery?.sinceMs ?? 0) > savedAtMs && mayRestoreDump(view, replica, move)
+}
+
 export function oldWriterText({ from, restore }: Restore): string {
   return `the old task of ${restore?.replica} may still run and write on ${from.hostname}, because no lease of skep.failover stops it: make sure that this host is off`
 }
@@ -89,7 +95,7 @@ export function restoreWarnings(view: View, move: Restore): readonly string[] {
     ...((outage?.mayStillWrite ?? mayStillWrite(view, move)) ? [oldWriterText(move)] : []),
     ...(mayRestoreDump(view, replica, move)
       ? [
-          `the backups of ${replica} pause for a day, so that they overwrite no restored dump. Once you have loaded it, run ${inline(argv('skep backup now', serviceNameIn(replica)))}`,
+          `the backups of ${replica} pause, so that they overwrite no restored dump. Once you have loaded it, run ${inline(argv('skep backup now', serviceNameIn(replica)))}`,
         ]
       : []),
     ...jobs.map((job) => `the backup lacks the work of ${job}, which finished later. ${remedy(job)}`),

@@ -1,7 +1,5 @@
 // A stack with a database, two jobs in a row and a web server comes back from a backup.
 import assert from 'node:assert/strict'
-import { backupPlans } from '../../../src/features/backups/manager/plans.js'
-import { keepsDump } from '../../../src/features/backups/manager/restored-dumps.js'
 import type { ContainerSpec, ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { moveResponse } from '../../../src/routes/local-volumes/index.js'
@@ -173,7 +171,7 @@ for (const pending of ['nothing', 'a retry', 'a request'])
     )
   })
 
-history('a restored dump pauses the schedule for a day, or until a backup by hand', async (shop) => {
+history('a restored dump pauses the schedule until a backup by hand', async (shop) => {
   const dump = { 'skep.failover': '', 'skep.backup.before': 'dump', 'skep.backup.paths': 'all' }
   const frequent = { ...dump, 'skep.backup': '* * * * *' }
   const runs = () => shop.cluster.until(120_000, () => shop.job?.run !== undefined, 5)
@@ -183,13 +181,6 @@ history('a restored dump pauses the schedule for a day, or until a backup by han
   await shop.relabel(frequent)
   assert.equal(await runs(), false)
   assert.match(shop.problems('backup'), /could overwrite a restored dump/)
-
-  const { view, clock } = shop.manager
-  const [plan = assert.fail()] = backupPlans(view)
-  assert.deepEqual(
-    [23, 24].map((hours) => keepsDump(view, plan, clock.nowMs() + hours * 3600_000)),
-    [true, false],
-  )
 
   // A simulated container cannot run the command.
   await shop.relabel({ 'skep.failover': '' })

@@ -182,7 +182,7 @@ export function backupLoop(
           if (plan?.kind === 'data' && job === undefined && isSwarmStale(tx)) requestBackup(tx, swarmPlan)
           if (plan?.kind === 'swarm') followAccess(tx)
           if (plan === undefined || !isDue(ensureBackupJob(tx, plan), plan, tx)) return
-          if (!keepsDump(tx, plan, tx.clusterMs)) requestBackup(tx, plan)
+          if (!keepsDump(tx, plan)) requestBackup(tx, plan)
           else if (job?.failure === undefined) skipForDump(tx, id)
         }
         const ids = new Set([...view.backups.list().map(({ id }) => id), ...plans.keys()])

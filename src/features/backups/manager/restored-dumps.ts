@@ -1,25 +1,15 @@
 // `skep.backup.before` overwrites a restored dump, and Skep cannot see when the user has loaded it.
-import { mayRestoreDump } from '../../../manager/data/leases.js'
+import { holdsRestoredDump } from '../../../manager/data/leases.js'
+import type { VolumeMove } from '../../../model/objects.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { BackupPlan } from './plans.js'
 
-/** The pause ends by itself, so that a user who overlooks it still gets backups. */
-const maxPauseMs = 24 * 3600_000
-
 /** Whether a job's schedule is paused, because its data may be a restored dump that no backup has followed yet. */
-export function keepsDump(view: View, plan: BackupPlan, clusterMs: number): boolean {
+export function keepsDump(view: View, plan: BackupPlan): boolean {
   if (plan.kind !== 'data') return false
-  const savedAtMs = view.backups.get(plan.id)?.last?.snapshot?.clusterMs ?? 0
-  return view.volumeMoves
-    .unsorted()
-    .some(
-      (move) =>
-        (move.recovery?.sinceMs ?? 0) > Math.max(savedAtMs, clusterMs - maxPauseMs) &&
-        plan.copies.some(
-          ({ source, nodeId }) => nodeId === move.to.nodeId && move.volumes.includes(source),
-        ) &&
-        mayRestoreDump(view, plan.id, move),
-    )
+  const restoresPlan = ({ to, volumes }: VolumeMove) =>
+    plan.copies.some(({ source, nodeId }) => nodeId === to.nodeId && volumes.includes(source))
+  return view.volumeMoves.unsorted().some((move) => restoresPlan(move) && holdsRestoredDump(view, plan.id, move))
 }
 
 /** Fails a job's due run without a retry, so that the status reports it. */
