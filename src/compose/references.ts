@@ -1,3 +1,4 @@
+import { ownValue } from '../env/own.js'
 import { siteSecrets } from '../model/sites.js'
 import { findCycle } from '../model/dependencies.js'
 import type { ComposeModel, Named, ServiceModel } from './model.js'
@@ -47,11 +48,19 @@ export function checkReferences(model: ComposeModel, all: Named<ServiceModel>, p
 }
 
 /** Returns the keys of the secrets that sites name for the proxy. No container needs to mount them. */
-export function secretsInLabels({ services, secrets }: ComposeModel): readonly string[] {
-  const names = Object.values(services)
-    .flatMap(({ deploy }) => siteSecrets(deploy?.labels))
+export function secretsInLabels(model: ComposeModel): readonly string[] {
+  const names = Object.values(model.services)
+    .flatMap(({ deploy }) => siteSecrets(withFullSecretNames(deploy?.labels, model)))
     .map(({ name }) => name)
-  return Object.entries(secrets).flatMap(([key, { name }]) => (names.includes(name) ? key : []))
+  return Object.entries(model.secrets).flatMap(([key, { name }]) => (names.includes(name) ? key : []))
+}
+
+/** Where a site's label names a secret by its key in the file, puts in the name that the secret has in the swarm. */
+export function withFullSecretNames(labels: Named<string> = {}, { secrets }: ComposeModel): Named<string> {
+  const resolved = { ...labels }
+  for (const { label, name } of siteSecrets(labels))
+    resolved[label] = `secret:${ownValue(secrets, name)?.name ?? name}`
+  return resolved
 }
 
 /** Leaves out networks, volumes, configs and secrets that no service uses. */

@@ -21,6 +21,7 @@ import type {
   ServiceModel,
   UpdateModel,
 } from '../model.js'
+import { withFullSecretNames } from '../references.js'
 import { nanos, toContainerSpec } from './container.js'
 import { mustComplete } from './dependencies.js'
 import { filled, present } from './present.js'
@@ -45,7 +46,7 @@ export function toServiceSpec(key: string, service: ServiceModel, model: Compose
     Name: `${model.name}_${key}`,
     Labels: {
       ...containerOptionLabels(service),
-      ...deploy.labels,
+      ...withFullSecretNames(deploy.labels, model),
       [stackLabel]: model.name,
       [stackImageLabel]: service.image ?? '',
     },

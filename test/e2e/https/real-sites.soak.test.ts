@@ -86,7 +86,7 @@ describe('real sites', { skip: needs(...siteNeeds, 'apt', 'packages') }, () => {
         'skep.http': 'shop.test:8080,shop.test/admin/open:8080,cdn.test:8080',
         'skep.http.redirect': 'www.shop.test',
       }),
-      admin: site('admin', { 'skep.http': 'shop.test/admin:8080', 'skep.http.auth': 'secret:shop_users' }),
+      admin: site('admin', { 'skep.http': 'shop.test/admin:8080', 'skep.http.auth': 'secret:users' }),
       office: site('office', {
         'skep.http': 'office.test:8080',
         'skep.http.allow': `${clientAddress},127.0.0.7,172.16.0.0/12`,

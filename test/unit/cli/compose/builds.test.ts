@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { splitBuilds, basesOf, mergedBuilds } from '../../../../src/cli/compose/builds/builds.js'
+import { toStack } from '../../../../src/compose/stack/stack.js'
 import { projectOfText } from './stack-of.js'
 
 const split = (text: string) =>
@@ -195,10 +196,12 @@ test('the swarm gets the secrets that only the labels of a site name', () => {
 services:
   web:
     image: web
-    deploy: { labels: { skep.http.auth: 'secret:shop_users', skep.http.tls: 'secret:shop_cert' } }
+    deploy: { labels: { skep.http.auth: 'secret:users', skep.http.tls: 'secret:shop_cert' } }
 secrets: { users: { file: users }, cert: { file: cert.pem }, unused: { file: unused } }
 `)
   assert.deepEqual(Object.keys(project.model.secrets), ['users', 'cert'])
+  const [{ Labels = {} } = {}] = toStack(project, () => Buffer.from('data')).services
+  assert.deepEqual([Labels['skep.http.auth'], Labels['skep.http.tls']], ['secret:shop_users', 'secret:shop_cert'])
 })
 
 test('services with the same build share it', () => {
