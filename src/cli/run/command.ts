@@ -16,7 +16,7 @@ import { activeProject } from '../lifecycle/select.js'
 import { declarationHere, findService, projectHere, stackHere } from '../names/index.js'
 import type { KnownService } from '../names/resolve.js'
 import { runCronJob } from './cron-job.js'
-import { runOneOff } from './one-off.js'
+import { describeImage, runOneOff } from './one-off.js'
 
 export const runCommand = containerCommand('run')
   .summary('Run a command in a new task of a service, or run a cron job now')
@@ -65,7 +65,7 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
     if (!hasCommand && deployed?.Spec.Labels?.[cronLabel] !== undefined) {
       if (Object.keys(changes).length > 0 || volume)
         throw new Error('--env, --user, --volume, --workdir and --entrypoint need a COMMAND')
-      if (isOwn) console.error(`Running the cron job ${name} as it is deployed`)
+      console.error(`Running the cron job ${name} as it is deployed, ${describeImage(deployed.Spec)}`)
       return runCronJob(api, name, options)
     }
     if (options.replace) throw new Error('--replace is for the run of a cron job, and takes no COMMAND')
@@ -84,7 +84,7 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
         "--volume, --build and --pull need the service's name from the Compose file, in its folder",
       )
     else {
-      console.error(`Running ${name} as it is deployed`)
+      console.error(`Running ${name} as it is deployed, ${describeImage(deployed.Spec)}`)
       process.exitCode = await run({ id: deployed.ID, spec: deployed.Spec })
     }
   })

@@ -21,6 +21,7 @@ import { listServices } from '../names/index.js'
 import type { KnownService } from '../names/resolve.js'
 import { withStdoutOnStderr } from '../output.js'
 import { newRetries } from '../deploy/timeout.js'
+import { describeImage } from './one-off.js'
 
 type Options = Pick<DeployOptions, 'host' | 'build' | 'pull' | 'deps' | 'withRegistryAuth'> & {
   readonly yes: boolean
@@ -71,7 +72,7 @@ export async function withFileVersion(
     const { changes } = await calls.plan()
     const [spec = {}] = stack.services
     const planned = changes.find(({ kind, name }) => kind === 'service' && name === spec.Name)
-    const differs = announce(key, planned, remarks)
+    const differs = announce(key, spec, planned, remarks)
     const isNew = differs || [key, ...needed].some((one) => !deployed.has(nameOf(one)))
     if (isNew && !options.yes) await mustBeCurrent(api, project, spec, current?.spec)
     if (needed.length > 0) await withStdoutOnStderr(startDependencies)
@@ -84,14 +85,14 @@ export async function withFileVersion(
 /** Says which version runs. @returns whether its container differs from the deployed one. */
 function announce(
   key: string,
+  spec: ServiceSpec,
   planned: PlannedChange | undefined,
   { shipped, warnings = [] }: Remarks,
 ): boolean {
   const changes = planned?.changes.filter(({ path }) => path.startsWith('TaskTemplate.ContainerSpec')) ?? []
   const news = changeTexts(changes, shipped)
-  console.error(
-    `Running ${key} as the Compose file has it${news.length > 0 ? ', unlike the deployed one:' : ''}`,
-  )
+  const contrast = news.length > 0 ? '. It differs from the deployed version:' : ''
+  console.error(`Running ${key} as the Compose file has it, ${describeImage(spec)}${contrast}`)
   for (const text of news) console.error(`  ${text}`)
   for (const text of warnings) console.error(`! ${text}`)
   return news.length > 0

@@ -4,9 +4,10 @@ import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import { newId } from '../../env/id.js'
 import type { Service } from '../../model/objects.js'
 import { oneOffSpec } from '../../model/one-off.js'
-import type { ContainerSpec } from '../../model/spec/index.js'
+import type { ContainerSpec, ServiceSpec } from '../../model/spec/index.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
+import { imageOf } from '../../deploy/choose-image.js'
 import { containerName, endStates, listTasks } from '../../deploy/tasks.js'
 import { pullHeaders } from '../deploy/registry-headers.js'
 import type { KnownService } from '../names/resolve.js'
@@ -17,6 +18,11 @@ import { newRetries } from '../deploy/timeout.js'
 import { env } from '../env.js'
 
 const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+
+/** Returns `with the image web:2@sha256:0123456789ab`. The digest tells two builds of one tag apart. */
+export function describeImage(spec: ServiceSpec): string {
+  return `with the image ${imageOf(spec).replace(/(?<=@sha256:[0-9a-f]{12}).*/, '')}`
+}
 
 /** Runs a service's container once, as a job that exists only meanwhile. @returns the exit code. */
 export async function runOneOff(

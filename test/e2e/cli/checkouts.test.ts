@@ -65,7 +65,10 @@ test("`run` and `restart` use a checkout's files, unless it is behind the releas
     assert.equal(await laptop.run('ps --services --status exited'), 'setup\n')
     await laptop.run('--profile tools rm -f')
     assert.equal(await specs(), '[]')
-    assert.match(await laptop.run('run web true'), /Running web as the Compose file has it\n/)
+    assert.match(
+      await laptop.run('run web true'),
+      /Running web as the Compose file has it, with the image web:1\S*\n/,
+    )
     assert.equal(await laptop.run('ps --services'), 'db\n')
     assert.match(await laptop.run('run db', 1), /shop_db already runs on its files in \/data/)
     await laptop.run('deploy')
@@ -91,7 +94,10 @@ test("`run` and `restart` use a checkout's files, unless it is behind the releas
     ci.write('compose.yaml', composeFile(2))
     ci.write('a.conf', 'second')
     assert.match(await ci.run('run web true'), /Image: web:1\S* -> web:2[^]*\.\/a\.conf has changed/)
-    assert.match(await ci.run('run shop_web true'), /Running shop_web as it is deployed/)
+    assert.match(
+      await ci.run('run shop_web true'),
+      /Running shop_web as it is deployed, with the image web:1/,
+    )
     assert.deepEqual([await specs(), await ci.run('ps -q')], before)
     await ci.run('deploy')
   })

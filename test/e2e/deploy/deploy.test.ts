@@ -339,22 +339,19 @@ test('skep deploy keeps a service with its data and its image', async (t) => {
     assert.equal((await run('rollback', 'shop', '--to', '1', ...flag)).code, 0)
   })
 
-  await t.test(
-    'a withheld image is a warning, until the file asks for the newest',
-    async () => {
-      const other = join(folder, 'other.yaml')
-      const deployApp = (keys: object) => {
-        const app = { image: 'app', volumes: ['up:/up'], deploy: { replicas: 0 }, ...keys }
-        writeFileSync(other, JSON.stringify({ services: { app }, volumes: { up: {} } }))
-        return run('deploy', 'ci', '-c', other)
-      }
-      assert.equal((await deployApp({ image: `app:latest@${old}` })).code, 0)
-      for (const policy of [undefined, 'missing', 'always']) {
-        const { code, stdout } = await deployApp({ pull_policy: policy })
-        assert.deepEqual([code, stdout.includes('was not deployed')], [0, policy !== 'always'])
-      }
-    },
-  )
+  await t.test('a withheld image is a warning, until the file asks for the newest', async () => {
+    const other = join(folder, 'other.yaml')
+    const deployApp = (keys: object) => {
+      const app = { image: 'app', volumes: ['up:/up'], deploy: { replicas: 0 }, ...keys }
+      writeFileSync(other, JSON.stringify({ services: { app }, volumes: { up: {} } }))
+      return run('deploy', 'ci', '-c', other)
+    }
+    assert.equal((await deployApp({ image: `app:latest@${old}` })).code, 0)
+    for (const policy of [undefined, 'missing', 'always']) {
+      const { code, stdout } = await deployApp({ pull_policy: policy })
+      assert.deepEqual([code, stdout.includes('was not deployed')], [0, policy !== 'always'])
+    }
+  })
 
   const deployDatabase = (stack: string, more: string) => {
     const other = join(folder, 'other.yaml')

@@ -41,7 +41,7 @@ test(
     assert.match(failed.stdout, /^(hello.*\n)+$/)
     assert.match(
       failed.stderr,
-      /^run 1 of shop_fails did not succeed: shop_fails\S* exited with code 3 on \S+\n$/,
+      /^Running the cron job shop_fails as it is deployed, with the image busybox:latest\nrun 1 of shop_fails did not succeed: shop_fails\S* exited with code 3 on \S+\n$/,
     )
 
     const deployed = await run(`deploy -c ${file} shop`)

@@ -1,11 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  chooseImage,
-  imageOf,
-  keepImage,
-  type ImageFacts,
-} from '../../../src/deploy/choose-image.js'
+import { chooseImage, imageOf, keepImage, type ImageFacts } from '../../../src/deploy/choose-image.js'
 import { dataWriterOf } from '../../../src/deploy/pin-images.js'
 import { registryFailure } from '../../../src/model/registry-failure.js'
 import { whyUnusable } from '../../../src/deploy/unusable-image.js'

@@ -9,7 +9,9 @@ export function keepsDump(view: View, plan: BackupPlan): boolean {
   if (plan.kind !== 'data') return false
   const restoresPlan = ({ to, volumes }: VolumeMove) =>
     plan.copies.some(({ source, nodeId }) => nodeId === to.nodeId && volumes.includes(source))
-  return view.volumeMoves.unsorted().some((move) => restoresPlan(move) && holdsRestoredDump(view, plan.id, move))
+  return view.volumeMoves
+    .unsorted()
+    .some((move) => restoresPlan(move) && holdsRestoredDump(view, plan.id, move))
 }
 
 /** Fails a job's due run without a retry, so that the status reports it. */

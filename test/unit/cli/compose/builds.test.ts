@@ -201,7 +201,10 @@ secrets: { users: { file: users }, cert: { file: cert.pem }, unused: { file: unu
 `)
   assert.deepEqual(Object.keys(project.model.secrets), ['users', 'cert'])
   const [{ Labels = {} } = {}] = toStack(project, () => Buffer.from('data')).services
-  assert.deepEqual([Labels['skep.http.auth'], Labels['skep.http.tls']], ['secret:shop_users', 'secret:shop_cert'])
+  assert.deepEqual(
+    [Labels['skep.http.auth'], Labels['skep.http.tls']],
+    ['secret:shop_users', 'secret:shop_cert'],
+  )
 })
 
 test('services with the same build share it', () => {
