@@ -11,11 +11,8 @@
 
 x-node: &node
   image: skep
-  build:
-    context: .
-    args:
-      BUILD_IMAGE: ${SKEP_BUILD_IMAGE:-node:22-bookworm}
-      RUNTIME_IMAGE: ${SKEP_RUNTIME_IMAGE:-node:22-bookworm-slim}
+  # manager1 builds the image for all. A registry's image of this name would be somebody else's.
+  pull_policy: never
   command: --host tcp://0.0.0.0:2375 --allow-insecure-tcp --engine ${SKEP_ENGINE:-simulated}
   restart: unless-stopped
   healthcheck:
@@ -33,6 +30,11 @@ x-node: &node
 services:
   manager1:
     <<: *node
+    build:
+      context: .
+      args:
+        BUILD_IMAGE: ${SKEP_BUILD_IMAGE:-node:22-bookworm}
+        RUNTIME_IMAGE: ${SKEP_RUNTIME_IMAGE:-node:22-bookworm-slim}
     hostname: manager1
     ports: ['127.0.0.1:2371:2375']
     volumes: ['manager1:/var/lib/skep']
@@ -63,6 +65,7 @@ services:
   # Joins them into one swarm, deploys demo/compose.yaml if the swarm has no services, and ends.
   swarm:
     image: skep
+    pull_policy: never
     entrypoint: [node, demo/containers.mjs]
     command: [manager1, manager2, manager3, worker1, worker2]
     # A step can fail on a busy machine. The next run continues with the remaining nodes.

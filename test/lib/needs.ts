@@ -7,7 +7,7 @@ import { online } from './runner/sandbox.js'
 
 /**
  * A requirement of a test. `engine`: a private dockerd; `current-docker`: a newer one than the installed; `netns`: network namespaces; `nftables`: packet filters in them; `cli`: the
- * docker CLI; `compose`: docker-compose; `podman`: a private Podman service; `registry`: a registry for images; `wireguard`: encrypted
+ * docker CLI; `podman`: a private Podman service; `registry`: a registry for images; `wireguard`: encrypted
  * tunnels between namespaces; `prometheus`: its tool for rules; `chromium`: a browser; `packages`: registries of packages, such as npm's;
  * `current-tools`: the newest `nft`, `ip`, `iptables` and `conntrack`;
  * `debian`: a Debian of its own, with systemd; `apt`, `conda`: packages of Debian 12 and of conda-forge; `dnsmasq`: a DNS server;
@@ -24,7 +24,6 @@ export type Need =
   | 'netns'
   | 'nftables'
   | 'cli'
-  | 'compose'
   | 'podman'
   | 'registry'
   | 'wireguard'
@@ -119,8 +118,6 @@ function lacking(need: Need): string | undefined {
       return without('promtool')
     case 'chromium':
       return without('chromium')
-    case 'compose':
-      return without('docker-compose')
     case 'netns': {
       if (process.getuid?.() !== 0) return 'root'
       const missing = without('unshare', 'nsenter', 'ip')

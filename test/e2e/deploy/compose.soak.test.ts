@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { test } from 'node:test'
 import { Dockerd } from '../../lib/engines/dockerd.js'
 import { eventually, waitTimeoutMs } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
+import { condaProgram } from '../../lib/images/packages.js'
+import { unpackDebian } from '../../lib/images/debian-packages.js'
 import { importNodeImages } from '../../lib/images/node-image.js'
 
 const project = projectFolder(dirname(fileURLToPath(import.meta.url)))
@@ -14,6 +16,16 @@ const project = projectFolder(dirname(fileURLToPath(import.meta.url)))
 function projectFolder(from: string): string {
   let folder = from
   while (!existsSync(join(folder, 'docker-compose.yml'))) folder = dirname(folder)
+  return folder
+}
+
+/** Gives the docker CLI the plugins of a usual installation. @returns `folder`, for `DOCKER_CONFIG`. */
+function installPlugins(folder: string): string {
+  const plugins = join(folder, 'cli-plugins')
+  const buildx = unpackDebian('buildx', { suite: 'sid', packages: ['iptables'], alone: ['docker-buildx'] })
+  mkdirSync(plugins, { recursive: true })
+  symlinkSync(join(buildx, 'usr/libexec/docker/cli-plugins/docker-buildx'), join(plugins, 'docker-buildx'))
+  symlinkSync(condaProgram('docker-compose', '2.40'), join(plugins, 'docker-compose'))
   return folder
 }
 
@@ -42,21 +54,23 @@ function run(
 
 test(
   'docker compose up: three managers and two workers',
-  { skip: needs('engine', 'cli', 'compose') },
+  { skip: needs('current-docker', 'cli', 'conda') },
   async (t) => {
-    const dockerd = await Dockerd.start()
+    const dockerd = await Dockerd.start({
+      version: '28.5',
+      args: ['--feature', 'containerd-snapshotter=true'],
+    })
     t.after(() => dockerd.stop())
     const tags = { build: 'skep-test-build:latest', runtime: 'skep-test-runtime:latest' }
     await importNodeImages(dockerd, tags, join(project, 'node_modules'))
-    const compose = (...args: string[]) =>
-      run('docker-compose', ['--project-name', 'skeptest', ...args], {
-        ...process.env,
-        DOCKER_HOST: dockerd.host,
-        // Use Compose's built-in builder, which needs no plugin.
-        COMPOSE_DOCKER_CLI_BUILD: '0',
-        SKEP_BUILD_IMAGE: tags.build,
-        SKEP_RUNTIME_IMAGE: tags.runtime,
-      })
+    const env = {
+      ...process.env,
+      DOCKER_HOST: dockerd.host,
+      DOCKER_CONFIG: installPlugins(join(dockerd.dir, 'cli')),
+      SKEP_BUILD_IMAGE: tags.build,
+      SKEP_RUNTIME_IMAGE: tags.runtime,
+    }
+    const compose = (...args: string[]) => run('docker', ['compose', ...args], env)
     /** Runs the stock CLI against a published port, inside the engine's network namespace. */
     const docker = (port: number, ...args: string[]) =>
       run(...dockerd.inNetwork('docker', '--host', `tcp://127.0.0.1:${port}`, ...args))
@@ -73,10 +87,9 @@ test(
       'worker1 Ready',
       'worker2 Ready',
     ]
-    /** Starts the swarm and waits for it. A failure prints the containers' states and logs, which Compose omits. */
-    async function up(): Promise<void> {
+    /** Waits for the swarm. A failure prints the containers' states and logs, which Compose omits. */
+    async function awaitSwarm(): Promise<void> {
       try {
-        await compose('up', '-d')
         for (const port of [2371, 2372, 2373]) {
           await eventually(
             `the manager on port ${port} to show all nodes as ready`,
@@ -84,7 +97,7 @@ test(
           )
         }
       } catch (error) {
-        const ids = (await compose('ps', '-q')).trim().split('\n')
+        const ids = (await compose('ps', '-aq')).trim().split('\n')
         const format = '{{.Name}} restarts={{.RestartCount}} {{json .State}}'
         t.diagnostic(await run('docker', ['--host', dockerd.host, 'inspect', '--format', format, ...ids]))
         t.diagnostic(await compose('logs', '--no-color', '--tail', '10'))
@@ -92,12 +105,25 @@ test(
       }
     }
 
-    await t.test('the image is built', () => compose('build', 'manager1').then(() => undefined))
-
-    await t.test('docker compose up forms one swarm, which every manager shows', up)
+    await t.test(
+      "the README's command builds the image once, pulls nothing, and forms one swarm",
+      async () => {
+        const [, command = ''] =
+          /If you prefer containers, `(.+?)`/.exec(readFileSync('README.md', 'utf8')) ?? []
+        const up = spawn('sh', ['-c', `exec ${command} 2>&1`], { env, cwd: project })
+        t.after(() => up.kill('SIGKILL'))
+        let output = ''
+        up.stdout.setEncoding('utf8').on('data', (text: string) => (output += text))
+        await eventually('Compose to attach', () => output.includes('Attaching to') || up.exitCode !== null)
+        assert.equal(up.exitCode, null, output)
+        assert.doesNotMatch(output, /Pulling/)
+        assert.equal(output.match(/naming to \S+skep:latest.* done/g)?.length, 1, output)
+        await awaitSwarm()
+      },
+    )
 
     await t.test("it ends with the demo's stack", async () => {
-      const id = (await compose('ps', '-q', 'swarm')).trim()
+      const id = (await compose('ps', '-aq', 'swarm')).trim()
       assert.equal(await run('docker', ['--host', dockerd.host, 'wait', id]), '0\n')
       const services = await docker(2371, 'service', 'ls', '--format', '{{.Name}} {{.Replicas}}')
       assert.equal(services, 'shop_db 1/1\nshop_web 3/3\n')
@@ -126,7 +152,8 @@ test(
 
     await t.test('a manager in a new container returns to the same swarm', async () => {
       await compose('rm', '--stop', '--force', 'manager1', 'swarm')
-      await up()
+      await compose('up', '-d')
+      await awaitSwarm()
       assert.match(await docker(2371, 'service', 'ls', '--format', '{{.Name}}'), /^web$/m)
     })
   },
