@@ -4,6 +4,7 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { errorText } from '../model/errors.js'
 import type { KnownManager, KnownSwarm } from './ssh-endpoint.js'
+import { isSameHost } from './ssh.js'
 
 /** Reads the configuration of the docker CLI, and reads and writes its contexts. */
 
@@ -95,7 +96,7 @@ export function readContextHosts(name: string, environment: ProcessVariables): C
   const { skepSwarmId: id, skepManagers: managers = [] } = Metadata ?? {}
   if (url === '') throw new Error(`context "${name}" has no host of a Docker engine`)
   // `docker context update` may have pointed the context at another swarm.
-  return id !== undefined && managers.some((manager) => manager.url === url)
+  return id !== undefined && managers.some((manager) => isSameHost(manager.url, url))
     ? { url, swarm: { id, managers } }
     : { url }
 }

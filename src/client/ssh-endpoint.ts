@@ -4,7 +4,7 @@ import { Duplex } from 'node:stream'
 import { mismatchOf, type Structure } from '../model/structure.js'
 import { DockerClient } from './client.js'
 import { connectTimeoutMs, DaemonConnection, type DaemonEndpoint } from './connection.js'
-import { forwardedPath, forwardSocket, logIn, sshFailure, startSession } from './ssh.js'
+import { forwardedPath, forwardSocket, isSameHost, logIn, sshFailure, startSession } from './ssh.js'
 import { unexpectedResponse } from './transport.js'
 
 /** A manager that a context knows. */
@@ -81,7 +81,7 @@ export class SshEndpoint implements DaemonEndpoint {
     this.#ownUrl = url
     this.#route = { url }
     this.#swarm = swarm
-    this.#others = substitutes.filter((manager) => manager.url !== url)
+    this.#others = substitutes.filter((manager) => !isSameHost(manager.url, url))
   }
 
   withoutFailover(): SshEndpoint {

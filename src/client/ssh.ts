@@ -1,9 +1,10 @@
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { lstatSync, mkdirSync, mkdtempSync, renameSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connectTimeoutMs } from './connection.js'
+import { userFolder } from './user-folder.js'
 
 /**
  * How `skep` runs the user's `ssh`. All commands share one login to a destination, because a login is slow, may ask for
@@ -17,12 +18,6 @@ const keepLoginSeconds = 30
 const maxOutputLength = 64 * 1024
 /** The exit code of `ssh` if it cannot log in, or loses its connection. */
 export const sshFailure = 255
-/** Windows has neither user IDs nor shared logins. */
-const uid = process.getuid?.()
-/**
- * The folder for SSH control sockets. It is in `/tmp`, because macOS's temporary folder is too long for a socket path.
- */
-let ownFolder = `/tmp/skep-ssh-${uid}`
 
 /** Starts a remote command at an `ssh://` URL. */
 export function startSession(
@@ -62,13 +57,19 @@ export async function forwardSocket(url: string, path: string, remotePath: strin
   await runSsh(['-O', 'forward', '-L', `${path}:${remotePath}`, ...sshArguments(url)])
 }
 
+/** Whether two URLs name the same host. The user and the socket's path do not count, but tunnels differ by port. */
+export function isSameHost(a: string, b: string): boolean {
+  const address = (url: string) => new URL(url).host.toLowerCase().replace(/:22$/, '')
+  return URL.canParse(a) && URL.canParse(b) && address(a) === address(b)
+}
+
 export const withoutBrackets = (hostname: string): string => hostname.replace(/^\[|\]$/g, '')
 
 /**
  * Returns a PATH with which the docker CLI shares the login too. That CLI has no setting for the options of `ssh`. Other
  * calls, such as those of Git in a build, stay as they are.
  */
-export function pathWithSharedLogin(url: string, path = ''): string {
+export function pathWithSharedLogin(url: string, path = '/usr/bin:/bin'): string {
   const login = loginFolder(url)
   if (login === undefined) return path
   const script = `#!/bin/sh
@@ -76,10 +77,11 @@ PATH=\${PATH#*:}
 case "$*" in *dial-stdio*) set -- ${sshOptions(login).join(' ')} "$@" ;; esac
 exec ssh "$@"
 `
-  const draft = join(login, `ssh.${process.pid}`)
-  writeFileSync(draft, script, { mode: 0o700 })
-  renameSync(draft, join(login, 'ssh'))
-  return `${login}:${path}`
+  // A new folder, because a program that somebody has left in an old one would come first in the PATH.
+  const folder = mkdtempSync(join(login, 'bin-'))
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
+  writeFileSync(join(folder, 'ssh'), script, { mode: 0o700 })
+  return `${folder}:${path}`
 }
 
 async function runSsh(args: readonly string[], { showsErrors = false } = {}) {
@@ -109,23 +111,12 @@ function sshOptions(login: string | undefined): readonly string[] {
 
 /** Depends on the destination as typed, because `%C` is the same for two aliases of one address behind two tunnels. */
 function loginFolder(url: string): string | undefined {
-  if (uid === undefined) return undefined
-  // systemd may have cleaned `/tmp` since the last call.
-  ownFolder = privateFolder(ownFolder)
+  // Windows has no shared logins.
+  if (process.platform === 'win32') return undefined
   const { username, host } = new URL(url)
-  const folder = join(ownFolder, shortHash(`${username}@${host}`))
+  const folder = join(userFolder(), shortHash(`${username}@${host}`))
   mkdirSync(folder, { recursive: true })
   return folder
 }
 
-const shortHash = (text: string) => createHash('sha256').update(text).digest('hex').slice(0, 12)
-
-/** Returns `path` as a folder that only this user can enter. If somebody else has prepared it, returns a new folder. */
-export function privateFolder(path: string): string {
-  if (lstatSync(path, { throwIfNoEntry: false }) === undefined)
-    mkdirSync(path, { recursive: true, mode: 0o700 })
-  const found = lstatSync(path)
-  return found.isDirectory() && found.uid === uid && (found.mode & 0o077) === 0
-    ? path
-    : mkdtempSync(`${path}-`)
-}
+const shortHash = (text: string) => createHash('sha256').update(text).digest('hex').slice(0, 8)

@@ -2,6 +2,7 @@ import { DaemonClient } from '../../client/daemon-client.js'
 import { readContextHosts, writeContextHosts } from '../../client/contexts.js'
 import { endpointOfContext } from '../../client/endpoint.js'
 import { readNodeInfo, type KnownManager } from '../../client/ssh-endpoint.js'
+import { isSameHost } from '../../client/ssh.js'
 import { systemSkepdSocket } from '../../model/docker-socket.js'
 import { call } from '../../routes/call.js'
 import { isDestination } from './ssh-host.js'
@@ -26,7 +27,8 @@ export async function examineContext(name: string | undefined): Promise<SshConte
   if (!url.startsWith('ssh:')) return undefined
   const api = new DaemonClient(endpointOfContext(name, process.env))
   const responding = await nodeIdOf(api)
-  const nodeId = api.url === url ? responding : swarm?.managers.find((manager) => manager.url === url)?.nodeId
+  const nodeId =
+    api.url === url ? responding : swarm?.managers.find((manager) => isSameHost(manager.url, url))?.nodeId
   return nodeId === undefined ? undefined : { name, url, nodeId, swarmId: (await call(api, 'GET /swarm')).ID }
 }
 

@@ -66,7 +66,7 @@ test(
       await lab
         .host(3)
         .run('echo AllowTcpForwarding no >/etc/ssh/sshd_config.d/lab.conf; systemctl reload ssh')
-      await lab.run('find /tmp/skep-ssh-0 -type s ! -name \\*.sock -exec ssh -qO exit -S {} any \\;')
+      await lab.run('find ~/.ssh/skep -type s ! -name \\*.sock -exec ssh -qO exit -S {} any \\;')
       assert.ok((await sessionsOfDashboard(lab, 3, ['-H', 'ssh://admin@10.201.0.3'])) > 0)
     })
 

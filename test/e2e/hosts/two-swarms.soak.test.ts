@@ -49,7 +49,7 @@ describe('a laptop with production and staging, which have one address behind tw
   /** Stands in for half a minute without commands: the logins end, and ufw forgets them. */
   const pause = async () => {
     await lab.run(
-      'find /tmp/skep-ssh-0 /run -maxdepth 2 -type s ! -name \\*.sock -exec ssh -qO exit -S {} any \\;',
+      'find ~/.ssh/skep /run -maxdepth 2 -type s ! -name \\*.sock -exec ssh -qO exit -S {} any \\;',
     )
     await onBoth('echo / >/proc/net/xt_recent/DEFAULT')
   }

@@ -1,8 +1,15 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { chmodSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { createServer } from 'node:http'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { nodeIdOf } from '../../../src/cli/host/context.js'
@@ -10,7 +17,8 @@ import { forwarder } from '../../../src/cli/ui/forward.js'
 import { DaemonClient } from '../../../src/client/daemon-client.js'
 import { createContext, readContextHosts, writeContextHosts } from '../../../src/client/contexts.js'
 import { dockerEnvironment, findEndpoint, findOwnEndpoint } from '../../../src/client/endpoint.js'
-import { privateFolder, startSession } from '../../../src/client/ssh.js'
+import { pathWithSharedLogin, startSession } from '../../../src/client/ssh.js'
+import { privateFolder, userFolder } from '../../../src/client/user-folder.js'
 
 /**
  * A host is a file with its daemon's answer. Without the file, the host is dead. With an empty one, its daemon is. A
@@ -30,9 +38,12 @@ let swarms = 0
 
 /** Returns a context at the manager a, which knows b and c. */
 function swarm(t: TestContext) {
-  const [folder, path] = [mkdtempSync(join(tmpdir(), 'skep-ssh-')), process.env['PATH']]
+  // A longer home would have no room for sockets.
+  const folder = mkdtempSync('/tmp/skep-home-')
+  const { PATH: path, HOME } = process.env
+  process.env['HOME'] = folder
   t.after(() => {
-    process.env['PATH'] = path
+    Object.assign(process.env, { PATH: path, HOME })
     rmSync(folder, { recursive: true })
   })
   writeFileSync(join(folder, 'ssh'), ssh, { mode: 0o755 })
@@ -175,6 +186,19 @@ test('only sessions to one destination share a login', async (t) => {
   )
 })
 
+test('a context that now names another of its managers still fails over, however it spells the URL', async (t) => {
+  const { folder, environment, managers, warnings } = swarm(t)
+  const stored = managers.map(({ nodeId, url }) => ({ nodeId, url: `${url}/var/lib/skep/skepd.sock` }))
+  const update = (url: string) =>
+    writeContextHosts('skep', { url, swarm: { id: 'ours', managers: stored } }, environment)
+  update('ssh://admin@b:22')
+  for (const dead of ['a', 'b']) rmSync(join(folder, dead))
+  assert.equal(await nodeIdOf(new DaemonClient(undefined, environment)), 'c')
+  assert.equal(warnings.mock.callCount(), 2, 'b is not tried twice')
+  update('ssh://admin@b:2222')
+  assert.equal(readContextHosts('skep', environment).swarm, undefined)
+})
+
 test('a context that now names another host forgets its managers', (t) => {
   const { environment, managers } = swarm(t)
   writeContextHosts('skep', { url: 'ssh://other', swarm: { id: 'ours', managers } }, environment)
@@ -188,4 +212,18 @@ test('logins are never shared through a folder that others can reach', (t) => {
   assert.notEqual(privateFolder(`${path}.link`), `${path}.link`)
   chmodSync(path, 0o777)
   assert.notEqual(privateFolder(path), path)
+})
+
+test('logins are in ~/.ssh, unless that cannot be used', (t) => {
+  const { folder } = swarm(t)
+  assert.equal(userFolder(), join(folder, '.ssh/skep'))
+  chmodSync(userFolder(), 0o777)
+  assert.match(userFolder(), /^\/tmp\/skep-ssh-/)
+})
+
+test('the docker CLI finds no program that somebody has left beside the script for ssh', (t) => {
+  swarm(t)
+  const firstInPath = () => pathWithSharedLogin('ssh://me@a', '/usr/bin').split(':')[0] ?? ''
+  writeFileSync(join(firstInPath(), 'docker'), '')
+  assert.deepEqual(readdirSync(firstInPath()), ['ssh'])
 })
