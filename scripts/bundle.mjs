@@ -8,7 +8,6 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { bundleDashboard } from '../dashboard/bundle.mjs'
 import { licencesOf } from './licences.mjs'
-import { pack } from './pack.mjs'
 
 const nativePackages = ['better-sqlite3', 'koffi']
 /** Packages that are not bundled. `@fastify/swagger-ui` has the pages at /docs. */
@@ -43,6 +42,20 @@ const requireOutsiders = {
       const exported = names.map((name) => `export const ${name} = /* @__PURE__ */ (() => all.${name})()`)
       return { contents: [`const all = require('${path}')`, 'export default all', ...exported].join('\n') }
     })
+  },
+}
+
+/**
+ * Replaces the packages for system calls and CSI plugins with empty modules. `skep sim` imports a worker's code, but
+ * simulated nodes call neither.
+ * @type {import('esbuild').Plugin}
+ */
+const omitHostPackages = {
+  name: 'omit-host-packages',
+  setup(bundler) {
+    const filter = /^(koffi|@grpc\/grpc-js|protobufjs)$/
+    bundler.onResolve({ filter }, ({ path }) => ({ path, namespace: 'omitted' }))
+    bundler.onLoad({ filter: /./, namespace: 'omitted' }, () => ({ contents: 'export default {}' }))
   },
 }
 
@@ -145,7 +158,7 @@ export async function bundle(out) {
   const replies = await computedReplies()
   const inputs = await Promise.all([
     ...Object.entries(programs).map(([name, source]) => bundleProgram(folder, source, name, replies)),
-    pack('src/cli-main.ts', `${folder}/skep.js`, optionsOf('skep', replies), closeDebugger),
+    bundleCli(`${folder}/skep.js`, replies),
     bundleDashboard(`${folder}/ui`),
   ])
   writeFileSync(`${folder}/LICENCES`, licencesOf([...new Set(inputs.flat())]))
@@ -157,11 +170,60 @@ export async function bundle(out) {
 /** Without a listener, SIGUSR1 opens the debugger of Node.js on 127.0.0.1:9229, where any user can run code. */
 const closeDebugger = "if (process.listenerCount('SIGUSR1') === 0) process.on('SIGUSR1', () => {});"
 
+/**
+ * Bundled CommonJS packages need `require` for Node's built-in modules. Some also try optional packages, such as
+ * `bufferutil`. Node.js would look for those in `~/.node_modules` and in every folder above the program, where others
+ * may be able to write. So this `require` loads only the native packages, which are part of the installation.
+ */
+const defineRequire = `import { createRequire, isBuiltin as isBuiltinModule } from 'node:module';
+const require = (name) => {
+  if (isBuiltinModule(name) || ${JSON.stringify(nativePackages)}.includes(name)) return createRequire(import.meta.url)(name);
+  throw new Error(name + ' is not part of Skep');
+};`
+
+/**
+ * The start of `skep`. Its `require` loads no file at all. The code must work as CommonJS and as a module, because
+ * a `package.json` near the download decides which it is.
+ */
+const cliHeader = `#!/usr/bin/env node
+if (process.getBuiltinModule === undefined) {
+  console.error('skep needs Node.js 20.19 or newer, but this is ' + process.version);
+  process.exit(1);
+}
+${closeDebugger}
+(() => {
+'use strict';
+const require = (name) => {
+  const builtin = process.getBuiltinModule(name);
+  if (builtin === undefined) throw new Error(name + ' is not part of Skep');
+  return builtin;
+};
+const importMetaUrl = require('node:url').pathToFileURL(require('node:fs').realpathSync(process.argv[1])).href;`
+
+/**
+ * Bundles `skep` into one file, which is also its download. It is not minified, so that people can read what they
+ * give access to their servers.
+ * @returns {Promise<readonly string[]>} the files that went into it.
+ */
+async function bundleCli(path, replies) {
+  const { metafile } = await build({
+    ...optionsOf('skep', replies),
+    entryPoints: ['src/cli-main.ts'],
+    outfile: path,
+    format: 'iife',
+    splitting: false,
+    define: { 'import.meta.url': 'importMetaUrl' },
+    banner: { js: cliHeader },
+    footer: { js: '})();' },
+  })
+  // With one letter outside ASCII, Node.js would need twice the time to read the file.
+  const escape = (letter) => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`
+  writeFileSync(path, readFileSync(path, 'utf8').replaceAll(/[\u0080-\uffff]/g, escape))
+  return Object.keys(metafile.inputs)
+}
+
 /** @returns {Promise<readonly string[]>} the files that went into the program. */
 async function bundleProgram(folder, source, name, replies) {
-  // Bundled CommonJS packages need `require` to load Node's built-in modules.
-  const defineRequire =
-    "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);"
   const { metafile } = await build({
     ...optionsOf(name, replies),
     entryPoints: { [name]: source },
@@ -171,14 +233,13 @@ async function bundleProgram(folder, source, name, replies) {
     // and profiles.
     minifyWhitespace: true,
     lineLimit: 200,
-    // For stack traces and debuggers.
-    sourcemap: true,
   })
   return Object.keys(metafile.inputs)
 }
 
 /** @returns {import('esbuild').BuildOptions} */
 function optionsOf(name, replies) {
+  const plugins = [requireOutsiders, joinFeatureParts(featureParts[name] ?? []), replies]
   return {
     bundle: true,
     metafile: true,
@@ -187,7 +248,9 @@ function optionsOf(name, replies) {
     platform: 'node',
     target: 'node20',
     external: [...separatePackages, ...unusedPackages],
-    plugins: [requireOutsiders, joinFeatureParts(featureParts[name] ?? []), replies],
+    plugins: name === 'skep' ? [omitHostPackages, ...plugins] : plugins,
+    // For stack traces and debuggers.
+    sourcemap: true,
     sourcesContent: false,
     logLevel: 'warning',
   }

@@ -4,9 +4,9 @@ import { tryParseJson } from '../model/json.js'
 import type { Shape } from '../model/shape.js'
 import type { Spec } from '../model/spec/schema.js'
 import { readWhole } from './connection.js'
-import { readResponse } from './responses.js'
 import {
   parseResponse,
+  readResponse,
   type ApiTransport,
   type EngineRequest,
   type EngineResponse,

@@ -2,7 +2,7 @@ import Type, { type TSchema } from 'typebox'
 import type { PullEvent } from '../model/pull-progress.js'
 import { Shape } from '../model/shape.js'
 import type { Spec } from '../model/spec/schema.js'
-import { parseResponse, unexpectedResponse } from './transport.js'
+import { readResponse } from './transport.js'
 
 // Schemas for the parts of an engine's responses that Skep reads, in Docker's spelling. Go writes null for an empty
 // list or map.
@@ -281,19 +281,4 @@ const progressShape = new Shape(
 export function readProgress(call: string, line: string): PullEvent & { error: string | undefined } {
   const { error, errorDetail, ...event } = readResponse(progressShape, call, line)
   return { ...event, error: errorDetail?.message || error }
-}
-
-/**
- * Parses an engine's JSON response, and validates its shape.
- * @param call names the request in the error, such as `GET /info`.
- * @throws {SwarmError} Unknown if the response is malformed.
- */
-export function readResponse<S extends TSchema>(
-  shape: Shape<S>,
-  call: string,
-  json: Buffer | string,
-): Spec<S> {
-  const response = parseResponse(call, json)
-  if (shape.validate(response)) return response as Spec<S>
-  throw unexpectedResponse(call, shape.errors(response))
 }

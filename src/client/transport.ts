@@ -1,6 +1,9 @@
 import type { Duplex } from 'node:stream'
+import type { TSchema } from 'typebox'
 import { SwarmError } from '../model/errors.js'
 import { tryParseJson } from '../model/json.js'
+import type { Shape } from '../model/shape.js'
+import type { Spec } from '../model/spec/schema.js'
 
 /** Carries requests to a daemon. For a `HostEngine`, paths have no version prefix, for example `/info`. */
 export interface ApiTransport {
@@ -50,4 +53,19 @@ export function parseResponse(call: string, json: Buffer | string): unknown {
 
 export function unexpectedResponse(call: string, why: string): SwarmError {
   return new SwarmError('Unknown', `the container engine gave an unexpected response to ${call}${why}`)
+}
+
+/**
+ * Parses an engine's JSON response, and validates its shape.
+ * @param call names the request in the error, such as `GET /info`.
+ * @throws {SwarmError} Unknown if the response is malformed.
+ */
+export function readResponse<S extends TSchema>(
+  shape: Shape<S>,
+  call: string,
+  json: Buffer | string,
+): Spec<S> {
+  const response = parseResponse(call, json)
+  if (shape.validate(response)) return response as Spec<S>
+  throw unexpectedResponse(call, shape.errors(response))
 }

@@ -67,7 +67,7 @@ export const libc = {
   sendto: cFunction('long', 'sendto', 'int, void *, size_t, int, void *, int', EMSGSIZE),
   recv: cFunction('long', 'recv', 'int, void *, size_t, int', EAGAIN, ENOBUFS, EMSGSIZE),
   setns: cFunction('int', 'setns', 'int, int'),
-  poll: koffi.node.poll,
+  poll: (fd: number, wake: () => void) => koffi.node.poll(fd, wake),
 
   /** Moves this thread into the network namespace whose file is at `path`. */
   enterNamespace(path: string): void {

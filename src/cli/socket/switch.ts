@@ -1,5 +1,6 @@
 import { DockerClient } from '../../client/client.js'
-import { containersShape, readResponse } from '../../client/responses.js'
+import { containersShape } from '../../client/responses.js'
+import { readResponse } from '../../client/transport.js'
 import { dockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
 import { engineConnection } from '../../client/connection.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'

@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify'
-import { createdShape, readResponse } from '../../client/responses.js'
-import type { EngineResponse } from '../../client/transport.js'
+import { createdShape } from '../../client/responses.js'
+import { readResponse, type EngineResponse } from '../../client/transport.js'
 import { compareVersions } from '../../model/api-version.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
 import type { ContainerCreateBody, EndpointSettings } from '../../worker/engine/types.js'

@@ -17,7 +17,6 @@ import {
   networksShape,
   podmanRemovalShape,
   readProgress,
-  readResponse,
   volumeShape,
   type ContainerInspect,
   type ContainerSummary,
@@ -29,6 +28,7 @@ import {
   type ImageSummary,
   type NetworkSummary,
 } from '../../client/responses.js'
+import { readResponse } from '../../client/transport.js'
 import type { ContainerCreateBody, EndpointSettings, NetworkCreateBody } from './types.js'
 
 /**

@@ -1,4 +1,5 @@
-import { networkShape, readResponse } from '../../client/responses.js'
+import { networkShape } from '../../client/responses.js'
+import { readResponse } from '../../client/transport.js'
 import type { HostEngine } from './interface.js'
 import { swarmNetworkIdLabel } from './swarm-networks.js'
 

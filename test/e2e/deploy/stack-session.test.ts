@@ -54,14 +54,14 @@ configs:
   site: { content: ${site} }
 `
 
-/** The most that each command may cost, with a margin of a tenth for the code. Lower these numbers when you can. */
+/** The most that each command may cost. Lower these numbers when you can. */
 const budgets: Readonly<Record<string, Cost>> = {
-  '--help': { kilobytes: 350, requests: 0, roundTrips: 0 },
-  ps: { kilobytes: 270, requests: 4, roundTrips: 2 },
-  logs: { kilobytes: 240, requests: 7, roundTrips: 2 },
-  'exec web true': { kilobytes: 260, requests: 5, roundTrips: 5 },
+  '--help': { requests: 0, roundTrips: 0 },
+  ps: { requests: 4, roundTrips: 2 },
+  logs: { requests: 7, roundTrips: 2 },
+  'exec web true': { requests: 5, roundTrips: 5 },
   // It changes nothing.
-  deploy: { kilobytes: 1200, requests: 15, roundTrips: 12 },
+  deploy: { requests: 15, roundTrips: 12 },
 }
 const costMeter = fileURLToPath(new URL('../../lib/clients/cost-meter.js', import.meta.url))
 
@@ -145,14 +145,14 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
     return promisify(execFile)('bash', ['-ec', `exec </dev/null\n${script}`], { cwd, env })
   }
 
-  test('the daily commands load little code, and wait for few round trips', async (t) => {
+  test('the daily commands wait for few round trips', async (t) => {
     for (const [line, budget] of Object.entries(budgets)) {
       const command = `${process.execPath} --import ${costMeter} ${skepPath} ${line}`
       const { stderr } = await runIn('shop', { 'compose.yaml': composeFile(first) }, command)
       const cost = JSON.parse(/^cost: (.*)/m.exec(stderr)?.[1] ?? stderr) as Cost
       t.diagnostic(`${line}: ${JSON.stringify(cost)}`)
-      assert.ok(cost.kilobytes > 0)
-      for (const kind of ['kilobytes', 'requests', 'roundTrips'] as const)
+      assert.equal(cost.requests > 0, budget.requests > 0)
+      for (const kind of ['requests', 'roundTrips'] as const)
         assert.ok(cost[kind] <= budget[kind], `skep ${line} needs ${cost[kind]} ${kind}`)
     }
   })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -32,9 +32,14 @@ test('the download of skep needs only Node.js', { skip: needs('cli') }, async (t
   const env = { PATH, DOCKER_HOST: skepd.host, DOCKER_CONFIG: folder, TMPDIR: folder }
   const run = (script: string) => spawnSync('bash', ['-ec', script], { cwd: folder, env, encoding: 'utf8' })
 
-  await t.test('and is small, and knows its version', () => {
-    assert.ok(statSync(join(folder, 'skep')).size < 1.6e6)
+  await t.test('and is readable, and knows its version', () => {
+    const program = readFileSync(join(folder, 'skep'), 'utf8')
+    assert.ok(program.length < 4.5e6)
+    assert.match(program, /^ +function locateProject\(invocation\) \{$/m)
     assert.equal(run('skep --version').stdout, 'skep version 1.2.3\n')
+    mkdirSync(join(folder, 'old'))
+    writeFileSync(join(folder, 'old/package.json'), '{ "type": "commonjs" }')
+    assert.equal(run('cp skep old; old/skep --version').stdout, 'skep version 1.2.3\n')
   })
 
   await t.test('as a plugin of docker', () => {

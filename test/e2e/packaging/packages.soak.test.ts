@@ -12,7 +12,7 @@ import { socketClient } from '../../lib/clients/socket-client.js'
 import { whoamiArchive } from '../../lib/images/whoami.js'
 
 /** Paths that may remain after removal: Skep's data, home folders, and the records of apt, dpkg and systemd. */
-const mayStay = /^\/(var\/lib\/skep|home|root\/\.cache|var\/(cache|log|lib\/(apt|dpkg|systemd)))\//
+const mayStay = /^\/(var\/lib\/skep|home|var\/(cache|log|lib\/(apt|dpkg|systemd)))\//
 
 suite('the Debian package', { skip: needs('debian') }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-packages-'))

@@ -1,26 +1,15 @@
 // Preloaded into `skep`. At the end, it prints `cost:` and a `Cost` as JSON to standard error.
 import { writeSync } from 'node:fs'
 import http, { type ClientRequest } from 'node:http'
-import vm from 'node:vm'
 
 export interface Cost {
-  /** The code that has run. */
-  kilobytes: number
   requests: number
   /** The requests that had to wait for each other's responses. */
   roundTrips: number
 }
 
-const cost: Cost = { kilobytes: 0, requests: 0, roundTrips: 0 }
+const cost: Cost = { requests: 0, roundTrips: 0 }
 process.on('exit', () => writeSync(2, `cost: ${JSON.stringify(cost)}\n`))
-
-// `scripts/pack-start.js` compiles each module on its own.
-vm.Script = new Proxy(vm.Script, {
-  construct(Script, [code, options]: ConstructorParameters<typeof vm.Script>) {
-    cost.kilobytes += code.length / 1000
-    return new Script(code, options)
-  },
-})
 
 /** As on a slow line, the responses arrive only after `skep` has sent all that it can without them. */
 const delayMs = 100

@@ -85,7 +85,7 @@ export const areas: Readonly<Record<string, Area>> = {
       'conformance/outcomes/swarm',
     ],
   },
-  packaging: { code: ['packaging/', 'scripts/bundle.mjs', 'scripts/pack', 'src/systemd/', 'Dockerfile'] },
+  packaging: { code: ['packaging/', 'scripts/bundle.mjs', 'src/systemd/', 'Dockerfile'] },
   usage: { code: ['src/features/usage/'] },
 }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { containerShape, containersShape, infoShape, readResponse } from '../../../src/client/responses.js'
+import { containerShape, containersShape, infoShape } from '../../../src/client/responses.js'
+import { readResponse } from '../../../src/client/transport.js'
 
 test("an engine's response may omit fields, use null for empty ones, and have extra fields", () => {
   const response = [{ Id: 'a', Labels: null, NetworkSettings: null, Ports: [{ Type: 'tcp' }] }, { Id: 'b' }]

@@ -5,7 +5,8 @@ import { Shape } from '../../../model/shape.js'
 import type { Spec } from '../../../model/spec/schema.js'
 import { bodyOf } from '../../../client/client.js'
 import type { HostEngine } from '../../../worker/engine/interface.js'
-import { infoShape, readResponse } from '../../../client/responses.js'
+import { infoShape } from '../../../client/responses.js'
+import { readResponse } from '../../../client/transport.js'
 import type { CsiPlugin } from './plugin.js'
 
 type Engine = Pick<HostEngine, 'kind' | 'ask'>

@@ -1,12 +1,17 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
-import type { EngineRequest, EngineResponse, EngineStream } from '../../../client/transport.js'
+import {
+  readResponse,
+  type EngineRequest,
+  type EngineResponse,
+  type EngineStream,
+} from '../../../client/transport.js'
 import { abortable } from '../../../env/abortable.js'
 import { anySignal } from '../../../env/any-signal.js'
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
-import { infoShape, readResponse } from '../../../client/responses.js'
+import { infoShape } from '../../../client/responses.js'
 import type { HostEngine, HostIds, LatestResponse } from '../interface.js'
 import { clampApiVersion } from '../../../model/api-version.js'
 import { engineConnection, readWhole, type DaemonConnection } from '../../../client/connection.js'

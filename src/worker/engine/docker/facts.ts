@@ -1,8 +1,8 @@
 import Type, { type Static } from 'typebox'
-import type { EngineResponse } from '../../../client/transport.js'
+import { readResponse, type EngineResponse } from '../../../client/transport.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import type { HostIds } from '../interface.js'
-import { readResponse, versionShape, type EngineInfo, type EngineVersion } from '../../../client/responses.js'
+import { versionShape, type EngineInfo, type EngineVersion } from '../../../client/responses.js'
 import { compareVersions } from '../../../model/api-version.js'
 import { engineConnection } from '../../../client/connection.js'
 
