@@ -1,5 +1,4 @@
 import type { Route } from './labels/http.js'
-import type { Guard } from './sites.js'
 import type { PortConfig } from './spec/index.js'
 
 /**
@@ -98,10 +97,14 @@ export interface DataPathEndpoint {
   readonly isGivenUp?: true
   /** The published ports of the task's release, if they are not its service's. Only in the ingress network. */
   readonly ports?: readonly PortConfig[]
+  /** How the task's release publishes them, if that differs from its service. Only in the ingress network. */
+  readonly publishOptions?: PublishOptions
+  /** The aliases of its service that the task's release lacks. Absent if there are none. */
+  readonly missingAliases?: readonly string[]
   /** The task's label `skep.http`. Only in the proxy network. */
   readonly routes?: readonly Route[]
-  /** The protection that the task's labels demand. Only in the proxy network, and absent if there is none. */
-  readonly guards?: readonly Guard[]
+  /** The protection that the task's labels demand, as `guardIds`. Only in the proxy network, and absent if there is none. */
+  readonly guards?: readonly string[]
   /**
    * Set while a site's task is about to replace one that has served. If no other task serves, the proxies hold requests
    * and retry this task until it accepts them. Only in the proxy network.
@@ -150,6 +153,10 @@ export interface ServiceNetworkOptions {
   /** The addresses, subnets or interfaces on which ports are published (see `publishAddrsOfPorts`). Empty means all. */
   readonly publishAddr: readonly string[]
 }
+
+/** The settings that decide which clients reach a published port. They can change while a task runs. */
+export type PublishOptions = Pick<ServiceNetworkOptions, 'ingress' | 'publishAddr'> &
+  Pick<DataPathService, 'isIpv4Only'>
 
 export interface NetworkTable {
   readonly network: DataPathNetwork

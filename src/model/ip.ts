@@ -122,3 +122,22 @@ function groupsOf(side: string): readonly bigint[] {
 
 /** Strips the prefix length: `10.0.0.5/24` becomes `10.0.0.5`. */
 export const withoutPrefix = (cidr: string): string => cidr.split('/')[0] ?? ''
+
+/**
+ * Returns the addresses and subnets that both lists cover. It is one of the lists if the other covers it, preferably the
+ * first.
+ */
+export function commonSubnets(first: readonly string[], second: readonly string[]): readonly string[] {
+  /** Lists the items of `list` that `other` covers entirely. Two subnets never overlap in any other way. */
+  const within = (list: readonly string[], other: readonly string[]) => {
+    const covered = other.flatMap((item) => parseIpOrSubnet(item) ?? [])
+    return list.filter((item) => {
+      const subnet = parseIpOrSubnet(item)
+      return subnet !== undefined && covered.some((one) => isSubnetWithin(one, subnet))
+    })
+  }
+  const [ofFirst, ofSecond] = [within(first, second), within(second, first)]
+  if (ofFirst.length === first.length) return first
+  if (ofSecond.length === second.length) return second
+  return [...ofFirst, ...ofSecond]
+}

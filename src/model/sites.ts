@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import type { Route, Tls } from './labels/http.js'
 import { readValidLabel, type Labels } from './labels/index.js'
 import type { ServiceSpec } from './spec/index.js'
@@ -58,6 +59,14 @@ export type Guard = (typeof guards)[number]
 export const guardsOf = (labels: Labels): readonly Guard[] =>
   guards.filter((guard) => labels?.[`skep.http.${guard}`] !== undefined)
 
+/** Identifies the value of a guard's label, such as one allow list. */
+export function guardId(guard: Guard, labels: Labels): string {
+  const hash = createHash('sha256').update(labels?.[`skep.http.${guard}`] ?? '')
+  return `${guard}:${hash.digest('base64').slice(0, 16)}`
+}
+export const guardIds = (labels: Labels): readonly string[] =>
+  guardsOf(labels).map((guard) => guardId(guard, labels))
+
 /** Returns the address of a route of the service with these labels. */
 export const urlOf = ({ host, path }: UrlPrefix, labels: Labels): string =>
   `${tlsOf(labels).mode === 'off' ? 'http' : 'https'}://${host}${path}`
@@ -99,6 +108,8 @@ export interface ServedSite {
   readonly allow?: readonly string[]
   /** Lines of the form `USER:HASH`. Empty if the secret is unusable, and absent if the site needs no password. */
   readonly auth?: readonly string[]
+  /** The `guardIds` that `allow` and `auth` satisfy. A task with any other gets no requests. Absent if there are none. */
+  readonly guards?: readonly string[]
   /** `uneven` gives the tasks unequal weights while a canary is being evaluated. See `unevenWeights`. */
   readonly balancing: 'roundrobin' | 'sourcehash' | 'uneven'
 }

@@ -7,7 +7,7 @@ import type {
   DataPathService,
 } from '../model/data-path.js'
 import { schemes } from '../model/labels/http.js'
-import { guards, type Sites } from '../model/sites.js'
+import type { Sites } from '../model/sites.js'
 import { PortConfigSchema } from '../model/spec/index.js'
 import { Id, Lines, WholeNumber } from './bounds.js'
 
@@ -84,10 +84,14 @@ const EndpointSchema = Type.Unsafe<DataPathEndpoint>(
     phase: Type.Optional(Type.Enum(['starting', 'started'])),
     isGivenUp: FlagSchema,
     ports: Type.Optional(Type.Array(PortConfigSchema)),
+    publishOptions: Type.Optional(
+      Type.Object({ ingress: Type.String(), publishAddr: Type.Array(Type.String()), isIpv4Only: FlagSchema }),
+    ),
+    missingAliases: Type.Optional(Type.Array(Type.String())),
     routes: Type.Optional(
       Type.Array(Type.Object({ ...prefix, port: Type.Integer(), scheme: Type.Optional(Type.Enum(schemes)) })),
     ),
-    guards: Type.Optional(Type.Array(Type.Enum(guards))),
+    guards: Type.Optional(Type.Array(Type.String())),
     isAwaited: FlagSchema,
     createdMs: Type.Optional(Type.Number()),
     staleSinceMs: Type.Optional(Type.Number()),
@@ -155,6 +159,7 @@ const SitesSchema = Type.Unsafe<Sites>(
         tls: Type.String(),
         allow: Type.Optional(Type.Array(Type.String())),
         auth: Type.Optional(Type.Array(Type.String())),
+        guards: Type.Optional(Type.Array(Type.String())),
         balancing: Type.String(),
       }),
     ),

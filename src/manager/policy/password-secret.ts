@@ -16,6 +16,9 @@ export function usersInSecret(view: View, name: string): readonly string[] | str
   return secret === undefined ? `secret ${name} does not exist` : readUsers(secret)
 }
 
+/** Returns the name in a line `USER:HASH`. */
+export const userName = (line: string): string => line.slice(0, line.indexOf(':'))
+
 const readUsers = memoize(({ spec }: Secret): readonly string[] | string => {
   const lines = Buffer.from(spec.Data ?? '', 'base64')
     .toString()

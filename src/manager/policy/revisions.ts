@@ -3,6 +3,7 @@ import type { Revision, RevisionCause, Service } from '../../model/objects.js'
 import { storedSpecs } from '../../model/releases.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import type { Tx, View } from '../../store/store.js'
+import { keepPublishOptions } from './publish-options.js'
 
 /** How many previous specs are kept per service. */
 export const revisionLimit = 10
@@ -47,9 +48,10 @@ export function currentRevision(
 
 /**
  * Saves the service's current spec as a revision. Call it in the transaction that replaces the spec. Deletes the oldest
- * revisions beyond `revisionLimit`.
+ * revisions beyond `revisionLimit`. The spec's tasks keep its `PublishOptions`.
  */
 export function keepRevision(tx: Tx, service: Service, replacedBy: RevisionCause): void {
+  keepPublishOptions(tx, service)
   const { id: serviceId, spec, specVersion } = service
   const { number, setAtMs } = currentRevision(tx, service)
   const kept = revisionsOf(tx, serviceId)

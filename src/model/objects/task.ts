@@ -1,3 +1,4 @@
+import type { PublishOptions } from '../data-path.js'
 import type { Driver, GenericResource, TaskSpec } from '../spec/index.js'
 import type { TaskState } from '../task-state.js'
 import type { ExpectedData } from './local-volume.js'
@@ -22,6 +23,8 @@ export interface Task extends Meta {
   readonly notBeforeMs?: number
   readonly networks: readonly TaskNetwork[]
   readonly endpoint?: Endpoint
+  /** Replaces the options in `serviceAnnotations`, if an update has changed them and kept the task. */
+  readonly publishOptions?: PublishOptions
   readonly logDriver?: Driver
   readonly jobIteration?: number
   readonly registryAuth?: string

@@ -41,6 +41,7 @@ import { memoize } from '../../env/memoize.js'
 import {
   claimOf,
   collide,
+  haveMoved,
   meshAddresses,
   stalledProxies,
   type HeldPorts,
@@ -734,6 +735,9 @@ export class KernelDataPath implements DataPath {
     const hadTunnel = this.#tunnel.isNeeded
     await this.#tunnel.update({ tables, networks: this.#networks, mtu: tunnelMtu(underlay) })
     if (hadTunnel !== this.#tunnel.isNeeded) await this.#updateZones()
+    // A port may open at more addresses only after its balancer has dropped the tasks that forbid them.
+    if (input !== undefined && haveMoved(this.#reservation?.ports ?? [], portsOf(input)))
+      await this.#parts.apply([gatewayNetworkId])
     const reservation = this.#reserve(input, !isIncomplete || this.#isUnused)
     const held = await reservation.held
     if (input?.tables !== undefined) await this.#ports.keepRefused()

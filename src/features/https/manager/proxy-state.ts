@@ -25,7 +25,7 @@ import { awaitsVerdict } from '../../../model/update-state.js'
 import type { View } from '../../../store/store.js'
 import { thumbprintOf } from './acme.js'
 import { nodeAddresses, trustedSubnets, withoutNodes, type NodeAddress } from './site-clients.js'
-import { allowListOf, siteUsers } from './site-guards.js'
+import { allowListOf, satisfiedGuards, siteUsers } from './site-guards.js'
 
 export function proxyTasks(view: View): readonly Task[] {
   return view.services.by('http', 'proxy').flatMap(({ id }) => view.tasks.by('service', id))
@@ -76,12 +76,14 @@ function servedSite(view: View, service: Service, nodes: readonly NodeAddress[])
   const { Labels } = service.spec
   const allow = allowListOf(view, service)
   const users = siteUsers(view, service)
+  const satisfied = satisfiedGuards(view, service)
   return {
     ...outlineOf(service),
     prefixes: prefixesOf(view, service),
     balancing: awaitsVerdict(service) ? 'uneven' : readValidLabel(Labels, 'skep.lb'),
     ...(allow && { allow: withoutNodes(allow, nodes) }),
     ...(users !== undefined && { auth: typeof users === 'string' ? [] : users }),
+    ...(satisfied.length > 0 && { guards: satisfied }),
   }
 }
 

@@ -55,7 +55,9 @@ function concernsSites(view: View, change: Change): boolean {
   }
   if (change.table === 'tasks') {
     const { before, after } = change
-    const hasLeft = before !== undefined && isDesired(before) && (after === undefined || !isDesired(after))
+    // A slot may return to a release whose protection no other task has.
+    if (before === undefined) return guardsOf(after?.serviceAnnotations.labels).length > 0
+    const hasLeft = isDesired(before) && (after === undefined || !isDesired(after))
     if (!hasLeft) return false
     const { labels } = before.serviceAnnotations
     const routes = view.services.get(before.serviceId)?.spec.Labels?.['skep.http']

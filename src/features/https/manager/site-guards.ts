@@ -1,35 +1,102 @@
 import { memoize } from '../../../env/memoize.js'
 import { specsInUse } from '../../../manager/policy/good-release.js'
-import { usersInSecret } from '../../../manager/policy/password-secret.js'
-import { readValidLabel } from '../../../model/labels/index.js'
-import { hostnameOf, type Node, type Service, type Task } from '../../../model/objects.js'
-import { authSecretOf, guardsOf, type Guard } from '../../../model/sites.js'
+import { userName, usersInSecret } from '../../../manager/policy/password-secret.js'
+import { commonSubnets } from '../../../model/ip.js'
+import { readValidLabel, type Labels } from '../../../model/labels/index.js'
+import { createdClusterMs, hostnameOf, type Node, type Service, type Task } from '../../../model/objects.js'
+import { authSecretOf, guardId, guardsOf, type Guard } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { isDesired, isRunning } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
 
+/** The clients that a password or an allow list admits, and the `guardIds` that this satisfies. */
+interface Admitted<T> {
+  readonly clients: T
+  readonly ids: readonly string[]
+}
+
 /**
- * Returns the labels that define a site's password or allow list. Such a guard applies from the spec that adds it until
- * the last task that has it is told to stop.
+ * Lists the labels that define a site's password or allow list, by `guardId`, the newest first. Such a guard applies
+ * from the spec that adds it until the last task that has it is told to stop.
  */
-function labelsWith(guard: Guard, view: View, service: Service) {
+function labelsWith(guard: Guard, view: View, service: Service): ReadonlyMap<string, Labels> {
   const ofTasks = view.tasks
     .by('service', service.id)
     .filter(isDesired)
+    .sort((a, b) => createdClusterMs(b) - createdClusterMs(a))
     .map(({ serviceAnnotations }) => serviceAnnotations.labels)
-  const [current, ...earlier] = specsInUse(view, service).map(({ Labels }) => Labels)
-  return [current, ...ofTasks, ...earlier].find((labels) => guardsOf(labels).includes(guard))
+  const hasGuard = (labels: Labels) => guardsOf(labels).includes(guard)
+  let all = [...new Set([service.spec.Labels, ...ofTasks])].filter(hasGuard)
+  if (all.length === 0) all = specsInUse(view, service).map(({ Labels }) => Labels).filter(hasGuard)
+  return new Map(all.map((labels) => [guardId(guard, labels), labels]))
+}
+
+/**
+ * Returns the clients whom all of a site's releases admit. Leaves out an earlier release that shares no client with the
+ * newer ones. Its tasks then get no requests, so that the others can serve.
+ * @param narrow returns those of the clients whom an earlier release admits too.
+ */
+function findCommon<T>(
+  [newestId, newest]: readonly [string, readonly T[]],
+  earlier: readonly (readonly [string, Labels])[],
+  narrow: (clients: readonly T[], labels: Labels) => readonly T[],
+): Admitted<readonly T[]> {
+  let clients = newest
+  const ids = [newestId]
+  for (const [id, labels] of earlier) {
+    const common = narrow(clients, labels)
+    if (common.length === 0) continue
+    clients = common
+    ids.push(id)
+  }
+  return { clients, ids }
+}
+
+const readUsers = (view: View, labels: Labels) => usersInSecret(view, authSecretOf(labels) ?? '')
+const readList = (labels: Labels) => allowListIn(labels ?? {}) ?? []
+
+/** Compares users by name, because each new hash has a new salt. They keep their newest passwords. */
+function admittedUsers(view: View, service: Service): Admitted<readonly string[] | string> | undefined {
+  const [newest, ...earlier] = labelsWith('auth', view, service)
+  if (newest === undefined) return undefined
+  const [id, labels] = newest
+  const users = readUsers(view, labels)
+  if (typeof users === 'string') return { clients: users, ids: [id] }
+  return findCommon([id, users], earlier, (lines, other) => {
+    const known = readUsers(view, other)
+    // As in a rollback, a secret that somebody has removed no longer counts.
+    if (typeof known === 'string') return lines
+    const names = new Set(known.map(userName))
+    return lines.filter((line) => names.has(userName(line)))
+  })
+}
+
+function admittedAddresses(view: View, service: Service): Admitted<readonly string[]> | undefined {
+  const [newest, ...earlier] = labelsWith('allow', view, service)
+  if (newest === undefined) return undefined
+  const [id, labels] = newest
+  return findCommon([id, readList(labels)], earlier, (list, other) => commonSubnets(list, readList(other)))
 }
 
 /** Returns a site's users, or the reason why it has none. Undefined if it needs no password. */
-export function siteUsers(view: View, service: Service): readonly string[] | string | undefined {
-  const secret = authSecretOf(labelsWith('auth', view, service))
-  return secret === undefined ? undefined : usersInSecret(view, secret)
-}
+export const siteUsers = (view: View, service: Service): readonly string[] | string | undefined =>
+  admittedUsers(view, service)?.clients
 
 export const allowListOf = (view: View, service: Service): readonly string[] | undefined =>
-  allowListIn(labelsWith('allow', view, service) ?? {})
+  admittedAddresses(view, service)?.clients
+
+/** Returns a site's allow list and users as they will be once the tasks of earlier releases have stopped. */
+export function newestGuards(view: View, service: Service) {
+  const [ofAllow] = labelsWith('allow', view, service).values()
+  const [ofAuth] = labelsWith('auth', view, service).values()
+  return { allow: ofAllow ? readList(ofAllow) : undefined, users: ofAuth ? readUsers(view, ofAuth) : undefined }
+}
+
+/** Returns `ServedSite.guards`. */
+export function satisfiedGuards(view: View, service: Service): readonly string[] {
+  return [...(admittedAddresses(view, service)?.ids ?? []), ...(admittedUsers(view, service)?.ids ?? [])]
+}
 
 /** Cached, because a deployment reads the allow lists of all sites once for each of its own sites. */
 const allowListIn = memoize((labels: Readonly<Record<string, string>>) =>

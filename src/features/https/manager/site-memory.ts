@@ -19,7 +19,7 @@ import { stackOf } from '../../../model/stack.js'
 import { byteText } from '../../../model/units.js'
 import type { View } from '../../../store/store.js'
 import { nodeAddresses, trustedSubnets, withoutNodes } from './site-clients.js'
-import { allowListOf, siteUsers } from './site-guards.js'
+import { newestGuards } from './site-guards.js'
 
 /** The fractions of a proxy's memory for routes. The rest is for requests. */
 const fractions = { stack: 1 / 4, swarm: 3 / 4 }
@@ -51,7 +51,8 @@ export function footprintsIn(view: View): (site: Service) => Footprint {
   const trusted = withoutNodes(trustedSubnets(view), nodes).length
   return (site) => {
     const { Labels, Mode: mode } = site.spec
-    const [allow, users, prefixes] = [allowListOf(view, site), siteUsers(view, site), sitePrefixes(Labels)]
+    const { allow, users } = newestGuards(view, site)
+    const prefixes = sitePrefixes(Labels)
     const isGuarded = (allow ?? users) !== undefined
     const tasks = isGlobal(site.spec)
       ? nodeCount

@@ -82,8 +82,8 @@ function routedTasks(
 ): readonly Target[] {
   return endpoints.flatMap((task) => {
     const route = task.serviceId === site.serviceId && task.routes?.find((own) => isSamePrefix(own, prefix))
-    // Tasks and sites arrive in separate messages, so a protected task may be known before its protection.
-    return route && (task.guards ?? []).every((guard) => site[guard] !== undefined) ? { task, route } : []
+    // Tasks and sites arrive in separate messages, so the site's protection may be too weak for a task.
+    return route && (task.guards ?? []).every((id) => site.guards?.includes(id)) ? { task, route } : []
   })
 }
 

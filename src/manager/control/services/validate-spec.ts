@@ -5,6 +5,8 @@ import { checkServiceOrNetworkName } from '../../../model/names.js'
 import { mountAt } from '../../../model/service-data.js'
 import { isJob } from '../../../model/service-mode.js'
 import { badLabel, checkLabels, readValidLabel } from '../../../model/labels/index.js'
+import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
+import { publishAddrLabel } from '../../../model/network-labels.js'
 import type { ServiceSpec, UpdateConfig, WithName } from '../../../model/spec/index.js'
 import { checkTimetable } from '../../../model/timetable.js'
 import { validateTaskSpec } from './validate-task.js'
@@ -32,9 +34,27 @@ export function validateServiceSpec(spec: ServiceSpec): asserts spec is WithName
   validateUpdateConfig('rollback', spec.RollbackConfig)
   validateEndpointSpec(spec)
   checkLabels('service', spec.Labels)
+  checkPublishAddr(spec)
   checkLabels('container', task.ContainerSpec?.Labels)
   checkDiscovery(spec)
   validateCron(spec)
+}
+
+/** Refuses addresses that would limit only ports in host mode, because those are open at all addresses. */
+function checkPublishAddr({ Labels, EndpointSpec: endpoint }: ServiceSpec): void {
+  const entries = readValidLabel(Labels, publishAddrLabel) ?? []
+  const ports = endpoint?.Ports ?? []
+  const hasMeshPort = ports.some(({ PublishMode }) => PublishMode !== 'host')
+  // Beside a port of the routing mesh, only an entry with its own number means a port in host mode.
+  const addressesOf = publishAddrsOfPorts(hasMeshPort ? entries.filter((entry) => /^\d.*=/.test(entry)) : entries)
+  for (const { PublishMode, PublishedPort = 0, TargetPort = 0, Protocol = 'tcp' } of ports) {
+    const addresses = PublishMode === 'host' ? addressesOf(PublishedPort, TargetPort, Protocol) : []
+    if (addresses.length === 0 || addresses.includes('0.0.0.0')) continue
+    throw badLabel(
+      publishAddrLabel,
+      `the label ${publishAddrLabel} cannot limit port ${PublishedPort || TargetPort}, because a port in host mode is open at all addresses: remove the mode, and set skep.ingress=local`,
+    )
+  }
 }
 
 /**

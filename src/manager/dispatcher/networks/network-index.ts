@@ -136,7 +136,7 @@ export class NetworkIndex {
           this.setNetwork(change.id, change.after)
           break
         case 'services':
-          this.setService(change.id, change.after)
+          this.setService(change.id, change.after, change.before)
           break
         case 'tasks':
           this.setTask(change.id, change.after)
@@ -176,11 +176,13 @@ export class NetworkIndex {
     for (const task of this.#view.tasks.by('network', id)) this.setTask(task.id, task)
   }
 
-  setService(id: string, service: Service | undefined): void {
+  /** @param earlier the service as it was before the commit, if that has changed it. */
+  setService(id: string, service: Service | undefined, earlier = service): void {
     if (service?.earlierEndpoints === undefined) this.#withEarlierEndpoints.delete(id)
     else this.#withEarlierEndpoints.add(id)
     const before = this.#networksOf.get(id) ?? []
     const now = (service && this.#guard(id, () => [...networksOfService(service)])) ?? []
+    let hasChanged = earlier?.spec !== service?.spec || earlier?.endpoint !== service?.endpoint
     for (const networkId of new Set([...before, ...now])) {
       const table = this.#tables.get(networkId)
       if (table === undefined) continue
@@ -189,15 +191,17 @@ export class NetworkIndex {
         service && now.includes(networkId)
           ? this.#guard(id, () => serviceRow(service, table.network, keptPorts(this.#view, service)))
           : undefined
-      const ports = table.portsOf(id)
-      const isNew = table.setService(this.#revision, id, row)
-      if (isNew) this.#markAffected(networkId)
-      if (row !== undefined && !isDeepStrictEqual(ports, row.ports))
-        for (const task of this.#view.tasks.by('service', id)) this.setTask(task.id, task)
+      if (table.setService(this.#revision, id, row)) {
+        this.#markAffected(networkId)
+        hasChanged = true
+      }
       if (this.#isPublishing !== wasPublishing)
         for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)
     }
     this.#setNetworksOf(id, now)
+    // A task's row says how its release differs from the service.
+    if (hasChanged && service !== undefined)
+      for (const task of this.#view.tasks.by('service', id)) this.setTask(task.id, task)
   }
 
   setTask(id: string, task: Task | undefined): void {
@@ -205,16 +209,16 @@ export class NetworkIndex {
     const now = task === undefined || !mayRun(task) ? [] : task.networks.map(({ networkId }) => networkId)
     if (before.length === 0 && now.length === 0) return
     const node = this.#view.nodes.get(task?.nodeId)
+    const service = this.#view.services.get(task?.serviceId)
     let hasServed = false
     for (const networkId of new Set([...before, ...now])) {
       const table = this.#tables.get(networkId)
       if (table === undefined) continue
       const known = table.endpoints.get(id)
       const attachment = task?.networks.find((network) => network.networkId === networkId)
-      const row =
-        task &&
-        attachment &&
-        this.#guard(id, () => endpointRow(task, attachment, node, table.portsOf(task.serviceId)))
+      const ofService = service && table.services.get(service.id)
+      const parent = service && ofService && { service, row: ofService }
+      const row = task && attachment && this.#guard(id, () => endpointRow(task, attachment, node, parent))
       if (!table.setEndpoint(this.#revision, id, row)) continue
       hasServed ||= known?.serving === true
       if (known !== undefined) this.#joinOrLeave(known.nodeId, table)

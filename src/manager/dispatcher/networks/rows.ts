@@ -28,7 +28,7 @@ import {
 import { statusAddress } from '../../../model/node-address.js'
 import { hostAddress } from '../../../model/peer-checks.js'
 import { liveReleases } from '../../../model/releases.js'
-import { guardsOf, isProxy, proxyNetwork, routesOf } from '../../../model/sites.js'
+import { guardIds, isProxy, proxyNetwork, routesOf } from '../../../model/sites.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import {
@@ -42,6 +42,8 @@ import {
 import { TaskState } from '../../../model/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
 import { releaseWithPort } from '../../policy/good-release.js'
+import { ownPublishOptions, servicePublishOptions } from '../../policy/publish-options.js'
+import { sameEndpoint } from '../../policy/same-spec.js'
 
 /**
  * Pure functions that build the overlay network state which managers send to agents. That state is a set of tables,
@@ -90,19 +92,19 @@ export function seenAddress(node: Node): string | undefined {
 /**
  * Returns what agents need to know about a task on one network, such as its addresses and DNS names. Returns undefined
  * unless the task has addresses there and its state is between ASSIGNED and RUNNING.
- * @param servicePorts the ports in its service's row of this network.
+ * @param parent its service, with the service's row in this network.
  */
 export function endpointRow(
   task: Task,
-  { networkId, addresses, aliases }: TaskNetwork,
+  attachment: TaskNetwork,
   node: Node | undefined,
-  servicePorts: readonly PortConfig[] = [],
+  parent?: { readonly service: Service; readonly row: DataPathService },
 ): DataPathEndpoint | undefined {
+  const { networkId, addresses, aliases } = attachment
   const { id, nodeId, serviceId, status } = task
   const { labels } = task.serviceAnnotations
   if (nodeId === undefined || addresses.length === 0 || !mayRun(task)) return undefined
-  const guards = guardsOf(labels)
-  const ports = servicePorts.length > 0 && task.endpoint?.ports.filter(isOfMesh)
+  const guards = guardIds(labels)
   const isWanted = isDesired(task) && status.isolated !== true && !isOutOfService(node)
   const answers = !isOpeningPorts(task) && portFaultOf(task) === undefined && status.proxy?.frozen !== true
   const serving = isWanted && isRunning(task) && answers
@@ -117,7 +119,7 @@ export function endpointRow(
     serving,
     ...(isWanted && !serving && { phase: isRunning(task) ? 'started' : 'starting' }),
     ...(!isDesired(task) && isOutOfService(node) && { isGivenUp: true }),
-    ...(ports && !isDeepStrictEqual(ports, servicePorts) && { ports }),
+    ...(parent && releaseDifferences(task, attachment, parent.service, parent.row)),
     ...(isProxy(labels) && { isProxy: true }),
     // All stacks share the proxy network, so it has no DNS names.
     ...(networkId === proxyNetwork.id && {
@@ -129,6 +131,26 @@ export function endpointRow(
       ...(isWanted && !serving && !isProxy(labels) && takesOverSoon(task) && { isAwaited: true }),
     }),
   }
+}
+
+/** Returns where a task's own release differs from its service's row, so that nodes send it only what it asks for. */
+function releaseDifferences(task: Task, attachment: TaskNetwork, service: Service, row: DataPathService) {
+  const missingAliases = aliasesIn(service, attachment.networkId).filter(
+    (alias) => alias !== service.spec.Name && !attachment.aliases.includes(alias),
+  )
+  if (row.ports.length === 0) return missingAliases.length > 0 ? { missingAliases } : {}
+  const ports = publishedPorts(task, service)
+  return fieldGroup({
+    ports: isDeepStrictEqual(ports, row.ports) ? undefined : ports,
+    publishOptions: ownPublishOptions(task, service),
+  })
+}
+
+/** Returns the ports of a task's release in the routing mesh. */
+function publishedPorts({ endpoint: own }: Task, { endpoint }: Service): readonly PortConfig[] | undefined {
+  // After a rollback, the swarm may have chosen other numbers for the same ports.
+  const isRenumbered = own && endpoint && !isDeepStrictEqual(own.ports, endpoint.ports) && sameEndpoint(own.spec, endpoint.spec)
+  return (isRenumbered ? endpoint : own)?.ports.filter(isOfMesh)
 }
 
 /** Whether the task is prepared to replace one that has served, and shows no sign of trouble. */
@@ -164,6 +186,11 @@ function hostnameOf(task: Task, node: Node | undefined): string {
 
 const attachmentsOf = (service: Service) => liveReleases(service).flatMap(({ spec }) => joinedNetworks(spec))
 
+/** Returns the aliases that a service's live releases have in a network. */
+function aliasesIn(service: Service, networkId: string): readonly string[] {
+  return attachmentsOf(service).flatMap(({ Target, Aliases = [] }) => (Target === networkId ? Aliases : []))
+}
+
 /** Returns the IDs of the networks that a service is attached to or has a virtual IP in. */
 export function networksOfService(service: Service): ReadonlySet<string> {
   return new Set([
@@ -186,17 +213,14 @@ export function serviceRow(
   if (endpoint === undefined) return undefined
   const ports = ingress ? [...endpoint.ports, ...kept].filter(isOfMesh) : []
   if (ingress && ports.length === 0) return undefined
-  const aliases = attachmentsOf(service).flatMap(({ Target, Aliases = [] }) =>
-    Target === networkId ? Aliases : [],
-  )
+  const aliases = aliasesIn(service, networkId)
   const { drainDelayMs: _forManagers, containerName, ...options } = networkLabelsOf(spec.Labels)
   const ownName = ingress ? undefined : containerName
   // The label is a user's text, and every node of the network gets it.
   const stack = ingress ? undefined : stackOf({ spec })?.slice(0, maxDnsNameLength)
   const forcedUpdates = ingress ? (spec.TaskTemplate?.ForceUpdate ?? 0) : 0
   const isOneContainer = ownName !== undefined && (spec.Mode?.Replicated?.Replicas ?? 1) <= 1
-  // Compose's ports answer over IPv6, but those of Docker's swarm do not, so its users close them only for IPv4.
-  const isIpv4Only = ingress && service.compose === undefined && !isProxy(spec.Labels)
+  const isIpv4Only = ingress && servicePublishOptions(service).isIpv4Only
   return {
     id,
     names: [...new Set([spec.Name, ...aliases, ownName ?? ''])].filter((name) => name !== ''),

@@ -34,8 +34,8 @@ export class TrackedTable {
     return this.#services.size > 0
   }
 
-  portsOf(serviceId = ''): DataPathService['ports'] {
-    return this.#services.get(serviceId)?.ports ?? []
+  get services(): ReadonlyMap<string, DataPathService> {
+    return this.#services
   }
 
   /** Sets an endpoint, or removes it if `endpoint` is undefined. Returns whether anything changed. */

@@ -1,7 +1,7 @@
 // A rollback must not open a site, bring a revoked password back, or return to a removed network. Pure.
 import { foreignService } from '../../../model/audience.js'
 import { wrongState } from '../../../model/errors.js'
-import { isSubnetWithin, parseIpOrSubnet } from '../../../model/ip.js'
+import { commonSubnets } from '../../../model/ip.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
 import { secretName, subnets } from '../../../model/labels/http.js'
 import {
@@ -15,7 +15,7 @@ import {
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import type { View } from '../../../store/schema.js'
-import { usersInSecret } from '../../policy/password-secret.js'
+import { userName, usersInSecret } from '../../policy/password-secret.js'
 
 const labelOf = (guard: Guard) => `skep.http.${guard}`
 const valueOf = (guard: Guard, { Labels }: ServiceSpec) => Labels?.[labelOf(guard)]
@@ -31,18 +31,11 @@ function commonGuard(view: View, guard: Guard, current: ServiceSpec, earlier: Se
 }
 
 function commonAddresses(now: string, then: string): string | undefined {
-  /** Lists the items of `list` that `other` admits entirely. Two subnets never overlap in any other way. */
-  const within = (list: string, other: string) => {
-    const admitted = (subnets.parse(other) ?? []).flatMap((item) => parseIpOrSubnet(item) ?? [])
-    return (subnets.parse(list) ?? []).filter((item) => {
-      const subnet = parseIpOrSubnet(item)
-      return subnet !== undefined && admitted.some((one) => isSubnetWithin(one, subnet))
-    })
-  }
-  const [ofThen, ofNow] = [within(then, now), within(now, then)]
-  if (ofThen.length === subnets.parse(then)?.length) return then
-  if (ofNow.length === subnets.parse(now)?.length) return now
-  return subnets.parse([...ofThen, ...ofNow].join())?.join()
+  const [earlier, current] = [subnets.parse(then) ?? [], subnets.parse(now) ?? []]
+  const common = commonSubnets(earlier, current)
+  if (common === earlier) return then
+  if (common === current) return now
+  return subnets.parse(common.join())?.join()
 }
 
 /** Users keep their current passwords. A secret that somebody has removed no longer counts. */
@@ -50,9 +43,8 @@ function commonUsers(view: View, now: string, then: string): string | undefined 
   const [current, earlier] = [now, then].map((value) => usersInSecret(view, secretName.parse(value) ?? ''))
   if (typeof current !== 'object' || typeof earlier !== 'object') return now
   if (earlier.every((line) => current.includes(line))) return then
-  const nameIn = (line: string) => line.split(':')[0]
-  const names = new Set(earlier.map(nameIn))
-  return current.every((line) => names.has(nameIn(line))) ? now : undefined
+  const names = new Set(earlier.map(userName))
+  return current.every((line) => names.has(userName(line))) ? now : undefined
 }
 
 /**

@@ -85,7 +85,8 @@ function translations(
   gateway: Gateway,
   hasTimeouts: boolean,
 ): readonly string[] {
-  const { protocol, at, targetPort, targets } = port
+  const { protocol, at, limits = [], targetPort, targets } = port
+  const drops = [at, ...limits].flatMap((list) => onlyThrough(list, gateway))
   return families.flatMap((family) => {
     const condition = reaches(family, held)
     if (condition === undefined) return []
@@ -100,7 +101,7 @@ function translations(
             ...(timeout === undefined ? [] : [timeout.statement]),
             ...balance('roundrobin', [address], () => targetPort),
           ]
-    return [...onlyThrough(at, gateway), ...translation].map(
+    return [...drops, ...translation].map(
       (statement) => `${condition} meta l4proto ${protocol} ${statement}`,
     )
   })

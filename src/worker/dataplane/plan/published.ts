@@ -5,8 +5,10 @@ import type {
   DataPathNetwork,
   DataPathService,
   NetworkTable,
+  PublishOptions,
   ServiceNetworkOptions,
 } from '../../../model/data-path.js'
+import { portText } from '../../../model/host-ports.js'
 import { parseIp, parseIpSubnet } from '../../../model/ip.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { byId, targetsOf, type Peers } from './balancing.js'
@@ -20,6 +22,8 @@ export interface HostPortClaim {
   readonly port: number
   /** The host's addresses, subnets and interfaces on which to publish the port. Empty means all. */
   readonly at: readonly string[]
+  /** Further lists like `at`, from the releases of the port's tasks. An address must be in each of them too. */
+  readonly limits?: readonly (readonly string[])[]
   /** Set if an empty `at` includes no IPv6 address except `::1`, which clients of `localhost` try first. */
   readonly isIpv4Only?: true
   /** True if the port belongs to one container. `at` then has addresses only, as in `--publish 127.0.0.1:80:80`. */
@@ -53,10 +57,20 @@ export type HeldAddresses = readonly string[]
 export type HeldPorts = ReadonlyMap<string, HeldAddresses>
 
 /** The members that identify a claim. */
-export type ClaimedPort = Pick<HostPortClaim, 'protocol' | 'port' | 'at'>
+export type ClaimedPort = Pick<HostPortClaim, 'protocol' | 'port' | 'at' | 'limits'>
 
-export const claimKey = ({ protocol, port, at }: ClaimedPort): string =>
-  `${protocol}/${port}${at.map((entry) => ` ${entry}`).join('')}`
+export const claimKey = ({ protocol, port, at, limits = [] }: ClaimedPort): string =>
+  [[`${protocol}/${port}`, ...at], ...limits].map((list) => list.join(' ')).join(' & ')
+
+/** Whether a port of the routing mesh is in both lists, but at different addresses. */
+export function haveMoved(before: readonly HostPortClaim[], now: readonly HostPortClaim[]): boolean {
+  const known = new Map(before.filter(({ isHostMode }) => !isHostMode).map((claim) => [portText(claim), claim]))
+  return now.some((claim) => {
+    const old = known.get(portText(claim))
+    if (old === undefined || old === claim || claim.isHostMode) return false
+    return claimKey(old) !== claimKey(claim) || old.isIpv4Only !== claim.isIpv4Only
+  })
+}
 
 export interface PublishedInput extends Peers {
   /** Undefined until the managers have sent this node its tables. */
@@ -114,33 +128,49 @@ export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
     const addressesOf = (some: readonly DataPathEndpoint[]) =>
       serviceTargets(input, localByTask, ingress.network, service, some)
     const ports = servicePorts(service, addressesOf(endpoints).join(' '), input.router)
-    if (endpoints.every((endpoint) => endpoint.ports === undefined)) return ports
+    if (endpoints.every((one) => one.ports === undefined && one.publishOptions === undefined)) return ports
     return ports.map((port) => {
       const takers = endpoints.filter((endpoint) => isPort(ownPort(endpoint, port)))
       const ownPorts = takers.flatMap((endpoint) =>
         addressesOf([endpoint]).map((address) => [address, ownPort(endpoint, port)] as const),
       )
-      return { ...port, targets: addressesOf(takers), ownPorts: new Map(ownPorts) }
+      return { ...narrowPort(port, takers), targets: addressesOf(takers), ownPorts: new Map(ownPorts) }
     })
   })
 }
 
 /**
- * Returns the container's port to which a published port leads, or 0 if its release has none. If a release changes only
- * the published number, both numbers lead to all tasks.
+ * Narrows a port to what the releases of all its tasks allow, because the host chooses the address before a container
+ * is chosen. A task counts from before its start until it gets no new connections.
  */
+function narrowPort(port: PublishedPort, endpoints: readonly DataPathEndpoint[]): PublishedPort {
+  const places: PublishedPlace[] = [port]
+  let { hidesClient } = port
+  for (const endpoint of endpoints) {
+    const { publishOptions: own, serving, phase } = endpoint
+    if (own === undefined || (!serving && phase === undefined)) continue
+    places.push(publishedAt(own, findAddresses(own.publishAddr)(port.port, ownPort(endpoint, port), port.protocol)))
+    // A server that checks its clients' addresses may trust those of the nodes.
+    if (own.ingress !== 'snat') hidesClient = false
+  }
+  const lists = new Map(places.filter(({ at }) => at.length > 0).map(({ at }) => [at.join(), at]))
+  const isIpv4Only = places.some((place) => place.at.length === 0 && place.isIpv4Only)
+  const [at = [], ...limits] = lists.values()
+  if (isIpv4Only && at.length > 0) limits.push(['0.0.0.0', '::1'])
+  return { ...port, at, hidesClient, ...(limits.length > 0 && { limits }), ...(isIpv4Only && { isIpv4Only }) }
+}
+
+const findAddresses = memoize(publishAddrsOfPorts)
+
+/** Returns the container's port to which a published port leads, or 0 if its release does not publish that port. */
 function ownPort({ ports }: DataPathEndpoint, { protocol, port, targetPort }: PublishedPort): number {
   if (ports === undefined) return targetPort
-  const { byPublished, byTarget } = indexOf(ports)
-  const candidates = [...(byPublished.get(port) ?? []), ...(byTarget.get(targetPort) ?? [])]
+  const candidates = indexOf(ports).get(port) ?? []
   return candidates.find(({ Protocol }) => protocolOf(Protocol) === protocol)?.TargetPort ?? 0
 }
 
 /** Indexes a service's ports by number, because there may be thousands. */
-const indexOf = memoize((ports: DataPathService['ports']) => ({
-  byPublished: groupBy(ports, ({ PublishedPort }) => PublishedPort),
-  byTarget: groupBy(ports, ({ TargetPort }) => TargetPort),
-}))
+const indexOf = memoize((ports: DataPathService['ports']) => groupBy(ports, ({ PublishedPort }) => PublishedPort))
 
 /** @param joined the target addresses as one space-separated string, so that it works as a memoization key. */
 const servicePorts = memoize(
@@ -170,8 +200,10 @@ const servicePorts = memoize(
   },
 )
 
+type PublishedPlace = Pick<HostPortClaim, 'at' | 'isIpv4Only'>
+
 /** Returns where a port answers. @param at the port's entries in `skep.publish-addr`. */
-function publishedAt({ isIpv4Only }: DataPathService, at: readonly string[]) {
+function publishedAt({ isIpv4Only }: Pick<PublishOptions, 'isIpv4Only'>, at: readonly string[]): PublishedPlace {
   if (at.includes('0.0.0.0') && at.includes('::')) return { at: [] }
   return { at, ...(isIpv4Only && { isIpv4Only }) }
 }
@@ -189,7 +221,7 @@ function serviceTargets(
 ): readonly string[] {
   const { nodeId, nodes, ipv6 } = input
   const reachable = endpoints.filter((endpoint) =>
-    endpoint.nodeId === nodeId ? localByTask.has(endpoint.id) : options.ingress !== 'local',
+    endpoint.nodeId === nodeId ? localByTask.has(endpoint.id) : options.ingress !== 'local' && endpoint.publishOptions?.ingress !== 'local',
   )
   const targets = targetsOf(reachable, input)
   // A proxy balances by itself. A detour through another node's proxy would only add a host that can fail.

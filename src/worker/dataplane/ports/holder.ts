@@ -15,7 +15,7 @@ import {
   type HeldPorts,
   type HostPortClaim,
 } from '../plan/published.js'
-import { isSingleIpv4, localAddresses, type Interfaces } from './local-addresses.js'
+import { includesAddress, isSingleIpv4, localAddresses, type Interfaces } from './local-addresses.js'
 import type { Ipv6Proxy } from './ipv6-proxy.js'
 import type { KeptPorts } from './kept-ports.js'
 import { isOnLoopback } from './listening-sockets.js'
@@ -205,8 +205,10 @@ export class PortHolder {
     // Bind each address separately: another program, such as a DNS server, may have the port on just one of them.
     const addresses = addressesOf(claim, interfaces).filter((address) => !isIpv6(address))
     // Node.js does not list an interface without a carrier, such as a `docker0` that has no containers.
-    for (const address of claim.at.filter(isSingleIpv4))
-      if (!addresses.includes(address) && (await isOwnAddress(this.#env, address))) addresses.push(address)
+    for (const address of addressLists(claim).flat().filter(isSingleIpv4)) {
+      if (addresses.includes(address) || !isClaimed(claim, address, interfaces)) continue
+      if (await isOwnAddress(this.#env, address)) addresses.push(address)
+    }
     for (const [address, socket] of sockets) {
       if (addresses.includes(address)) continue
       socket.close()
@@ -270,8 +272,17 @@ const any4 = '0.0.0.0'
  * addresses are used as given. Checking them against `interfaces` would drop valid ones, such as 127.0.0.2 or the
  * address of an idle `docker0`.
  */
-const addressesOf = ({ at, isHostMode }: HostPortClaim, interfaces: () => Interfaces): readonly string[] =>
-  isHostMode && at.length > 0 ? at : localAddresses(interfaces(), at)
+function addressesOf(claim: HostPortClaim, interfaces: () => Interfaces): readonly string[] {
+  if (claim.isHostMode && claim.at.length > 0) return claim.at
+  const listed = localAddresses(interfaces(), addressLists(claim).flat())
+  return listed.filter((address) => isClaimed(claim, address, interfaces))
+}
+
+const addressLists = ({ at, limits = [] }: HostPortClaim) => (at.length === 0 ? limits : [at, ...limits])
+
+function isClaimed(claim: HostPortClaim, address: string, interfaces: () => Interfaces): boolean {
+  return addressLists(claim).every((list) => includesAddress(interfaces(), list, address))
+}
 
 /**
  * Returns the addresses on which to publish an SCTP port. Node.js has no SCTP sockets, so the port cannot be reserved,

@@ -27,6 +27,16 @@ export function localAddresses(interfaces: Interfaces, publishAddrs: readonly st
   return [...new Set([...listed, ...publishAddrs.filter((entry) => /^127(\.\d+){3}$/.test(entry))])]
 }
 
+/** Whether one of this host's addresses is among these addresses, subnets and interface names. */
+export function includesAddress(interfaces: Interfaces, publishAddrs: readonly string[], text: string): boolean {
+  const address = parseIpSubnet(hostPrefix(text))
+  return publishAddrs.some((entry) => {
+    const subnet = subnetIn(entry)
+    if (subnet === undefined) return localAddresses(interfaces, [entry]).includes(text)
+    return address !== undefined && isSubnetWithin(subnet, address)
+  })
+}
+
 /** Whether an entry of `publishAddrs` is one IPv4 address, and none of Skep's own. */
 export function isSingleIpv4(entry: string): boolean {
   const subnet = isIPv4(entry) && entry !== '0.0.0.0' ? subnetIn(entry) : undefined

@@ -85,7 +85,11 @@ export function portProbes(
 ): PathProbe[] {
   const ingress = ingressTable(tables)
   if (ingress === undefined || namespace === undefined) return []
+  // While releases differ, a port may have no task, or be closed at this address.
+  const differing = [...ingress.endpoints.values()].filter((one) => one.ports ?? one.publishOptions)
+  const mixed = new Set(differing.map(({ serviceId }) => serviceId))
   return runningServices(ingress)
+    .filter(({ id }) => !mixed.has(id))
     .filter(({ options }) => options.publishAddr.length === 0 && options.ingress !== 'local')
     .flatMap(({ ports }) => ports.filter(({ Protocol = 'tcp' }) => Protocol === 'tcp'))
     .slice(0, sampleSize)

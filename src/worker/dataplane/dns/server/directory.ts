@@ -50,8 +50,11 @@ function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
     const started = tasks.filter(({ serving, phase }) => serving || phase === 'started')
     const names = namesOf(service)
     for (const name of names) {
-      push(addresses, `tasks.${name}`, ...started.flatMap((task) => task.addresses))
-      push(addresses, name, ...serviceAddresses(service, tasks, started))
+      const named = started.filter((task) => hasAlias(task, name))
+      push(addresses, `tasks.${name}`, ...named.flatMap((task) => task.addresses))
+      // The virtual IP would also lead to the tasks of a release without this alias.
+      if (named.length < started.length) push(addresses, name, ...containerAddresses(named))
+      else push(addresses, name, ...serviceAddresses(service, tasks.filter((task) => hasAlias(task, name)), started))
     }
     if (service.virtualIps.length === 0) for (const { id } of started) peerNames.set(id, names)
     for (const task of tasks) {
@@ -99,6 +102,10 @@ function pointersIn(zone: Zone) {
     for (const address of addresses) pointers.set(reverseName(address), `${name}.${zone.name}`)
   }
   return pointers
+}
+
+function hasAlias({ missingAliases = [] }: DataPathEndpoint, name: string): boolean {
+  return !missingAliases.some((alias) => alias.toLowerCase() === name)
 }
 
 function namesOf({ names }: { readonly names: readonly string[] }): Set<string> {
