@@ -1,25 +1,36 @@
 import { readFile, rename, rm, writeFile } from 'node:fs/promises'
+import Type, { type TSchema, type TUnsafe } from 'typebox'
+import type { Env } from '../../env/env.js'
 import { systemFiles } from '../../env/system-files.js'
+import { Shape } from '../../model/shape.js'
 import { Coalescer } from './coalescer.js'
+import { readSavedState } from './saved-state.js'
 
 /**
  * A file whose data survives a restart of skepd, but not a reboot. Its first line is the boot ID, and a file from an
  * earlier boot is ignored. That is also why it needs no fsync: a power failure always means a reboot.
  */
 export class BootFile<T> {
+  readonly #env: Pick<Env, 'log'>
   readonly #path: string
+  readonly #shape: Shape<TUnsafe<T>>
   readonly #changes = new Coalescer(() => this.#save())
   #state: T | undefined
 
-  constructor(path: string) {
+  /** @param schema describes as much of `T` as its reader needs to trust. */
+  constructor(env: Pick<Env, 'log'>, path: string, schema: TSchema) {
+    this.#env = env
     this.#path = path
+    this.#shape = new Shape(Type.Unsafe<T>(schema))
   }
 
-  /** Returns undefined if the file is missing or from an earlier boot. */
+  /** Returns undefined if the file is missing, damaged, unreadable or from an earlier boot. */
   async read(): Promise<T | undefined> {
-    const content = systemFiles.read(this.#path)
     const boot = await bootId()
-    return content?.startsWith(boot) === true ? (JSON.parse(content.slice(boot.length)) as T) : undefined
+    return readSavedState(this.#env, this.#path, this.#shape, (path) => {
+      const content = systemFiles.read(path)
+      return content?.startsWith(boot) === true ? content.slice(boot.length) : undefined
+    })
   }
 
   /** Saves the state. Resolves when the file contains this state or a later one. */

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import Type from 'typebox'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { systemFiles } from '../../env/system-files.js'
@@ -47,11 +48,12 @@ import {
   type HeldPorts,
   type PublishedPort,
 } from './plan/published.js'
-import { PortHolder } from './ports/holder.js'
+import { HeldRecordSchema, PortHolder } from './ports/holder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
 import { hostListeners } from './ports/host-listeners.js'
 import { KeptPorts } from './ports/kept-ports.js'
 import { sourceAddresses } from './ports/local-addresses.js'
+import { DataPathNetworkSchema } from './attach/network-records.js'
 import { SavedGateway } from './saved-gateway.js'
 import { usableNodes, type UsableNodes } from './usable-nodes.js'
 import { DriftWatch } from './watch/drift-watch.js'
@@ -77,6 +79,20 @@ interface LocalState {
   readonly networks: readonly DataPathNetwork[]
   readonly endpoints: readonly LocalEndpoint[]
 }
+
+const LocalStateSchema = Type.Object({
+  networks: Type.Array(DataPathNetworkSchema),
+  endpoints: Type.Array(
+    Type.Object({
+      id: Type.String(),
+      networkId: Type.String(),
+      sandbox: Type.String(),
+      device: Type.String(),
+      mac: Type.String(),
+      addresses: Type.Array(Type.String()),
+    }),
+  ),
+})
 
 /** Published ports, and the host's addresses on which they are reserved. */
 interface Reservation {
@@ -162,8 +178,8 @@ export class KernelDataPath implements DataPath {
     this.#kernel = kernel
     this.#facts = facts
     this.#tunnel = tunnel
-    this.#file = new BootFile(join(stateDir, 'endpoints.json'))
-    this.#gateway = new SavedGateway(join(stateDir, 'gateway.json'), () =>
+    this.#file = new BootFile(env, join(stateDir, 'endpoints.json'), LocalStateSchema)
+    this.#gateway = new SavedGateway(env, join(stateDir, 'gateway.json'), () =>
       this.#parts.apply([gatewayNetworkId]),
     )
     this.#firewalld = new Firewalld(kernel)
@@ -179,7 +195,7 @@ export class KernelDataPath implements DataPath {
     this.#ports = new PortHolder({
       env,
       proxy: this.#proxy,
-      file: new BootFile(join(stateDir, 'ports.json')),
+      file: new BootFile(env, join(stateDir, 'ports.json'), HeldRecordSchema),
       kept: new KeptPorts({
         env,
         listeners: () => hostListeners(kernel),

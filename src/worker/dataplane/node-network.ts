@@ -9,7 +9,7 @@ import type { DataPathDescription, NetworkTable, NetworkTables } from '../../mod
 import { SwarmError } from '../../model/errors.js'
 import type { TakenPort, WantedPort } from '../../model/host-ports.js'
 import { hostKernel } from './apply/host-kernel.js'
-import { probeHost } from './apply/probe.js'
+import { PassedSchema, probeHost } from './apply/probe.js'
 import { NetworkPlugin } from './attach/index.js'
 import { BootFile } from './boot-file.js'
 import { KernelDataPath, type KernelDataPathOptions } from './dataplane.js'
@@ -158,7 +158,7 @@ export class NodeNetwork {
 /** Sets up container networking on this host. @throws {NoDataPathError} if the host cannot support it. */
 export async function openDataPath(options: KernelDataPathOptions, runFolder = '/run'): Promise<DataPath> {
   const { env, stateDir } = options
-  const probed = await probeHost(hostKernel, new BootFile(join(stateDir, 'trials.json')))
+  const probed = await probeHost(hostKernel, new BootFile(env, join(stateDir, 'trials.json'), PassedSchema))
   if ('problem' in probed) throw new NoDataPathError(probed.problem, probed.cause)
   const release = lockHostNetwork(runFolder)
   if (release === undefined) {

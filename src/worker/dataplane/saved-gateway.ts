@@ -1,8 +1,22 @@
 import { isDeepStrictEqual } from 'node:util'
+import Type from 'typebox'
+import type { Env } from '../../env/env.js'
 import { replaceFile } from '../../env/io.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { systemFiles } from '../../env/system-files.js'
+import { tryOr } from '../../env/expected-errors.js'
+import { Shape } from '../../model/shape.js'
 import { gatewayOf, type Gateway, type GatewaySettings } from './gateway.js'
+import { readSavedState } from './saved-state.js'
+
+const settingsShape = new Shape(
+  Type.Unsafe<GatewaySettings>(
+    Type.Object({
+      Config: Type.Array(Type.Object({ Subnet: Type.String() })),
+      Options: Type.Record(Type.String(), Type.String()),
+    }),
+  ),
+)
 
 /** Keeps the settings of the gateway network in a file, because `docker network prune` deletes them from the engine. */
 export class SavedGateway {
@@ -13,11 +27,12 @@ export class SavedGateway {
   #isOpen = false
 
   /** @param removeNamespace removes the gateway namespace and its link to the host. `current` is undefined meanwhile. */
-  constructor(path: string, removeNamespace: () => Promise<unknown>) {
+  constructor(env: Env, path: string, removeNamespace: () => Promise<unknown>) {
     this.#path = path
     this.#removeNamespace = removeNamespace
-    const settings = systemFiles.read(path)
-    if (settings !== undefined) this.#current = gatewayOf(JSON.parse(settings) as GatewaySettings)
+    const settings = readSavedState(env, path, settingsShape, () => systemFiles.read(path))
+    // Settings without a usable subnet count as none, so the engine's take their place.
+    this.#current = settings && tryOr(undefined, () => gatewayOf(settings), RangeError)
   }
 
   get current(): Gateway | undefined {

@@ -1,4 +1,5 @@
 import { access, readFile } from 'node:fs/promises'
+import Type, { type Static } from 'typebox'
 import { errorText } from '../../../model/errors.js'
 import type { BootFile } from '../boot-file.js'
 import { broadcastRules } from '../plan/broadcast.js'
@@ -61,11 +62,12 @@ function loadRules(features: Parameters<typeof sampleRules>[0]): string {
 }
 
 /** A cached list of the feature tests that passed. Valid only for the same process capabilities and `nft` version. */
-interface Passed {
-  readonly capabilities: string
-  readonly nft: string
-  readonly commands: readonly string[]
-}
+export const PassedSchema = Type.Object({
+  capabilities: Type.String(),
+  nft: Type.String(),
+  commands: Type.Array(Type.String()),
+})
+type Passed = Static<typeof PassedSchema>
 
 /**
  * Tests which network features this host supports.

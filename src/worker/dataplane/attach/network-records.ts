@@ -6,8 +6,9 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import { systemFiles } from '../../../env/system-files.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
 import { Shape } from '../../../model/shape.js'
+import { readSavedState } from '../saved-state.js'
 
-const DataPathNetworkSchema = Type.Object({
+export const DataPathNetworkSchema = Type.Object({
   id: Type.String({ minLength: 1 }),
   name: Type.String(),
   vxlanId: Type.Integer(),
@@ -71,8 +72,7 @@ export class NetworkRecords {
   }
 
   static async open(env: Env, path: string): Promise<NetworkRecords> {
-    const text = systemFiles.read(path) ?? '{}'
-    const records = recordsShape.parse(text)
+    const records = readSavedState(env, path, recordsShape, () => systemFiles.read(path) ?? '{}')
     if (records === undefined) {
       env.log.error({ path }, 'cannot read the list of the engine’s networks; containers cannot join them')
     }

@@ -4,7 +4,7 @@ import { errorText } from '../../../model/errors.js'
 import { BootFile } from '../boot-file.js'
 import { Coalescer } from '../coalescer.js'
 import { changesNothing, diffDns } from './change.js'
-import { emptyDnsConfig, planDns, type DnsConfig, type DnsInput } from './config.js'
+import { DnsConfigSchema, emptyDnsConfig, planDns, type DnsConfig, type DnsInput } from './config.js'
 import { findMonitors, MonitorProcess, retireMonitor } from './monitor-process.js'
 
 const retryMs = 2000
@@ -27,7 +27,7 @@ export class DnsSupervisor {
   constructor(env: Env, stateDir: string) {
     this.#env = env
     this.#path = resolve(stateDir, 'dns.json')
-    this.#file = new BootFile(this.#path)
+    this.#file = new BootFile(env, this.#path, DnsConfigSchema)
   }
 
   /** Warnings for operators, one sentence each. */

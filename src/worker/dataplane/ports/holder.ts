@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { isDeepStrictEqual } from 'node:util'
+import Type from 'typebox'
 import { sleep, type Env } from '../../../env/env.js'
 import { groupBy } from '../../../env/group-by.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
@@ -32,6 +33,7 @@ export interface PortHolderOptions {
   readonly interfaces?: () => Interfaces
 }
 
+export const HeldRecordSchema = Type.Record(Type.String(), Type.Array(Type.String()))
 type HeldRecord = Readonly<Record<string, HeldAddresses>>
 
 /** A host port and the sockets that reserve it. */

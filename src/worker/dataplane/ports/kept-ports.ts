@@ -1,8 +1,11 @@
+import Type from 'typebox'
 import type { Env } from '../../../env/env.js'
 import { replaceFile, type Files } from '../../../env/io.js'
 import { portKeptMinutes, portText, type TakenPort } from '../../../model/host-ports.js'
+import { Shape } from '../../../model/shape.js'
 import { addressesOverlap } from '../addresses.js'
 import type { HostPortClaim } from '../plan/published.js'
+import { readSavedState } from '../saved-state.js'
 
 /** How often to look whether the programs still listen. */
 const lookEveryMs = 30_000
@@ -21,6 +24,12 @@ interface Kept {
   readonly forcedUpdates: number
 }
 
+const keptShape = new Shape(
+  Type.Array(
+    Type.Tuple([Type.String(), Type.Object({ addresses: Type.Array(Type.String()), forcedUpdates: Type.Number() })]),
+  ),
+)
+
 /**
  * Remembers the published ports that a program of the host had first, so that Skep does not take one while that program
  * restarts. A container's port is not kept, because that container is usually what the service replaces.
@@ -36,8 +45,9 @@ export class KeptPorts {
 
   constructor(options: KeptPortsOptions) {
     this.#options = options
-    this.#saved = options.files.read(options.path) ?? '[]'
-    this.#kept = new Map(JSON.parse(this.#saved) as [string, Kept][])
+    const { env, files, path } = options
+    this.#kept = new Map(readSavedState(env, path, keptShape, () => files.read(path)))
+    this.#saved = JSON.stringify([...this.#kept])
   }
 
   /** Whether Skep must not bind the port at this address. */

@@ -68,3 +68,12 @@ test("a socket of skepd is not another program's while a new child still shares 
     [22],
   )
 })
+
+test('a damaged file keeps no port, and does not stop skepd', () => {
+  for (const text of ['[["22/tcp",{"addr', '{}', '[["22/tcp",null]]']) {
+    const unused = () => assert.fail()
+    const files = { read: () => text, write: unused, syncFolder: unused, rename: unused }
+    const kept = new KeptPorts({ env: new SimulatedEnv(), listeners: unused, files, path: 'kept' })
+    assert.equal(kept.has(ssh, '0.0.0.0'), false)
+  }
+})

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../../src/env/log.js'
 import { BootFile } from '../../../../../src/worker/dataplane/boot-file.js'
 import { changesNothing, diffDns, DnsState } from '../../../../../src/worker/dataplane/dns/change.js'
-import { emptyDnsConfig, planDns, type DnsConfig } from '../../../../../src/worker/dataplane/dns/config.js'
+import { DnsConfigSchema, emptyDnsConfig, planDns, type DnsConfig } from '../../../../../src/worker/dataplane/dns/config.js'
 import { DnsSupervisor } from '../../../../../src/worker/dataplane/dns/supervisor.js'
 import { eventually } from '../../../../lib/eventually.js'
 import { endpoint, networkTable, networkTables, service } from '../../../../lib/fakes/network-tables.js'
@@ -70,7 +70,7 @@ function newFile(t: TestContext) {
   const folder = mkdtempSync(join(tmpdir(), 'skep-dns-file-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const path = join(folder, 'dns.json')
-  return { path, file: new BootFile<DnsConfig>(path) }
+  return { path, file: new BootFile<DnsConfig>(new SimulatedEnv(), path, DnsConfigSchema) }
 }
 
 test(
@@ -87,7 +87,7 @@ test(
     assert.equal(supervisor.problem('/ns/1'), undefined)
     rmSync(`${path}.new`, { recursive: true })
     await supervisor.close()
-    assert.deepEqual(await new BootFile(path).read(), emptyDnsConfig)
+    assert.deepEqual(await file.read(), emptyDnsConfig)
   },
 )
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import childProcess, { ChildProcess } from 'node:child_process'
-import fs, { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
+import fs, { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import files from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -10,6 +10,7 @@ import { silentLog } from '../../../../../src/env/log.js'
 import { BootFile } from '../../../../../src/worker/dataplane/boot-file.js'
 import type { DnsChange } from '../../../../../src/worker/dataplane/dns/change.js'
 import {
+  DnsConfigSchema,
   emptyDnsConfig,
   type DnsConfig,
   type DnsInput,
@@ -77,12 +78,25 @@ test('the DNS server starts with the first network, and each change is sent and 
     [start.mock.callCount(), changes.map(({ sandboxes }) => sandboxes.put.length)],
     [1, [1, 1]],
   )
-  const file = new BootFile<DnsConfig>(join(folder, 'dns.json'))
+  const file = new BootFile<DnsConfig>(new SimulatedEnv(), join(folder, 'dns.json'), DnsConfigSchema)
   await eventually('both containers in the file', async () => (await file.read())?.sandboxes.length === 2)
   assert.equal(statSync(join(folder, 'dns.json')).mode & 0o777, 0o600)
   await supervisor.remove()
   assert.deepEqual([monitor.release.mock.callCount(), readdirSync(folder)], [1, []])
 })
+
+for (const damage of ['{"zones":[{"netw', '{}', '{"zones":[null],"sandboxes":[]}'])
+  test(`DNS works although dns.json holds ${damage}, and the file is replaced`, async (t) => {
+    const { env, folder, start, supervisor } = aSupervisor(t)
+    const path = join(folder, 'dns.json')
+    const file = new BootFile<DnsConfig>(env, path, DnsConfigSchema)
+    await file.write({ zones: [], sandboxes: [] })
+    writeFileSync(path, readFileSync(path, 'utf8').replace(/\n.*/, `\n${damage}`))
+    await supervisor.update(inputWith('a'))
+    assert.deepEqual([supervisor.warnings, start.mock.callCount()], [[], 1])
+    await supervisor.close()
+    assert.equal((await file.read())?.sandboxes.length, 1)
+  })
 
 test('a DNS server that cannot start is reported and retried, and a dead one is replaced', async (t) => {
   const { env, monitor, failures, start, supervisor } = aSupervisor(t)
