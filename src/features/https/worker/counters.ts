@@ -30,6 +30,32 @@ const codeOf = (series: string) => Number(/\bcode="(\d+)"/.exec(series)?.[1])
 export const parseCounters = (metrics: string): ProxyCounters =>
   new Map(Array.from(metrics.matchAll(counterLine), ([, series = '', value]) => [series, Number(value)]))
 
+/** Longer than any line that Traefik writes for Skep's routers. */
+const maxLineLength = 4096
+
+/**
+ * Reads Traefik's metrics piece by piece, and returns only the lines for `parseCounters`. Each client chooses the labels
+ * `method` and `protocol`, so their series are added up. Only plain HTTP stays apart.
+ * @returns undefined if the metrics are longer than `maxBytes`.
+ */
+export async function condenseMetrics(chunks: AsyncIterable<Buffer>, maxBytes: number): Promise<string | undefined> {
+  const sums = new Map<string, number>()
+  let bytes = 0
+  let rest = ''
+  for await (const chunk of chunks) {
+    bytes += chunk.length
+    if (bytes > maxBytes) return undefined
+    const text = rest + chunk.toString('latin1')
+    const end = text.lastIndexOf('\n') + 1
+    rest = text.slice(end, end + maxLineLength)
+    for (const [series, value] of parseCounters(text.slice(0, end))) {
+      const shared = series.replace(/,method="\w*"|,protocol="(?!http")[\w-]*"/g, '')
+      sums.set(shared, (sums.get(shared) ?? 0) + value)
+    }
+  }
+  return Array.from(sums, ([series, value]) => `${series} ${value}\n`).join('')
+}
+
 /** Returns what each counter has gained. One that has fallen has started again at 0. */
 export function gainsSince(before: ProxyCounters, now: ProxyCounters): ProxyCounters {
   const gain = (value: number, earlier = 0) => (value < earlier ? value : value - earlier)

@@ -10,7 +10,6 @@ import { backoffMs } from '../../../env/backoff.js'
 import { withDeadline } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { libc } from '../../../env/libc.js'
-import { readAtMost } from '../../../env/read-at-most.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { wrongState } from '../../../model/errors.js'
 import { challengePort, proxyFolder, proxyNetwork } from '../../../model/sites.js'
@@ -20,6 +19,7 @@ import { socketAddress } from '../../../worker/dataplane/netlink/messages.js'
 import type { EngineApi } from '../../../worker/engine/api.js'
 import type { FileMount, ProxyContainer, ProxyLink } from '../../../worker/executor/interface.js'
 import { challengeServer } from './challenge-server.js'
+import { condenseMetrics } from './counters.js'
 import { detectSchemes } from './schemes.js'
 import { keyHeader, metricsPath, type ProxyConfig } from './traefik-config.js'
 
@@ -81,14 +81,14 @@ export class TraefikLink implements ProxyLink {
 
   async metrics(signal: AbortSignal): Promise<string> {
     const response = await this.#get(new URL(metricsPath, 'http://localhost'), signal, true)
-    const body = await readAtMost(response, maxMetricsBytes)
+    const body = await condenseMetrics(response, maxMetricsBytes)
     if (body === undefined) throw wrongState('its metrics are too long')
     const lacksRouters = body.includes('service="task-') && !body.includes('traefik_router_')
     if (response.statusCode !== 200 || lacksRouters)
       throw wrongState(
         "it does not count requests. Run 'skep http on', or give your own Traefik the flags --metrics.prometheus.manualrouting and --metrics.prometheus.addrouterslabels",
       )
-    return body.toString()
+    return body
   }
 
   schemesAt(address: string, port: number): Promise<readonly string[]> {

@@ -47,6 +47,7 @@ export type TraefikEntry = readonly [
 interface Handler {
   readonly service: string
   readonly middlewares: readonly string[]
+  readonly observability?: { readonly metrics: boolean }
 }
 type Router = Handler & { readonly rule: string; readonly priority: number }
 
@@ -62,6 +63,9 @@ export const answeredBy = (middleware: string): Handler => ({
   service: 'noop@internal',
   middlewares: [middleware],
 })
+
+/** For a router whose requests are no visits. Each counted router gets a series for each method and protocol. */
+export const uncounted = { observability: { metrics: false } }
 
 export function* onBothPorts(name: string, router: Router): Generator<TraefikEntry> {
   yield ['routers', `${name}-80`, { ...router, entryPoints: ['web'] }]
@@ -150,6 +154,7 @@ export function* siteEntries(site: ServedSite, input: SiteInput): Generator<Trae
         priority: firstPriority,
         service: 'skep-challenge',
         middlewares: ['skep-limit', 'skep-retry'],
+        ...uncounted,
       })
   }
 }
@@ -244,7 +249,7 @@ export function* shadowEntries(sites: readonly ServedSite[]): Generator<TraefikE
 }
 
 export const isGuarded = ({ allow, auth }: ServedSite): boolean => (allow ?? auth) !== undefined
-const forbidden = answeredBy('skep-403')
+const forbidden = { ...answeredBy('skep-403'), ...uncounted }
 
 /** Lists the kinds of clients of a route, and what happens to each. @param tasks the names of the tasks' services. */
 function* clientRoutes(

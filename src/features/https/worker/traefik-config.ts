@@ -14,10 +14,11 @@ import {
   onBothPorts,
   shadowEntries,
   siteEntries,
+  uncounted,
   type TraefikEntry,
   type SiteInput,
 } from './site-config.js'
-import { firstPriority, matcher } from './traefik-rules.js'
+import { firstPriority, matcher, oddMethodsRule } from './traefik-rules.js'
 
 /** The routes and certificates for a task with the label `skep.http.proxy`. */
 export interface ProxyConfig extends Pick<Sites, 'thumbprint' | 'protections'> {
@@ -58,6 +59,7 @@ const hold = { maxMs: 30_000, maxRequests: 500 }
 const middlewares = {
   'skep-200': answer(200),
   'skep-403': answer(403),
+  'skep-405': answer(405),
   'skep-503': answer(503),
   'skep-drop-key': { headers: { customRequestHeaders: { [keyHeader]: '' } } },
   'skep-redirect': { redirectScheme: { scheme: 'https', permanent: true } },
@@ -124,6 +126,13 @@ export function traefikConfig(
       rule: matcher('Path', healthPath),
       priority: firstPriority,
       ...answeredBy('skep-200'),
+      ...uncounted,
+    }),
+    ...onBothPorts('skep-odd-methods', {
+      rule: oddMethodsRule,
+      priority: firstPriority + 1,
+      ...answeredBy('skep-405'),
+      ...uncounted,
     }),
     ...shadowEntries(sites.services),
     ...sites.services.flatMap(

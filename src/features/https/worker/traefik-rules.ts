@@ -60,6 +60,20 @@ export function dotSegmentsRule(host: string): string {
   return `${hostRule(host)} && ${matcher('PathRegexp', `(?i)${slash}${dot}{1,2}${segmentEnd}`)}`
 }
 
+const [isGet, isPost] = [matcher('Method', 'GET'), matcher('Method', 'POST')]
+const hasHeader = (name: string, pattern: string) => matcher('HeaderRegexp', name, pattern)
+
+/**
+ * Matches the requests that no site needs, and for each of which Traefik would keep counters: TRACE, HTTP/2's PRI, a
+ * WebSocket without GET, and gRPC without POST.
+ */
+export const oddMethodsRule = [
+  matcher('Method', 'TRACE'),
+  matcher('Method', 'PRI'),
+  `(!${isGet} && ${hasHeader('Upgrade', '(?i)websocket')} && ${hasHeader('Connection', '(?i)upgrade')})`,
+  `(!${isPost} && ${hasHeader('Content-Type', '^application/grpc')})`,
+].join(' || ')
+
 /** The routers of one URL prefix, from the last that Traefik tries to the first. */
 const ranks = ['spellings', 'direct', 'forwarded', 'sticky', 'probe'] as const
 export type Rank = (typeof ranks)[number]
