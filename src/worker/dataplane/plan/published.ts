@@ -134,7 +134,7 @@ export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
       const ownPorts = takers.flatMap((endpoint) =>
         addressesOf([endpoint]).map((address) => [address, ownPort(endpoint, port)] as const),
       )
-      return { ...narrowPort(port, takers), targets: addressesOf(takers), ownPorts: new Map(ownPorts) }
+      return { ...narrowPort(port, service, takers), targets: addressesOf(takers), ownPorts: new Map(ownPorts) }
     })
   })
 }
@@ -143,12 +143,13 @@ export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
  * Narrows a port to what the releases of all its tasks allow, because the host chooses the address before a container
  * is chosen. A task counts from before its start until it gets no new connections.
  */
-function narrowPort(port: PublishedPort, endpoints: readonly DataPathEndpoint[]): PublishedPort {
+function narrowPort(port: PublishedPort, service: DataPathService, endpoints: readonly DataPathEndpoint[]): PublishedPort {
   const places: PublishedPlace[] = [port]
   let { hidesClient } = port
   for (const endpoint of endpoints) {
-    const { publishOptions: own, serving, phase } = endpoint
-    if (own === undefined || (!serving && phase === undefined)) continue
+    if (!endpoint.serving && endpoint.phase === undefined) continue
+    // Even the service's options may name other addresses for the task's own port.
+    const own: PublishOptions = endpoint.publishOptions ?? { ...service, ...service.options }
     places.push(publishedAt(own, findAddresses(own.publishAddr)(port.port, ownPort(endpoint, port), port.protocol)))
     // A server that checks its clients' addresses may trust those of the nodes.
     if (own.ingress !== 'snat') hidesClient = false

@@ -229,9 +229,12 @@ test('a probe names the scheme that a task speaks, if its route has another', as
 test('a protected task gets no request before the proxy knows its protection', () => {
   const { proxies, targets } = node()
   proxies.setTables(tablesOf(task(1, { guards: ['allow', 'auth'] })), () => undefined)
-  proxies.setSites({ ...sites, services: [{ ...site, allow: ['10.0.0.1'] }] })
+  proxies.setSites({ ...sites, services: [{ ...site, allow: ['10.0.0.1'], guards: ['allow'] }] })
   assert.equal(targets(), null)
-  proxies.setSites({ ...sites, services: [{ ...site, allow: ['10.0.0.1'], auth: ['ann:hash'] }] })
+  const guarded = { ...site, allow: ['10.0.0.1'], auth: ['ann:hash'] }
+  proxies.setSites({ ...sites, services: [{ ...guarded, guards: ['another allow', 'auth'] }] })
+  assert.equal(targets(), null)
+  proxies.setSites({ ...sites, services: [{ ...guarded, guards: ['allow', 'auth'] }] })
   assert.deepEqual(targets(), ['10.0.4.1:80'])
 })
 

@@ -85,6 +85,16 @@ const http: HostPortClaim = {
   to: { host: '172.18.0.2', port: 80 },
 }
 
+test('a port is reserved only at the addresses that all of its lists have', async (t) => {
+  const { hold, proxied } = aHolder(t, '10.0.0.1', '192.0.2.1', 'fd00::1')
+  const heldAt = async (at: string[], ...limits: string[][]) => Object.values(await hold({ ...http, at, limits })).join()
+  assert.equal(await heldAt(['eth0'], ['10.0.0.0/8']), '10.0.0.1')
+  assert.deepEqual(proxied, [])
+  assert.equal(await heldAt(['0.0.0.0'], ['127.0.0.2', 'fd00::1']), '127.0.0.2')
+  assert.equal(await heldAt(['::', '192.0.2.1'], ['eth0'], ['fd00::/64']), 'fd00::1')
+  assert.equal(await heldAt(['10.0.0.1'], ['192.0.2.1']), '')
+})
+
 test('one socket reserves a port on all IPv4 addresses, until it is released', async (t) => {
   const { holder, hold, bound, proxied } = aHolder(t, '10.0.0.1')
   const first = await hold(http)

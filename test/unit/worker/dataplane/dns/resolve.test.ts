@@ -49,6 +49,17 @@ test('a service without a virtual IP resolves to its serving containers, and so 
   assert.deepEqual(askSorted([shop], 'tasks.www'), ['10.0.1.3', '10.0.1.4'])
 })
 
+test('an alias leads to no task of a release that lacks it', () => {
+  const old = endpoint('old', ['10.0.1.3'], { serviceId: 'web', missingAliases: ['WWW'] })
+  const next = endpoint('new', ['10.0.1.4'], { serviceId: 'web' })
+  const web = service('web', ['10.0.1.2'], { names: ['web', 'WWW'] })
+  const askWith = (name: string, ...tasks: (typeof old)[]) => ask([networkTable({ id: 'n' }, tasks, [web])], name)
+  assert.deepEqual(askWith('web', old, next), ['10.0.1.2'])
+  assert.deepEqual([askWith('www', old, next), askWith('tasks.www', old, next)], [['10.0.1.4'], ['10.0.1.4']])
+  assert.deepEqual(askWith('www', old), askWith('www'))
+  assert.deepEqual(askWith('www', { ...old, serving: false }, next), ['10.0.1.2'])
+})
+
 test('a task that does not listen yet is found by its peers, but gets no load', () => {
   const started = endpoint('b', ['10.0.1.4'], { serviceId: 'db', serving: false, phase: 'started' })
   const others = [
