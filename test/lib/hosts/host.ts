@@ -129,6 +129,10 @@ export class Host implements Site {
     return this.#booted.load(address, port, protocol)
   }
 
+  get initPid(): number {
+    return this.#booted.initPid
+  }
+
   /** Returns the ID of a container's first process, as the host sees it. @throws unless the container runs. */
   async pidOf(container: string): Promise<string> {
     const { text } = await this.request('GET', `/containers/${container}/json`)
