@@ -17,14 +17,22 @@ import { needs } from '../../lib/needs.js'
 type Client = () => Promise<string>
 
 /** @param from a process in the client's network namespace. */
-function client(from: { readonly initPid: number }, address: string, port: number, options: RequestOptions = {}): Client {
+function client(
+  from: { readonly initPid: number },
+  address: string,
+  port: number,
+  options: RequestOptions = {},
+): Client {
   return () =>
     new Promise<string>((resolve, reject) => {
       const createConnection = () => connectInside(`/proc/${from.initPid}/ns/net`, address, port)
       const signal = AbortSignal.timeout(10_000)
       request({ ...options, createConnection, signal }, (response) => {
         const { statusCode } = response
-        text(response).then((body) => resolve(statusCode === 200 ? body.replace(/ .*/s, '') : `failed: ${statusCode}`), reject)
+        text(response).then(
+          (body) => resolve(statusCode === 200 ? body.replace(/ .*/s, '') : `failed: ${statusCode}`),
+          reject,
+        )
       })
         .on('error', reject)
         .end()
@@ -51,8 +59,14 @@ function poll(t: TestContext, strangers: readonly Client[], friend?: Client): vo
     over.abort()
     const [ofStrangers, ofFriend] = await counts
     t.diagnostic(`strangers: ${JSON.stringify([...ofStrangers])}, friend: ${JSON.stringify([...ofFriend])}`)
-    assert.deepEqual([...ofStrangers].filter(([name]) => name.startsWith('closed')), [])
-    assert.deepEqual([...ofFriend].filter(([name]) => name.startsWith('failed')), [])
+    assert.deepEqual(
+      [...ofStrangers].filter(([name]) => name.startsWith('closed')),
+      [],
+    )
+    assert.deepEqual(
+      [...ofFriend].filter(([name]) => name.startsWith('failed')),
+      [],
+    )
   })
 }
 
@@ -132,7 +146,9 @@ describe('strangers', { skip: needs(...siteNeeds) }, () => {
     await finish('cli')
     await gets(outside(2, 8062), 'open')
     // A rollback to an open release must not open the release that it replaces.
-    await bed.docker('service update -q cli --env-add NAME=closed-debug --label-add skep.publish-addr=127.0.0.1')
+    await bed.docker(
+      'service update -q cli --env-add NAME=closed-debug --label-add skep.publish-addr=127.0.0.1',
+    )
     await bed.docker('service rollback -q cli')
     await gets(outside(2, 8062), 'open')
   })
@@ -141,7 +157,8 @@ describe('strangers', { skip: needs(...siteNeeds) }, () => {
     await create('number', 'closed', '-p 8063:8080')
     await create('mode', 'closed', '-p 8065:8080 -l skep.ingress=local')
     await create('family', 'closed', '-p 8066:8080')
-    const overIpv6 = async () => (await bed.swarm.outside.isRefused(bed.host(1).address6, 8066)) ? 'failed' : 'connected'
+    const overIpv6 = async () =>
+      (await bed.swarm.outside.isRefused(bed.host(1).address6, 8066)) ? 'failed' : 'connected'
     for (const port of [8063, 8065, 8066]) await gets(outside(1, port), 'closed')
     poll(t, [outside(1, 8064), outside(2, 8065)], outside(1, 8066))
     await updateHalf('number', '--publish-rm 8080 --publish-add 8064:8080')
@@ -157,7 +174,11 @@ describe('strangers', { skip: needs(...siteNeeds) }, () => {
     await bed.docker('service rm number mode')
   })
 
-  const site = (routes: string, labels: object) => ({ 'skep.http': routes, 'skep.http.tls': 'off', ...labels })
+  const site = (routes: string, labels: object) => ({
+    'skep.http': routes,
+    'skep.http.tls': 'off',
+    ...labels,
+  })
 
   test('a wider allow list and a new domain lead to no task of the old release', async (t) => {
     const friend = client(bed.host(3), bed.host(1).address, 80, { headers: { Host: 'a.test' } })
@@ -183,7 +204,10 @@ describe('strangers', { skip: needs(...siteNeeds) }, () => {
     const deploy = (name: string, users: readonly string[]) => {
       if (users.length > 0) writeFileSync(file, users.map((user) => `${user}:{SHA}${hash}`).join('\n'))
       const labels = site('c.test:8080', users.length > 0 ? { 'skep.http.auth': 'secret:auth_users' } : {})
-      return bed.deployCompose('auth', { services: { web: release(name, {}, labels) }, secrets: { users: { file } } })
+      return bed.deployCompose('auth', {
+        services: { web: release(name, {}, labels) },
+        secrets: { users: { file } },
+      })
     }
     succeeded(await deploy('closed', ['ann']))
     const anonymous = async () => (await as()()).replace('for-bob', 'closed')
@@ -199,7 +223,19 @@ describe('strangers', { skip: needs(...siteNeeds) }, () => {
     succeeded(await bed.deployCompose('odd', { services: { web } }))
     const [host] = await bed.hostsOf('skep-http')
     assert.ok(host)
-    const methods = ['GET', 'HEAD', 'POST', 'PUT', 'DELETE', 'OPTIONS', 'PATCH', 'TRACE', 'PRI', 'PURGE', 'MKCOL']
+    const methods = [
+      'GET',
+      'HEAD',
+      'POST',
+      'PUT',
+      'DELETE',
+      'OPTIONS',
+      'PATCH',
+      'TRACE',
+      'PRI',
+      'PURGE',
+      'MKCOL',
+    ]
     const protocols = [
       {},
       { Accept: 'text/event-stream' },
@@ -215,10 +251,16 @@ describe('strangers', { skip: needs(...siteNeeds) }, () => {
 
     const [proxy = ''] = await host.containersOf('skep-http')
     const key = `$(grep -om1 'Skep-Key., .[0-9a-f]*' /etc/skep-http/routes.yml | tail -c 33)`
-    const metrics = await host.shellIn(proxy, `wget -Y off -qO- --header "Skep-Key: ${key}" http://127.0.0.1/skep-metrics`)
+    const metrics = await host.shellIn(
+      proxy,
+      `wget -Y off -qO- --header "Skep-Key: ${key}" http://127.0.0.1/skep-metrics`,
+    )
     const series = metrics.split('\n').filter((line) => line.startsWith('traefik_router_requests_total'))
     t.diagnostic(`${metrics.length} bytes, ${series.length} series of routers`)
-    assert.deepEqual(series.filter((line) => /skep-(health|odd)/.test(line)), [])
+    assert.deepEqual(
+      series.filter((line) => /skep-(health|odd)/.test(line)),
+      [],
+    )
     // Eight methods with and without an event stream, a WebSocket, and two kinds of gRPC. Without the limit, 50.
     assert.equal(series.filter((line) => /router="site-\w+-d-test/.test(line)).length, 19)
   })

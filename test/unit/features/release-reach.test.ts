@@ -34,7 +34,9 @@ async function aService(first: ServiceSpec) {
   }
   await f.addCluster()
   await settled(f.addIngress())
-  await settled(f.write((tx) => tx.create('networks', { id: 'back', spec: { Name: 'back', Driver: 'overlay' } })))
+  await settled(
+    f.write((tx) => tx.create('networks', { id: 'back', spec: { Name: 'back', Driver: 'overlay' } })),
+  )
   for (const Name of ['ann', 'ann-bob', 'eve']) {
     const lines = Name.split('-').map((user) => `${user}:$2y$05$${Name.replace('-', '').padEnd(53, 'a')}`)
     await f.control.createSecret({ spec: { Name, Data: btoa(lines.join('\n')) } })
@@ -42,7 +44,13 @@ async function aService(first: ServiceSpec) {
   const service = await f.addService(first)
   let slot = 0
   async function start(id: string): Promise<void> {
-    const task = newTask(f.env, undefined, f.service(service.id), { slot: ++slot }, { desiredState: TaskState.Running })
+    const task = newTask(
+      f.env,
+      undefined,
+      f.service(service.id),
+      { slot: ++slot },
+      { desiredState: TaskState.Running },
+    )
     await settled(f.write((tx) => tx.create('tasks', { ...task, id })))
     const status = { ...task.status, state: TaskState.Running }
     await settled(f.write((tx) => tx.update('tasks', id, { nodeId: 'far', status })))
@@ -53,7 +61,14 @@ async function aService(first: ServiceSpec) {
   function plan() {
     const ingress = index.table('ingressid') ?? assert.fail()
     const nodes = new Map([['far', { id: 'far', index: 2, addr: '192.0.2.2' }]])
-    const input = { nodeId: 'near', nodes, silent: new Set<string>(), gatewayEndpoints: [], router: '', ipv6: false }
+    const input = {
+      nodeId: 'near',
+      nodes,
+      silent: new Set<string>(),
+      gatewayEndpoints: [],
+      router: '',
+      ipv6: false,
+    }
     // The plan caches by identity, and the index changes its table in place.
     const { network, endpoints, services } = ingress
     return ingressPorts({ ...input, ingress: { network, endpoints, services } }).map((port) => ({
@@ -76,7 +91,8 @@ async function aService(first: ServiceSpec) {
       }),
     update: (spec: ServiceSpec) => settled(f.update(service, spec)),
     rollBack: () => settled(f.update(service, f.service(service.id).spec, { rollback: 'previous' })),
-    stop: (id: string) => settled(f.write((tx) => tx.update('tasks', id, { desiredState: TaskState.Shutdown }))),
+    stop: (id: string) =>
+      settled(f.write((tx) => tx.update('tasks', id, { desiredState: TaskState.Shutdown }))),
   }
 }
 
@@ -167,7 +183,10 @@ test('an address is refused for a port in host mode, which is open at all addres
   const both = [inHostMode, { PublishedPort: 8060, TargetPort: 80 }]
   const refusal = /cannot limit port 8061, because a port in host mode is open/
   await assert.rejects(update(aSpec({ Labels: loopback, EndpointSpec: { Ports: [inHostMode] } })), refusal)
-  await assert.rejects(update(aSpec({ Labels: at('8061=127.0.0.1'), EndpointSpec: { Ports: both } })), refusal)
+  await assert.rejects(
+    update(aSpec({ Labels: at('8061=127.0.0.1'), EndpointSpec: { Ports: both } })),
+    refusal,
+  )
   await update(aSpec({ Labels: loopback, EndpointSpec: { Ports: both } }))
 })
 
@@ -203,7 +222,9 @@ for (const [before, after, meanwhile, atLast] of [
       const routed = view.tasks
         .list()
         .filter(({ desiredState }) => desiredState === TaskState.Running)
-        .filter(({ serviceAnnotations }) => guardIds(serviceAnnotations.labels).every((id) => guards.includes(id)))
+        .filter(({ serviceAnnotations }) =>
+          guardIds(serviceAnnotations.labels).every((id) => guards.includes(id)),
+        )
       return `${clients.join()}: ${routed.map(({ id }) => id).join()}`
     }
     await update(site(after))

@@ -28,7 +28,10 @@ function labelsWith(guard: Guard, view: View, service: Service): ReadonlyMap<str
     .map(({ serviceAnnotations }) => serviceAnnotations.labels)
   const hasGuard = (labels: Labels) => guardsOf(labels).includes(guard)
   let all = [...new Set([service.spec.Labels, ...ofTasks])].filter(hasGuard)
-  if (all.length === 0) all = specsInUse(view, service).map(({ Labels }) => Labels).filter(hasGuard)
+  if (all.length === 0)
+    all = specsInUse(view, service)
+      .map(({ Labels }) => Labels)
+      .filter(hasGuard)
   return new Map(all.map((labels) => [guardId(guard, labels), labels]))
 }
 
@@ -90,7 +93,10 @@ export const allowListOf = (view: View, service: Service): readonly string[] | u
 export function newestGuards(view: View, service: Service) {
   const [ofAllow] = labelsWith('allow', view, service).values()
   const [ofAuth] = labelsWith('auth', view, service).values()
-  return { allow: ofAllow ? readList(ofAllow) : undefined, users: ofAuth ? readUsers(view, ofAuth) : undefined }
+  return {
+    allow: ofAllow ? readList(ofAllow) : undefined,
+    users: ofAuth ? readUsers(view, ofAuth) : undefined,
+  }
 }
 
 /** Returns `ServedSite.guards`. */

@@ -38,7 +38,10 @@ const maxLineLength = 4096
  * `method` and `protocol`, so their series are added up. Only plain HTTP stays apart.
  * @returns undefined if the metrics are longer than `maxBytes`.
  */
-export async function condenseMetrics(chunks: AsyncIterable<Buffer>, maxBytes: number): Promise<string | undefined> {
+export async function condenseMetrics(
+  chunks: AsyncIterable<Buffer>,
+  maxBytes: number,
+): Promise<string | undefined> {
   const sums = new Map<string, number>()
   let bytes = 0
   let rest = ''

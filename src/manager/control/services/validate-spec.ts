@@ -46,7 +46,9 @@ function checkPublishAddr({ Labels, EndpointSpec: endpoint }: ServiceSpec): void
   const ports = endpoint?.Ports ?? []
   const hasMeshPort = ports.some(({ PublishMode }) => PublishMode !== 'host')
   // Beside a port of the routing mesh, only an entry with its own number means a port in host mode.
-  const addressesOf = publishAddrsOfPorts(hasMeshPort ? entries.filter((entry) => /^\d.*=/.test(entry)) : entries)
+  const addressesOf = publishAddrsOfPorts(
+    hasMeshPort ? entries.filter((entry) => /^\d.*=/.test(entry)) : entries,
+  )
   for (const { PublishMode, PublishedPort = 0, TargetPort = 0, Protocol = 'tcp' } of ports) {
     const addresses = PublishMode === 'host' ? addressesOf(PublishedPort, TargetPort, Protocol) : []
     if (addresses.length === 0 || addresses.includes('0.0.0.0')) continue

@@ -149,7 +149,8 @@ function releaseDifferences(task: Task, attachment: TaskNetwork, service: Servic
 /** Returns the ports of a task's release in the routing mesh. */
 function publishedPorts({ endpoint: own }: Task, { endpoint }: Service): readonly PortConfig[] | undefined {
   // After a rollback, the swarm may have chosen other numbers for the same ports.
-  const isRenumbered = own && endpoint && !isDeepStrictEqual(own.ports, endpoint.ports) && sameEndpoint(own.spec, endpoint.spec)
+  const isRenumbered =
+    own && endpoint && !isDeepStrictEqual(own.ports, endpoint.ports) && sameEndpoint(own.spec, endpoint.spec)
   return (isRenumbered ? endpoint : own)?.ports.filter(isOfMesh)
 }
 

@@ -101,9 +101,7 @@ function translations(
             ...(timeout === undefined ? [] : [timeout.statement]),
             ...balance('roundrobin', [address], () => targetPort),
           ]
-    return [...drops, ...translation].map(
-      (statement) => `${condition} meta l4proto ${protocol} ${statement}`,
-    )
+    return [...drops, ...translation].map((statement) => `${condition} meta l4proto ${protocol} ${statement}`)
   })
 }
 

@@ -64,7 +64,9 @@ export const claimKey = ({ protocol, port, at, limits = [] }: ClaimedPort): stri
 
 /** Whether a port of the routing mesh is in both lists, but at different addresses. */
 export function haveMoved(before: readonly HostPortClaim[], now: readonly HostPortClaim[]): boolean {
-  const known = new Map(before.filter(({ isHostMode }) => !isHostMode).map((claim) => [portText(claim), claim]))
+  const known = new Map(
+    before.filter(({ isHostMode }) => !isHostMode).map((claim) => [portText(claim), claim]),
+  )
   return now.some((claim) => {
     const old = known.get(portText(claim))
     if (old === undefined || old === claim || claim.isHostMode) return false
@@ -134,7 +136,11 @@ export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
       const ownPorts = takers.flatMap((endpoint) =>
         addressesOf([endpoint]).map((address) => [address, ownPort(endpoint, port)] as const),
       )
-      return { ...narrowPort(port, service, takers), targets: addressesOf(takers), ownPorts: new Map(ownPorts) }
+      return {
+        ...narrowPort(port, service, takers),
+        targets: addressesOf(takers),
+        ownPorts: new Map(ownPorts),
+      }
     })
   })
 }
@@ -143,14 +149,20 @@ export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
  * Narrows a port to what the releases of all its tasks allow, because the host chooses the address before a container
  * is chosen. A task counts from before its start until it gets no new connections.
  */
-function narrowPort(port: PublishedPort, service: DataPathService, endpoints: readonly DataPathEndpoint[]): PublishedPort {
+function narrowPort(
+  port: PublishedPort,
+  service: DataPathService,
+  endpoints: readonly DataPathEndpoint[],
+): PublishedPort {
   const places: PublishedPlace[] = [port]
   let { hidesClient } = port
   for (const endpoint of endpoints) {
     if (!endpoint.serving && endpoint.phase === undefined) continue
     // Even the service's options may name other addresses for the task's own port.
     const own: PublishOptions = endpoint.publishOptions ?? { ...service, ...service.options }
-    places.push(publishedAt(own, findAddresses(own.publishAddr)(port.port, ownPort(endpoint, port), port.protocol)))
+    places.push(
+      publishedAt(own, findAddresses(own.publishAddr)(port.port, ownPort(endpoint, port), port.protocol)),
+    )
     // A server that checks its clients' addresses may trust those of the nodes.
     if (own.ingress !== 'snat') hidesClient = false
   }
@@ -171,7 +183,9 @@ function ownPort({ ports }: DataPathEndpoint, { protocol, port, targetPort }: Pu
 }
 
 /** Indexes a service's ports by number, because there may be thousands. */
-const indexOf = memoize((ports: DataPathService['ports']) => groupBy(ports, ({ PublishedPort }) => PublishedPort))
+const indexOf = memoize((ports: DataPathService['ports']) =>
+  groupBy(ports, ({ PublishedPort }) => PublishedPort),
+)
 
 /** @param joined the target addresses as one space-separated string, so that it works as a memoization key. */
 const servicePorts = memoize(
@@ -204,7 +218,10 @@ const servicePorts = memoize(
 type PublishedPlace = Pick<HostPortClaim, 'at' | 'isIpv4Only'>
 
 /** Returns where a port answers. @param at the port's entries in `skep.publish-addr`. */
-function publishedAt({ isIpv4Only }: Pick<PublishOptions, 'isIpv4Only'>, at: readonly string[]): PublishedPlace {
+function publishedAt(
+  { isIpv4Only }: Pick<PublishOptions, 'isIpv4Only'>,
+  at: readonly string[],
+): PublishedPlace {
   if (at.includes('0.0.0.0') && at.includes('::')) return { at: [] }
   return { at, ...(isIpv4Only && { isIpv4Only }) }
 }
@@ -222,7 +239,9 @@ function serviceTargets(
 ): readonly string[] {
   const { nodeId, nodes, ipv6 } = input
   const reachable = endpoints.filter((endpoint) =>
-    endpoint.nodeId === nodeId ? localByTask.has(endpoint.id) : options.ingress !== 'local' && endpoint.publishOptions?.ingress !== 'local',
+    endpoint.nodeId === nodeId
+      ? localByTask.has(endpoint.id)
+      : options.ingress !== 'local' && endpoint.publishOptions?.ingress !== 'local',
   )
   const targets = targetsOf(reachable, input)
   // A proxy balances by itself. A detour through another node's proxy would only add a host that can fail.

@@ -26,7 +26,10 @@ interface Kept {
 
 const keptShape = new Shape(
   Type.Array(
-    Type.Tuple([Type.String(), Type.Object({ addresses: Type.Array(Type.String()), forcedUpdates: Type.Number() })]),
+    Type.Tuple([
+      Type.String(),
+      Type.Object({ addresses: Type.Array(Type.String()), forcedUpdates: Type.Number() }),
+    ]),
   ),
 )
 

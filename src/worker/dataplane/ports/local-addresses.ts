@@ -28,7 +28,11 @@ export function localAddresses(interfaces: Interfaces, publishAddrs: readonly st
 }
 
 /** Whether one of this host's addresses is among these addresses, subnets and interface names. */
-export function includesAddress(interfaces: Interfaces, publishAddrs: readonly string[], text: string): boolean {
+export function includesAddress(
+  interfaces: Interfaces,
+  publishAddrs: readonly string[],
+  text: string,
+): boolean {
   const address = parseIpSubnet(hostPrefix(text))
   return publishAddrs.some((entry) => {
     const subnet = subnetIn(entry)

@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { condenseMetrics, parseCounters, visitsBySite } from '../../../../src/features/https/worker/counters.js'
+import {
+  condenseMetrics,
+  parseCounters,
+  visitsBySite,
+} from '../../../../src/features/https/worker/counters.js'
 import { TrafficMeter } from '../../../../src/features/https/worker/traffic-meter.js'
 import { runFor } from '../../../lib/fakes/run-for.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -85,11 +89,15 @@ test("a stranger's methods and protocols add no counters to skepd", async () => 
   const lines = ['GET', 'PUT', 'EXTENSION_METHOD'].flatMap((method) =>
     ['http', 'sse', 'grpc-web'].flatMap((protocol) => {
       const labels = `code="500",method="${method}",protocol="${protocol}",router="site-web-a-0-80@file"`
-      return [`traefik_router_requests_total{${labels}} 2\n`, `traefik_router_responses_bytes_total{${labels}} 9\n`]
+      return [
+        `traefik_router_requests_total{${labels}} 2\n`,
+        `traefik_router_responses_bytes_total{${labels}} 9\n`,
+      ]
     }),
   )
   // The pieces end within lines.
-  const pieces = () => Readable.from((lines.join('').match(/.{1,50}/gs) ?? []).map((text) => Buffer.from(text)))
+  const pieces = () =>
+    Readable.from((lines.join('').match(/.{1,50}/gs) ?? []).map((text) => Buffer.from(text)))
   const counters = parseCounters((await condenseMetrics(pieces(), 10_000)) ?? '')
   assert.deepEqual([...counters.values()], [6, 12])
   assert.equal(visitsBySite(counters).get('web')?.errors, 18)

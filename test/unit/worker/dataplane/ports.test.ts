@@ -87,7 +87,8 @@ const http: HostPortClaim = {
 
 test('a port is reserved only at the addresses that all of its lists have', async (t) => {
   const { hold, proxied } = aHolder(t, '10.0.0.1', '192.0.2.1', 'fd00::1')
-  const heldAt = async (at: string[], ...limits: string[][]) => Object.values(await hold({ ...http, at, limits })).join()
+  const heldAt = async (at: string[], ...limits: string[][]) =>
+    Object.values(await hold({ ...http, at, limits })).join()
   assert.equal(await heldAt(['eth0'], ['10.0.0.0/8']), '10.0.0.1')
   assert.deepEqual(proxied, [])
   assert.equal(await heldAt(['0.0.0.0'], ['127.0.0.2', 'fd00::1']), '127.0.0.2')

@@ -54,7 +54,16 @@ function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
       push(addresses, `tasks.${name}`, ...named.flatMap((task) => task.addresses))
       // The virtual IP would also lead to the tasks of a release without this alias.
       if (named.length < started.length) push(addresses, name, ...containerAddresses(named))
-      else push(addresses, name, ...serviceAddresses(service, tasks.filter((task) => hasAlias(task, name)), started))
+      else
+        push(
+          addresses,
+          name,
+          ...serviceAddresses(
+            service,
+            tasks.filter((task) => hasAlias(task, name)),
+            started,
+          ),
+        )
     }
     if (service.virtualIps.length === 0) for (const { id } of started) peerNames.set(id, names)
     for (const task of tasks) {

@@ -6,7 +6,12 @@ import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../../src/env/log.js'
 import { BootFile } from '../../../../../src/worker/dataplane/boot-file.js'
 import { changesNothing, diffDns, DnsState } from '../../../../../src/worker/dataplane/dns/change.js'
-import { DnsConfigSchema, emptyDnsConfig, planDns, type DnsConfig } from '../../../../../src/worker/dataplane/dns/config.js'
+import {
+  DnsConfigSchema,
+  emptyDnsConfig,
+  planDns,
+  type DnsConfig,
+} from '../../../../../src/worker/dataplane/dns/config.js'
 import { DnsSupervisor } from '../../../../../src/worker/dataplane/dns/supervisor.js'
 import { eventually } from '../../../../lib/eventually.js'
 import { endpoint, networkTable, networkTables, service } from '../../../../lib/fakes/network-tables.js'

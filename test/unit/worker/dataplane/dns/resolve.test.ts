@@ -53,7 +53,8 @@ test('an alias leads to no task of a release that lacks it', () => {
   const old = endpoint('old', ['10.0.1.3'], { serviceId: 'web', missingAliases: ['WWW'] })
   const next = endpoint('new', ['10.0.1.4'], { serviceId: 'web' })
   const web = service('web', ['10.0.1.2'], { names: ['web', 'WWW'] })
-  const askWith = (name: string, ...tasks: (typeof old)[]) => ask([networkTable({ id: 'n' }, tasks, [web])], name)
+  const askWith = (name: string, ...tasks: (typeof old)[]) =>
+    ask([networkTable({ id: 'n' }, tasks, [web])], name)
   assert.deepEqual(askWith('web', old, next), ['10.0.1.2'])
   assert.deepEqual([askWith('www', old, next), askWith('tasks.www', old, next)], [['10.0.1.4'], ['10.0.1.4']])
   assert.deepEqual(askWith('www', old), askWith('www'))
