@@ -6,7 +6,6 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import { systemFiles } from '../../../env/system-files.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
 import { Shape } from '../../../model/shape.js'
-import { readSavedState } from '../saved-state.js'
 
 export const DataPathNetworkSchema = Type.Object({
   id: Type.String({ minLength: 1 }),
@@ -72,7 +71,8 @@ export class NetworkRecords {
   }
 
   static async open(env: Env, path: string): Promise<NetworkRecords> {
-    const records = readSavedState(env, path, recordsShape, () => systemFiles.read(path) ?? '{}')
+    const text = systemFiles.read(path) ?? '{}'
+    const records = recordsShape.parse(text)
     if (records === undefined) {
       env.log.error({ path }, 'cannot read the list of the engine’s networks; containers cannot join them')
     }
