@@ -7,13 +7,14 @@ import { proxyNetwork } from '../../model/sites.js'
 import type { NetworkSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
 import { isDead, isLive } from '../../model/task-predicates.js'
+import { referencesOf } from '../../store/index-keys.js'
 import type { Tx } from '../../store/store.js'
-import { servicesNeeding, specsInUse } from '../policy/good-release.js'
+import { dropEarlierReleases, servicesNeeding, specsInUse } from '../policy/good-release.js'
+import { ingressNetwork, needsIngress } from '../policy/ingress.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { findNetwork } from './lookup.js'
 import { normaliseNetworkSpec, validateNetworkSpec } from './network-spec.js'
-import { ingressNetwork, needsIngress } from './services/validate-cluster.js'
 
 /**
  * Implements `Control.createNetwork`.
@@ -71,6 +72,9 @@ function checkProxyNetwork(
 
 export function removeNetwork(tx: Tx, { id: ref }: { readonly id: string }): void {
   const network = findNetwork(tx, ref)
+  dropEarlierReleases(tx, (spec) =>
+    network.spec.Ingress === true ? needsIngress(spec) : referencesOf.network(spec).includes(network.id),
+  )
   const obstacle = obstacleToRemoval(tx, network)
   if (obstacle !== undefined) throw clusterError('FailedPrecondition', obstacle)
   tx.remove('networks', network.id)

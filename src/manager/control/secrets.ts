@@ -11,9 +11,9 @@ import {
   type SecretSpec,
   type WithName,
 } from '../../model/spec/index.js'
-import { isHeldBack } from '../../model/releases.js'
 import { stackOf } from '../../model/stack.js'
-import { servicesNeeding } from '../policy/good-release.js'
+import { referencesOf } from '../../store/index-keys.js'
+import { dropEarlierReleases, servicesNeeding } from '../policy/good-release.js'
 import { checkVersion, type ControlContext, type ControlPart } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { findConfig, findSecret } from './lookup.js'
@@ -95,11 +95,7 @@ function relabelled<S extends SecretSpec | ConfigSpec>(current: S, next: ConfigS
 
 export function removeFile(parts: readonly ControlPart[], tx: Tx, kind: Kind, ref: string): void {
   const file = findFile(tx, kind, ref)
-  // Scripts for Docker remove an old secret while its update runs. That update can then no longer fall back. If the
-  // newest spec uses the file, the error below undoes this.
-  for (const service of tx.services.by(kind, file.id))
-    if (!isHeldBack(service) && tx.audience(stackOf(service)))
-      tx.update('services', service.id, { good: undefined, held: undefined })
+  dropEarlierReleases(tx, (spec) => referencesOf[kind](spec).includes(file.id))
   const obstacle = obstacleToFileRemoval(parts, tx, kind, file)
   if (obstacle !== undefined) throw badSpec(obstacle)
   tx.remove(`${kind}s`, file.id)

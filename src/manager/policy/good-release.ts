@@ -5,9 +5,10 @@ import type { Release, Service } from '../../model/objects.js'
 import { earlierReleases, isHeldBack, liveReleases, releaseOf } from '../../model/releases.js'
 import { guardsOf, publishedRoute } from '../../model/sites.js'
 import type { PortConfig, ServiceSpec } from '../../model/spec/index.js'
+import { stackOf } from '../../model/stack.js'
 import { isDesired } from '../../model/task-predicates.js'
 import { referencesOf } from '../../store/index-keys.js'
-import type { View } from '../../store/schema.js'
+import type { Tx, View } from '../../store/store.js'
 
 /**
  * Returns the specs from which tasks may still come, the newest first. Once an update has reached all slots, Docker's
@@ -21,6 +22,19 @@ export function specsInUse(view: View, service: Service): readonly Service['spec
       .by('service', service.id)
       .some((task) => isDesired(task) && releaseOf(service, task) === release)
   return [service, ...earlierReleases(service).filter(isInUse)].map(({ spec }) => spec)
+}
+
+/**
+ * Prepares a user's removal of a secret, config or network. Scripts for Docker remove such an object while the update
+ * that drops it runs, so that update gives up its earlier releases. One that is paused or waits needs them, and keeps them.
+ * @param uses whether a spec needs the object.
+ */
+export function dropEarlierReleases(tx: Tx, uses: (spec: ServiceSpec) => boolean): void {
+  for (const service of tx.services.unsorted()) {
+    if (isHeldBack(service) || !tx.audience(stackOf(service))) continue
+    if (earlierReleases(service).some(({ spec }) => uses(spec)))
+      tx.update('services', service.id, { good: undefined, held: undefined })
+  }
 }
 
 /** Returns the services that need a network, secret or config for their next tasks. */

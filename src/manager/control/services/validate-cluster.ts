@@ -3,20 +3,11 @@ import { badSpec, clusterError } from '../../../model/errors.js'
 import { heldPorts } from '../../../model/held-ports.js'
 import { publishedText } from '../../../model/host-ports.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
-import type { Network, Service } from '../../../model/objects.js'
+import type { Service } from '../../../model/objects.js'
 import type { PortConfig, ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import type { Tx, View } from '../../../store/store.js'
-
-/** Whether the service joins the routing mesh. */
-export function needsIngress(spec: ServiceSpec): boolean {
-  return (spec.EndpointSpec?.Ports ?? []).some(({ PublishMode: mode }) => mode === 'ingress')
-}
-
-/** The network of the routing mesh, if it has not been removed. */
-export function ingressNetwork(view: View): Network | undefined {
-  return view.networks.list().find(({ spec }) => spec.Ingress === true)
-}
+import { ingressNetwork, needsIngress } from '../../policy/ingress.js'
 
 /**
  * Refuses an explicit attachment to the ingress network. A service joins it by publishing ports.

@@ -15,6 +15,7 @@ import {
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import type { View } from '../../../store/schema.js'
+import { ingressNetwork, needsIngress } from '../../policy/ingress.js'
 import { userName, usersInSecret } from '../../policy/password-secret.js'
 
 const labelOf = (guard: Guard) => `skep.http.${guard}`
@@ -66,8 +67,9 @@ export const guardsText = (spec: ServiceSpec): string =>
     .map((guard) => `${labelOf(guard)}=${valueOf(guard, spec)}`)
     .join(' and ')
 
-/** Returns the ID of a network that an earlier spec joins, but that is gone. Its tasks would start without it. */
+/** Returns the ID of a network that an earlier spec needs but that is gone, or `ingress`. Its tasks would lack it. */
 export function removedNetwork(view: View, earlier: ServiceSpec): string | undefined {
+  if (needsIngress(earlier) && ingressNetwork(view) === undefined) return 'ingress'
   return joinedNetworks(earlier).find(({ Target }) => view.networks.get(Target) === undefined)?.Target
 }
 
