@@ -233,7 +233,11 @@ export class DrainPlanner {
           task.status.data?.localMounts?.includes(index) && !isDeclaredScratch({ Labels }, target),
       )
       .map(volumeKey)
-      .concat(anonymousTargets(spec, [task]).map((target) => `the anonymous volume at ${target}`))
+      .concat(
+        anonymousTargets({ ...spec, TaskTemplate: task.spec }, [task]).map(
+          (target) => `the anonymous volume at ${target}`,
+        ),
+      )
       .map((name) => `${name} is on ${hostnameOf(this.#node)}`)
     if (task.slot === 0 && this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob === undefined)
       return forecast('stop', ['its service is global', ...reported].join(', '))

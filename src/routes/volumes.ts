@@ -11,6 +11,7 @@ import { forwardToEngine } from './engine.js'
 import { sendJson, sendNothing, sendUnchecked } from './http/response.js'
 import { contentOf, latestResponse, relay } from './http/engine.js'
 import { Filters } from '../model/filters.js'
+import { liveReleases } from '../model/releases.js'
 import { lenientBoolean, objectVersion } from './http/query.js'
 import { volumeOperations as operations } from './schema/volumes.js'
 import { viewIfManager } from './access/request-access.js'
@@ -174,6 +175,9 @@ function selectVolumes(view: View, filters: Filters): readonly Volume[] {
 
 /** Returns the sources of all cluster volume mounts in all services. */
 function mountedSources(view: View): ReadonlySet<string> {
-  const mounts = view.services.list().flatMap(({ spec }) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
+  const mounts = view.services
+    .list()
+    .flatMap(liveReleases)
+    .flatMap(({ spec }) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
   return new Set(mounts.filter(({ Type }) => Type === 'cluster').map(({ Source = '' }) => Source))
 }

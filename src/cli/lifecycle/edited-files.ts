@@ -12,7 +12,14 @@ import { splitBuilds } from '../compose/builds/builds.js'
 import { readPath } from '../deploy/read-path.js'
 import { readIfThere } from '../files.js'
 import { projectHere, servicesIn, type StackOrService } from '../names/index.js'
-import { deploymentsOf, isUntouched, lagInGit, plannedName, withStoredFiles } from './checkout.js'
+import {
+  deploymentsOf,
+  isUntouched,
+  lagInGit,
+  plannedName,
+  withStoredFiles,
+  type Deployments,
+} from './checkout.js'
 import { activeProject } from './select.js'
 
 /** A file of the project, and the config or secret that carries it. */
@@ -50,6 +57,7 @@ export async function applyEditedFiles(
   })
   const deployments = await deploymentsOf(api, model.name)
   const lag = await lagInGit(directory, deployments)
+  const heldBack = await findHeldBack(api, model.name, deployments)
   let isComplete = true
   for (const { name: id, spec } of services) {
     const edited = files.filter((file) => {
@@ -57,7 +65,10 @@ export async function applyEditedFiles(
       if (copy === undefined || copy === plannedName(changes, file.kind, file.spec.Name)) return false
       const hasCopy = (one: ServiceSpec) => one.Name === id && copyOf(one, file) === copy
       const isOlder = isUntouched([resolve(directory, file.path)], deployments, hasCopy)
-      const obstacle = isOlder ? 'it is older' : applies ? lag : 'only a restart applies it'
+      let obstacle = lag
+      if (heldBack.includes(id)) obstacle = 'a failed deployment holds back its new release'
+      if (!applies) obstacle = 'only a restart applies it'
+      if (isOlder) obstacle = 'it is older'
       if (obstacle === undefined) return true
       console.error(
         `! ${id} keeps its deployed copy of ${file.path}. Yours differs, but ${obstacle}. To deploy this checkout, run 'skep deploy'`,
@@ -72,6 +83,13 @@ export async function applyEditedFiles(
     console.log(`${id} gets your ${edited.map(({ path }) => path).join(', ')}`)
   }
   return isComplete
+}
+
+/** Names the services that wait behind a failed deployment. An update would start their newest release all the same. */
+async function findHeldBack(api: Api, name: string, deployments: Deployments): Promise<readonly string[]> {
+  if (deployments.find(({ status }) => status)?.status !== 'failed') return []
+  const { services } = await call(api, 'GET /skep/v1/status', { query: { name } })
+  return services.filter(({ state }) => state === 'updating').map(({ serviceName }) => serviceName)
 }
 
 /** A laptop may lack the variables of CI, and must still be able to restart a service. */

@@ -3,7 +3,13 @@ import { parseUnlockKey } from '../../ca/index.js'
 import { skipFailing } from '../../env/error-boundary.js'
 import { memoize } from '../../env/memoize.js'
 import { anonymousTargets } from '../../manager/data/anonymous.js'
-import { hostnameOfCopy, isMissing, isRestorable, serviceOfReplica } from '../../manager/data/copies.js'
+import {
+  hostnameOfCopy,
+  isMissing,
+  isRestorable,
+  serviceOfReplica,
+  specOfReplica,
+} from '../../manager/data/copies.js'
 import { restoreWarnings } from '../../manager/data/leases.js'
 import {
   repositoryAccess,
@@ -268,7 +274,9 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
     const service = serviceOfReplica(view, name)
     const leftOut = [
       ...copies.flatMap((copy) => (isLeftOut(service, name, copy) ? copy.source : [])).toSorted(),
-      ...(service && plan ? anonymousTargets(service.spec, view.tasks.by('service', service.id)) : []),
+      ...(service && plan
+        ? anonymousTargets(specOfReplica(view, name) ?? service.spec, view.tasks.by('service', service.id))
+        : []),
     ]
     return {
       name,

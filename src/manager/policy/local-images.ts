@@ -4,6 +4,7 @@ import { localDigestOf, localDigestOfTask, type FoundImage } from '../../model/l
 import { hostnameOf, type LocalImage, type Node, type Service, type Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/platform.js'
 import { progressText } from '../../model/pull-progress.js'
+import { liveReleases } from '../../model/releases.js'
 import { isDesired, runsAsDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { isRollback } from '../../model/update-state.js'
@@ -136,6 +137,11 @@ export function awaitedDigest(task: Task): string | undefined {
 /** Lists the built images that services use now. The leader saves them with the swarm's state. */
 export function imagesToSave(view: View): readonly LocalImage[] {
   if (clusterOf(view)?.backupTarget === undefined) return []
-  const digests = new Set(view.services.list().flatMap(({ spec }) => localDigestOf(spec) ?? []))
+  const digests = new Set(
+    view.services
+      .list()
+      .flatMap(liveReleases)
+      .flatMap(({ spec }) => localDigestOf(spec) ?? []),
+  )
   return [...digests].flatMap((id) => view.localImages.get(id) ?? [])
 }

@@ -22,6 +22,7 @@ import {
   type VolumeMove,
 } from '../../model/objects.js'
 import { mountAt } from '../../model/service-data.js'
+import { liveReleases } from '../../model/releases.js'
 import { argv, commandLine, inline } from '../../model/shell.js'
 import { stackOf } from '../../model/stack.js'
 import { isRunning } from '../../model/task-predicates.js'
@@ -146,15 +147,17 @@ export function keptDataWarnings(view: View): readonly Warning[] {
   })
 }
 
+function mayMountLocally(service: Service): boolean {
+  return liveReleases(service).some(({ spec }) => localMountsIn(spec).length > 0)
+}
+
 /** How long the status notes that a task has started on a replaced folder. */
 const replacedNoteMs = 24 * 3600_000
 
 /** Notes the tasks that have started on files without a stamp, in case the user has not put them there. */
-export function replacedDataWarnings(
-  { view, nowMs }: ProblemFacts,
-  { id, spec }: Service,
-): readonly Warning[] {
-  if (localMountsIn(spec).length === 0) return []
+export function replacedDataWarnings({ view, nowMs }: ProblemFacts, service: Service): readonly Warning[] {
+  if (!mayMountLocally(service)) return []
+  const { id, spec } = service
   return view.tasks
     .by('service', id)
     .filter((task) => isRunning(task) && nowMs - statusTimeMs(task) < replacedNoteMs)
@@ -210,8 +213,9 @@ function lossOf(view: View, copy: Copy): { readonly fate: string; readonly keep:
 }
 
 /** Finds the containers outside the swarm that have started to write to the data of a running task. */
-export function secondWriterProblems(view: View, { id, spec }: Service): readonly Problem[] {
-  if (localMountsIn(spec).length === 0) return []
+export function secondWriterProblems(view: View, service: Service): readonly Problem[] {
+  if (!mayMountLocally(service)) return []
+  const { id, spec } = service
   return view.tasks.by('service', id).flatMap((task): Problem | readonly [] => {
     const { writer } = task.status.data?.fault ?? {}
     const copy = faultyCopy(view, task)

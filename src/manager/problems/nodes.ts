@@ -11,6 +11,7 @@ import {
 } from '../../model/simulated-nodes.js'
 import { isProxy } from '../../model/sites.js'
 import { isActiveTask } from '../../model/task-predicates.js'
+import { liveReleases } from '../../model/releases.js'
 import type { View } from '../../store/schema.js'
 import { isCutOff, isSettled, suspectsOf } from '../policy/broken-networks.js'
 import { hasRejoined } from '../data/copies.js'
@@ -153,6 +154,7 @@ const isOverlay = (view: View, id: string) => (view.networks.get(id)?.spec.Drive
 function usesDataPath(view: View): boolean {
   return view.services
     .unsorted()
+    .flatMap(liveReleases)
     .some(
       ({ spec }) =>
         spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode !== 'host') === true ||

@@ -13,9 +13,10 @@ export type ListedVolume = NodeVolumeList['volumes'][number]
 /** Returns the specs that show which volumes a stack declares: those of its services, and of its removed ones. */
 export function specsOfStack(view: View, stack: string): readonly WithName<ServiceSpec>[] {
   const removed = view.removedServices.unsorted().filter(({ id }) => view.services.countBy('name', id) === 0)
-  return [...view.services.by('stack', stack), ...removed.filter((one) => stackOf(one) === stack)].map(
-    ({ spec }) => spec,
-  )
+  return [
+    ...view.services.by('stack', stack).flatMap(liveReleases),
+    ...removed.filter((one) => stackOf(one) === stack),
+  ].map(({ spec }) => spec)
 }
 
 export interface VolumeOwner {

@@ -23,7 +23,7 @@ import {
   replicaData,
   type BackupPlan,
 } from './plans.js'
-import { isUnrecorded } from '../../../manager/data/mounts.js'
+import { asRunBy, isUnrecorded } from '../../../manager/data/mounts.js'
 import {
   problemId,
   type Problem,
@@ -143,7 +143,7 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
   return view.services.unsorted().flatMap((service): Problem | readonly [] => {
     const { Name, Labels } = service.spec
     if (Labels?.[backupLabel] === undefined) return []
-    const path = unsavedPath(service, planned.get(Name) ?? [])
+    const path = unsavedPath(view, service, planned.get(Name) ?? [])
     if (planned.has(Name) && path === undefined) return []
     const tasks = view.tasks.by('service', service.id)
     if (hasTarget && !tasks.some((task) => isRunning(task) && !isUnrecorded(view, task))) return []
@@ -164,7 +164,9 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
 }
 
 /** Finds a path in `skep.backup.paths` that none of the service's plans saves, for example because it is on NFS. */
-function unsavedPath(service: Service, plans: readonly BackupPlan[]): string | undefined {
+function unsavedPath(view: View, service: Service, plans: readonly BackupPlan[]): string | undefined {
+  // The label may name a mount that only the newest release has.
+  if (plans.some(({ id }) => asRunBy(view, service, id).spec !== service.spec)) return undefined
   const saved = plans.flatMap((plan) => {
     const keys = plan.kind === 'data' ? plan.copies.map(volumeKey) : []
     return localMountsOf(replicaOf(service, slotIn(plan.id) ?? 0)).filter((mount) =>

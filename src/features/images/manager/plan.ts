@@ -16,7 +16,7 @@ import { localDigestOf, minHolders } from '../../../model/local-images.js'
 import type { LocalImage, Node } from '../../../model/objects.js'
 import { pinnedImageOf, pinnedImageOfTask, type PinnedImage } from '../../../model/pinned-images.js'
 import { hasPlatform } from '../../../model/platform.js'
-import { storedSpecs } from '../../../model/releases.js'
+import { liveReleases, storedSpecs } from '../../../model/releases.js'
 import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { mayRun } from '../../../model/task-predicates.js'
@@ -74,7 +74,7 @@ export function imageUse(view: View): ImageUse {
   })
   const pinnedIds = pinned.map(({ id }) => id)
   return {
-    idle: new Set(idle.flatMap(({ spec }) => localDigestOf(spec) ?? [])),
+    idle: new Set(idle.flatMap(liveReleases).flatMap(({ spec }) => localDigestOf(spec) ?? [])),
     digests: new Set([...built, ...pinnedIds]),
     recent: new Set([...recent.flatMap((spec) => localDigestOf(spec) ?? []), ...pinnedIds]),
     standIns: new Set(pinnedIds.filter((id) => !built.has(id))),
@@ -96,9 +96,10 @@ export function specsFor(view: View, nodeId: string): readonly ServiceSpec[] {
     .list()
     .filter((move) => !hasEnded(move) && move.to.nodeId === nodeId)
     .flatMap((move) => tasksStoppedBy(view, move))
+  const services = [...own, ...arriving].flatMap(({ serviceId }) => view.services.get(serviceId) ?? [])
   return [
     ...own.map(({ spec, serviceAnnotations }) => ({ Labels: serviceAnnotations.labels, TaskTemplate: spec })),
-    ...[...own, ...arriving].flatMap(({ serviceId }) => view.services.get(serviceId)?.spec ?? []),
+    ...services.flatMap(liveReleases).map(({ spec }) => spec),
   ]
 }
 

@@ -3,17 +3,21 @@ import { hostnameOf, type LocalImage, type Node, type Service } from '../../../m
 import { argv, commandLine } from '../../../model/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
+import { specsInUse } from '../../../manager/policy/good-release.js'
 import { copyText, holdersOf, isDrained, storesImages } from '../../../manager/policy/local-images.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import type { View } from '../../../store/schema.js'
 import { problemId, type Problem, type Warning } from '../../../manager/problems/problem.js'
 
 /** Finds an image without a registry that no live node has. A service needs it even while it has no tasks. */
-export function missingImage(view: View, { id, spec }: Service): readonly Problem[] {
+export function missingImage(view: View, service: Service): readonly Problem[] {
+  const spec = specsInUse(view, service).find((one) => {
+    const needed = localDigestOf(one)
+    return needed !== undefined && !holdersOf(view, view.localImages.get(needed)).some(isLive)
+  })
+  if (spec === undefined) return []
   const digest = localDigestOf(spec)
-  if (digest === undefined) return []
   const holders = holdersOf(view, view.localImages.get(digest))
-  if (holders.some(isLive)) return []
   const { Name: name } = spec
   const image = imageNameOf(spec)
   const stack = stackOf({ spec })
@@ -38,7 +42,7 @@ export function missingImage(view: View, { id, spec }: Service): readonly Proble
   })
   return [
     {
-      id: problemId('image', id, digest, down),
+      id: problemId('image', service.id, digest, down),
       kind: 'image-missing',
       text: `${name} needs the image ${image}, which ${down ? 'only nodes that are down have' : 'no node has any longer'}`,
       advice: [
@@ -53,17 +57,21 @@ export function missingImage(view: View, { id, spec }: Service): readonly Proble
 }
 
 /** Finds an image of a service that one loss would destroy, and a rollback that has no image. */
-export function imageWarnings(view: View, { spec, previousSpec }: Service): readonly Warning[] {
+export function imageWarnings(view: View, service: Service): readonly Warning[] {
+  const { spec, previousSpec } = service
   const { Name: name } = spec
   const [digest, previous] = [localDigestOf(spec), localDigestOf(previousSpec)]
-  const image = view.localImages.get(digest)
-  const risk = image && riskOf(view, image)
+  const risks = specsInUse(view, service).flatMap((used) => {
+    const image = view.localImages.get(localDigestOf(used))
+    const risk = image && riskOf(view, image)
+    return risk === undefined ? [] : `the image ${imageNameOf(used)} of ${name} ${risk}`
+  })
   const cannotRollBack =
     previous !== undefined &&
     previous !== digest &&
     !holdersOf(view, view.localImages.get(previous)).some(isLive)
   return [
-    ...(risk === undefined ? [] : [`the image ${imageNameOf(spec)} of ${name} ${risk}`]),
+    ...new Set(risks),
     ...(cannotRollBack ? [`${name} cannot be rolled back: no live node has its previous image`] : []),
   ].map((text) => ({ text, services: [name] }))
 }

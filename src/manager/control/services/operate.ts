@@ -15,6 +15,7 @@ import { slotIdOf } from '../../orchestrator/slot.js'
 import { isPausedNode } from '../../orchestrator/update/slot-update.js'
 import { mustComplete } from '../../policy/completion.js'
 import { forgetResumed } from '../../policy/deployments.js'
+import { releaseAfter } from '../../policy/holder.js'
 import { stopService } from '../../policy/stop-service.js'
 import type { ControlContext } from '../context.js'
 import type { Preview, ServiceAction, WriteArgs } from '../interface.js'
@@ -93,13 +94,14 @@ export function restartedWith(view: View, services: readonly Service[]): readonl
 
 /** A stop promises that data stays, but no task waits for the node of an anonymous volume (`deployments/operate`). */
 function mustReachFiles(view: View, service: Service): void {
-  const { id, spec } = service
-  if (spec.Mode?.Replicated?.Replicas !== 1 || mustComplete(view, service)) return
+  const tasks = view.tasks.by('service', service.id)
+  const owner = lastOwnerIn(tasks)
+  const { spec } = (owner && releaseAfter(view, owner)) ?? service
+  if (service.spec.Mode?.Replicated?.Replicas !== 1 || mustComplete(view, service)) return
   // Named data decides the node by itself, also after a move or a failover.
   if (dataTargets(spec).length > 0) return
-  const tasks = view.tasks.by('service', id)
   const paths = anonymousTargets(spec, tasks)
-  const node = view.nodes.get(lastOwnerIn(tasks)?.nodeId)
+  const node = view.nodes.get(owner?.nodeId)
   if (paths.length === 0 || node === undefined) return
   if (node.status.state !== 'down' && (node.spec.Availability ?? 'active') === 'active') return
   throw wrongState(

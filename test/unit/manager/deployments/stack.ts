@@ -24,7 +24,8 @@ import { isPaused } from '../../../../src/model/update-state.js'
 import type { Tx } from '../../../../src/store/store.js'
 import { fakeLogs } from '../../../lib/fakes/logs.js'
 import { Harness, type Behaviour } from '../../../sim/orchestrator/harness.js'
-import type { ServiceAction } from '../../../../src/manager/control/interface.js'
+import { fails, once, succeeds } from '../orchestrator/shop.js'
+import type { Control, ServiceAction } from '../../../../src/manager/control/interface.js'
 
 /** Returns a service that is named after its image, such as `web:1`. */
 export function service(Image: string, more: ServiceSpec = {}): ServiceSpec {
@@ -165,6 +166,8 @@ export async function openStack(
           ? control().operateService({ id, action, dryRun, stopSeconds })
           : control().operateStack({ name: 'shop', action, dryRun, stopSeconds }),
       ),
+    /** Makes any other write. */
+    write: <T>(change: (api: Control) => Promise<T>) => written(change(control())),
     create: (spec: ServiceSpec) => written(control().createService({ spec })),
     remove: (id: string) => written(control().removeService({ id })),
     update: (spec: ServiceSpec, rollback: 'none' | 'previous' = 'none') => {
@@ -193,4 +196,21 @@ export function endTask(
   return h.write((tx) =>
     tx.update('tasks', task.id, { status: { ...task.status, applied: { atMs: tx.clusterMs }, ...status } }),
   )
+}
+
+/** Deploys two releases of `web`, of which a failed migration holds the second one back. */
+export async function holdBack(
+  shop: Awaited<ReturnType<typeof openStack>>,
+  web: (tag: number) => ServiceSpec,
+) {
+  shop.h.behaviours.set('migrate:1', succeeds).set('migrate:2', fails)
+  const needs = {
+    serviceName: 'web',
+    dependsOn: 'migrate',
+    condition: 'completed',
+    required: true,
+    restart: false,
+  } as const
+  for (const tag of [1, 2]) await shop.deploy([service(`migrate:${tag}`, once), web(tag)], [needs])
+  assert.equal(shop.attempt().state, 'failed')
 }
